@@ -1,5 +1,6 @@
 import { test } from "node:test";
 import { MapFuzz } from "./testing/map-fuzz.ts";
+import { upkeepRaces } from "./testing/map-fuzz-dials.ts";
 
 /**
  * Any new random draw in the simulated world changes what a seed meets. So seeds that found a fault
@@ -14,4 +15,9 @@ const troubleMs = 4000;
 for (let seed = seedFirst; seed < seedFirst + seedCount; seed += 1) {
   test(`seed ${seed}: replicas under chance keep every promise`, () =>
     new MapFuzz(seed).run(troubleMs));
+}
+
+for (let seed = seedFirst; seed < seedFirst + seedCount / 2; seed += 1) {
+  test(`seed ${seed}: upkeep that races with changes of clones alters no content`, () =>
+    new MapFuzz(seed, upkeepRaces).run(troubleMs / 2));
 }

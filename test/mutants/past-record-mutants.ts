@@ -60,6 +60,12 @@ const keeping = inFile("brick/map/snapshots.test.ts", [
   },
 ]);
 
+const gapOverUnmap = {
+  file: "brick/map/replica/snapshot-rules.ts",
+  text: "grain of readThrough(replica, origins, first, count).keys())",
+  instead: "[grain, { length }] of readThrough(replica, origins, first, count)) if (length > 0)",
+};
+
 const dropping = inFile("brick/upkeep/gc/unread-records.test.ts", [
   {
     name: "what a deleted volume held last is dropped in whole runs",
@@ -74,6 +80,11 @@ const dropping = inFile("brick/upkeep/gc/unread-records.test.ts", [
     text: "if (mayHaveOlderReaders(branches, state, point, found.value.generation)) continue;",
     instead: "",
     scenario: "a snapshot that the state lacks may look past a clone's newest data",
+  },
+  {
+    name: "UNMAP in a clone relies on a nearer origin's unmap",
+    ...gapOverUnmap,
+    scenario: "an unmap in a clone holds while a nearer origin's unmap is being dropped",
   },
   {
     name: "an origin keeps everything that clones have read once",
@@ -136,8 +147,13 @@ const reading = [
   ]),
 ];
 
-/** Only chance meets these. */
+/** The map's fuzzer must meet these by chance. */
 const byChance: Mutant[] = [
+  {
+    name: "UNMAP in a clone relies on a nearer origin's unmap, and the fuzzer must notice",
+    ...gapOverUnmap,
+    caughtBy: ["brick/map/map-fuzz.test.ts"],
+  },
   {
     name: "a group sets aside only the first of its grains",
     file: "brick/map/replica/snapshot-rules.ts",

@@ -110,9 +110,12 @@ function isEmpty(record: Buffer): boolean {
 }
 
 /**
- * The grains of an unmap in which a clone's origins have data, as in a MapChange; null: there are
- * none. The clone would show these data again if they were not hidden. So it would those that an
- * archive still has, once they are restored.
+ * The grains of an unmap of which one of a clone's origins has a record, as in a MapChange; null:
+ * there are none. The clone would show the origin's data again if they were not hidden. So it would
+ * those that an archive still has, once they are restored.
+ *
+ * A record that says "nothing" counts, too. Garbage collection may be dropping it right now,
+ * because the clone's own data cover it, and a farther origin would then show through the gap.
  */
 export function hiddenGrains(
   replica: Replica,
@@ -127,9 +130,7 @@ export function hiddenGrains(
     const at = grain - first;
     hidden[at >>> 3]! |= 0x80 >>> (at & 7);
   };
-  for (const [grain, extents] of readThrough(replica, origins, first, count)) {
-    if (extents.length > 0) hide(grain);
-  }
+  for (const grain of readThrough(replica, origins, first, count).keys()) hide(grain);
   const { firstGrain, endGrain } = replica.effects.unrestoredIn(branch);
   const end = Math.min(first + count, endGrain);
   for (let grain = Math.max(first, firstGrain); grain < end; grain += 1) hide(grain);

@@ -37,8 +37,17 @@ export class ChunkFates {
     );
   }
 
-  /** Marks, drops what nobody reads, and sweeps; unless the replica stops leading meanwhile. */
-  async walk(replica: Replica, unread: UnreadRecords, host: SimHost, prng: Prng): Promise<void> {
+  /**
+   * Marks, drops what nobody reads, and sweeps; unless the replica stops leading meanwhile.
+   * `proposed` is called with the grain of each record that is being dropped.
+   */
+  async walk(
+    replica: Replica,
+    unread: UnreadRecords,
+    host: SimHost,
+    prng: Prng,
+    proposed: (grain: number) => void,
+  ): Promise<void> {
     const { table, shard, facts } = replica;
     const view = replica.view?.view;
     const leads = () => replica.view?.view === view && isLeadConfirmed(replica);
@@ -59,6 +68,7 @@ export class ChunkFates {
       }
       if (!leads()) return;
       unread.drop(replica, garbage);
+      for (const { grain } of garbage) proposed(grain);
       after = page.next;
       await pauseFor(host.clock, prng.unit() * 4);
       if (!leads()) return;

@@ -24,6 +24,12 @@ export interface Dials {
   walkEveryMs: number;
   /** A shard rewrites one of its records. */
   rewriteEveryMs: number;
+  /** A change writes or unmaps one whole grain, and so hides all that the origins have there. */
+  wholeGrainChance: number;
+  /** A step of the volumes works towards a longer chain of origins. */
+  chainChance: number;
+  /** The gateways change a grain at the moment when upkeep proposes an entry for it. */
+  raceChance: number;
   stateDelayMsMax: number;
   transferAfterMs: number;
 }
@@ -53,5 +59,27 @@ export function drawDials(prng: Prng): Dials {
     rewriteEveryMs: maybe(0.6, 5, 100),
     stateDelayMsMax: prng.pick([1, 20, 150]),
     transferAfterMs: prng.pick([0, 300, 3000]),
+    wholeGrainChance: prng.pick([0, 0.3, 0.9]),
+    chainChance: prng.pick([0, 0.5, 0.9]),
+    raceChance: prng.pick([0, 0.5, 1]),
   };
 }
+
+/**
+ * A run in which chains of clones, upkeep and the gateways meet all the time. Under the usual
+ * faults a shard is unavailable for most of a run, and commits too little for such races.
+ */
+export const upkeepRaces: Partial<Dials> = {
+  lossChance: 0,
+  crashEveryMs: 1500,
+  restartMsMax: 30,
+  powerCutEveryMs: Number.POSITIVE_INFINITY,
+  membersLostEveryMs: Number.POSITIVE_INFINITY,
+  strandEveryMs: Number.POSITIVE_INFINITY,
+  volumesEveryMs: 50,
+  walkEveryMs: 15,
+  stateDelayMsMax: 20,
+  wholeGrainChance: 0.9,
+  chainChance: 0.9,
+  raceChance: 1,
+};

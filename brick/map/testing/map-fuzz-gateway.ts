@@ -18,12 +18,14 @@ import {
   encodeMapWrite,
   type MapReply,
 } from "../messages/map-messages.ts";
+import type { Dials } from "./map-fuzz-dials.ts";
 import type { ShardHistory } from "./map-history.ts";
 
 export const fuzzGrains = 10;
 const inFlightMax = 8;
 
 export interface FuzzWorld {
+  readonly dials: Dials;
   readonly histories: readonly ShardHistory[];
   /** The primary as a gateway knows it, which may be out of date. */
   primaryOf(shard: number): { brick: BrickNumber; view: number };
@@ -160,16 +162,27 @@ export class FuzzGateway {
     }
   }
 
+  /** Changes this grain now, if the gateway may. */
+  change(shard: number, grain: number): void {
+    if (!this.#stopped && this.issuing && this.#fenced.has(shard)) this.#issueAt(shard, grain);
+  }
+
   #issue(shard: number): void {
     const prng = this.#prng;
-    if (prng.chance(0.3)) {
-      this.#issueGroup(shard);
+    if (prng.chance(0.3)) this.#issueGroup(shard);
+    else this.#issueAt(shard, shard * grainsPerShardRun + prng.between(0, fuzzGrains - 1));
+  }
+
+  #issueAt(shard: number, grain: number): void {
+    const prng = this.#prng;
+    if (prng.chance(this.#world.dials.wholeGrainChance)) {
+      const isUnmap = prng.chance(0.5);
+      this.#beginGroup(shard, [this.#part(grain, 0, sectorsPerGrain, isUnmap)]);
       return;
     }
     const base = shard * grainsPerShardRun;
     const writes = ["write", "write", "write", "write", "write"] as const;
     const kind = prng.pick([...writes, "refer", "part", "run"] as const);
-    const grain = base + prng.between(0, fuzzGrains - 1);
     const runLength = Math.min(prng.between(1, 4), base + fuzzGrains - grain);
     const grains = Array.from({ length: kind === "run" ? runLength : 1 }, (_, at) => grain + at);
     if (grains.some((wanted) => this.#busy.has(wanted))) return;
@@ -227,9 +240,20 @@ export class FuzzGateway {
     for (let at = 0; at < fuzzGrains; at += 1) {
       if (prng.chance(0.4)) grains.push(shard * grainsPerShardRun + at);
     }
-    if (grains.length === 0 || grains.some((wanted) => this.#busy.has(wanted))) return;
+    if (grains.length === 0) return;
     const owedFrom = prng.chance(0.2) ? prng.between(0, grains.length - 1) : grains.length;
-    const parts = grains.map((grain, at) => this.#part(grain, at >= owedFrom));
+    const parts = grains.map((grain, at) => {
+      const firstSector = prng.between(0, 12) * 4;
+      const sectorCount = prng.pick([1, 4, 16, sectorsPerGrain - firstSector]);
+      const part = this.#part(grain, firstSector, sectorCount, prng.chance(0.25));
+      return { ...part, isHandoff: at >= owedFrom };
+    });
+    this.#beginGroup(shard, parts);
+  }
+
+  #beginGroup(shard: number, parts: readonly GroupPart[]): void {
+    const grains = parts.map(({ grain }) => grain);
+    if (grains.some((wanted) => this.#busy.has(wanted))) return;
     const sequence = this.#next[shard]!;
     this.#next[shard] = sequence + 1;
     const { branch, epoch } = this;
@@ -244,13 +268,10 @@ export class FuzzGateway {
     });
   }
 
-  #part(grain: number, isHandoff: boolean): GroupPart {
-    const prng = this.#prng;
-    const firstSector = prng.between(0, 12) * 4;
-    const sectorCount = prng.pick([1, 4, 16, sectorsPerGrain - firstSector]);
-    const chunk = { chunkSector: 0, chunkSectors: sectorCount };
-    const where = { grain, grainCount: 0 as const, firstSector, sectorCount, ...chunk, isHandoff };
-    if (prng.chance(0.25)) return { ...where, key: null, holders: [] };
+  #part(grain: number, firstSector: number, sectorCount: number, isUnmap: boolean): GroupPart {
+    const chunk = { chunkSector: 0, chunkSectors: sectorCount, isHandoff: false };
+    const where = { grain, grainCount: 0 as const, firstSector, sectorCount, ...chunk };
+    if (isUnmap) return { ...where, key: null, holders: [] };
     return { ...where, key: chunkKey(this.#bytes(1)), holders: [1, 2] };
   }
 

@@ -33,6 +33,15 @@ export class FuzzGateways {
     return this.#gateways.every(({ idle, superseded }) => idle || superseded);
   }
 
+  /**
+   * Upkeep has just proposed an entry for this grain. The entry is in flight for about a
+   * millisecond, so random changes would hardly ever meet it.
+   */
+  race(shard: number, grain: number): void {
+    if (!this.#prng.chance(this.#fuzz.dials.raceChance)) return;
+    for (const gateway of this.#gateways) gateway.change(shard, grain);
+  }
+
   stopIssuing(): void {
     for (const gateway of this.#gateways) gateway.issuing = false;
   }

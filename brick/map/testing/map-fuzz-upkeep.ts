@@ -32,21 +32,30 @@ export class FuzzUpkeep {
     this.#prng = prng;
   }
 
-  async walk(replica: Replica, { fates }: ShardHistory): Promise<void> {
+  async walk(
+    replica: Replica,
+    { fates }: ShardHistory,
+    proposed: (grain: number) => void,
+  ): Promise<void> {
     if (this.#walking.has(replica.shard)) return;
     this.#walking.add(replica.shard);
-    await fates.walk(replica, this.#unread, this.#host, this.#prng);
+    await fates.walk(replica, this.#unread, this.#host, this.#prng, proposed);
     this.#walking.delete(replica.shard);
   }
 
-  /** Puts everything that one record names into one new chunk. */
-  rewrite(replica: Replica, history: ShardHistory, written: readonly number[], tag: number): void {
-    if (!isLeadConfirmed(replica)) return;
+  /** Puts everything that one record names into one new chunk. Returns its grain; null: none. */
+  rewrite(
+    replica: Replica,
+    history: ShardHistory,
+    written: readonly number[],
+    tag: number,
+  ): number | null {
+    if (!isLeadConfirmed(replica)) return null;
     const entries = recordsOf(replica).filter(({ branch, value }) => {
       const isContent = isPastBranch(branch) || written.includes(branch);
       return isContent && value.extents.some(hasChunk);
     });
-    if (entries.length === 0) return;
+    if (entries.length === 0) return null;
     const { branch, grain, generation, value, bytes } = this.#prng.pick(entries);
     const runs = value.extents.filter(hasChunk);
     const { firstSector } = runs[0]!;
@@ -56,6 +65,7 @@ export class FuzzUpkeep {
     history.noteRewrite(key, firstSector, runs);
     const place = { branch, generation, grain, record: bytes, firstSector, sectorCount, runs };
     proposeRewrite(replica, { ...place, key, holders: [1], keyDomain: undefined }, 0, () => {});
+    return grain;
   }
 }
 

@@ -71,16 +71,39 @@ export class FuzzVolumes {
     return this.#state().snapshots;
   }
 
-  step(): void {
+  step(chainChance: number): void {
     this.#endCuts();
+    if (this.#prng.chance(chainChance)) {
+      this.#extendChain();
+      return;
+    }
+    const volume = this.#prng.pick(this.volumes);
+    const snapshot = this.#snapshots.length > 0 ? this.#prng.pick(this.#snapshots) : undefined;
     const actions = [
-      ...Array.from({ length: 8 }, () => () => this.#snapshot()),
-      ...Array.from({ length: 4 }, () => () => this.#deleteSnapshot()),
-      ...Array.from({ length: 2 }, () => () => this.#clone()),
-      () => this.#rollBack(),
-      () => this.#deleteVolume(),
+      ...Array.from({ length: 8 }, () => () => this.#snapshot(volume)),
+      ...Array.from({ length: 4 }, () => () => snapshot && this.#deleteSnapshot(snapshot)),
+      ...Array.from({ length: 2 }, () => () => snapshot && this.#clone(snapshot)),
+      () => snapshot && this.#rollBack(volume, snapshot),
+      () => this.#deleteVolume(volume),
     ];
     this.#prng.pick(actions)();
+  }
+
+  /**
+   * Takes a snapshot of the last volume, or rolls the volume back to it. Most of these snapshots
+   * are then deleted, so that only a clone reads the old branch. The others keep the data of
+   * farther origins, which a wrong gap would show.
+   */
+  #extendChain(): void {
+    const volume = this.volumes.at(-1)!;
+    const snapshot = this.#snapshots.findLast((taken) => pointOf(taken).branch === volume.branch);
+    if (snapshot === undefined) {
+      this.#snapshot(volume);
+      return;
+    }
+    this.#rollBack(volume, snapshot);
+    if (this.#snapshots.length < 3) return;
+    this.#deleteSnapshot(this.#prng.chance(0.2) ? this.#snapshots[0]! : snapshot);
   }
 
   #endCuts(): void {
@@ -98,9 +121,8 @@ export class FuzzVolumes {
     }
   }
 
-  #snapshot(): void {
+  #snapshot(volume: VolumeRecord): void {
     const { cuts, volumes } = this.#state();
-    const volume = this.#prng.pick(this.volumes);
     if (this.#snapshots.length >= snapshotsMax || this.cutting(volume.branch) > 0) return;
     const id = `snapshot-${this.#idNext}`;
     this.#idNext += 1;
@@ -109,17 +131,14 @@ export class FuzzVolumes {
     this.#change({ volumes: { ...volumes, [volume.name]: next }, cuts: { ...cuts, [id]: cut } });
   }
 
-  #deleteSnapshot(): void {
-    if (this.#snapshots.length === 0) return;
-    const deleted = this.#prng.pick(this.#snapshots);
+  #deleteSnapshot(deleted: SnapshotRecord): void {
     this.#change({ snapshots: this.#snapshots.filter((snapshot) => snapshot !== deleted) });
     this.counts.deleted += 1;
   }
 
   /** A volume whose data are a snapshot's, until it is written. */
-  #begin(volume: VolumeRecord): boolean {
-    if (this.#snapshots.length === 0) return false;
-    const from = pointOf(this.#prng.pick(this.#snapshots));
+  #begin(volume: VolumeRecord, snapshot: SnapshotRecord): void {
+    const from = pointOf(snapshot);
     const { branchNext: branch, volumes } = this.#state();
     const { generation, origins } = from;
     const begun = {
@@ -129,26 +148,25 @@ export class FuzzVolumes {
     };
     const changed = { ...volumes, [volume.name]: { ...volume, ...begun } };
     this.#change({ volumes: changed, branchNext: branch + 1 });
-    return true;
   }
 
-  #clone(): void {
+  #clone(snapshot: SnapshotRecord): void {
     const name = `clone-${this.#idNext}`;
     if (this.volumes.length >= volumesMax) return;
     const uuid = String(this.#idNext).padStart(32, "0");
-    if (!this.#begin({ ...this.volumes[0]!, name, uuid })) return;
+    this.#begin({ ...this.volumes[0]!, name, uuid }, snapshot);
     this.#idNext += 1;
     this.counts.clones += 1;
   }
 
-  #rollBack(): void {
-    if (this.#begin(this.#prng.pick(this.volumes))) this.counts.rollbacks += 1;
+  #rollBack(volume: VolumeRecord, snapshot: SnapshotRecord): void {
+    this.#begin(volume, snapshot);
+    this.counts.rollbacks += 1;
   }
 
   /** A volume goes with its snapshots. Clones live on. */
-  #deleteVolume(): void {
+  #deleteVolume({ name, uuid }: VolumeRecord): void {
     if (this.volumes.length === 1) return;
-    const { name, uuid } = this.#prng.pick(this.volumes);
     const { [name]: _, ...volumes } = this.#state().volumes;
     const snapshots = this.#snapshots.filter((snapshot) => snapshot.volumes[uuid] === undefined);
     this.#change({ volumes, snapshots });

@@ -17,8 +17,7 @@ import {
 import type { Prng } from "../../host/prng.ts";
 import type { BrickNumber } from "../../sizes.ts";
 import type { MapService } from "../map-service-io.ts";
-import type { Entry } from "../messages/entry.ts";
-import { isComplete } from "../replica/replica.ts";
+import { changesOf, type Entry } from "../messages/entry.ts";
 import type { Replica } from "../replica/replica-state.ts";
 import { ChunkFates } from "./chunk-fates.ts";
 import { type FuzzBrick, openBrick } from "./map-fuzz-brick.ts";
@@ -64,10 +63,10 @@ export class MapFuzz implements FuzzWorld {
   #faults = true;
   #ended = false;
 
-  constructor(seed: number) {
+  constructor(seed: number, fixedDials: Partial<Dials> = {}) {
     this.world = new SimWorld(seed);
     this.#prng = this.world.prng.fork();
-    const dials = drawDials(this.#prng.fork());
+    const dials = { ...drawDials(this.#prng.fork()), ...fixedDials };
     this.dials = dials;
     this.histories = Array.from(
       { length: dials.shards },
@@ -317,7 +316,9 @@ export class MapFuzz implements FuzzWorld {
 
   #walk(shard: number): void {
     this.#atPrimary(shard, (node, replica) => {
-      node.upkeep.walk(replica, this.histories[shard]!);
+      node.upkeep.walk(replica, this.histories[shard]!, (grain) =>
+        this.#gateways.race(shard, grain),
+      );
     });
   }
 
@@ -326,7 +327,8 @@ export class MapFuzz implements FuzzWorld {
       this.tag.next += 1;
       const written = node.state.volumes;
       const branches = Object.values(written).map(({ branch }) => branch);
-      node.upkeep.rewrite(replica, this.histories[shard]!, branches, this.tag.next);
+      const grain = node.upkeep.rewrite(replica, this.histories[shard]!, branches, this.tag.next);
+      if (grain !== null) this.#gateways.race(shard, grain);
     });
   }
 
@@ -336,13 +338,22 @@ export class MapFuzz implements FuzzWorld {
     for (const [shard, history] of this.histories.entries()) {
       for (const brick of this.#bricks()) {
         const replica = this.#replica(brick, shard);
-        if (replica === undefined || !isComplete(replica) || replica.isMergingLogs) continue;
-        const { commitOp } = replica.facts;
-        const known = readers.filter((points) =>
-          points.every((point) => history.cutOf(point)! <= commitOp),
-        );
+        if (replica === undefined) continue;
+        const known = history.readersKnownTo(replica, readers);
         history.examineReaders(replica, known, shard * grainsPerShardRun, fuzzGrains);
       }
+    }
+  }
+
+  /**
+   * What all readers find in the grains that the entry has changed. The next write would cover a
+   * wrong result, most often before a look-up has seen it.
+   */
+  #examineChange(replica: Replica, entry: Entry): void {
+    const history = this.histories[replica.shard]!;
+    const known = history.readersKnownTo(replica, this.volumes.readers());
+    for (const { grain, grainCount } of changesOf(entry)) {
+      history.examineReaders(replica, known, grain, Math.min(fuzzGrains, Math.max(1, grainCount)));
     }
   }
 
@@ -426,7 +437,7 @@ export class MapFuzz implements FuzzWorld {
       this.#gateways.attach(this.#prng.pick(this.volumes.volumes));
     });
     const anyShard = () => this.#prng.between(0, dials.shards - 1);
-    every(dials.volumesEveryMs, () => this.volumes.step());
+    every(dials.volumesEveryMs, () => this.volumes.step(dials.chainChance));
     every(dials.walkEveryMs, () => this.#walk(anyShard()));
     every(dials.rewriteEveryMs, () => this.#rewrite(anyShard()));
     every(examineEveryMs, () => this.#examineSnapshots());
@@ -563,6 +574,7 @@ export class MapFuzz implements FuzzWorld {
   /** Checks that every brick of the view has the chunk at the first commit. */
   #committed(replica: Replica, entry: Entry): void {
     const first = this.histories[replica.shard]!.commit(replica, entry);
+    if (first) this.#examineChange(replica, entry);
     if (!first || entry.inlineBytes === 0) return;
     check.equal(replica.role.is, "primary", "somebody else has committed before the primary");
     for (const brick of [...replica.view!.members, ...replica.view!.candidates]) {

@@ -8,6 +8,7 @@ import { sectorsPerGrain } from "../../sizes.ts";
 import { changesOf, type Entry } from "../messages/entry.ts";
 import type { MapChange } from "../messages/group.ts";
 import { readThrough } from "../replica/read-points.ts";
+import { isComplete } from "../replica/replica.ts";
 import type { Replica } from "../replica/replica-state.ts";
 import { isLeadConfirmed } from "../replica/upkeep-changes.ts";
 import { type Extent, hasChunk, isZeros, mappedSectors } from "../table/grain.ts";
@@ -287,6 +288,14 @@ export class ShardHistory {
           check.ok(mayDiffer && !isEmpty, `${who} has not changed`);
       }
     }
+  }
+
+  /** The readers whose snapshots the replica has committed; none unless it is complete. */
+  readersKnownTo(replica: Replica, readers: readonly (readonly Point[])[]): (readonly Point[])[] {
+    if (!isComplete(replica) || replica.isMergingLogs) return [];
+    const isKnown = (point: Point) =>
+      point.generation === liveGeneration || this.cutOf(point)! <= replica.facts.commitOp;
+    return readers.filter((points) => points.every(isKnown));
   }
 
   /** Checks what readers find in a complete replica that has committed their snapshots. */

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { MapScene } from "../../../test/sim/rules/testing/map-scene.ts";
 import { ownBranch } from "../../cluster/branch-numbers.ts";
 import type { TableEntry } from "../../map/table/cached-records.ts";
 import { branch, type MapCluster, replicaOf } from "../../map/testing/map-cluster.ts";
@@ -106,4 +107,31 @@ test("a snapshot that the state lacks may look past a clone's newest data", asyn
   cluster.volumes = { clone: known };
   assert.deepEqual(await collect(cluster), { runs: 0, records: 1 });
   assert.equal(recordsOf(cluster).filter((record) => record.branch === branch).length, 0);
+});
+
+test("an unmap in a clone holds while a nearer origin's unmap is being dropped", async () => {
+  const scene = await MapScene.begin();
+  await scene.put(0, "first");
+  await cut(scene, 2);
+  clone(scene, 2, 2);
+  scene.branch = 2;
+  await scene.fence(8);
+  await scene.put(0, null);
+  await scene.fence(8, 2);
+  // A clone of the clone replaces it, and covers what was unmapped with data of its own.
+  const origins = [{ branch: 2, generation: 2 }, ...pointsAt(2)];
+  scene.volumes = { ...scene.volumes, clone: { ...scene.volumes.clone!, branch: 3, origins } };
+  scene.branchNext = 4;
+  scene.tell();
+  scene.branch = 3;
+  await scene.fence(9);
+  await scene.put(0, "last");
+  scene.hold(2, 1);
+  assert.deepEqual(await collect(scene), { runs: 0, records: 1 });
+  const unmap = scene.post(0, null);
+  await scene.run();
+  scene.hold(2, 1, false);
+  await scene.run();
+  assert.deepEqual(unmap.statuses, ["ok"]);
+  assert.equal(await scene.at(0), null);
 });

@@ -174,6 +174,7 @@ export class MapScene extends MapCluster {
 
   #named({ epoch = this.epoch, sequence, lowWater = 1 }: Numbers) {
     const { view } = this.shard;
+    const { branch } = this;
     if (sequence === undefined) this.sequence += 1;
     return { shard: 0, view, branch, epoch, sequence: sequence ?? this.sequence, lowWater };
   }
