@@ -98,6 +98,33 @@ test("Reads: all that come during a round share the next", () => {
   assert.equal(server.effects.filter((effect) => effect.type === "readConfirmed").length, 100);
 });
 
+test("Reads: a round goes to voters only, and learners get heartbeats however busy it is", () => {
+  const server = new Server({ voters: [1, 2], learners: [3, 4] });
+  server.lead();
+  server.flush();
+  server.acknowledge(2, 2);
+  const { term } = server.raft;
+  const heartbeats = new Map<number, number>();
+  const reply = {
+    type: "heartbeatReply",
+    term,
+    lastIndex: 2,
+    agreedIndex: 2,
+    healing: false,
+  } as const;
+  server.receive(2, { ...reply, round: 1 });
+  for (let id = 1; id <= 30; id += 1) {
+    server.give({ type: "read", id });
+    server.wait(timing.heartbeatMs / 10);
+    for (const { to, message } of server.take()) {
+      if (message.type !== "heartbeat") continue;
+      heartbeats.set(to, (heartbeats.get(to) ?? 0) + 1);
+      server.receive(to, { ...reply, round: message.round });
+    }
+  }
+  assert.deepEqual(Object.fromEntries(heartbeats), { 2: 30, 3: 3, 4: 3 });
+});
+
 test("Reads: a leader deposed rejects what waits", () => {
   const server = new Server({});
   server.lead();

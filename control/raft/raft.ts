@@ -6,7 +6,7 @@ import { leaveIfNoVoter, takeMembershipChange } from "./membership.ts";
 import { flushOutbox, send, takePersisted } from "./outbox.ts";
 import { configurationOf, type Leader, mayStand, type Raft } from "./raft-state.ts";
 import type { RaftEffect, RaftEvent, RaftMessage, RejectFault } from "./raft-types.ts";
-import { beginRound, confirmReads, takeRead } from "./read-index.ts";
+import { beginRound, confirmReads, sendHeartbeats, takeRead } from "./read-index.ts";
 import * as repair from "./repair.ts";
 import * as replication from "./replication.ts";
 import { becomeFollower, isSticky } from "./roles.ts";
@@ -223,6 +223,7 @@ function heartbeat(raft: Raft, leader: Leader): void {
   transfer.continueTransfer(raft, leader);
   // A read may just have begun a round, which is a heartbeat as well.
   if (raft.nowMs - leader.roundAtMs >= raft.timing.heartbeatMs / 2) beginRound(raft, leader);
+  sendHeartbeats(raft, leader, configurationOf(raft).learners);
 }
 
 /** Ends each step of a leader, after committed entries were applied. */

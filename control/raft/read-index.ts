@@ -1,3 +1,4 @@
+import type { BrickNumber } from "../../brick/sizes.ts";
 import { quorumValue } from "./configuration.ts";
 import { send } from "./outbox.ts";
 import { configurationOf, type Leader, type Raft } from "./raft-state.ts";
@@ -23,11 +24,21 @@ export function takeRead(raft: Raft, id: number): void {
   if (role.confirmedRound === role.round) beginRound(raft, role);
 }
 
+/**
+ * Only voters can confirm a round, so learners are left out. Every keepalive of every brick begins
+ * one: with learners, the messages would grow with the square of the number of bricks.
+ */
 export function beginRound(raft: Raft, leader: Leader): void {
   leader.round += 1;
   leader.roundAtMs = raft.nowMs;
-  for (const peer of leader.peers.values()) {
-    send(raft.outbox, peer.brick, {
+  sendHeartbeats(raft, leader, configurationOf(raft).voters);
+}
+
+export function sendHeartbeats(raft: Raft, leader: Leader, to: readonly BrickNumber[]): void {
+  for (const brick of to) {
+    const peer = leader.peers.get(brick);
+    if (peer === undefined) continue;
+    send(raft.outbox, brick, {
       type: "heartbeat",
       term: raft.term,
       round: leader.round,
