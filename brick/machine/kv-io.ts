@@ -63,7 +63,9 @@ export async function openRealKv(
   const options = {
     createIfMissing: true,
     cacheSize: kvCacheBytes,
-    cacheIndexAndFilterBlocks: true,
+    // Filters and block indexes stay in memory, beside the cache. Inside it they push each other
+    // out from about 230 GiB of data on: at 1 TiB a look-up then read 30 KiB instead of 5.
+    cacheIndexAndFilterBlocks: false,
     filterPolicy: `bloomfilter:${kvBloomBitsPerKey}`,
     blockSize: kvBlockBytes,
     compaction: "level",
