@@ -539,6 +539,11 @@ export function volumeByUuid({ volumes }: ClusterState, uuid: string): VolumeRec
   return index.get(uuid);
 }
 
+/** The volume in use, or the deleted one that can still be restored. */
+export function keptVolume(state: ClusterState, uuid: string): VolumeRecord | undefined {
+  return volumeByUuid(state, uuid) ?? state.deleted[uuid];
+}
+
 export function snapshotById({ snapshots }: ClusterState, id: string): SnapshotRecord | undefined {
   return snapshots.find((snapshot) => snapshot.id === id);
 }

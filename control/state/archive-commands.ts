@@ -9,7 +9,7 @@ import {
   brickOf,
   type ClusterState,
   isRemoved,
-  keptVolumes,
+  keptVolume,
   snapshotById,
   volumeByUuid,
 } from "../../brick/cluster/cluster-state.ts";
@@ -275,7 +275,7 @@ function withRepository(state: ClusterState, repository: RepositoryRecord): Clus
 }
 
 function nameOf(state: ClusterState, uuid: string): string {
-  return keptVolumes(state).find((volume) => volume.uuid === uuid)?.name ?? uuid;
+  return keptVolume(state, uuid)?.name ?? uuid;
 }
 
 function noRepository(state: ClusterState, id: string): Applied {

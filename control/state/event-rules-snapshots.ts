@@ -1,5 +1,6 @@
 import {
   type ClusterState,
+  keptVolume,
   snapshotById,
   volumeByUuid,
 } from "../../brick/cluster/cluster-state.ts";
@@ -78,7 +79,7 @@ export function snapshotEvents(
 }
 
 export function volumesText(state: ClusterState, uuids: readonly string[]): string {
-  const nameOf = (uuid: string) => (volumeByUuid(state, uuid) ?? state.deleted[uuid])?.name ?? uuid;
+  const nameOf = (uuid: string) => keptVolume(state, uuid)?.name ?? uuid;
   const names = uuids.map(nameOf).sort();
   return `${names.length === 1 ? "volume" : "volumes"} ${listText(names)}`;
 }

@@ -211,7 +211,8 @@ export function initiatorSummaries(state: ClusterState): InitiatorSummary[] {
   for (const { name, access } of volumes) {
     for (const [initiator, { lun }] of Object.entries(access)) {
       const allowed = volumesByInitiator.get(initiator) ?? [];
-      volumesByInitiator.set(initiator, [...allowed, { name, lun: lun ?? -1 }]);
+      allowed.push({ name, lun: lun ?? -1 });
+      volumesByInitiator.set(initiator, allowed);
     }
   }
   return Object.values(state.initiators)

@@ -1,7 +1,7 @@
 import {
   type ClusterState,
   type JournalRecord,
-  keptVolumes,
+  keptVolume,
   type SnapshotRecord,
   shardsOfFamily,
 } from "../../../brick/cluster/cluster-state.ts";
@@ -49,7 +49,7 @@ export class PastBytes {
   }
 
   #areCounted(uuids: readonly string[]): boolean {
-    const volumes = keptVolumes(this.#state).filter(({ uuid }) => uuids.includes(uuid));
+    const volumes = uuids.flatMap((uuid) => keptVolume(this.#state, uuid) ?? []);
     return volumes.every(({ family }) =>
       shardsOfFamily(this.#state, family).every((shard) => this.#shards.has(shard)),
     );

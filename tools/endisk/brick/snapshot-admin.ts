@@ -2,6 +2,7 @@ import {
   type SnapshotRecord,
   snapshotById,
   type VolumeRecord,
+  volumeByUuid,
   volumeNamed,
 } from "../../../brick/cluster/cluster-state.ts";
 import { type KeepRule, keepText } from "../../../brick/cluster/keep-rule.ts";
@@ -363,11 +364,10 @@ export class SnapshotAdmin implements SnapshotBackend {
   }
 
   #namesOf(uuids: readonly string[]): string[] {
-    const { volumes, deleted } = this.#deps.node.control.state();
-    const names = new Map(Object.values(volumes).map(({ uuid, name }) => [uuid, name]));
-    return uuids
-      .map((uuid) => names.get(uuid) ?? `${deleted[uuid]?.name ?? uuid} (deleted)`)
-      .sort();
+    const state = this.#deps.node.control.state();
+    const nameOf = (uuid: string) =>
+      volumeByUuid(state, uuid)?.name ?? `${state.deleted[uuid]?.name ?? uuid} (deleted)`;
+    return uuids.map(nameOf).sort();
   }
 }
 

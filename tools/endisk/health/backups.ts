@@ -20,22 +20,31 @@ type Stats = ReadonlyMap<number, BrickStats>;
 
 const notCounted = progressOf(0, 0, 0);
 
+/** A volume and a repository, by their ids. */
+interface Pair {
+  readonly uuid: string;
+  readonly repository: string;
+}
+
+const pairKey = ({ uuid, repository }: Pair) => `${uuid} ${repository}`;
+
+function byPair<Item extends Pair>(items: readonly Item[]): Map<string, Item> {
+  return new Map(items.map((item) => [pairKey(item), item]));
+}
+
 /** How each volume in use is backed up to each repository that has to do with it. */
 export function backupsOf(state: ClusterState, stats: Stats): BackupSummary[] {
-  const runs = Object.values(state.archiveRuns);
-  const pairs = new Map<string, { uuid: string; repository: string }>();
-  for (const { uuids, repository } of [...state.archiveSchedules, ...runs]) {
-    for (const uuid of uuids) pairs.set(`${uuid} ${repository}`, { uuid, repository });
-  }
-  for (const { uuid, repository } of state.archived) {
-    pairs.set(`${uuid} ${repository}`, { uuid, repository });
-  }
-  const backups = [...pairs.values()].flatMap(({ uuid, repository }): BackupSummary[] => {
+  const ofEachVolume = <Group extends { uuids: readonly string[] }>(group: Group) =>
+    group.uuids.map((uuid) => ({ ...group, uuid }));
+  const runs = byPair(Object.values(state.archiveRuns).flatMap(ofEachVolume));
+  const newest = byPair(state.archived);
+  const scheduled = byPair(state.archiveSchedules.flatMap(ofEachVolume));
+  const pairs = new Map<string, Pair>([...scheduled, ...runs, ...newest]);
+  const backups = [...pairs].flatMap(([pair, { uuid, repository }]): BackupSummary[] => {
     const volume = volumeByUuid(state, uuid);
     if (volume === undefined) return [];
-    const isTheirs = (one: { readonly repository: string }) => one.repository === repository;
-    const last = state.archived.find((one) => isTheirs(one) && one.uuid === uuid);
-    const run = runs.find((one) => isTheirs(one) && one.uuids.includes(uuid));
+    const last = newest.get(pair);
+    const run = runs.get(pair);
     const stuck = run === undefined ? null : obstacleOf(state, run);
     return [
       {
@@ -64,11 +73,12 @@ export interface OldBackup {
 
 /** Scheduled volumes whose last good backup is older than twice the time between two. */
 export function oldBackups(state: ClusterState, wallMs: number): OldBackup[] {
+  const newest = byPair(state.archived);
   return state.archiveSchedules.flatMap(({ uuids, repository: id, everyMs, setMs }) => {
     const repository = repositoryById(state, id)!;
     return uuids.flatMap((uuid) => {
       const volume = volumeByUuid(state, uuid);
-      const last = state.archived.find((one) => one.uuid === uuid && one.repository === id);
+      const last = newest.get(pairKey({ uuid, repository: id }));
       const sinceMs = last?.takenMs ?? setMs;
       if (volume === undefined || wallMs - sinceMs <= 2 * everyMs) return [];
       return [{ volume, repository, everyMs, sinceMs, isFirst: last === undefined }];

@@ -16,8 +16,8 @@ export function homeCopyOf(
   { uuid, home, family }: VolumeRecord,
 ): HomeSummary | null {
   if (home === undefined) return null;
-  const all = [...stats.values()];
-  const told = all.flatMap(({ homes }) => homes.filter(({ volume }) => volume === uuid));
+  const all = homeReportsIn(stats);
+  const told = all.byVolume.get(uuid) ?? [];
   const isInAll = (pick: (one: (typeof told)[number]) => readonly number[]) => {
     const found = new Set(told.flatMap(pick));
     return shardsOfFamily(state, family).every((shard) => found.has(shard));
@@ -31,12 +31,34 @@ export function homeCopyOf(
   return { brick: home, complete, progress, waitsFor: complete ? "" : waitsFor(state, home) };
 }
 
+/** What all bricks report about homes. */
+interface HomeReports {
+  readonly byVolume: ReadonlyMap<string, BrickStats["homes"]>;
+  readonly leftBytes: number;
+  readonly bytesPerSecond: number;
+}
+
+/** A listing asks for every volume, and the reports that it has gathered never change. */
+const homeReports = new WeakMap<HealthFacts["stats"], HomeReports>();
+
+function homeReportsIn(stats: HealthFacts["stats"]): HomeReports {
+  let known = homeReports.get(stats);
+  if (known === undefined) {
+    const all = [...stats.values()];
+    const homes = all.flatMap((one) => one.homes);
+    known = {
+      byVolume: Map.groupBy(homes, ({ volume }) => volume),
+      leftBytes: homes.reduce((sum, one) => sum + one.leftBytes, 0),
+      bytesPerSecond: all.reduce((sum, one) => sum + one.homeBytesPerSecond, 0),
+    };
+    homeReports.set(stats, known);
+  }
+  return known;
+}
+
 /** Copies that are made at the same time end at the same time. */
-function speedOf(all: readonly BrickStats[], leftBytes: number): number {
-  const homes = all.flatMap((one) => one.homes);
-  const allLeftBytes = homes.reduce((sum, one) => sum + one.leftBytes, 0);
-  const bytesPerSecond = all.reduce((sum, one) => sum + one.homeBytesPerSecond, 0);
-  return allLeftBytes === 0 ? 0 : (bytesPerSecond * leftBytes) / allLeftBytes;
+function speedOf(all: HomeReports, leftBytes: number): number {
+  return all.leftBytes === 0 ? 0 : (all.bytesPerSecond * leftBytes) / all.leftBytes;
 }
 
 /** Why the home cannot get what it lacks now; "": it can. */

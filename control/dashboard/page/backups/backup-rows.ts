@@ -20,13 +20,15 @@ export function backupRows(
   schedules: readonly ArchiveScheduleView[],
   now: Date,
 ): BackupRow[] {
+  const backupsOf = Map.groupBy(backups, ({ volume }) => volume);
+  const scheduleOf = new Map(
+    schedules.flatMap((one) => one.volumes.map((volume) => [`${volume} ${one.repository}`, one])),
+  );
   return volumes.flatMap((volume): BackupRow[] => {
-    const own = backups.filter((one) => one.volume === volume);
-    if (own.length === 0) return [{ volume, backup: null, isOld: false }];
+    const own = backupsOf.get(volume);
+    if (own === undefined) return [{ volume, backup: null, isOld: false }];
     return own.map((backup) => {
-      const schedule = schedules.find(
-        (one) => one.repository === backup.repository && one.volumes.includes(volume),
-      );
+      const schedule = scheduleOf.get(`${volume} ${backup.repository}`);
       return { volume, backup, isOld: isOld(backup, schedule, now) };
     });
   });

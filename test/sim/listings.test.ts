@@ -1,0 +1,41 @@
+import assert from "node:assert/strict";
+import { Session } from "node:inspector/promises";
+import { test } from "node:test";
+
+/**
+ * A listing runs on the brick's only thread, so one that goes through all volumes for each snapshot
+ * stops a large cluster. Work is counted in function calls, which V8 counts exactly.
+ */
+
+const session = new Session();
+session.connect();
+await session.post("Profiler.enable");
+await session.post("Profiler.startPreciseCoverage", { callCount: true });
+// V8 counts only in code that it compiles from here on.
+const { listings, manyThings } = await import("./testing/many-things.ts");
+
+async function callsSinceLastTime(): Promise<number> {
+  const { result } = await session.post("Profiler.takePreciseCoverage");
+  return result
+    .filter(({ url }) => url.startsWith("file:") && !url.includes("node_modules"))
+    .flatMap(({ functions }) => functions)
+    .reduce((sum, { ranges }) => sum + ranges[0]!.count, 0);
+}
+
+async function callsFor(volumeCount: number): Promise<Map<string, number>> {
+  const calls = new Map<string, number>();
+  for (const [name, list] of listings(manyThings(volumeCount))) {
+    await callsSinceLastTime();
+    assert.ok((await list()).ok, name);
+    calls.set(name, await callsSinceLastTime());
+  }
+  return calls;
+}
+
+test("the work of every listing grows only in step with volumes, snapshots and backups", async () => {
+  const [few, many] = [await callsFor(100), await callsFor(400)];
+  assert.ok(few.size >= 20 && many.get("SnapshotList")! > 3 * few.get("SnapshotList")!);
+  const steep = [...few].filter(([name, calls]) => many.get(name)! > 5 * calls);
+  const found = steep.map(([name, calls]) => `${name}: ${calls} calls, then ${many.get(name)}`);
+  assert.deepEqual(found, []);
+});

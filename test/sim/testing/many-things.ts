@@ -1,0 +1,125 @@
+import type { ClusterState } from "../../../brick/cluster/cluster-state.ts";
+import { encodeMoments } from "../../../brick/cluster/moments.ts";
+import { messageType } from "../../../brick/rpc/message-types.ts";
+import type { RouteContext } from "../../../control/api/http/route.ts";
+import { routes } from "../../../control/api/http/routes.ts";
+import { memberCalls } from "../../../control/api/member-calls.ts";
+import { defaultTiming } from "../../../control/membership/membership.ts";
+import { emptyEventLog } from "../../../control/state/events.ts";
+import { uuid } from "../../../control/state/testing/test-cluster.ts";
+import { NodeBackend } from "../../../tools/endisk/brick/admin-backend.ts";
+import { NodeWatch } from "../../../tools/endisk/brick/cluster-watch.ts";
+import { stats, wallMs, wellState } from "../../../tools/endisk/health/testing/well-facts.ts";
+import type { BrickNode } from "../../../tools/endisk/node/brick-node.ts";
+import type { BrickStats } from "../../../tools/endisk/node/brick-stats.ts";
+
+/** A cluster with many of everything, and all the ways to list it. No brick has to run. */
+
+const snapshotsPerVolume = 5;
+const repository = uuid(1);
+const host = "iqn.2026-11.example:host";
+const keep = { daily: 7 };
+
+/** Each volume has a home, a host, snapshots, a journal, both schedules, a backup and a run. */
+export function manyThings(volumeCount: number): ClusterState {
+  const state = wellState();
+  const volumes = Array.from({ length: volumeCount }, (_, at) => {
+    const names = { name: `v${at}`, uuid: uuid(1000 + at), branch: at + 1, family: at + 1 };
+    return { ...state.volumes.disk0!, ...names, home: 1, access: { [host]: { lun: null } } };
+  });
+  const byUuid = <Value>(make: (volume: (typeof volumes)[number]) => Value) =>
+    Object.fromEntries(volumes.map((volume) => [volume.uuid, make(volume)]));
+  const snapshots = volumes.flatMap(({ uuid: volume, branch, sizeBytes }) =>
+    Array.from({ length: snapshotsPerVolume }, (_, at) => ({
+      id: uuid(1e6 + branch * snapshotsPerVolume + at),
+      name: `s${at}`,
+      scheduled: true,
+      takenMs: wallMs - at,
+      lockedUntilMs: 0,
+      volumes: { [volume]: { branch, generation: at + 2, origins: [], sizeBytes } },
+    })),
+  );
+  const moments = encodeMoments([{ generation: 9, clusterS: 1, wallS: 1 }]);
+  const place = { name: "away", id: repository, address: "/srv", endpoint: "", region: "" };
+  const key = { isEncrypted: false, isConfirmed: true, keyDomain: 1, keyCheck: "", sealed: "" };
+  const times = { setMs: 1, begunMs: 1, takenMs: 1, everyMs: 60_000 };
+  return {
+    ...state,
+    volumes: Object.fromEntries(volumes.map((volume) => [volume.name, volume])),
+    initiators: { [host]: { name: host, chap: null } },
+    snapshots,
+    schedules: volumes.map(({ uuid }) => ({ uuids: [uuid], keep, ...times })),
+    journals: byUuid(({ branch, sizeBytes }) => {
+      const lines = [{ branch, origins: [], sizeBytes, moments }];
+      return { windowMs: 3_600_000, everyMs: 10_000, lines };
+    }),
+    repositories: {
+      away: { ...place, ...key, rateBytes: 0, brick: 0, tendedMs: 1, damagedCount: 0 },
+    },
+    archiveSchedules: volumes.map(({ uuid }) => ({ uuids: [uuid], repository, keep, ...times })),
+    archived: volumes.map(({ uuid }) => ({ uuid, repository, snapshot: "", score: "", ...times })),
+    archiveRuns: byUuid(({ uuid }) => {
+      const run = { id: uuid, repository, snapshot: "", uuids: [uuid], scheduled: true };
+      return { ...run, ...times, fault: "", faultSinceMs: 0 };
+    }),
+  };
+}
+
+/** What the brick that leads all shards reports. */
+function statsOf({ volumes, shards }: ClusterState): BrickStats {
+  const all = Object.values(volumes);
+  const counted = [...shards.keys()];
+  return {
+    ...stats,
+    mapped: all.map(({ branch }) => [branch, 1]),
+    homes: all.map(({ uuid }) => {
+      return { volume: uuid, doneBytes: 1, leftBytes: 1, counted, complete: [] };
+    }),
+    past: {
+      shards: counted,
+      branches: all.map(({ branch }) => ({ branch, bytes: 1, momentBytes: 1, snapshotBytes: [] })),
+    },
+  };
+}
+
+function nodeWith(state: ClusterState): BrickNode {
+  const reports = [statsOf(state), stats].map((report) =>
+    Buffer.from(JSON.stringify({ version: 1, ...report })),
+  );
+  const call = (to: number, type: number, _body: [], _ms: number, done: (reply: object) => void) =>
+    done({ ok: type === messageType.brickStats, body: reports[to === 1 ? 0 : 1] });
+  const control = {
+    state: () => state,
+    refresh: async () => true,
+    events: () => emptyEventLog,
+    leader: () => 1,
+    leaseValid: () => true,
+    timing: defaultTiming,
+  };
+  const clock = { nowMs: () => 0, wallMs: () => wallMs };
+  return { number: 1, control, calls: { call }, host: { clock } } as unknown as BrickNode;
+}
+
+type Listing = () => Promise<{ readonly ok: boolean }>;
+
+/** By name: the routes that only look and need no field, and the listings of the command line. */
+export function listings(state: ClusterState): Map<string, Listing> {
+  const node = nodeWith(state);
+  const backend = new NodeBackend(node);
+  const accounts = { now: () => state.accounts, certificate: () => null };
+  const caller = { role: "look", session: null };
+  const parts = { backend, accounts, caller, brick: 1, build: "", wallMs: () => wallMs };
+  const found = new Map<string, Listing>();
+  for (const { method, path, role, input, act } of routes) {
+    const fields = input.safeParse({});
+    if (method !== "GET" || role === null || !fields.success) continue;
+    if (path === "/v1/certificate") continue;
+    const context = () => ({ ...parts, watch: new NodeWatch(node) }) as unknown as RouteContext;
+    found.set(path, () => act(context(), fields.data as never));
+  }
+  const names = ["Status", "VolumeList", "SnapshotList", "Backups", "InitiatorList"] as const;
+  for (const name of names) {
+    found.set(name, () => memberCalls[name].act(backend, { volume: "" } as never, Buffer.alloc));
+  }
+  return found;
+}
