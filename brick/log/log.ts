@@ -21,6 +21,8 @@ export interface LogRecord extends BatchRecord {
   readonly claim: Claim;
   /** Records with the same number are never reordered, for instance those of one shard. */
   readonly stream: number;
+  /** No host waits for it: it is a copy that repair makes, for instance. */
+  readonly isBackground?: boolean;
   /**
    * Runs once, when the record is durable at `location`, or with null if it was refused for lack of
    * space or given up. Records finish in append order, except that control records may pass waiting
@@ -73,6 +75,8 @@ export class Log {
   readonly flushLatency = new LatencyHistogram();
   readonly stages: StageTimes;
   queuedBytes = 0;
+  /** The part of `queuedBytes` that is in background records. */
+  backgroundBytes = 0;
   /** Called after the records' callbacks of each commit, in the same turn. */
   onCommitted: () => void = () => {};
   readonly #host: Host;
@@ -118,7 +122,7 @@ export class Log {
     assert(record.bodyBytes <= this.#segments.bodyBytesMax, "the record is too long for the log");
     if (this.#queue.length === 0) this.#queuedSinceMs = this.stages.since(stage.writeQueue);
     this.#queue.push(record);
-    this.queuedBytes += record.bodyBytes;
+    this.#countQueued(record, 1);
     this.#wake();
   }
 
@@ -131,7 +135,7 @@ export class Log {
     this.#queue = waiting.filter((record) => record.stream !== stream);
     this.#queueAt = 0;
     for (const record of given) {
-      this.queuedBytes -= record.bodyBytes;
+      this.#countQueued(record, -1);
       record.done(null);
     }
     return true;
@@ -141,6 +145,11 @@ export class Log {
   idle(): Promise<void> {
     if (!this.#isCommitting && this.#queue.length === 0) return Promise.resolve();
     return new Promise((resolve) => this.#idleWaiters.push(resolve));
+  }
+
+  #countQueued({ bodyBytes, isBackground }: LogRecord, sign: 1 | -1): void {
+    this.queuedBytes += sign * bodyBytes;
+    if (isBackground === true) this.backgroundBytes += sign * bodyBytes;
   }
 
   #wake(): void {
@@ -187,7 +196,7 @@ export class Log {
       }
       records.push(record);
       this.#queueAt += 1;
-      this.queuedBytes -= record.bodyBytes;
+      this.#countQueued(record, -1);
     }
     if (this.#queueAt === this.#queue.length) {
       this.#queue = [];
@@ -221,7 +230,7 @@ export class Log {
         bytes = bytesAfter;
       } else this.counters.refused += 1;
       records.push(record);
-      this.queuedBytes -= bodyBytes;
+      this.#countQueued(record, -1);
     }
     this.#queue = left;
     this.#queueAt = 0;

@@ -216,7 +216,7 @@ export class MapLog implements StoreParticipant {
 
   #journal(
     shard: number,
-    { parts, inline, control }: Parameters<ReplicaEffects["journal"]>[1],
+    { parts, inline, control, isBackground = false }: Parameters<ReplicaEffects["journal"]>[1],
     done: (isDurable: boolean) => void,
   ): void {
     const chunk =
@@ -240,7 +240,8 @@ export class MapLog implements StoreParticipant {
     const claim = control ? "control" : "reserve";
     // Gateways read small chunks from the primary, which is mostly on their own brick.
     const isRead = this.#replicas.get(shard)?.role.is !== "backup";
-    this.#store!.journal.append(parts, chunk, logged, { claim, stream: streamOf(shard), isRead });
+    const stream = streamOf(shard);
+    this.#store!.journal.append(parts, chunk, logged, { claim, stream, isRead, isBackground });
   }
 
   /** Removes the records of tables that replicas have dropped, some at a time. */

@@ -20,6 +20,7 @@ interface CheckpointDeps {
   readonly segments: SegmentTable;
   readonly indexSpace: IndexSpace;
   readonly participants: readonly StoreParticipant[];
+  readonly scrub: Pick<StoreParticipant, "collect">;
   readonly memory: MemoryParts;
   readonly counters: { checkpoints: number };
 }
@@ -112,7 +113,7 @@ export class Checkpoints {
 
   /** Writes the state as of now, although encoding it takes several turns. */
   #begin(place: LogPlace): void {
-    const { log, index, segments, participants, counters } = this.#deps;
+    const { log, index, segments, participants, scrub, counters } = this.#deps;
     this.#isRequested = false;
     this.#isInProgress = true;
     const logBytes = log.counters.writtenBytes;
@@ -120,7 +121,7 @@ export class Checkpoints {
     const head = { key: checkpointKvKey, value: encodeCheckpoint({ ...place, ...totals }) };
     const number = this.#lastNumber + 1;
     const rows = changedRows(segments, place);
-    const changes = [index.collect(), ...participants.map((participant) => participant.collect())];
+    const changes = [index, scrub, ...participants].map((part) => part.collect());
     this.#encodeChanges(
       inTurn([...changes, rows.map(rowChange), checkpointNumberChanges(number), [head]]),
       new BatchEncoder(),

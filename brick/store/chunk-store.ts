@@ -45,14 +45,14 @@ export class ChunkStore {
   /**
    * Stores a chunk, whose key the caller has computed or checked. `done` never runs before `put`
    * returns; afterwards the bytes are no longer needed. `isRead` says that parts of the chunk will
-   * probably be read on this brick.
+   * probably be read on this brick. `isBackground`: see LogRecord.
    */
   put(
     key: Buffer,
     data: Buffer | readonly Buffer[],
     origin: ChunkOrigin,
     done: PutDone,
-    { isRead = false }: { isRead?: boolean } = {},
+    { isRead = false, isBackground = false }: { isRead?: boolean; isBackground?: boolean } = {},
   ): void {
     const { log, segments, index, stamps, counters } = this.#deps;
     counters.puts += 1;
@@ -87,7 +87,7 @@ export class ChunkStore {
     this.#deps.cachePolicy.addLarge(lengthBytes);
     const chunk: RecordChunk = { key, offsetBytes: 0, lengthBytes, origin };
     const record = { type: recordType.chunk, parts, bodyBytes: lengthBytes, chunk } as const;
-    this.appendRecord({ ...record, claim: "ordinary", stream: 0 }, (location) => {
+    this.appendRecord({ ...record, claim: "ordinary", stream: 0, isBackground }, (location) => {
       written?.(location);
       if (location !== null) done({ ok: true, deduplicated: false });
       else done({ ok: false, fault: { code: "no_space" } });
@@ -101,7 +101,7 @@ export class ChunkStore {
    * the record is durable.
    */
   appendRecord(record: Omit<LogRecord, "done">, done: LogRecord["done"]): void {
-    const { type, parts, bodyBytes, chunk, claim, stream } = record;
+    const { type, parts, bodyBytes, chunk, claim, stream, isBackground = false } = record;
     const name = chunk === null ? "" : keyName(chunk.key);
     const isNew = chunk !== null && !this.#pending.has(name);
     const pending = isNew ? this.#pending.add(name, parts, chunk) : null;
@@ -112,6 +112,7 @@ export class ChunkStore {
       chunk,
       claim,
       stream,
+      isBackground,
       done: (location) => {
         if (chunk !== null && location !== null) this.#indexChunk(name, chunk, location);
         done(location);

@@ -24,8 +24,9 @@ export class Journal {
 
   /**
    * Appends a record. With `chunk` its body holds a chunk, which is indexed once durable. `done`
-   * runs when the record is durable, or with false if there was no space. `stream`: see LogRecord.
-   * `isRead` says that the chunk will probably be read on this brick.
+   * runs when the record is durable, or with false if there was no space. `stream` and
+   * `isBackground`: see LogRecord. `isRead` says that the chunk will probably be read on this
+   * brick.
    */
   append(
     parts: readonly Buffer[],
@@ -35,14 +36,15 @@ export class Journal {
       claim = "ordinary",
       stream = 0,
       isRead = true,
-    }: { claim?: Claim; stream?: number; isRead?: boolean } = {},
+      isBackground = false,
+    }: { claim?: Claim; stream?: number; isRead?: boolean; isBackground?: boolean } = {},
   ): void {
     const { counters, cachePolicy, chunks } = this.#deps;
     counters.mapRecords += 1;
     let bodyBytes = 0;
     for (const part of parts) bodyBytes += part.length;
     cachePolicy.add(bodyBytes, isRead);
-    const record = { type: recordType.map, parts, bodyBytes, chunk, claim, stream };
+    const record = { type: recordType.map, parts, bodyBytes, chunk, claim, stream, isBackground };
     chunks.appendRecord(record, (location) => done(location !== null, location));
   }
 

@@ -169,13 +169,15 @@ export class Store {
       if (!this.#closed) this.#checkpoints.beginPostponed();
     });
     const indexSpace = this.#indexSpace;
+    const reads = new ChunkReads(index, files, counters);
+    const logParts = { clock, segments: segments.table, files, index, kv, log };
+    const scrub = new Scrub(clock, identity, logParts, reads);
     this.#checkpoints = new Checkpoints(
-      { clock, log, index, segments: segments.table, indexSpace, participants, memory, counters },
+      { ...logParts, indexSpace, participants, scrub, memory, counters },
       opened.lastCheckpoint,
     );
     const stamps = new Stamps(segmentBytes, slotBytesFor(capacityBytes, memory.stampBytes));
     this.stamps = stamps;
-    const reads = new ChunkReads(index, files, counters);
     const outboardFile = new OutboardFile(host.disk, segmentBytes, () => !this.isFileSystemFull);
     const shared = { log, segments, index, stamps, counters };
     const cachePolicy = new PageCachePolicy();
@@ -190,7 +192,6 @@ export class Store {
       earlyOutboards: new EarlyOutboards(clock, outboardFile),
     });
     this.journal = new Journal({ ...shared, cachePolicy, chunks: this.chunks });
-    const parts = { clock, segments: segments.table, files, index, kv, log, reads, stamps };
     this.upkeep = new StoreUpkeep({
       ...shared,
       superblock,
@@ -199,8 +200,8 @@ export class Store {
       kv,
       indexSpace,
       checkpoints: this.#checkpoints,
-      cleaner: new SegmentCleaner(identity, { ...parts, outboardFile }),
-      scrub: new Scrub(clock, identity, parts, reads),
+      cleaner: new SegmentCleaner(identity, { ...logParts, reads, stamps, outboardFile }),
+      scrub,
     });
     log.onCommitted = () => this.#afterCommit();
     this.#learning = new FilterLearning(clock, index);
@@ -236,9 +237,14 @@ export class Store {
     await this.#copies.write(this.superblock);
   }
 
-  /** Bytes waiting for the log. Above 0 there is foreground work in progress. */
+  /** Bytes waiting for the log. */
   get queuedBytes(): number {
     return this.#log.queuedBytes;
+  }
+
+  /** No record waits for the log, apart from those that no host waits for. */
+  get isQuiet(): boolean {
+    return this.#log.queuedBytes === this.#log.backgroundBytes;
   }
 
   space(): StoreSpace {

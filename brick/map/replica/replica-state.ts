@@ -47,12 +47,17 @@ export interface ReplicaEffects {
   /**
    * Appends a record to the log. `inline` is the entry whose chunk is the last part. `control`
    * marks the small records without which a shard could not change hands: they have room when
-   * others wait. `done` tells whether the record is durable, or was abandoned. Records of one shard
-   * stay in order.
+   * others wait. `isBackground`: no host waits for it. `done` tells whether the record is durable,
+   * or was abandoned. Records of one shard stay in order.
    */
   journal(
     shard: number,
-    record: { parts: readonly Buffer[]; inline: Entry | null; control: boolean },
+    record: {
+      parts: readonly Buffer[];
+      inline: Entry | null;
+      control: boolean;
+      isBackground?: boolean;
+    },
     done: (isDurable: boolean) => void,
   ): void;
   /** Whether records wait for room in the log. */

@@ -120,7 +120,9 @@ export function journalEntry(
   const inline = withInline ? entry : null;
   const parts = withInline ? [entryTag, head, entry.inline!] : [entryTag, head];
   // Without room for a fence, no other gateway could take over the volume.
-  effects.journal(replica.shard, { parts, inline, control: entry.kind === "fence" }, done);
+  const control = entry.kind === "fence";
+  const isBackground = entry.kind === "rehint";
+  effects.journal(replica.shard, { parts, inline, control, isBackground }, done);
 }
 
 /** Logs the facts. Pending entries up to `acceptedTo` count as accepted in the view `accepted`. */

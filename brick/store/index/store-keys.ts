@@ -23,6 +23,9 @@ import { readUint64, writeUint64 } from "../../memory/uint64.ts";
  *   last log position[8], live chunk bytes[8], bytes written[4], CRC-32[4]
  *
  * Each of the last checkpoints. Key: 0x03 0x03, number[8], counted from 1. No value.
+ *
+ * The scrub's position. Key: 0x03 0x04. Value, 16 bytes:
+ *   version[1] = 1, zero[3], segment[4], segment epoch[4], offset in the segment[4]
  */
 export const kvPrefix = { chunk: 1, map: 2, store: 3 } as const;
 
@@ -202,5 +205,33 @@ export function decodeSegmentRow(key: Buffer, value: Buffer): SegmentRow | null 
     lastPosition: readUint64(value, 8),
     liveBytes: readUint64(value, 16),
     writtenBytes: value.readUInt32BE(24),
+  };
+}
+
+export const scrubKvKey = Buffer.from([kvPrefix.store, 4]);
+const scrubPositionBytes = 16;
+
+/** The place in the log from which the scrub goes on. */
+export type ScrubPosition = Pick<RecordLocation, "segment" | "epoch" | "offsetBytes">;
+
+export function encodeScrubPosition({ segment, epoch, offsetBytes }: ScrubPosition): Buffer {
+  const out = pooledZeros(scrubPositionBytes);
+  out[0] = 1;
+  let at = out.writeUInt32BE(segment, 4);
+  at = out.writeUInt32BE(epoch, at);
+  at = out.writeUInt32BE(offsetBytes, at);
+  assert(at === scrubPositionBytes);
+  return out;
+}
+
+/** Without a value that can be read, the scrub starts at the beginning of the log. */
+export function decodeScrubPosition(value: Buffer | undefined): ScrubPosition {
+  if (value?.length !== scrubPositionBytes || value[0] !== 1) {
+    return { segment: 0, epoch: 0, offsetBytes: 0 };
+  }
+  return {
+    segment: value.readUInt32BE(4),
+    epoch: value.readUInt32BE(8),
+    offsetBytes: value.readUInt32BE(12),
   };
 }

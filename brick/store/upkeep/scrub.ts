@@ -1,5 +1,5 @@
 import { chunkKey, keyEquals } from "../../chunk/key.ts";
-import { type Clock, DiskError, type DiskFile, type Kv } from "../../host/host.ts";
+import { type Clock, DiskError, type DiskFile, type Kv, type KvChange } from "../../host/host.ts";
 import { keyAfter } from "../../host/kv-key.ts";
 import { ShortTurns } from "../../host/short-turns.ts";
 import { decodeBatch } from "../../log/batch.ts";
@@ -10,7 +10,14 @@ import type { SegmentFiles } from "../../log/segment-files.ts";
 import { SegmentReader } from "../../log/segment-reader.ts";
 import type { SegmentTable } from "../../log/segment-table.ts";
 import type { ChunkIndex } from "../index/chunk-index.ts";
-import { decodeChunkEntry, kvPrefix } from "../index/store-keys.ts";
+import {
+  decodeChunkEntry,
+  decodeScrubPosition,
+  encodeScrubPosition,
+  kvPrefix,
+  type ScrubPosition,
+  scrubKvKey,
+} from "../index/store-keys.ts";
 import type { ChunkReads } from "../reads/chunk-reads.ts";
 
 export interface ScrubStep {
@@ -29,16 +36,19 @@ const indexEntriesPerRead = 1024;
 
 /**
  * Reads the whole log, segment by segment, and checks every chunk against its key. It works in
- * steps, so that the caller sets the pace.
+ * steps, so that the caller sets the pace. A pass takes days, so checkpoints keep its position:
+ * otherwise a brick that restarts often would never check the end of its log.
  */
 export class Scrub {
   readonly #identity: LogIdentity;
   readonly #deps: { segments: SegmentTable; files: SegmentFiles; index: ChunkIndex; kv: Kv };
   readonly #reads: ChunkReads;
   readonly #turns: ShortTurns;
-  #segment = 0;
-  #epoch = 0;
-  #atBytes = 0;
+  #segment: number;
+  #epoch: number;
+  #atBytes: number;
+  /** Where the last step ended. All damage before it is noted in the index. */
+  #checkedTo: ScrubPosition;
 
   constructor(
     clock: Clock,
@@ -50,6 +60,15 @@ export class Scrub {
     this.#deps = deps;
     this.#reads = reads;
     this.#turns = new ShortTurns(clock);
+    this.#checkedTo = decodeScrubPosition(deps.kv.get(scrubKvKey));
+    this.#segment = this.#checkedTo.segment;
+    this.#epoch = this.#checkedTo.epoch;
+    this.#atBytes = this.#checkedTo.offsetBytes;
+  }
+
+  /** The position, for a checkpoint. */
+  collect(): KvChange[] {
+    return [{ key: scrubKvKey, value: encodeScrubPosition(this.#checkedTo) }];
   }
 
   /** Examines about `budgetBytes`. Only one step at a time. */
@@ -88,6 +107,7 @@ export class Scrub {
       }
     }
     await this.#findDamagedEntries(step);
+    this.#checkedTo = { segment: this.#segment, epoch: this.#epoch, offsetBytes: this.#atBytes };
     return step;
   }
 

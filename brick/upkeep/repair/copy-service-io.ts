@@ -3,6 +3,7 @@ import type { Host } from "../../host/host.ts";
 import type { Calls } from "../../rpc/calls.ts";
 import { messageType } from "../../rpc/message-types.ts";
 import type { Store } from "../../store/store.ts";
+import type { PutResult } from "../../store/store-options.ts";
 import { CopyBudget, type CopyRates, copyRatesDefault, copyUrgencies } from "./copy-budget.ts";
 import { type CopyRequest, decodeChunkCopy, encodeChunkCopyReply } from "./copy-messages.ts";
 import { fetchChunk } from "./fetch-chunk.ts";
@@ -90,7 +91,7 @@ export class CopyService {
         continue;
       }
       const { urgency } = next.request;
-      const waitMs = this.#budget.waitMs(nowMs, urgency, store.queuedBytes === 0);
+      const waitMs = this.#budget.waitMs(nowMs, urgency, store.isQuiet);
       if (waitMs > 0) {
         this.#pumping = true;
         host.clock.after(waitMs, () => this.#pump());
@@ -113,12 +114,11 @@ export class CopyService {
       const bytes = await fetchChunk(calls, key, source);
       if (typeof bytes === "string") continue;
       const origin = { branch: 0, grain: 0, firstSector: 0, sequence: 0 };
-      return new Promise((resolve) => {
-        store.chunks.put(key, bytes, origin, (result) => {
-          if (!result.ok) resolve(null);
-          else resolve(result.deduplicated ? 0 : bytes.length);
-        });
+      const result = await new Promise<PutResult>((resolve) => {
+        store.chunks.put(key, bytes, origin, resolve, { isBackground: true });
       });
+      if (!result.ok) return null;
+      return result.deduplicated ? 0 : bytes.length;
     }
     return null;
   }

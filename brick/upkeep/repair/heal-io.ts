@@ -45,12 +45,14 @@ export class Heal {
   readonly #queue = new Map<string, { key: Buffer; atMs: number }>();
   /** Steps that may still use the store. */
   readonly #running = new Set<Promise<number | null>>();
+  #scrubSavedMs: number;
   #isHealing = false;
   #closed = false;
 
   constructor(deps: HealDeps) {
     this.#deps = deps;
     this.#options = { ...healOptionsDefault, ...deps.options };
+    this.#scrubSavedMs = deps.host.clock.nowMs();
     const { store, calls } = deps;
     store.chunks.onDamaged = (key) => this.noteDamaged(key);
     for (const key of store.damagedAtOpen) this.noteDamaged(key);
@@ -149,6 +151,11 @@ export class Heal {
     } catch (error) {
       if (!(error instanceof DiskError)) host.crash(error);
       host.log(`scrub: ${error.message}`);
+    }
+    // A brick that takes no writes makes no checkpoints by itself.
+    if (host.clock.nowMs() - this.#scrubSavedMs >= this.#options.scrubSaveEveryMs) {
+      this.#scrubSavedMs = host.clock.nowMs();
+      store.checkpoint();
     }
     return 1000 / scrubStepsPerSecond;
   }

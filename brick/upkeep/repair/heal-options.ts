@@ -11,6 +11,8 @@ export interface HealOptions {
   readonly scrubPeriodMs: number;
   readonly scrubBytesPerSecondMin: number;
   readonly scrubBytesPerSecondMax: number;
+  /** After a crash, the scrub repeats at most this much of its work. */
+  readonly scrubSaveEveryMs: number;
 }
 
 export const healOptionsDefault: HealOptions = {
@@ -20,6 +22,7 @@ export const healOptionsDefault: HealOptions = {
   scrubPeriodMs: 7 * 24 * 3_600_000,
   scrubBytesPerSecondMin: 1 * MiB,
   scrubBytesPerSecondMax: 16 * MiB,
+  scrubSaveEveryMs: 600_000,
 };
 
 /** The scrub's speed for a log of this size. */

@@ -43,10 +43,10 @@ export class DamageScene {
   #startFailure: unknown = null;
   #volumeCount = 0;
 
-  constructor(seed: number) {
+  constructor(seed: number, heal: Partial<HealOptions> = healOptions) {
     this.#prng = new Prng(seed + 7000);
     const sizes = { bricks: 3, shardCount: 4, volumeBytes, copies: 2, gcEveryMs: 3000 };
-    this.cluster = new SimCluster({ seed, ...sizes, healOptions });
+    this.cluster = new SimCluster({ seed, ...sizes, healOptions: heal });
     this.cluster.onStartFailure = (_brick, error) => {
       this.#startFailure = error;
     };
