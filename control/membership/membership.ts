@@ -32,7 +32,14 @@ export interface MembershipTiming {
   readonly clockDriftPercent: number;
   /** `down` for this long is `failed`. */
   readonly permanentAfterMs: number;
+  /**
+   * How long a shard waits for a replica that is down before it copies its older records to another
+   * brick. Longer than a server's reboot, which would otherwise copy the whole map in vain.
+   * Meanwhile these records have one replica less (docs/failures.md).
+   */
   readonly transferAfterMs: number;
+  /** Replicas move for speed or balance only after their reason has lasted this long. */
+  readonly stableAfterMs: number;
   /** Least time between the starts of two garbage collection epochs. */
   readonly gcEveryMs: number;
   /** The same while a brick with garbage is short of space. */
@@ -45,7 +52,8 @@ export const defaultTiming: MembershipTiming = {
   missedRounds: 3,
   clockDriftPercent: 5,
   permanentAfterMs: 24 * 3600 * 1000,
-  transferAfterMs: 60_000,
+  transferAfterMs: 15 * 60_000,
+  stableAfterMs: 60_000,
   gcEveryMs: 300_000,
   gcUrgentEveryMs: 500,
 };
@@ -357,7 +365,7 @@ export function shardReports(tracker: BrickTracker, state: ClusterState): Map<nu
 }
 
 /**
- * Volumes served by the same brick for `transferAfterMs`, restarts included. Map records are not
+ * Volumes served by the same brick for `stableAfterMs`, restarts included. Map records are not
  * moved to a gateway that took over from a brick which may soon be back.
  */
 export function findStableVolumes(
@@ -373,13 +381,13 @@ export function findStableVolumes(
   for (const [uuid, { brick }] of Object.entries(state.attachments)) {
     const known = served.get(uuid);
     if (known === undefined) served.set(uuid, { brick, sinceMs: nowMs });
-    else if (nowMs - known.sinceMs >= timing.transferAfterMs) stable.add(uuid);
+    else if (nowMs - known.sinceMs >= timing.stableAfterMs) stable.add(uuid);
   }
   return stable;
 }
 
 /**
- * Whether the cluster has been quiescent for `transferAfterMs`. Has to be called for every plan.
+ * Whether the cluster has been quiescent for `stableAfterMs`. Has to be called for every plan.
  */
 export function hasLongBeenQuiescent(
   tracker: BrickTracker,
@@ -394,7 +402,7 @@ export function hasLongBeenQuiescent(
   );
   return (
     tracker.quiescence !== null &&
-    nowMs - tracker.quiescence.sinceMs >= tracker.timing.transferAfterMs
+    nowMs - tracker.quiescence.sinceMs >= tracker.timing.stableAfterMs
   );
 }
 

@@ -52,6 +52,17 @@ test("a stand-in for a down brick logs new ops at once, and older ones later", (
   cluster.assertWhole();
 });
 
+test("a stand-in gets older ops at once when the brick that is down is drained", () => {
+  const cluster = model(3, 8);
+  writeAll(cluster);
+  cluster.down(1);
+  cluster.plan();
+  cluster.ok({ type: "drainBrick", number: 1, drain: true });
+  cluster.plan();
+  const growing = cluster.state.shards.filter(({ candidates }) => candidates.length > 0);
+  assert.ok(growing.length > 0 && growing.every(({ transfer }) => transfer));
+});
+
 test("a returning brick joins beside its stand-in, catches up and replaces it", () => {
   const cluster = model(3, 8);
   const before = cluster.state.shards.map((shard) => shard.members);

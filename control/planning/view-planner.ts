@@ -42,11 +42,11 @@ export interface PlanInput {
   /** What the replicas of each shard reported on its present view. */
   readonly reports: ReadonlyMap<number, ShardReport>;
   /**
-   * Uuids of volumes that the same brick has served for `transferAfterMs`, as far as this leader
+   * Uuids of volumes that the same brick has served for `stableAfterMs`, as far as this leader
    * knows.
    */
   readonly stableVolumes: ReadonlySet<string>;
-  /** The cluster has been quiescent (quiescence.ts) for `transferAfterMs`. */
+  /** The cluster has been quiescent (quiescence.ts) for `stableAfterMs`. */
   readonly quiescent: boolean;
 }
 
@@ -423,7 +423,8 @@ function isTransferDue(
     const record = brickOf(state, brick);
     // It is back, and joins as soon as it is heard.
     if (isReachable(record)) return !input.heard.has(brick);
-    return record?.status === "down" || record?.status === "draining";
+    // A brick that drains gives its replica up even if it returns.
+    return record?.status === "down";
   });
   if (!absent) return true;
   return shard.shortSinceMs > 0 && input.nowMs - shard.shortSinceMs >= input.transferAfterMs;

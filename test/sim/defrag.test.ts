@@ -135,7 +135,10 @@ for (const encrypt of [false, true]) {
 }
 
 test("grains stay as they are while the volume's home is away: it has only the old chunks", async () => {
-  const scene = new AgedScene(8, { bricks: 4, timing: { transferAfterMs: 2_000 } });
+  const scene = new AgedScene(8, {
+    bricks: 4,
+    timing: { transferAfterMs: 2_000, stableAfterMs: 2_000 },
+  });
   const { cluster } = scene;
   await cluster.create();
   const home = 4;

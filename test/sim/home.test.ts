@@ -11,14 +11,14 @@ import { RescueScene } from "./testing/rescue-scene.ts";
 
 /** A volume with a home: that brick's disk alone gives it back (brick/cluster/homes.ts). */
 
-const transferAfterMs = 1_000;
+const timing = { transferAfterMs: 1_000, stableAfterMs: 1_000 };
 const completeMsMax = 300_000;
 
 class HomeScene extends RescueScene {
   readonly home = 4;
 
   constructor(seed: number, options: Partial<ConstructorParameters<typeof RescueScene>[1]> = {}) {
-    super(seed, { bricks: 4, copies: 2, timing: { transferAfterMs }, ...options });
+    super(seed, { bricks: 4, copies: 2, timing, ...options });
   }
 
   get state() {
@@ -107,7 +107,7 @@ test("a new home fetches what was written before, and surplus copies go elsewher
 });
 
 test("a home that was away for long learns what was unmapped meanwhile", async () => {
-  const scene = new RepairScene(42, { timing: { transferAfterMs } });
+  const scene = new RepairScene(42, { timing });
   await scene.begin();
   const { cluster } = scene;
   const home = 4;

@@ -5,9 +5,11 @@ import { brickOf, isReachable } from "../../brick/cluster/cluster-state.ts";
 import { Prng } from "../../brick/host/prng.ts";
 import { messageType } from "../../brick/rpc/message-types.ts";
 import { type BrickNumber, grainBytes, KiB, MiB } from "../../brick/sizes.ts";
-import { copyBurstBytes } from "../../brick/upkeep/repair/copy-budget.ts";
+import { copyBurstBytes, copyRatesDefault } from "../../brick/upkeep/repair/copy-budget.ts";
 import { decodeChunkCopy } from "../../brick/upkeep/repair/copy-messages.ts";
 import { copiesInFlightMax } from "../../brick/upkeep/repair/repair-io.ts";
+import { defaultTiming } from "../../control/membership/membership.ts";
+import { brickModel } from "./scaling/scaling-run.ts";
 import { RepairScene } from "./testing/repair-scene.ts";
 
 /** A plausible speed for disks and for the link between two bricks. */
@@ -77,6 +79,37 @@ test("while a lost brick's data is copied, writes take at most twice as long", a
   assert.ok(before.length > 1000 && during.length > 200, `${before.length}, ${during.length}`);
   const [p99Before, p99During] = [percentile(before, 0.99), percentile(during, 0.99)];
   assert.ok(p99During <= 2 * p99Before, `p99 ${p99Before} ms before, ${p99During} ms during`);
+});
+
+test("without hosts, repair's own writes do not hold it down to its floor", async () => {
+  const scene = new RepairScene(25, { bricks: 3, disk: brickModel.disk });
+  const { cluster } = scene;
+  const { world } = cluster;
+  Object.assign(world.network.defaults, brickModel.link);
+  await scene.begin();
+  await scene.fill(1, 400);
+  await scene.crashForGood(1);
+  await world.runFor(90_000);
+  // The two others get the copies, and log the map entries that name them.
+  await cluster.submit({ type: "brickFailed", number: 1 });
+  await world.runUntil(() => cluster.copiedBytes > 2 * copyBurstBytes);
+  const [fromMs, fromBytes] = [world.clock.nowMs, cluster.copiedBytes];
+  await world.runUntil(() => cluster.copiedBytes > fromBytes + 16 * MiB);
+  const bytesPerSecond = (1000 * (cluster.copiedBytes - fromBytes)) / (world.clock.nowMs - fromMs);
+  assert.ok(bytesPerSecond > 0.7 * copyRatesDefault.ceilingBytesPerSecond, `${bytesPerSecond}`);
+});
+
+test("a reboot of five minutes does not copy the map to another brick", async () => {
+  const scene = new RepairScene(26, { bricks: 3, timing: defaultTiming });
+  await scene.begin();
+  const { shards } = scene.state;
+  const used = [...new Set([...scene.extents()].map(({ replica }) => replica.shard))];
+  await scene.crashForGood(shards[used[0]!]!.members.find((brick) => brick !== 1)!);
+  await scene.cluster.world.runFor(5 * 60_000);
+  for (const number of used) {
+    const { members, candidates, transfer } = scene.state.shards[number]!;
+    assert.deepEqual([members.length, candidates.length, transfer], [1, 1, false]);
+  }
 });
 
 test("no brick receives copies faster than its budget allows", async () => {

@@ -260,8 +260,10 @@ export class SimCluster {
   }
 
   #timing() {
-    const { gcEveryMs, timing } = this.options;
-    if (gcEveryMs === undefined) return timing === undefined ? {} : { timing };
+    const { gcEveryMs } = this.options;
+    // Simulated runs last minutes, and should still see stand-ins get the older records.
+    const timing = { transferAfterMs: 60_000, ...this.options.timing };
+    if (gcEveryMs === undefined) return { timing };
     return {
       timing: { gcEveryMs, gcUrgentEveryMs: gcEveryMs, ...timing },
       gcOptions: { releasedShare: 0, idleMs: 0, markPageRecords: 16, sweepStepChunks: 32 },

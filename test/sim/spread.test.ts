@@ -126,7 +126,7 @@ test("backups spread to six joining bricks under load, and reboots move nothing"
     shardSpan: span,
     volumeBytes: 256 * MiB,
     copies: 2,
-    timing: { transferAfterMs: transferMs },
+    timing: { transferAfterMs: transferMs, stableAfterMs: transferMs },
   });
   const { world } = cluster;
   const state = () => cluster.anyNode()!.control.state();

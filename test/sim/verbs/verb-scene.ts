@@ -46,7 +46,7 @@ export class VerbScene {
   static async begin(seed: number, options: Partial<SimClusterOptions> = {}): Promise<VerbScene> {
     const sizes = { seed, bricks: 3, shardCount: 4, volumeBytes: 128 * MiB, copies: 2 };
     // Stand-ins for a lost brick soon receive the map.
-    const timing = { transferAfterMs: 3_000 };
+    const timing = { transferAfterMs: 3_000, stableAfterMs: 3_000 };
     const scene = new VerbScene({ ...sizes, timing, ...options });
     const { cluster } = scene;
     await cluster.create();
