@@ -232,14 +232,14 @@ export class Control {
    * Resolves true once state() holds everything that was committed before the call; false when no
    * leader answered in time.
    */
-  async refresh(): Promise<boolean> {
+  async refresh(withinMs = refreshTimeoutMs): Promise<boolean> {
     const { clock } = this.#options.host;
     const askedMs = clock.nowMs();
     const before = this.#granted;
     let version: number | null = null;
     this.#sender.nudge();
     for (;;) {
-      const leftMs = askedMs + refreshTimeoutMs - clock.nowMs();
+      const leftMs = askedMs + withinMs - clock.nowMs();
       if (leftMs <= 0) return false;
       await this.#changes.next(leftMs);
       const { sentMs, stateVersion } = this.#granted;

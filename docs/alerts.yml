@@ -47,6 +47,24 @@ groups:
         annotations:
           summary: "no brick leads the control plane"
           action: "check that most voters run and reach each other"
+      - alert: EndiskLinkBroken
+        expr: endisk_links_broken > 0
+        for: 1m
+        labels:
+          severity: warning
+          problem: link_broken
+        annotations:
+          summary: "brick {{ $labels.brick }} reaches {{ $value }} other bricks only through a third"
+          action: "check the network between the bricks that `endisk status` names"
+      - alert: EndiskStarved
+        expr: endisk_starved > 0
+        for: 5m
+        labels:
+          severity: warning
+          problem: brick_starved
+        annotations:
+          summary: "brick {{ $labels.brick }} gets too little processor time"
+          action: "look at the machine's load, CPU limits and swapping"
       - alert: EndiskShardsUnavailable
         expr: max(endisk_shards_unavailable) > 0
         for: 1m

@@ -166,7 +166,8 @@ export function connectionLost(connection: Connection): void {
 function receiveLogin(connection: Connection, pdu: Pdu): void {
   const login = connection.login!;
   if (common.opcode.get(pdu.bhs) === loginRequest.opcode) {
-    performLogin(connection, stepLogin(login, pdu));
+    if (login.requests === 0) beginLogin(connection, pdu);
+    else performLogin(connection, stepLogin(login, pdu));
     return;
   }
   // §6.3: before the first Login Request the connection is just closed, after it a refusal is due.
@@ -182,6 +183,24 @@ function receiveLogin(connection: Connection, pdu: Pdu): void {
     status,
     reason,
     text: Buffer.alloc(0),
+  });
+}
+
+/**
+ * A host often logs in right after it was allowed to, at a portal that has not heard of that yet.
+ * So every login waits for current access rules first, whatever its names: the wait tells a
+ * stranger nothing.
+ */
+function beginLogin(connection: Connection, pdu: Pdu): void {
+  const data = pdu.data.map((part) => Buffer.from(part));
+  // Copied, because the stream uses its buffer again.
+  const request = { ...pdu, bhs: Buffer.from(pdu.bhs), data, lent: false };
+  connection.phase = "verifying";
+  connection.portalGroup.authority.catchUp((isCurrent) => {
+    if (connection.phase === "ended" || connection.closing !== null) return;
+    connection.phase = "login";
+    connection.login!.mayBeBehind = !isCurrent;
+    performLogin(connection, stepLogin(connection.login!, request));
   });
 }
 
@@ -278,13 +297,24 @@ function enterFullFeature(
   }
 }
 
+/** Refusals that rest on the access rules, and that initiators take as final. */
+const finalRefusals: ReadonlySet<number> = new Set([
+  loginStatus.authenticationFailed,
+  loginStatus.notAuthorized,
+  loginStatus.notFound,
+  loginStatus.removed,
+]);
+
 function refuseLogin(
   connection: Connection,
   request: LoginRequest,
   refusal: { status: number; reason: string; text: Buffer },
 ): void {
   const { portalGroup, remote, login } = connection;
-  const { status, reason, text } = refusal;
+  const { text } = refusal;
+  const isInDoubt = login?.mayBeBehind === true && finalRefusals.has(refusal.status);
+  const status = isInDoubt ? loginStatus.serviceUnavailable : refusal.status;
+  const reason = `${refusal.reason}${isInDoubt ? ", by access rules that may be out of date" : ""}`;
   const who = login?.identity?.initiatorName ?? "an initiator";
   const code = status.toString(16).padStart(4, "0");
   portalGroup.metrics?.loginRefused(status);

@@ -27,6 +27,7 @@ export interface PortalOptions {
   /** Random bytes for CHAP challenges; the operating system's by default. */
   secretBytes?: (lengthBytes: number) => Buffer;
   clock?: Clock;
+  onNameShared?: PortalGroup["onNameShared"];
 }
 
 export interface Portal {
@@ -67,6 +68,7 @@ export async function startPortal(options: PortalOptions): Promise<Portal> {
     directory: options.directory,
     authority: options.authority,
     ...(options.connectionLimits !== undefined && { connectionLimits: options.connectionLimits }),
+    ...(options.onNameShared !== undefined && { onNameShared: options.onNameShared }),
     tag: options.tag,
     announce: options.announce,
     clock,

@@ -168,6 +168,10 @@ export interface BrickHealth {
   readonly repairPending: number;
   /** Encrypted volumes whose keys it lacks. */
   readonly keysLacking: number;
+  /** Bricks that are up, but that it does not reach directly (rpc/relay.ts). Sorted. */
+  readonly brokenLinks: readonly BrickNumber[];
+  /** It gets too little processor time (metrics/loop-delay.ts). */
+  readonly isStarved: boolean;
 }
 
 /** An initiator and what it must prove (RFC 7143 §12.1.3, CHAP). */

@@ -9,8 +9,8 @@ import {
   encodeFrameHeader,
   type Frame,
   FrameReader,
+  frameBodyBytesMax,
   frameHeaderBytes,
-  messageBodyBytesMax,
   receiveSlabBytes,
 } from "./frame.ts";
 
@@ -92,7 +92,7 @@ test("frames come back whole, however the stream is cut", () => {
 });
 
 test("the longest body passes, and crosses slabs", () => {
-  const body = Buffer.alloc(messageBodyBytesMax, 5);
+  const body = Buffer.alloc(frameBodyBytesMax, 5);
   assert.ok(body.length > receiveSlabBytes);
   const message = { type: 1, request: 1, reply: false, boot: 1, body: [body] };
   const stream = Buffer.concat([frame(message, 1), frame(message, 1), frame(message, 1)]);
@@ -165,6 +165,6 @@ test("a header with a valid checksum but wrong fields is a fault", () => {
   assert.deepEqual(damaged(36, 1), { code: "frame_reserve" });
   assert.deepEqual(damaged(16, 1), { code: "frame_boot" });
   assert.deepEqual(damaged(24, 1), { code: "frame_too_long", lengthBytes: 2 ** 24 });
-  const tooLong = { ...message, body: [Buffer.alloc(messageBodyBytesMax + 1)] };
+  const tooLong = { ...message, body: [Buffer.alloc(frameBodyBytesMax + 1)] };
   assert.throws(() => frame(tooLong, 1));
 });

@@ -18,7 +18,7 @@ import { KiB, MiB } from "../sizes.ts";
  *         12      2  number of the sending brick
  *         14      2  zero
  *         16      8  boot number of the sender, below 2^53
- *         24      4  body length, at most messageBodyBytesMax
+ *         24      4  body length, at most frameBodyBytesMax
  *         28      4  CRC-32 of the sealed bytes
  *         32      4  sealed bytes, counted from the beginning of the body
  *         36      8  zero
@@ -29,6 +29,9 @@ import { KiB, MiB } from "../sizes.ts";
 export const frameHeaderBytes = 48;
 /** A mebibyte of data and what describes it. */
 export const messageBodyBytesMax = 1 * MiB + 64 * KiB;
+/** A relayed message is this much longer (relay-messages.ts). */
+export const relayHeaderBytes = 24;
+export const frameBodyBytesMax = messageBodyBytesMax + relayHeaderBytes;
 export const keepaliveType = 0;
 export const messageTypeMax = 0xffff;
 
@@ -80,7 +83,7 @@ export function encodeFrameHeader(
     sealedBytes += part.length;
     sealedCrc = crc32(part, sealedCrc);
   }
-  assert(bodyBytes <= messageBodyBytesMax, "the message is too long");
+  assert(bodyBytes <= frameBodyBytesMax, "the message is too long");
   out.writeUInt32BE(frameMagic, at);
   out[at + 4] = version;
   out[at + 5] = message.reply ? replyFlag : 0;
@@ -115,7 +118,7 @@ export function decodeFrameHeader(
   const bootHigh = bytes.readUInt32BE(at + 16);
   if (bootHigh >= 2 ** 21) return { code: "frame_boot" };
   const bodyBytes = bytes.readUInt32BE(at + 24);
-  if (bodyBytes > messageBodyBytesMax) return { code: "frame_too_long", lengthBytes: bodyBytes };
+  if (bodyBytes > frameBodyBytesMax) return { code: "frame_too_long", lengthBytes: bodyBytes };
   const sealedBytes = bytes.readUInt32BE(at + 32);
   if (sealedBytes > bodyBytes) return { code: "frame_sealed", sealedBytes };
   return {

@@ -19,6 +19,9 @@ export const messageType = {
   archiveWork: 9,
   /** archive: read grains of an archive that a volume is being restored from. */
   archiveRead: 10,
+  /** rpc: which links work; another message, on its way around a link that does not. */
+  heartbeat: 11,
+  relayed: 12,
 
   /** map: gateway to primary. */
   mapWrite: 16,

@@ -5,12 +5,7 @@ import { sendQueueBytesMax } from "../memory/memory-budget.ts";
 import type { BrickNumber } from "../sizes.ts";
 import { parseAddress } from "./address.ts";
 import { type CloseReason, Connection } from "./connection-io.ts";
-import {
-  frameHeaderBytes,
-  messageBodyBytes,
-  messageBodyBytesMax,
-  messageTypeMax,
-} from "./frame.ts";
+import { frameBodyBytesMax, frameHeaderBytes, messageBodyBytes, messageTypeMax } from "./frame.ts";
 import { type HandshakeIdentity, refusalTexts } from "./handshake.ts";
 
 /**
@@ -168,7 +163,7 @@ class TcpNetwork implements RealNetwork {
 
   send(to: BrickNumber, message: Message): void {
     const bodyBytes = messageBodyBytes(message);
-    assert(bodyBytes <= messageBodyBytesMax, "the message is too long");
+    assert(bodyBytes <= frameBodyBytesMax, "the message is too long");
     assert(message.type > 0 && message.type <= messageTypeMax, "type 0 is the network's own");
     if (!this.#open) {
       message.release?.();

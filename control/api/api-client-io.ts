@@ -34,6 +34,8 @@ import { unreachedText, whyUnreached } from "./unreached.ts";
 
 /** Time limit of a call. */
 const callDeadlineMsDefault = 10_000;
+/** Calls that take a snapshot, which slow bricks try several times. */
+const snapshotDeadlineMs = 40_000;
 /** Calls for which a brick asks a store on the internet, perhaps often. */
 const storeDeadlineMs = 5 * 60_000;
 /** Calls that read through a whole repository. */
@@ -141,7 +143,7 @@ export class ApiClient {
     name: string,
     volumes: readonly string[],
   ): Promise<AdminReply<SnapshotSummary>> {
-    return this.#call("SnapshotCreate", { id, name, volumes });
+    return this.#call("SnapshotCreate", { id, name, volumes }, snapshotDeadlineMs);
   }
   /** `volume`: "" for all. */
   snapshotList(volume: string): Promise<AdminReply<PastSummary>> {
@@ -169,10 +171,10 @@ export class ApiClient {
     from: PastChoice,
     readOnly: boolean,
   ): Promise<AdminReply<FromPast>> {
-    return this.#call("VolumeClone", { source, name, from, readOnly });
+    return this.#call("VolumeClone", { source, name, from, readOnly }, snapshotDeadlineMs);
   }
   volumeRollback(name: string, to: PastChoice, force: boolean): Promise<AdminReply<FromPast>> {
-    return this.#call("VolumeRollback", { name, to, force });
+    return this.#call("VolumeRollback", { name, to, force }, snapshotDeadlineMs);
   }
   volumeJournal(
     name: string,

@@ -547,11 +547,11 @@ function spaceCommands(state: ClusterState, heard: HeardBrick): Command[] {
 function isHealthWorthNoting(
   state: ClusterState,
   brick: BrickRecord,
-  { corruptChunks, repairPending, keysLacking }: BrickHealth,
+  health: BrickHealth,
 ): boolean {
   const known = brick.health;
-  if (corruptChunks !== known.corruptChunks) return true;
-  if (keysLacking !== known.keysLacking) return true;
+  const { repairPending } = health;
+  if (!isDeepStrictEqual({ ...known, repairPending }, health)) return true;
   if (repairPending > 0 !== known.repairPending > 0) return true;
   const step = Math.max(1, Math.floor(state.shards.length / repairSteps));
   return Math.abs(repairPending - known.repairPending) >= step;

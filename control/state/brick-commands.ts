@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from "node:util";
 import {
   type BrickHealth,
   type BrickRecord,
@@ -20,7 +21,13 @@ import { withoutPort } from "./unit-commands.ts";
 /** Removed bricks count until a new one needs their place. */
 export const bricksMax = 1024;
 /** The health of a brick that has not reported any. */
-export const noHealth: BrickHealth = { corruptChunks: 0, repairPending: 0, keysLacking: 0 };
+export const noHealth: BrickHealth = {
+  corruptChunks: 0,
+  repairPending: 0,
+  keysLacking: 0,
+  brokenLinks: [],
+  isStarved: false,
+};
 const brickNumberMax = 65_535;
 
 /** What a new brick reports, whether it begins the cluster or joins it. */
@@ -342,17 +349,9 @@ export function brickSpace(state: ClusterState, command: CommandOf<"brickSpace">
     brick.capacityBytes === capacityBytes &&
     brick.usedBytes === usedBytes &&
     brick.full === full &&
-    sameHealth(brick.health, health);
+    isDeepStrictEqual(brick.health, health);
   if (same) return refuse(state, "no_change", `brick ${number}: the same space is noted already`);
   return done(withBrick(state, { ...brick, capacityBytes, usedBytes, full, health }));
-}
-
-function sameHealth(known: BrickHealth, said: BrickHealth): boolean {
-  return (
-    said.corruptChunks === known.corruptChunks &&
-    said.repairPending === known.repairPending &&
-    said.keysLacking === known.keysLacking
-  );
 }
 
 export function setVoter(state: ClusterState, command: CommandOf<"setVoter">): Applied {

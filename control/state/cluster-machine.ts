@@ -209,6 +209,9 @@ function dispatch(state: ClusterState, command: Exclude<Command, { type: "initCl
       return access.openVolume(state, command);
     case "allowLoopback":
       return access.allowLoopback(state, command);
+    case "noteSharedName":
+      // Only a command that makes a new state has events.
+      return done({ ...state });
     case "setDiscoveryChap":
       return access.setDiscoveryChap(state, command);
     case "addLoginLink":

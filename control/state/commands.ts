@@ -1,4 +1,5 @@
 import { z } from "zod";
+import { brokenLinksMax } from "../../brick/cluster/broken-links.ts";
 import { rebalanceModes, snapshotKinds } from "../../brick/cluster/cluster-state.ts";
 import { restoreFaultMax } from "../../brick/cluster/restore.ts";
 import { keyDomainMax } from "../../brick/crypt/key-file.ts";
@@ -75,6 +76,8 @@ export const brickHealth = z.object({
   repairPending: counter,
   /** Encrypted volumes whose keys it lacks. */
   keysLacking: counter,
+  brokenLinks: z.array(brickNumber).max(brokenLinksMax).readonly(),
+  isStarved: z.boolean(),
 });
 
 const command = z.discriminatedUnion("type", [
@@ -344,6 +347,13 @@ const command = z.discriminatedUnion("type", [
   z.object({ type: z.literal("allowLoopback"), name }),
   /** null: discovery has no credentials of its own. */
   z.object({ type: z.literal("setDiscoveryChap"), chap: chap.nullable() }),
+  /** A login has ended the same initiator's session from another address. It makes an event. */
+  z.object({
+    type: z.literal("noteSharedName"),
+    initiator: initiatorName,
+    oldAddress: z.string().max(64),
+    newAddress: z.string().max(64),
+  }),
   ...accountCommands,
   ...archiveCommands,
   /** Feature level expect + 1: every brick has said that it knows it. */

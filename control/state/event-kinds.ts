@@ -20,7 +20,10 @@ export const eventKinds = {
     "copies_restored",
     "brick_grown",
     "spare_used",
+    "brick_starved",
+    "brick_recovered",
   ],
+  network: ["link_broken", "link_restored"],
   space: ["space_threshold", "brick_full", "brick_has_room"],
   damage: ["log_damaged", "damage_found", "replica_damaged", "replica_healed"],
   service: ["shards_unavailable", "shards_available"],
@@ -63,6 +66,7 @@ export const eventKinds = {
     "tasks_cleared",
     "sanitize_begun",
     "sanitize_ended",
+    "initiator_name_shared",
   ],
   keys: ["key_missing", "key_found", "key_retired", "key_destroyed"],
   people: [

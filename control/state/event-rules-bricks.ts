@@ -1,3 +1,4 @@
+import { type BrickPair, brokenLinks } from "../../brick/cluster/broken-links.ts";
 import {
   type BrickRecord,
   type ClusterState,
@@ -33,6 +34,7 @@ export function brickEvents(
     if (old === undefined) events.push(joined(brick));
     else events.push(...presenceEvents(old, brick, after), ...spaceEvents(old, brick));
   }
+  events.push(...linkEvents(before, after));
   if (command.type === "dataMoved") events.push(dataMoved(after.bricks[command.number]!));
   if (command.type === "announceBrick" && command.cut && isNewBoot(before, after, command.number)) {
     const text = `brick ${command.number} lost the end of its log: its map replicas count as damaged until another has vouched for them`;
@@ -44,6 +46,24 @@ export function brickEvents(
     events.push({ severity: "info", kind: "cold_start", subject: "cluster", text });
   }
   return events;
+}
+
+function linkEvents(before: ClusterState, after: ClusterState): EventDraft[] {
+  const [were, are] = [brokenLinks(before), brokenLinks(after)];
+  const onlyIn = (some: BrickPair[], others: BrickPair[]) =>
+    some.filter(([a, b]) => !others.some((other) => other[0] === a && other[1] === b));
+  const broken = onlyIn(are, were).map(([a, b]): EventDraft => {
+    const text = `bricks ${a} and ${b} cannot reach each other`;
+    return { severity: "warning", kind: "link_broken", subject: "network", text };
+  });
+  // A link also leaves the list when one of its ends goes down.
+  const restored = onlyIn(were, are)
+    .filter((pair) => pair.every((number) => isReachable(after.bricks[number])))
+    .map(([a, b]): EventDraft => {
+      const text = `bricks ${a} and ${b} reach each other again`;
+      return { severity: "info", kind: "link_restored", subject: "network", text };
+    });
+  return [...broken, ...restored];
 }
 
 function joined({ number, peerAddress, capacityBytes }: BrickRecord): EventDraft {
@@ -132,6 +152,14 @@ function healthEvents(old: BrickRecord, brick: BrickRecord): EventDraft[] {
   if (found > 0) {
     const text = `brick ${number} found ${counted(found, "damaged chunk")}: they are read from other bricks`;
     events.push(onBrick(number, "damage_found", text, "critical"));
+  }
+  if (is.isStarved && !was.isStarved) {
+    const text = `brick ${number} gets too little processor time`;
+    events.push(onBrick(number, "brick_starved", text, "warning"));
+  } else if (was.isStarved && !is.isStarved) {
+    events.push(
+      onBrick(number, "brick_recovered", `brick ${number} gets enough processor time again`),
+    );
   }
   const lacked = was.keysLacking;
   const lacking = is.keysLacking;

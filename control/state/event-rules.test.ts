@@ -162,6 +162,16 @@ test("space: thresholds, full, room again", () => {
   ]);
 });
 
+test("two hosts with one initiator name", () => {
+  const addresses = { oldAddress: "10.0.0.8", newAddress: "10.0.0.9" };
+  const initiator = "iqn.2026-11.example:host";
+  const [event] = said(new TestCluster(1), { type: "noteSharedName", initiator, ...addresses });
+  assert.match(
+    event!,
+    /^initiator_name_shared\/warning: .*:host logged in from 10.0.0.9, .* 10.0.0.8/,
+  );
+});
+
 test("keys that a brick lacks, until it has them", () => {
   const cluster = new TestCluster(1);
   const health = (keysLacking: number): Command => ({
@@ -170,7 +180,7 @@ test("keys that a brick lacks, until it has them", () => {
     capacityBytes: 2 ** 30,
     usedBytes: 0,
     full: false,
-    health: { corruptChunks: 0, repairPending: 0, keysLacking },
+    health: { ...noHealth, keysLacking },
   });
   assert.deepEqual(said(cluster, health(1)), [
     "key_missing/warning: brick 1 lacks the keys of 1 encrypted volume: others serve them, and it asks them for the keys",

@@ -40,6 +40,7 @@ export function eventsOf(
     ...deletionEvents(before, after, command),
     ...attachmentEvents(before, after),
     ...accessEvents(before, after, command),
+    ...sharedNameEvents(command),
     ...unitEvents(before, after, command),
     ...eraseEvents(before, after, command),
   ];
@@ -56,6 +57,14 @@ function levelEvents(before: ClusterState, after: ClusterState): EventDraft[] {
   if (before.level === after.level) return [];
   const text = `every brick knows feature level ${after.level}: the cluster uses it from now on`;
   return [{ severity: "info", kind: "level_raised", subject: "cluster", text }];
+}
+
+function sharedNameEvents(command: Command): EventDraft[] {
+  if (command.type !== "noteSharedName") return [];
+  const { initiator, oldAddress, newAddress } = command;
+  const text = `initiator ${initiator} logged in from ${newAddress}, which ended its session from ${oldAddress}: if these are two hosts, give each a name of its own`;
+  const subject = `initiator ${initiator}`;
+  return [{ severity: "warning", kind: "initiator_name_shared", subject, text }];
 }
 
 function tokenEvents(before: ClusterState, after: ClusterState, command: Command): EventDraft[] {

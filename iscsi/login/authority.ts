@@ -8,6 +8,11 @@ export interface Authority {
    * initiators would take "not found" or "not authorized" as final.
    */
   isReady(): boolean;
+  /**
+   * Calls `done` once the answers include every change that was confirmed to an operator before
+   * this call. With false if that cannot be known soon: the answers may then be out of date.
+   */
+  catchUp(done: (isCurrent: boolean) => void): void;
   /** The targets that an initiator may log in to, sorted by name, each with its LUNs. */
   targets(initiatorName: string): TargetView[];
   /** One target. "forbidden": it exists, but this initiator may not use it. */

@@ -10,6 +10,8 @@ export type LoginRequest = Values<typeof loginRequest.fields>;
 export const loginStage = { security: 0, operational: 1, fullFeature: 3 } as const;
 
 const aliasCharactersMax = 63;
+/** A little more than the longest iSCSI name. */
+const quotedCharactersMax = 256;
 
 /** The initiator and what it logs in to, known from the first request (RFC 7143 §6.3.1). */
 export interface LoginIdentity {
@@ -87,7 +89,7 @@ export function identify(
   const initiatorName = canonicalName(initiator);
   if (initiatorName === undefined) {
     const status = loginStatus.initiatorError;
-    return { ok: false, status, reason: "InitiatorName is not an iSCSI name" };
+    return { ok: false, status, reason: `InitiatorName ${quoted(initiator)} is not an iSCSI name` };
   }
   const sessionType = offers.get("SessionType") ?? "Normal";
   if (sessionType !== "Normal" && sessionType !== "Discovery") {
@@ -100,11 +102,18 @@ export function identify(
   const targetName = target === "" ? "" : canonicalName(target);
   if (targetName === undefined) {
     const status = loginStatus.notFound;
-    return { ok: false, status, reason: "TargetName is not an iSCSI name" };
+    return { ok: false, status, reason: `TargetName ${quoted(target)} is not an iSCSI name` };
   }
   const isid = request.isid.toString("hex");
   const { connectionId } = request;
   const alias = (offers.get("InitiatorAlias") ?? "").slice(0, aliasCharactersMax);
   const identity = { initiatorName, isid, connectionId, discovery, targetName, alias };
   return { ok: true, identity };
+}
+
+/** A stranger's text for the log: bounded, and with everything but printable ASCII escaped. */
+function quoted(text: string): string {
+  const escaped = (character: string) =>
+    `\\u${character.charCodeAt(0).toString(16).padStart(4, "0")}`;
+  return JSON.stringify(text.slice(0, quotedCharactersMax)).replace(/[^ -~]/g, escaped);
 }

@@ -65,6 +65,8 @@ export interface Login {
   unsentText: Buffer | null;
   /** Later requests must agree with the first (`headerFault`). */
   firstRequest: LoginRequest | null;
+  /** The portal could not confirm that its access rules are current when the login began. */
+  mayBeBehind: boolean;
 }
 
 export type LoginStep =
@@ -100,6 +102,7 @@ export function startLogin(policy: LoginPolicy): Login {
     textBytes: 0,
     unsentText: null,
     firstRequest: null,
+    mayBeBehind: false,
   };
 }
 
@@ -195,6 +198,8 @@ function identifyInitiator(
   const identified = identify(request, values);
   if (!identified.ok) return refusal(request, identified.status, identified.reason);
   const { identity } = identified;
+  // From here on a refusal is logged with the initiator's name.
+  login.identity = identity;
   const address = identity.discovery ? null : policy.redirect();
   if (address !== null) {
     // §13.8: without the portal group tag.
@@ -217,7 +222,6 @@ function identifyInitiator(
     const refused = policy.admit(identity, request.tsih);
     if (refused !== null) return refusal(request, refused.status, refused.reason);
   }
-  login.identity = identity;
   login.negotiation.discovery = identity.discovery;
   login.security = { proof, challenges: policy.challenges, security: { state: "method" } };
   return null;

@@ -9,6 +9,7 @@ export function openAuthority(directory: VolumeDirectory): Authority {
   };
   return {
     isReady: () => true,
+    catchUp: (done) => done(true),
     targets: () => directory.list().map((info) => view(info.name)),
     target: (_initiatorName, targetName) => {
       const name = volumeNameOf(targetName);

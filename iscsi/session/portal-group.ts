@@ -20,6 +20,8 @@ import type { Connection, PortalGroup, Session, TargetMetrics } from "./session-
 /** The sessions of one portal: which logins are admitted, how sessions begin and end. */
 
 const tsihMax = 0xffff;
+/** Two hosts with one name throw each other out every few seconds; that must not flood events. */
+export const nameSharedEveryMs = 10 * 60_000;
 
 export interface PortalGroupOptions {
   directory: VolumeDirectory;
@@ -31,12 +33,15 @@ export interface PortalGroupOptions {
   log: (line: string) => void;
   metrics: TargetMetrics | null;
   secretBytes: (lengthBytes: number) => Buffer;
+  onNameShared?: PortalGroup["onNameShared"];
 }
 
 export function makePortalGroup(options: PortalGroupOptions): PortalGroup {
   return {
     connectionLimits: connectionLimitsDefault,
+    onNameShared: () => {},
     ...options,
+    nameSharedMs: Number.NEGATIVE_INFINITY,
     units: new Map(),
     sessions: new Map(),
     nexuses: new Map(),
@@ -166,7 +171,8 @@ export function openSession(
   if (older !== undefined && !identity.discovery) {
     // Added before the session ends: without running tasks it settles at once.
     older.onSettled.push(() => openSession(connection, joining, joined));
-    endSession(older, "reinstated");
+    if (!older.ended) noteReplacement(older, connection);
+    endSession(older, `reinstated by ${connection.remote}`);
     return;
   }
   if (connection.phase === "ended") return;
@@ -187,6 +193,17 @@ export function openSession(
   if (!discovery) portalGroup.nexuses.set(nexusKey(identity), session);
   portalGroup.metrics?.sessions(portalGroup.sessions.size);
   joined(session);
+}
+
+/** A host that logs in again usually does so from the same address. Clones of a machine do not. */
+function noteReplacement({ identity, connection }: Session, newer: Connection): void {
+  const { portalGroup } = newer;
+  const nowMs = portalGroup.clock.nowMs();
+  if (connection.address === newer.address) return;
+  if (nowMs - portalGroup.nameSharedMs < nameSharedEveryMs) return;
+  portalGroup.nameSharedMs = nowMs;
+  const addresses = { oldAddress: connection.address, newAddress: newer.address };
+  portalGroup.onNameShared({ initiator: identity.initiatorName, ...addresses });
 }
 
 function newSession(

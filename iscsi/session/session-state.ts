@@ -40,6 +40,14 @@ export interface TargetMetrics {
   protocolError(reason: string): void;
 }
 
+/** A login from one address has ended the same initiator's session from another one. */
+export interface SharedName {
+  readonly initiator: string;
+  /** IP addresses, without ports. */
+  readonly oldAddress: string;
+  readonly newAddress: string;
+}
+
 /** A logical unit, and its subscription to changes that were made through any portal. */
 export interface WatchedUnit {
   readonly unit: LogicalUnit;
@@ -68,6 +76,10 @@ export interface PortalGroup {
   readonly audit: AuditLog;
   /** Unpredictable random bytes. */
   readonly secretBytes: (lengthBytes: number) => Buffer;
+  /** Tells the operator that two hosts seem to have one initiator name. */
+  readonly onNameShared: (shared: SharedName) => void;
+  /** When that was last called. */
+  nameSharedMs: number;
   /** Refuses new logins. */
   draining: boolean;
   /** When sessions that were asked to log out, and have not, are ended. null: none was asked. */
@@ -76,7 +88,7 @@ export interface PortalGroup {
 }
 
 /**
- *     login ──proof sent──▶ verifying ──verified──▶ login
+ *     login ──first request, or proof sent──▶ verifying ──rules current, or verified──▶ login
  *     login ──accepted──▶ joining ──older session settled──▶ full ──▶ ended
  *
  * Any of them may become `ended`.

@@ -30,6 +30,10 @@ export class TestAuthority implements Authority {
     return this.ready;
   }
 
+  catchUp(done: (isCurrent: boolean) => void): void {
+    done(true);
+  }
+
   targets(initiatorName: string): TargetView[] {
     const all = [...this.#open.targets(initiatorName), ...this.extraTargets.values()];
     return all.filter(({ name }) => !this.forbidden.has(name));

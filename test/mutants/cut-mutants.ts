@@ -19,8 +19,8 @@ export const cutMutants: readonly Mutant[] = [
     {
       name: "nobody asks whether answers were held until the end",
       file: "brick/volume/attach/snapshot-taker.ts",
-      text: "        return isDone ? null :",
-      instead: '        return isDone || step === "confirm" ? null :',
+      text: "        return isDone\n",
+      instead: '        return isDone || step === "confirm"\n',
       scenario: taker,
     },
     {

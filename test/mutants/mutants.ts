@@ -13,6 +13,7 @@ import { restoreMutants } from "./restore-mutants.ts";
 import { ruleMutants } from "./rule-mutants.ts";
 import { shardPlaceMutants } from "./shard-place-mutants.ts";
 import { snapshotMutants } from "./snapshot-mutants.ts";
+import { statusMutants } from "./status-mutants.ts";
 import { storeMutants } from "./store-mutants.ts";
 import { verbMutants } from "./verb-mutants.ts";
 
@@ -51,6 +52,7 @@ export const mutants: readonly Mutant[] = [
   ...cutMutants,
   ...archiveMutants,
   ...storeMutants,
+  ...statusMutants,
   ...backupMutants,
   {
     name: "the log answers before it has flushed",

@@ -5,7 +5,7 @@ import { readUint64, writeUint64 } from "../../memory/uint64.ts";
  * Asks the gateway of an attachment for one step of a snapshot. Request, version 1, big-endian, 32
  * bytes:
  *
- *     version[1] = 1, step[1] (1 hold, 2 cut, 3 confirm), zero[2], volume uuid[16],
+ *     version[1] = 1, step[1] (1 hold, 2 cut, 3 confirm), hold in ms[2], volume uuid[16],
  *     attachment epoch[8], generation[4]
  *
  * Reply, 4 bytes: version[1] = 1, done[1], zero[2].
@@ -16,7 +16,12 @@ export interface CutRequest {
   readonly epoch: number;
   /** The generation that the shards begin. It names this try to take the snapshot. */
   readonly generation: number;
+  /** For how long the gateway may hold its answers back; `holdMsMax` at most. */
+  readonly holdMs: number;
 }
+
+/** Hosts must not wait longer for an answer: some give a path up after 5 s. */
+export const holdMsMax = 4000;
 
 export const cutSteps = ["hold", "cut", "confirm"] as const;
 export type CutStep = (typeof cutSteps)[number];
@@ -29,6 +34,7 @@ export function encodeCut(request: CutRequest): Buffer[] {
   const bytes = Buffer.alloc(requestBytes);
   bytes[0] = version;
   bytes[1] = 1 + cutSteps.indexOf(request.step);
+  bytes.writeUInt16BE(request.holdMs, 2);
   assert(bytes.write(request.uuid, 4, "hex") === 16);
   writeUint64(bytes, request.epoch, 20);
   bytes.writeUInt32BE(request.generation, 28);
@@ -40,10 +46,10 @@ export function decodeCut(body: Buffer): CutRequest | null {
   if (body.length !== requestBytes || body[0] !== version) return null;
   const step = cutSteps[body[1]! - 1];
   const epoch = readUint64(body, 20);
-  const isElseZero = body.readUInt16BE(2) === 0;
-  if (step === undefined || !Number.isSafeInteger(epoch) || !isElseZero) return null;
+  const holdMs = body.readUInt16BE(2);
+  if (step === undefined || !Number.isSafeInteger(epoch) || holdMs > holdMsMax) return null;
   const uuid = body.toString("hex", 4, 20);
-  return { step, uuid, epoch, generation: body.readUInt32BE(28) };
+  return { step, uuid, epoch, generation: body.readUInt32BE(28), holdMs };
 }
 
 export function encodeCutReply(isDone: boolean): Buffer[] {

@@ -14,6 +14,7 @@ import { pauseFor } from "../../host/pause.ts";
 import type { Calls } from "../../rpc/calls.ts";
 import { messageType } from "../../rpc/message-types.ts";
 import type { BrickNumber } from "../../sizes.ts";
+import type { HoldRequest } from "../gateway/answer-hold.ts";
 import type { Gateway } from "../gateway/gateway.ts";
 import type { Attachments } from "./attachments.ts";
 import {
@@ -23,6 +24,7 @@ import {
   decodeCutReply,
   encodeCut,
   encodeCutReply,
+  holdMsMax,
 } from "./cut-messages.ts";
 import type { Submitted } from "./unit-coordinator.ts";
 
@@ -74,8 +76,13 @@ export interface SnapshotTakerDeps {
 /** A snapshot that does not succeed is tried again for this long. */
 const takeMsMax = 10_000;
 const againMs = 50;
-/** One step of one volume; the gateway gives up its hold before. */
-const stepTimeoutMs = 600;
+/**
+ * Gateways hold their answers for at most this long in the first try. Each try in which that was
+ * too short doubles it, up to `holdMsMax`: on slow bricks a snapshot takes longer, but succeeds.
+ */
+const holdMsFirst = 500;
+/** One step of one volume may take this much longer than the gateway holds. */
+const stepMarginMs = 100;
 
 /**
  * Takes snapshots of one or several volumes as they are at one moment, while initiators write:
@@ -118,7 +125,8 @@ export class SnapshotTaker {
 
   async #take(request: SnapshotRequest): Promise<SnapshotTaken> {
     const { host, submit, self, boot } = this.#deps;
-    const deadlineMs = host.clock.nowMs() + takeMsMax;
+    let deadlineMs = host.clock.nowMs() + takeMsMax;
+    let holdMs = holdMsFirst;
     const by = { brick: self, boot: boot() };
     for (;;) {
       let obstacle = await this.#whenServed(request.uuids, deadlineMs);
@@ -130,10 +138,15 @@ export class SnapshotTaker {
           by,
         });
         if (!begun.ok && begun.fault.code !== "not_now") return begun;
+        const begunMs = host.clock.nowMs();
         obstacle = begun.ok
-          ? await this.#finish(request.id, begun.value, deadlineMs)
+          ? await this.#finish(request.id, { generation: begun.value, holdMs }, deadlineMs)
           : begun.fault.message;
         if (obstacle === null) return { ok: true };
+        if (host.clock.nowMs() - begunMs >= holdMs && holdMs < holdMsMax) {
+          holdMs *= 2;
+          deadlineMs = Math.max(deadlineMs, host.clock.nowMs() + holdMs);
+        }
       }
       if (host.clock.nowMs() >= deadlineMs) {
         const message = `cannot take snapshot ${request.name}: ${obstacle}; try again`;
@@ -144,19 +157,23 @@ export class SnapshotTaker {
   }
 
   /** Makes the snapshot ready, or removes it again and says what was in the way. */
-  async #finish(id: string, generation: number, deadlineMs: number): Promise<string | null> {
+  async #finish(
+    id: string,
+    { generation, holdMs }: HoldRequest,
+    deadlineMs: number,
+  ): Promise<string | null> {
     const cut = await this.#whenKnown(id, generation, deadlineMs);
     if (cut === "ready") return null;
-    const obstacle = cut === null ? "this brick hears no news" : await this.#cut(cut);
+    const obstacle = cut === null ? "this brick hears no news" : await this.#cut(cut, holdMs);
     const ok = obstacle === null;
     const ended = await this.#deps.submit({ type: "endSnapshot", id, generation, ok });
     return obstacle ?? (ended.ok ? null : ended.fault.message);
   }
 
-  #step(gateway: Gateway, { step, generation }: CutOf): Promise<boolean> {
+  #step(gateway: Gateway, { step, generation, holdMs }: CutOf): Promise<boolean> {
     switch (step) {
       case "hold":
-        return gateway.cut.hold(generation);
+        return gateway.cut.hold({ generation, holdMs });
       case "cut":
         return gateway.cut.cutShards(generation).then(() => true);
       case "confirm":
@@ -199,7 +216,7 @@ export class SnapshotTaker {
   }
 
   /** null: every volume was cut; else what went wrong. */
-  async #cut({ volumes }: CutRecord): Promise<string | null> {
+  async #cut({ volumes }: CutRecord, holdMs: number): Promise<string | null> {
     // Their present gateways: one that takes a volume over during the cut has held nothing.
     const state = this.#deps.state();
     const held = Object.keys(volumes).map((uuid) => ({ uuid, at: state.attachments[uuid] }));
@@ -208,8 +225,10 @@ export class SnapshotTaker {
         const { generation } = volumes[uuid]!;
         const name = volumeByUuid(state, uuid)?.name ?? uuid;
         if (at === undefined) return `no brick serves volume ${name}`;
-        const isDone = await this.#ask(at, { step, uuid, generation });
-        return isDone ? null : `brick ${at.brick} did not hold volume ${name} still for it`;
+        const isDone = await this.#ask(at, { step, uuid, generation, holdMs });
+        return isDone
+          ? null
+          : `brick ${at.brick} could not record it in volume ${name} within ${holdMs} ms, as happens when processors or disks are overloaded`;
       });
       const obstacle = (await Promise.all(asked)).find((text) => text !== null);
       if (obstacle !== undefined) return obstacle;
@@ -221,16 +240,15 @@ export class SnapshotTaker {
     const { calls } = this.#deps;
     const body = encodeCut({ ...request, epoch });
     return new Promise((resolve) => {
-      calls.call(brick, messageType.volumeCut, body, stepTimeoutMs, (reply) => {
+      calls.call(brick, messageType.volumeCut, body, request.holdMs + stepMarginMs, (reply) => {
         resolve(reply.ok && decodeCutReply(reply.body) === true);
       });
     });
   }
 }
 
-interface CutOf {
+interface CutOf extends HoldRequest {
   readonly step: CutStep;
-  readonly generation: number;
 }
 
 /** Whether every shard of the volume has a primary that is up. */

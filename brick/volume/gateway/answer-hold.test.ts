@@ -1,13 +1,14 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { AnswerHold, holdMsMax } from "./answer-hold.ts";
+import { AnswerHold } from "./answer-hold.ts";
 
+const holdMs = 700;
 const clear = (settled: () => void) => settled();
 
 function scene() {
   let ring = () => {};
   const after = (delayMs: number, action: () => void) => {
-    assert.equal(delayMs, holdMsMax);
+    assert.equal(delayMs, holdMs);
     ring = action;
     return { cancel: () => (ring = () => {}) };
   };
@@ -15,7 +16,7 @@ function scene() {
   const log: string[] = [];
   const note = (text: string) => () => log.push(text);
   const begin = (generation: number) =>
-    hold.hold(generation, clear, (isHeld) => log.push(`${generation} ${isHeld}`));
+    hold.hold({ generation, holdMs }, clear, (isHeld) => log.push(`${generation} ${isHeld}`));
   return { ring: () => ring(), hold, log, note, begin };
 }
 

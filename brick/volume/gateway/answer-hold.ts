@@ -1,7 +1,12 @@
 import type { Clock, TimerHandle } from "../../host/host.ts";
 
-/** A gateway lets its answers go after this, whether the snapshot was taken or not. */
-export const holdMsMax = 500;
+/** What a gateway is asked to hold its answers for. */
+export interface HoldRequest {
+  /** The generation that the shards begin meanwhile. */
+  readonly generation: number;
+  /** The gateway lets its answers go after this, whether the snapshot was taken or not. */
+  readonly holdMs: number;
+}
 
 interface Hold {
   /** The generation that the shards begin meanwhile. Each try to take a snapshot has a new one. */
@@ -17,7 +22,7 @@ interface Hold {
  * cut while the first one comes behind the cut of another shard.
  *
  * A hold first settles: it waits until no write is on its way between shards. From then on it keeps
- * the answers back, until it is asked to confirm. After 500 ms it ends in any case.
+ * the answers back, until it is asked to confirm. After `holdMs` it ends in any case.
  *
  * Only a gateway that was holding until it was asked to confirm vouches for the snapshot.
  */
@@ -69,7 +74,7 @@ export class AnswerHold {
    * of an earlier write for another one.
    */
   hold(
-    generation: number,
+    { generation, holdMs }: HoldRequest,
     settle: (settled: () => void) => void,
     held: (isHeld: boolean) => void,
   ): void {
@@ -80,7 +85,7 @@ export class AnswerHold {
       else present.waiting.push(held);
       return;
     }
-    const timer = this.#clock.after(holdMsMax, () => this.letGo());
+    const timer = this.#clock.after(holdMs, () => this.letGo());
     const hold: Hold = { generation, state: "settling", timer, waiting: [held] };
     this.#hold = hold;
     const begin = () => {

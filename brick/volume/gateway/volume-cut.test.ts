@@ -5,7 +5,8 @@ import type { CutRecord } from "../../cluster/cluster-state.ts";
 import { KiB, MiB } from "../../sizes.ts";
 import { type Bench, bytesOf, makeBench, makeCluster } from "../testing/gateway-bench.ts";
 import { fillWith } from "../testing/sector-model.ts";
-import { holdMsMax } from "./answer-hold.ts";
+
+const holdMs = 500;
 
 const noCache = { chunkCacheBytes: 0, mapCacheGrainsMax: 5, mapCacheCellsMax: 300 };
 const blockBytes = 4 * KiB;
@@ -36,7 +37,7 @@ test("while answers are held, nothing tells of a write that has landed", async (
   await until(bench, gateway.write(0, [old]));
   await until(bench, gateway.write(MiB, [old]));
   gateway.attached.map.clear();
-  assert.equal(await until(bench, gateway.cut.hold(2)), true);
+  assert.equal(await until(bench, gateway.cut.hold({ generation: 2, holdMs })), true);
   const log: string[] = [];
   const noted = notedIn(log);
   // What came before the write does not wait for it, and looks it up after it has landed.
@@ -69,10 +70,14 @@ test("answers are held only once no shard owes another one a part of an atomic w
   await cluster.time.run(1000);
   bench.gateway.end("unavailable");
   const next = makeBench(cluster, noCache, 2, 2);
-  assert.equal(await until(next, next.gateway.cut.hold(2)), false, "the other shard is away");
+  assert.equal(
+    await until(next, next.gateway.cut.hold({ generation: 2, holdMs })),
+    false,
+    "the other shard is away",
+  );
   cluster.setShard(second, { primary });
   await cluster.time.run(1000);
-  assert.equal(await until(next, next.gateway.cut.hold(3)), true);
+  assert.equal(await until(next, next.gateway.cut.hold({ generation: 3, holdMs })), true);
   assert.equal(owedCount(next), 0);
 });
 
@@ -90,18 +95,18 @@ test("a copy from a volume that is being cut waits until its snapshot is ready",
   withSource(1, {});
   const { gateway } = makeBench(cluster, noCache, 1, 2, "source");
   await until(bench, gateway.write(0, [old]));
-  await until(bench, gateway.cut.hold(2));
+  await until(bench, gateway.cut.hold({ generation: 2, holdMs }));
   await until(bench, gateway.cut.cutShards(2));
   const log: string[] = [];
   const copy = notedIn(log)(
     "copy",
     bench.gateway.copyFrom({ uuid, offsetBytes: 0 }, 0, blockBytes),
   );
-  await cluster.time.run(holdMsMax / 5);
+  await cluster.time.run(holdMs / 5);
   assert.deepEqual(log, [], "this brick does not know of the snapshot yet");
   const cut = { volumes: { [uuid]: { ...source, generation: 2 } } } as unknown as CutRecord;
   withSource(2, { cut });
-  await cluster.time.run(holdMsMax / 5);
+  await cluster.time.run(holdMs / 5);
   assert.deepEqual(log, [], "the snapshot is still being taken");
   withSource(2, {});
   assert.deepEqual(await until(bench, copy), { ok: true });

@@ -1,4 +1,5 @@
 import { shardsOfFamily } from "../../cluster/cluster-state.ts";
+import type { HoldRequest } from "./answer-hold.ts";
 import type { AttachedVolume } from "./attached-volume.ts";
 import type { CrossShardWrites } from "./cross-shard-writes.ts";
 
@@ -16,10 +17,10 @@ export class VolumeCut {
   }
 
   /** Keeps answers back from now on; false: it does not, or gave up. */
-  hold(generation: number): Promise<boolean> {
+  hold(request: HoldRequest): Promise<boolean> {
     return new Promise((resolve) => {
       const settle = (settled: () => void) => this.#crossShardWrites.whenAllClear(settled);
-      this.#attached.hold.hold(generation, settle, resolve);
+      this.#attached.hold.hold(request, settle, resolve);
     });
   }
 

@@ -73,7 +73,13 @@ const examples: Examples = {
       capacityBytes: 2 ** 40,
       usedBytes: 2 ** 30,
       full: false,
-      health: { corruptChunks: 1, repairPending: 2, keysLacking: 0 },
+      health: {
+        corruptChunks: 1,
+        repairPending: 2,
+        keysLacking: 0,
+        brokenLinks: [2],
+        isStarved: true,
+      },
     },
   ],
   changeView: [
@@ -278,6 +284,9 @@ const examples: Examples = {
   denyVolume: [{ type: "denyVolume", name: exampleVolume.name, initiator: host }],
   openVolume: [{ type: "openVolume", name: exampleVolume.name, open: true }],
   allowLoopback: [{ type: "allowLoopback", name: exampleVolume.name }],
+  noteSharedName: [
+    { type: "noteSharedName", initiator: host, oldAddress: "10.0.0.8", newAddress: "10.0.0.9" },
+  ],
   setDiscoveryChap: [{ type: "setDiscoveryChap", chap: { ...chap, user: "all" } }],
   raiseLevel: [{ type: "raiseLevel", expect: 1 }],
   setVoter: [{ type: "setVoter", number: 2, voter: true }],

@@ -3,7 +3,7 @@ import { crc32 } from "../../../brick/crc32.ts";
 import type { Message, Network } from "../../../brick/host/host.ts";
 import type { Prng } from "../../../brick/host/prng.ts";
 import { giveBack, lend } from "../../../brick/memory/lent-memory.ts";
-import { messageBodyBytes, messageBodyBytesMax } from "../../../brick/rpc/frame.ts";
+import { frameBodyBytesMax, messageBodyBytes } from "../../../brick/rpc/frame.ts";
 import { type BrickNumber, MiB } from "../../../brick/sizes.ts";
 import { type EventOwner, eventKind, type SimClock, type SimEvent } from "./sim-clock.ts";
 
@@ -200,7 +200,7 @@ export class SimNetwork {
     const { owner } = port;
     if (!owner.alive) return;
     const bytes = messageBodyBytes(message);
-    assert(bytes <= messageBodyBytesMax, "the message is too long");
+    assert(bytes <= frameBodyBytesMax, "the message is too long");
     assert(message.type > 0, "type 0 is the network's own");
     this.stats.sent += 1;
     const link = this.#link(owner.brick, to);

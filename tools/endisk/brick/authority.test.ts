@@ -44,6 +44,7 @@ function setUp(loopback: boolean) {
   const authority = new ClusterAuthority({
     self: 1,
     state: () => cluster.state,
+    refresh: async () => true,
     isStateKnown: () => true,
     secret: clusterSecret,
     loopback,

@@ -28,6 +28,8 @@ interface AuthorityDeps {
   state(): ClusterState;
   /** Whether `state` has been as new as the leader's since this boot. */
   isStateKnown(): boolean;
+  /** Resolves to true once `state` has all that was committed before; false after `withinMs`. */
+  refresh(withinMs: number): Promise<boolean>;
   /** The cluster's secret, with which CHAP secrets are sealed. */
   readonly secret: Buffer;
   /** Whether this portal listens on a loopback address. */
@@ -42,6 +44,9 @@ const chapNumbers = {
   sha256: 7,
   "sha3-256": 8,
 } as const satisfies Record<ChapAlgorithm, number>;
+
+/** A login waits this long for current access rules. Initiators wait 15 s or more for an answer. */
+const catchUpMsMax = 1000;
 
 const noProof: Proof = { method: "none" };
 /**
@@ -76,6 +81,10 @@ export class ClusterAuthority implements Authority {
 
   isReady(): boolean {
     return this.#parts.isStateKnown();
+  }
+
+  catchUp(done: (isCurrent: boolean) => void): void {
+    void this.#parts.refresh(catchUpMsMax).then(done);
   }
 
   targets(initiatorName: string): TargetView[] {

@@ -141,6 +141,7 @@ export async function startBrick(options: BrickOptions): Promise<RunningBrick> {
     self,
     state: () => node.control.state(),
     isStateKnown: () => node.control.isStateKnown(),
+    refresh: (withinMs) => node.control.refresh(withinMs),
     secret,
     // A portal announced at another address is reached from outside, through a tunnel or a proxy.
     loopback: [identity.portal, identity.announce].every((address) =>
@@ -207,6 +208,7 @@ function openPortal(parts: PortalDeps): Promise<Portal> {
     connectionLimits: limits,
     log,
     metrics: commands,
+    onNameShared: (shared) => void node.control.submit({ type: "noteSharedName", ...shared }),
   });
 }
 

@@ -1,5 +1,6 @@
 import { pauseFor } from "../../../brick/host/pause.ts";
-import { bricksText } from "../../../control/state/counted-text.ts";
+import { bricksText, capital } from "../../../control/state/counted-text.ts";
+import { starvationAdvice, starvationText } from "../health/starvation-problems.ts";
 import type { BrickNode } from "../node/brick-node.ts";
 import { askStats } from "../node/brick-stats.ts";
 
@@ -19,7 +20,10 @@ export async function noQuorumText({ control, calls, number }: BrickNode): Promi
   const silent = bricks.filter((_, at) => answers[at] === null);
   const needed = bricks.length === 1 ? "must run" : "must run and reach each other";
   const most = `${bricks.length > 2 ? "most of " : ""}${bricksText(bricks)}`;
-  const cause = `no quorum of the control plane answers: ${most} ${needed}`;
+  const starved = bricks.filter((_, at) => answers[at]?.isStarved);
+  const slow =
+    starved.length === 0 ? "" : `. ${capital(starvationText(starved))}: ${starvationAdvice}`;
+  const cause = `no quorum of the control plane answers: ${most} ${needed}${slow}`;
   if (silent.length === 0) return cause;
   const named = silent.map((one) => `brick ${one} (${places.get(one)?.address ?? "no address"})`);
   return (

@@ -8,8 +8,17 @@ import { progressText } from "../../../brick/metrics/progress.ts";
 import { bricksText, counted, isAre } from "../../../control/state/counted-text.ts";
 import { liveMembers } from "../../../control/state/shard-commands.ts";
 import { type CopyLimit, copyLimit } from "./copy-limit.ts";
-import { causesOf, type Finding, type HealthFacts, notedAt, wallOf } from "./facts.ts";
+import {
+  causesOf,
+  type Finding,
+  type HealthFacts,
+  linkOf,
+  notedAt,
+  processorOf,
+  wallOf,
+} from "./facts.ts";
 import { copyProgress } from "./jobs.ts";
+import { starvationAdvice } from "./starvation-problems.ts";
 
 /** Bricks that went down within this time of each other are told as one problem. */
 const togetherMs = 60_000;
@@ -47,6 +56,12 @@ function downProblem(facts: HealthFacts, down: readonly BrickRecord[]): Finding 
   const [stay, them, their] =
     down.length === 1 ? ["it stays", "it", "its"] : ["they stay", "them", "their"];
   const named = bricksText(numbers);
+  const starved = down.filter(({ health }) => health.isStarved).map(({ number }) => number);
+  const start = `start ${them} again, by the machine's service or ${startCommand}`;
+  const revive =
+    starved.length === 0
+      ? start
+      : `${bricksText(starved)} got too little processor time and may still run: ${starvationAdvice}; otherwise ${start}`;
   const waits = `if ${stay} away for another ${lostIn}, ${their} copies are made again on other bricks`;
   return {
     code: "brick_down",
@@ -54,7 +69,7 @@ function downProblem(facts: HealthFacts, down: readonly BrickRecord[]): Finding 
     what: `${named} ${isAre(numbers.length)} down`,
     sinceMs: wallOf(facts, sinceMs),
     doing: [...serviceTexts(state, numbers), waits].join("; "),
-    advice: `start ${them} again, by the machine's service or ${startCommand}; ${giveUpText(state, numbers)}`,
+    advice: `${revive}; ${giveUpText(state, numbers)}`,
     isCause: causesOf(numbers),
   };
 }
@@ -184,5 +199,6 @@ function arrivalProblem(facts: HealthFacts, brick: BrickRecord): Finding | null 
     doing: "if the leader does not hear from it either, it is declared down and others take over",
     advice: "wait a few seconds; if it persists, check the network between the bricks",
     isCause: causesOf([number]),
+    because: [processorOf(number), linkOf(number)],
   };
 }

@@ -1,4 +1,5 @@
 import { repositoryById } from "../../../brick/cluster/archives.ts";
+import { snapshotById } from "../../../brick/cluster/cluster-state.ts";
 import { durationText } from "../../../brick/metrics/duration-text.ts";
 import { counted } from "../../../control/state/counted-text.ts";
 import { volumesText } from "../../../control/state/event-rules-snapshots.ts";
@@ -18,6 +19,12 @@ function stuckRuns({ state }: HealthFacts): Finding[] {
     if (obstacle === null) return [];
     const { name, brick } = repositoryById(state, run.repository)!;
     const what = `${volumesText(state, run.uuids)} cannot be archived to ${name}: ${obstacle.why}`;
+    // The repository is not asked before the run has its snapshot.
+    const lacksSnapshot = obstacle.why === run.fault && !snapshotById(state, run.snapshot);
+    // A full store, or one that denies some calls, may well pass the test.
+    const advice = lacksSnapshot
+      ? "the repository is not the cause: see to the other problems first, and check that the bricks' processors and disks are not overloaded"
+      : `mend what it says; \`endisk repository test ${name}\` tells whether the store can be reached`;
     return [
       {
         code: "backup_stuck",
@@ -25,10 +32,9 @@ function stuckRuns({ state }: HealthFacts): Finding[] {
         what,
         sinceMs: obstacle.sinceMs,
         doing: "it is tried again by itself, and goes on where it was",
-        // A full store, or one that denies some calls, may well pass the test.
-        advice: `mend what it says; \`endisk repository test ${name}\` tells whether the store can be reached`,
+        advice,
         isCause: [`repository ${name}`],
-        because: causesOf([brick]),
+        because: lacksSnapshot ? ["starvation"] : causesOf([brick]),
       },
     ];
   });

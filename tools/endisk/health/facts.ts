@@ -38,6 +38,14 @@ export function diskOf(brick: number): string {
   return `disk of brick ${brick}`;
 }
 
+export function processorOf(brick: number): string {
+  return `processor of brick ${brick}`;
+}
+
+export function linkOf(brick: number): string {
+  return `link of brick ${brick}`;
+}
+
 /**
  * Converts cluster time to wall time. Cluster time stops while the whole cluster is off, so the
  * conversion starts from the newest event before that moment, and from now if there is none.

@@ -9,6 +9,8 @@ export const problemSeverity = {
   brick_draining: "info",
   brick_joining: "info",
   brick_silent: "warning",
+  brick_starved: "warning",
+  link_broken: "warning",
   brick_full: "warning",
   chunks_damaged: "warning",
   log_damaged: "warning",

@@ -74,9 +74,12 @@ const archivedAgo = (well: HealthFacts, agoMs: number): HealthFacts => {
   });
 };
 const stuckRun = (well: HealthFacts, fault: string, brick = 0): HealthFacts => {
+  const times = { takenMs: wallMs - 2 * hourMs, lockedUntilMs: 0 };
+  const snapshot = { id: uuid(64), name: "archive-1", scheduled: false, ...times, volumes: {} };
   const run = { id: uuid(63), repository: offsite.id, snapshot: uuid(64), uuids: [uuid(50)] };
   const since = { begunMs: wallMs - 2 * hourMs, faultSinceMs: fault === "" ? 0 : wallMs - hourMs };
   return withState(well, {
+    snapshots: [snapshot],
     repositories: { offsite: { ...offsite, brick } },
     archiveRuns: { [run.id]: { ...run, ...since, scheduled: true, fault } },
   });
@@ -109,6 +112,15 @@ const cases: readonly Case[] = [
     what: /^volume disk0 cannot be archived to offsite: access denied$/,
     doing: /^it is tried again by itself/,
     advice: /^mend what it says; `endisk repository test offsite` tells whether/,
+  },
+  {
+    code: "backup_stuck",
+    broken: (well) => withState(stuckRun(well, "cannot take snapshot"), { snapshots: [] }),
+    healed: (broken) => stuckRun(broken, ""),
+    agoMs: hourMs,
+    what: /^volume disk0 cannot be archived to offsite: cannot take snapshot$/,
+    doing: /^it is tried again by itself/,
+    advice: /^the repository is not the cause/,
   },
   {
     code: "archives_damaged",

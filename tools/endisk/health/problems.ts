@@ -4,11 +4,13 @@ import { archiveProblems } from "./archive-problems.ts";
 import { brickProblems } from "./brick-problems.ts";
 import { certificateProblems } from "./certificate-problems.ts";
 import type { Finding, HealthFacts, Problem } from "./facts.ts";
+import { linkProblems } from "./link-problems.ts";
 import { mapProblems } from "./map-problems.ts";
 import { problemSeverity } from "./problem-codes.ts";
 import { skippedProblems } from "./skipped-problems.ts";
 import { snapshotProblems } from "./snapshot-problems.ts";
 import { spaceProblems } from "./space-problems.ts";
+import { starvationProblems } from "./starvation-problems.ts";
 import { voterProblems } from "./voter-problems.ts";
 
 /**
@@ -18,6 +20,8 @@ import { voterProblems } from "./voter-problems.ts";
 export function problemsOf(facts: HealthFacts): Problem[] {
   // Causes come before what may follow from them.
   const problems = joinedByCause([
+    ...starvationProblems(facts),
+    ...linkProblems(facts),
     ...absenceProblems(facts),
     ...spaceProblems(facts),
     ...brickProblems(facts),

@@ -28,6 +28,7 @@ function lateSchedule({ state, wallMs }: HealthFacts, schedule: ScheduleRecord):
       sinceMs,
       doing: "another one is tried every minute, and makes up for those that were missed",
       advice: `see to other problems first; \`endisk snapshot create NAME --volume ${name}\` tells what is in the way`,
+      because: ["starvation"],
     },
   ];
 }

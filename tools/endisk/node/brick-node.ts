@@ -1,11 +1,19 @@
-import type { BrickHealth, ClusterState } from "../../../brick/cluster/cluster-state.ts";
+import { brokenLinksMax } from "../../../brick/cluster/broken-links.ts";
+import {
+  type BrickHealth,
+  brickOf,
+  type ClusterState,
+  isReachable,
+} from "../../../brick/cluster/cluster-state.ts";
 import { KeyService } from "../../../brick/crypt/key-service-io.ts";
 import { Keyring } from "../../../brick/crypt/keyring-io.ts";
 import type { Host } from "../../../brick/host/host.ts";
 import { MapService } from "../../../brick/map/map-service-io.ts";
 import { type MemoryParts, memoryPartsDefault } from "../../../brick/memory/memory-budget.ts";
+import { LoopDelay } from "../../../brick/metrics/loop-delay.ts";
 import { Calls } from "../../../brick/rpc/calls.ts";
 import { type FeatureLevels, ownLevels } from "../../../brick/rpc/feature-level.ts";
+import { Relay } from "../../../brick/rpc/relay.ts";
 import type { BrickNumber } from "../../../brick/sizes.ts";
 import { serveChunks } from "../../../brick/store/chunk-service.ts";
 import { heldBytes } from "../../../brick/store/space/space.ts";
@@ -98,11 +106,39 @@ function volumeMemory(parts: MemoryParts): Partial<VolumeOptions> {
   return { chunkCacheBytes, readAheadBytes, mapCacheGrainsMax, mapCacheCellsMax };
 }
 
+/** The parts that others call, and that are built after these. */
+interface LateParts {
+  control: Control | null;
+  volumes: Volumes | null;
+  gc: Gc | null;
+  repair: Repair | null;
+  keys: KeyService | null;
+  archives: Archives | null;
+}
+
 /** The health report for the leader. */
-function healthOf(store: Store, repair: Repair | null, keys: KeyService | null): BrickHealth {
-  const { corruptChunks } = store.counters;
-  const keysLacking = keys?.lackingLong ?? 0;
-  return { corruptChunks, repairPending: repair?.restoringShards() ?? 0, keysLacking };
+function healthOf(
+  { store, relay, loopDelay }: Pick<BrickNode, "store" | "relay" | "loopDelay">,
+  { repair, keys }: LateParts,
+): BrickHealth {
+  return {
+    corruptChunks: store.counters.corruptChunks,
+    repairPending: repair?.restoringShards() ?? 0,
+    keysLacking: keys?.lackingLong ?? 0,
+    brokenLinks: relay.brokenLinks().slice(0, brokenLinksMax),
+    isStarved: loopDelay.isStarved,
+  };
+}
+
+function openRelay({ clock, network }: Host, self: BrickNumber, parts: LateParts): Relay {
+  return new Relay({
+    clock,
+    network,
+    self,
+    areBothUp: (peer) =>
+      parts.control?.leaseValid(clock.nowMs()) === true &&
+      isReachable(brickOf(parts.control.state(), peer)),
+  });
 }
 
 /** Builds the parts of one brick on any host, real or simulated. */
@@ -110,6 +146,8 @@ export class BrickNode {
   readonly host: Host;
   readonly memory: MemoryUse;
   readonly store: Store;
+  readonly relay: Relay;
+  readonly loopDelay: LoopDelay;
   readonly calls: Calls;
   readonly map: MapService;
   readonly control: Control;
@@ -125,9 +163,19 @@ export class BrickNode {
   /** Initiator ports that use a volume at this brick's portal; null while unknown. */
   usersOf: (uuid: string) => readonly string[] | null = () => null;
 
-  static async open(host: Host, options: NodeOptions): Promise<BrickNode> {
+  static async open(machine: Host, options: NodeOptions): Promise<BrickNode> {
     const { levels = ownLevels } = options;
     const { self, identity, segmentBytes, bootstrap, seeds, timing, domain } = options;
+    const parts: LateParts = {
+      control: null,
+      volumes: null,
+      repair: null,
+      gc: null,
+      keys: null,
+      archives: null,
+    };
+    const relay = openRelay(machine, self, parts);
+    const host: Host = { ...machine, network: relay };
     const calls = new Calls(host, self, levels);
     const memory = options.memory ?? unbounded;
     const map = new MapService(host, calls, self, memory.parts);
@@ -148,21 +196,7 @@ export class BrickNode {
     const keyring = await Keyring.open({ disk: host.disk, clusterId, masterKey, random });
     await options.onStoreOpen(store.superblock.boot);
     // 2. Start to communicate.
-    const parts: {
-      control: Control | null;
-      volumes: Volumes | null;
-      gc: Gc | null;
-      repair: Repair | null;
-      keys: KeyService | null;
-      archives: Archives | null;
-    } = {
-      control: null,
-      volumes: null,
-      repair: null,
-      gc: null,
-      keys: null,
-      archives: null,
-    };
+    const loopDelay = new LoopDelay(host.clock);
     const onState = (state: ClusterState) => {
       calls.level = state.level;
       // This comes first: everything stored from now on belongs to the new epoch.
@@ -186,7 +220,7 @@ export class BrickNode {
         return { ...space, usedBytes: heldBytes(space) };
       },
       garbage: () => parts.gc?.garbage(),
-      health: () => healthOf(store, parts.repair, parts.keys),
+      health: () => healthOf({ store, relay, loopDelay }, parts),
       changedVolumes: () => map.changedVolumes(),
       onState,
       takeSnapshot: async (request) =>
@@ -277,7 +311,7 @@ export class BrickNode {
     parts.archives = archives;
     archives.onState(state());
     const data = { store, map, volumes, repair, homes, heal, gc, defrag, keys, archives, levels };
-    const node = new BrickNode({ host, memory, calls, control, ...data });
+    const node = new BrickNode({ host, memory, relay, loopDelay, calls, control, ...data });
     serveStats(node);
     serveVolumeUsers(calls, (uuid) => node.usersOf(uuid));
     return node;
@@ -287,6 +321,8 @@ export class BrickNode {
     host: Host;
     memory: MemoryUse;
     store: Store;
+    relay: Relay;
+    loopDelay: LoopDelay;
     calls: Calls;
     map: MapService;
     control: Control;
@@ -303,6 +339,8 @@ export class BrickNode {
     this.host = parts.host;
     this.memory = parts.memory;
     this.store = parts.store;
+    this.relay = parts.relay;
+    this.loopDelay = parts.loopDelay;
     this.calls = parts.calls;
     this.map = parts.map;
     this.control = parts.control;
@@ -330,6 +368,8 @@ export class BrickNode {
     this.volumes.close();
     this.keys.close();
     await this.control.close();
+    this.relay.close();
+    this.loopDelay.close();
     await this.heal.close();
     await this.gc.close();
     this.map.close();

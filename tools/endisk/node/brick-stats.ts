@@ -69,6 +69,8 @@ const statsSchema = z.object({
   fileSystemFull: z.boolean(),
   /** Encrypted volumes whose keys are missing here. */
   keysLacking: z.array(z.string()).max(keysNamedMax),
+  /** The process gets too little processor time. */
+  isStarved: z.boolean(),
   /** The running build, and the wall clock at the time of the report. */
   build: z.string().max(64),
   wallMs: count,
@@ -127,6 +129,7 @@ interface StatsSources {
   readonly control: Control;
   readonly keys: KeyService;
   readonly archives: Pick<Archives, "reports">;
+  readonly loopDelay: { readonly isStarved: boolean };
   readonly levels: LevelRange;
   readonly memory: { readonly budgetBytes: number; residentBytes(): number };
 }
@@ -161,6 +164,7 @@ export function brickStats(node: StatsSources): BrickStats {
     logLoss: node.store.cut || node.store.damaged,
     fileSystemFull: node.store.isFileSystemFull,
     keysLacking: node.keys.lackingVolumes.slice(0, keysNamedMax).map(({ name }) => name),
+    isStarved: node.loopDelay.isStarved,
     build: buildVersion,
     levels: { oldest, newest },
     memoryBytes: node.memory.budgetBytes,

@@ -47,6 +47,7 @@ export const stats: BrickStats = {
   corruptChunks: 0,
   damagedRanges: 0,
   logLoss: false,
+  isStarved: false,
   build: "1.0",
   wallMs,
   mapped: [[1, 2 ** 20]],

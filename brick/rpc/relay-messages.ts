@@ -1,0 +1,79 @@
+import type { Message } from "../host/host.ts";
+import { readUint64, writeUint64 } from "../memory/uint64.ts";
+import type { BrickNumber } from "../sizes.ts";
+import { relayHeaderBytes } from "./frame.ts";
+import { messageType } from "./message-types.ts";
+
+const version = 1;
+
+/**
+ * A heartbeat, version 1, big-endian; there is no reply:
+ *
+ *     version[1] = 1, the sender hears the receiver[1] (0 or 1), then 2 bytes for each brick with
+ *     which the sender's link is broken
+ */
+export interface Heartbeat {
+  /** Named as the receiver sees it. */
+  readonly hearsUs: boolean;
+  readonly unreached: readonly BrickNumber[];
+}
+
+export function encodeHeartbeat({ hearsUs, unreached }: Heartbeat): Buffer[] {
+  const body = Buffer.alloc(2 + 2 * unreached.length);
+  body[0] = version;
+  body[1] = hearsUs ? 1 : 0;
+  for (const [at, brick] of unreached.entries()) body.writeUInt16BE(brick, 2 + 2 * at);
+  return [body];
+}
+
+/** null: malformed. */
+export function decodeHeartbeat(body: Buffer | undefined): Heartbeat | null {
+  if (body?.[0] !== version || body.length % 2 !== 0 || body[1]! > 1) return null;
+  const length = body.length / 2 - 1;
+  const unreached = Array.from({ length }, (_, at) => body.readUInt16BE(2 + 2 * at));
+  return { hearsUs: body[1] === 1, unreached };
+}
+
+interface Ends {
+  readonly from: BrickNumber;
+  readonly to: BrickNumber;
+}
+
+/**
+ * A message on its way through a third brick. Version 1, big-endian, 24 bytes before its own body:
+ *
+ *     version[1] = 1, reply[1] (0 or 1), type[2], request[4], from[2], to[2], zero[4],
+ *     boot of the first sender[8] (0 on the first hop)
+ *
+ * The frame's checksum covers all of it, chunks included.
+ */
+export function wrap(message: Message, { from, to }: Ends): Message {
+  const header = Buffer.alloc(relayHeaderBytes);
+  header[0] = version;
+  header[1] = message.reply ? 1 : 0;
+  header.writeUInt16BE(message.type, 2);
+  header.writeUInt32BE(message.request, 4);
+  header.writeUInt16BE(from, 8);
+  header.writeUInt16BE(to, 10);
+  writeUint64(header, message.boot, 16);
+  const { release } = message;
+  const outer = { type: messageType.relayed, request: 0, reply: false, boot: 0 };
+  return { ...outer, body: [header, ...message.body], ...(release !== undefined && { release }) };
+}
+
+/** Takes a received message, whose body is one part. null: malformed. */
+export function unwrap({ body: [body], release }: Message): (Ends & { message: Message }) | null {
+  if (body === undefined || body.length < relayHeaderBytes) return null;
+  const boot = readUint64(body, 16);
+  if (body[0] !== version || body[1]! > 1 || body.readUInt32BE(12) !== 0) return null;
+  if (!Number.isSafeInteger(boot)) return null;
+  const message: Message = {
+    type: body.readUInt16BE(2),
+    request: body.readUInt32BE(4),
+    reply: body[1] === 1,
+    boot,
+    body: [body.subarray(relayHeaderBytes)],
+    ...(release !== undefined && { release }),
+  };
+  return { from: body.readUInt16BE(8), to: body.readUInt16BE(10), message };
+}
