@@ -29,11 +29,12 @@ import { serialAdd } from "./wire/serial32.ts";
 
 /** One TCP connection, from its first byte to its last (RFC 7143 §8.1). */
 
-/** `remote` is the initiator's end. `localHost` and `wake` are explained at `Connection`. */
+/** `remote` is the initiator's end. The other arguments are explained at `Connection`. */
 export function openConnection(
   portalGroup: PortalGroup,
   { remote, localHost }: { remote: { address: string; port: number }; localHost: string },
   wake: () => void,
+  isClosedByHost = () => false,
 ): Connection {
   const nowMs = portalGroup.clock.nowMs();
   return {
@@ -55,6 +56,7 @@ export function openConnection(
     lastReceivedMs: nowMs,
     pingSentMs: null,
     wake,
+    isClosedByHost,
   };
 }
 

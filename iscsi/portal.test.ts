@@ -19,6 +19,8 @@ import {
   logoutRequest,
   logoutResponse,
   reject,
+  scsiCommand,
+  scsiResponse,
 } from "./wire/pdu.ts";
 import { type Pdu, PduStream } from "./wire/pdu-stream.ts";
 import { encodeText } from "./wire/text-keys.ts";
@@ -26,8 +28,9 @@ import { encodeText } from "./wire/text-keys.ts";
 async function openPortal(
   context: TestContext,
   options: { clock?: Clock; connectionLimits?: ConnectionLimits } = {},
+  volume = new MemoryVolume("disk", 1 << 20),
 ) {
-  const directory = memoryDirectory([new MemoryVolume("disk", 1 << 20)]);
+  const directory = memoryDirectory([volume]);
   const portal = await startPortal({
     listen: "127.0.0.1:0",
     announce: "127.0.0.1:3260",
@@ -105,6 +108,37 @@ test("login, session list, drain, logout, close", async (context) => {
   await client.closed;
   assert.deepEqual(portal.sessions(), []);
 });
+
+async function writeAndEnd(context: TestContext, end: "resetAndDestroy" | "destroy") {
+  const volume = new MemoryVolume("disk", 1 << 20);
+  const portal = await openPortal(context, {}, volume);
+  const client = new Client(portal.address);
+  assert.equal(await client.login(target), 0);
+  const write = (cmdSn: number) => {
+    const outbox = new Outbox();
+    const cdb = Buffer.from("2a000000000000000100000000000000", "hex");
+    const values = { final: true, write: true, expectedLength: 512, initiatorTaskTag: 1, cmdSn };
+    outbox.queuePdu(scsiCommand, { ...values, cdb }, [Buffer.alloc(512, cmdSn)], 512);
+    client.socket.write(Buffer.concat(outbox.takeBuffers()));
+  };
+  // The first command is answered with a unit attention.
+  for (const cmdSn of [0, 1]) {
+    write(cmdSn);
+    await client.next(scsiResponse.opcode);
+  }
+  // The portal runs in this process, so it is paused until both have reached its socket.
+  write(2);
+  client.socket[end]();
+  while (portal.sessions().length > 0) await new Promise((resolve) => setTimeout(resolve, 1));
+  const read = await volume.read(0, 512);
+  assert.equal(read.ok && read.buffers[0]![0], 1);
+}
+
+test("a write that lies in the socket before a reset is not run", (context) =>
+  writeAndEnd(context, "resetAndDestroy"));
+
+test("a write that lies in the socket before a close is not run", (context) =>
+  writeAndEnd(context, "destroy"));
 
 test("garbage closes its own connection and leaves the others alone", async (context) => {
   const portal = await openPortal(context);

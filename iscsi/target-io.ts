@@ -1,6 +1,7 @@
 import { randomBytes } from "node:crypto";
 import net from "node:net";
-import { adoptSocket, type OnRead } from "../brick/rpc/adopt-socket-io.ts";
+import { isSocketClosedByPeer } from "../brick/machine/c-library-io.ts";
+import { adoptSocket, descriptorOf, type OnRead } from "../brick/rpc/adopt-socket-io.ts";
 import { closeNow, connectionLost, openConnection, receiveBytes } from "./connection.ts";
 import { admitConnection } from "./session/admission.ts";
 import { admitTasks } from "./session/scsi-task.ts";
@@ -91,7 +92,11 @@ function driveSocket(
   };
   const remote = { address: accepted.remoteAddress ?? "?", port: accepted.remotePort ?? 0 };
   const localHost = plainHost(accepted.localAddress ?? "127.0.0.1");
-  const connection = openConnection(portalGroup, { remote, localHost }, wake);
+  const isClosedByHost = () => {
+    const fd = descriptorOf(socket);
+    return fd === null || isSocketClosedByPeer(fd);
+  };
+  const connection = openConnection(portalGroup, { remote, localHost }, wake, isClosedByHost);
   connections.add(connection);
   const onread: OnRead = {
     buffer: () => connection.stream.receiveBuffer(),

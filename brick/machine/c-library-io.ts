@@ -8,7 +8,7 @@ import { KiB } from "../sizes.ts";
  * that another library lacks, except for the lock.
  */
 
-// The calls take only numbers, so they need hardly any memory of their own.
+// The calls take only numbers and our own buffers, so they need hardly any memory of their own.
 const blockBytes = 64 * KiB;
 koffi.config({
   sync_stack_size: blockBytes,
@@ -22,6 +22,7 @@ const library = koffi.load(null);
 const fallocate = offered("int fallocate(int file, int mode, int64_t offset, int64_t length)");
 const mallocTrim = offered("int malloc_trim(size_t pad)");
 const flock = offered("int flock(int file, int operation)");
+const poll = offered("int poll(void *files, unsigned long count, int timeoutMs)");
 
 /** Operations of flock(2) with LOCK_NB; the numbers are the same on all systems. */
 const lockOperation = { shared: 1 | 4, exclusive: 2 | 4 } as const;
@@ -58,6 +59,19 @@ export function lockFile(fd: number, kind: keyof typeof lockOperation): boolean 
   // EWOULDBLOCK is the same number.
   if (code === "EAGAIN") return false;
   throw new DiskError(code, `flock: ${code}`);
+}
+
+/** A `struct pollfd`: the descriptor, then the events asked for and those found, 16 bits each. */
+const polled = new Int32Array(2);
+const pollEvents = new Int16Array(polled.buffer, 4);
+/** POLLRDHUP of Linux. A reset is reported without being asked for. */
+const peerHasClosed = 0x2000;
+
+/** Whether the peer has closed or reset a TCP socket, even if unread data lie before that. */
+export function isSocketClosedByPeer(fd: number): boolean {
+  polled[0] = fd;
+  pollEvents[0] = peerHasClosed;
+  return poll?.(polled, 1, 0) === 1;
 }
 
 /** Returns free memory between allocations to the system; the C library would keep it. */

@@ -24,3 +24,8 @@ export function takeHandle(socket: net.Socket): object {
   socket.destroy();
   return handle;
 }
+
+/** The socket's file descriptor; null once it is closed. */
+export function descriptorOf(socket: net.Socket): number | null {
+  return (socket as unknown as { _handle: { fd: number } | null })._handle?.fd ?? null;
+}

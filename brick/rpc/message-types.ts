@@ -82,6 +82,8 @@ export const messageType = {
   volumeUsers: 60,
   /** volume: a step of a snapshot, for the gateway. */
   volumeCut: 61,
+  /** volume: a gateway asks a portal whether the host still waits for a forwarded change. */
+  volumeConfirm: 62,
 } as const;
 
 export type MessageType = (typeof messageType)[keyof typeof messageType];

@@ -116,6 +116,16 @@ export interface Cancellable {
   cancel(): void;
 }
 
+/** The connection over which a command came. */
+export interface HostConnection {
+  /**
+   * Whether the host has closed or reset it. This asks the kernel, which knows before the event
+   * loop does: the end lies behind unread commands, and a paused process handles events in any
+   * order.
+   */
+  isClosedByHost(): boolean;
+}
+
 /**
  * The life of one command, so that task management can settle it: `cancel` asks the volume to
  * bring the operation to its end soon, either landed or certain never to land. The operation's
@@ -142,9 +152,24 @@ export class VolumeTask {
    */
   inFlight: Cancellable | null = null;
 
-  constructor(nexus: NexusId | null = null, noticeNext = 0) {
+  readonly #connection: HostConnection | null;
+
+  constructor(
+    nexus: NexusId | null = null,
+    noticeNext = 0,
+    connection: HostConnection | null = null,
+  ) {
     this.nexus = nexus;
     this.noticeNext = noticeNext;
+    this.#connection = connection;
+  }
+
+  /**
+   * Whether the task is cancelled, or soon will be because its connection has ended. The host may
+   * have written the same sectors through another portal since, so a change must not begin.
+   */
+  isAbandoned(): boolean {
+    return this.cancelled || this.#connection?.isClosedByHost() === true;
   }
 
   cancel(): void {

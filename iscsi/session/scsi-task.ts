@@ -156,6 +156,10 @@ export function advanceTask(task: ScsiTask): void {
 }
 
 function runTask(task: ScsiTask): ScsiResult | Promise<ScsiResult> {
+  // The host has given the command up, and may have sent a later one through another portal.
+  if (!task.reads && task.session.connection.isClosedByHost()) {
+    return withStatus(scsiStatus.taskAborted);
+  }
   if (!beginVolumeTask(task)) return runWithoutUnit(task);
   return runCommand(task, task.row, task.wantedBytes);
 }
@@ -165,7 +169,7 @@ function beginVolumeTask(task: ScsiTask): task is ScsiTask & ScsiCommand {
   const { session, lun, unit, nexus } = task;
   if (unit === null || nexus === null || lun === undefined) return false;
   if (session.luns.get(lun)?.nexus !== nexus) return false;
-  task.volumeTask = new VolumeTask(nexus.id, unit.noticeNext);
+  task.volumeTask = new VolumeTask(nexus.id, unit.noticeNext, session.connection);
   return true;
 }
 

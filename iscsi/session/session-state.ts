@@ -2,7 +2,7 @@ import type { Clock } from "../../brick/host/host.ts";
 import type { LentMemory } from "../../brick/memory/lent-memory.ts";
 import type { NumberMap } from "../../brick/memory/number-map.ts";
 import type { Stage, StageTimes } from "../../brick/metrics/stage-times.ts";
-import type { VolumeDirectory, VolumeTask } from "../../brick/volume/volume.ts";
+import type { HostConnection, VolumeDirectory, VolumeTask } from "../../brick/volume/volume.ts";
 import type { Authority } from "../login/authority.ts";
 import type { Login } from "../login/login.ts";
 import type { SessionParameters } from "../login/login-keys.ts";
@@ -93,7 +93,7 @@ export interface PortalGroup {
  *
  * Any of them may become `ended`.
  */
-export interface Connection {
+export interface Connection extends HostConnection {
   readonly portalGroup: PortalGroup;
   /** The initiator's end, "ADDRESS:PORT". */
   readonly remote: string;

@@ -6,6 +6,7 @@ import { deletionMutants } from "./deletion-mutants.ts";
 import { homeMutants } from "./home-mutants.ts";
 import { moduleMutants } from "./module-mutants.ts";
 import type { Mutant } from "./mutant.ts";
+import { oldDataMutants } from "./old-data-mutants.ts";
 import { pastRecordMutants } from "./past-record-mutants.ts";
 import { protectionMutants } from "./protection-mutants.ts";
 import { raftMutants } from "./raft-mutants.ts";
@@ -38,6 +39,7 @@ const shortSoak = ["test/sim/main.ts", "--soak", ...fewSeeds];
  */
 export const mutants: readonly Mutant[] = [
   ...ruleMutants,
+  ...oldDataMutants,
   ...pastRecordMutants,
   ...commandMutants,
   ...shardPlaceMutants,

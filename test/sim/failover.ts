@@ -2,16 +2,20 @@ import { brickOf, isReachable } from "../../brick/cluster/cluster-state.ts";
 import type { Prng } from "../../brick/host/prng.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 import { sectorBytes } from "../../brick/sizes.ts";
+import { unconfirmedMsMax } from "../../brick/volume/forward/forward-service.ts";
+import { VolumeTask } from "../../brick/volume/volume.ts";
 import { choosePlace, patiently, pause, type Scene } from "./scene.ts";
 
 /**
- * An initiator with two paths. Its write through one portal hangs in the network; the portal is
- * declared down; the initiator writes again through another portal. The old command, once
- * delivered, must not overwrite the new one.
+ * An initiator with two paths. Its write through one portal hangs in the network. The portal is
+ * declared down, or the initiator resets its connection; then it writes again through another
+ * portal. The old command, once delivered, must not overwrite the new one.
  */
 const downWithinMs = 10_000;
 /** By then a gateway knows the cluster state, or its lease has ended. */
 const knownAfterMs = 2_500;
+/** The promised bound, by a clock that runs slow. */
+const resetHoldsAfterMs = 1.05 * unconfirmedMsMax;
 const hangShare = 0.15;
 
 export class Failover {
@@ -40,15 +44,19 @@ export class Failover {
     if (holder === undefined || volume === undefined) return;
     // Nothing is promised for a command sent to a portal that is already down.
     if (this.#isDown(portal)) return;
-    this.#clog(portal, true);
+    const resets = prng.chance(0.5);
+    const receivers = resets ? [holder] : cluster.bricks.filter((brick) => brick !== portal);
+    this.#clog(portal, receivers, true);
     this.#expected = null;
-    volume.write(this.#offset, [this.#next()]);
-    const down = await this.#isSetDown(portal);
-    if (down) {
-      await pause(this.#scene, knownAfterMs);
+    let isReset = false;
+    const task = new VolumeTask(null, 0, { isClosedByHost: () => isReset });
+    volume.write(this.#offset, [this.#next()], task);
+    isReset = resets;
+    if (resets || (await this.#isSetDown(portal))) {
+      await pause(this.#scene, resets ? resetHoldsAfterMs : knownAfterMs);
       await this.#writeElsewhere(prng, portal);
     }
-    this.#clog(portal, false);
+    this.#clog(portal, receivers, false);
     await pause(this.#scene, 1000);
     await this.#look(prng);
   }
@@ -94,10 +102,10 @@ export class Failover {
     return state !== undefined && !isReachable(brickOf(state, brick));
   }
 
-  /** Delays everything that the brick sends to others. */
-  #clog(brick: BrickNumber, clogged: boolean): void {
-    const { world, bricks } = this.#scene.cluster;
-    for (const other of bricks) if (other !== brick) world.network.set(brick, other, { clogged });
+  /** Delays everything that the brick sends to these others. */
+  #clog(brick: BrickNumber, receivers: readonly BrickNumber[], clogged: boolean): void {
+    const { network } = this.#scene.cluster.world;
+    for (const other of receivers) network.set(brick, other, { clogged });
   }
 
   get #offset(): number {

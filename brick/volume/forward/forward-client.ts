@@ -1,10 +1,10 @@
 import type { AttachmentRecord } from "../../cluster/cluster-state.ts";
 import type { Host } from "../../host/host.ts";
 import { callWithRetries } from "../../rpc/call-with-retries.ts";
-import type { CallReply, Calls } from "../../rpc/calls.ts";
+import type { CallReply, Calls, Reply } from "../../rpc/calls.ts";
 import { messageType } from "../../rpc/message-types.ts";
 import type { BrickNumber } from "../../sizes.ts";
-import { unavailable } from "../gateway/operation.ts";
+import { type PortalStamp, unavailable } from "../gateway/operation.ts";
 import { readBytesMax } from "../limits.ts";
 import type {
   VolumeAllocation,
@@ -21,10 +21,14 @@ import {
   type VolumeResult,
 } from "../volume-command.ts";
 import {
+  type Asker,
+  decodeConfirm,
   decodeForwardReply,
   decodePartReply,
   decodeRuns,
   encodeForward,
+  encodeForwardFault,
+  encodeForwardReply,
   encodePart,
   type ForwardReply,
   type ForwardRequest,
@@ -56,8 +60,8 @@ export interface ForwardTarget {
   readonly at: AttachmentRecord;
   readonly uuid: string;
   readonly task: VolumeTask | undefined;
-  /** This brick's count of absences when the command began. */
-  readonly absences: number;
+  /** This brick when the command began. */
+  readonly portal: PortalStamp;
 }
 
 interface CommandInFlight {
@@ -76,7 +80,10 @@ export class ForwardClient {
   #sequenceNext = 1;
   /** Numbers the long reads. */
   #readNext = 1;
-  readonly #open = new Set<number>();
+  /** Changes without an answer, by sequence. */
+  readonly #open = new Map<number, ForwardTarget>();
+  /** The time that each brick told last, when it asked to confirm a change. */
+  readonly #gatewayTimes = new Map<BrickNumber, { boot: number; ms: number }>();
   /** Commands in flight, which end early when their gateway is gone. */
   readonly #inFlight = new Set<CommandInFlight>();
 
@@ -90,6 +97,19 @@ export class ForwardClient {
     this.#calls = deps.calls;
     this.#timeoutMs = deps.timeoutMs;
     this.#stands = deps.stands;
+    deps.calls.serve(messageType.volumeConfirm, (from, body, reply, boot) =>
+      this.#confirm({ from, boot }, body, reply),
+    );
+  }
+
+  /** Tells a gateway whether the host still waits for a change. */
+  #confirm({ from, boot }: Asker, body: Buffer, reply: Reply): void {
+    const request = decodeConfirm(body);
+    if (request === null) return;
+    this.#gatewayTimes.set(from, { boot, ms: request.gatewayMs });
+    const target = this.#open.get(request.sequence);
+    const isWanted = target?.portal.boot === request.boot && target.task?.isAbandoned() !== true;
+    reply(isWanted ? encodeForwardReply([]) : encodeForwardFault({ code: "cancelled" }));
   }
 
   /** Ends the commands in flight whose gateway is gone, since it won't answer any more. */
@@ -185,7 +205,7 @@ export class ForwardClient {
     }
     const type = changeMessages[command.type];
     const replies = await runBounded(encodeChange(command), (piece) => {
-      if (task?.cancelled) return Promise.resolve<ForwardReply>(fail({ code: "cancelled" }));
+      if (task?.isAbandoned()) return Promise.resolve<ForwardReply>(fail({ code: "cancelled" }));
       return this.#changePiece(target, piece, type, cancels);
     });
     if (task !== undefined) task.inFlight = null;
@@ -204,7 +224,7 @@ export class ForwardClient {
   ): Promise<ForwardReply> {
     const sequence = this.#sequenceNext;
     this.#sequenceNext += 1;
-    this.#open.add(sequence);
+    this.#open.set(sequence, target);
     const request = this.#request(target, range, sequence);
     const { brick } = target.at;
     const reply = await new Promise<ForwardReply>((resolve) => {
@@ -288,17 +308,28 @@ export class ForwardClient {
   }
 
   #request(
-    { at, uuid, task, absences }: ForwardTarget,
+    { at, uuid, task, portal: { absences } }: ForwardTarget,
     range: Range,
     sequence: number,
   ): ForwardRequest {
     let lowWater = this.#sequenceNext;
-    for (const open of this.#open) {
+    for (const open of this.#open.keys()) {
       lowWater = open;
       break;
     }
     const sender = { nexus: task?.nexus ?? null, noticeNext: task?.noticeNext ?? 0, absences };
-    return { uuid, epoch: at.epoch, ...range, sequence, lowWater, runsMax: 0, ...sender };
+    const told = this.#gatewayTimes.get(at.brick);
+    const gatewayMs = told?.boot === at.boot ? told.ms : 0;
+    return {
+      uuid,
+      epoch: at.epoch,
+      ...range,
+      sequence,
+      lowWater,
+      runsMax: 0,
+      ...sender,
+      gatewayMs,
+    };
   }
 }
 

@@ -14,12 +14,12 @@ export const forwardAllocationBytesMax = 2 ** 32 - grainBytes;
 assert(forwardBytesMax < 1 * MiB, "a forwarded piece fits a message");
 
 /**
- * A command on its way to the attached gateway, version 1, big-endian, 80 bytes, the initiator port
+ * A command on its way to the attached gateway, version 1, big-endian, 88 bytes, the initiator port
  * (UTF-8), then the data:
  *
  *     version[1] = 1, length of the initiator port[1], target port[2], length[4], volume uuid[16],
  *     attachment epoch[8], offset[8], sequence[8], low-water mark[8], runsMax[4], zero[4],
- *     noticeNext[8], absences[8]
+ *     noticeNext[8], absences[8], gateway's time[8]
  *
  * The sequence is the sending brick's own under its boot: a command that comes twice is done once.
  * An initiator port of length 0 marks the cluster's own work; its target port is 0.
@@ -38,9 +38,11 @@ export interface ForwardRequest {
   noticeNext: number;
   /** The sender's count of absences when the command began there. */
   absences: number;
+  /** The last time of the gateway's clock that the sender had heard when it sent this; 0: none. */
+  gatewayMs: number;
 }
 
-const fixedBytes = 80;
+const fixedBytes = 88;
 const version = 1;
 
 export function encodeForward(request: ForwardRequest): Buffer {
@@ -60,6 +62,7 @@ export function encodeForward(request: ForwardRequest): Buffer {
   head.writeUInt32BE(request.runsMax, 56);
   writeUint64(head, request.noticeNext, 64);
   writeUint64(head, request.absences, 72);
+  writeUint64(head, request.gatewayMs, 80);
   initiatorPort.copy(head, fixedBytes);
   return head;
 }
@@ -83,11 +86,37 @@ export function decodeForward(body: Buffer): { request: ForwardRequest; data: Bu
     nexus: initiatorPort === "" ? null : { initiatorPort, targetPort },
     noticeNext: readUint64(body, 64),
     absences: readUint64(body, 72),
+    gatewayMs: readUint64(body, 80),
   };
-  const { epoch, offsetBytes, sequence, lowWater, noticeNext, absences } = request;
-  const counters = [epoch, offsetBytes, sequence, lowWater, noticeNext, absences];
+  const { epoch, offsetBytes, sequence, lowWater, noticeNext, absences, gatewayMs } = request;
+  const counters = [epoch, offsetBytes, sequence, lowWater, noticeNext, absences, gatewayMs];
   if (!counters.every(Number.isSafeInteger)) return null;
   return { request, data: body.subarray(headBytes) };
+}
+
+/** A gateway's question whether the host still waits for a change: three numbers of 8 bytes. */
+export interface ConfirmRequest {
+  /** The portal's boot and sequence that name the change. */
+  readonly boot: number;
+  readonly sequence: number;
+  /** The gateway's clock. */
+  readonly gatewayMs: number;
+}
+
+const confirmBytes = 24;
+
+export function encodeConfirm({ boot, sequence, gatewayMs }: ConfirmRequest): Buffer {
+  const bytes = pooledZeros(confirmBytes);
+  for (const [at, value] of [boot, sequence, gatewayMs].entries())
+    writeUint64(bytes, value, 8 * at);
+  return bytes;
+}
+
+export function decodeConfirm(bytes: Buffer): ConfirmRequest | null {
+  if (bytes.length !== confirmBytes) return null;
+  const at = (offset: number) => readUint64(bytes, offset);
+  const request = { boot: at(0), sequence: at(8), gatewayMs: at(16) };
+  return Object.values(request).every(Number.isSafeInteger) ? request : null;
 }
 
 /** The brick that sent a message. */

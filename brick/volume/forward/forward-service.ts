@@ -1,14 +1,18 @@
 import type { Host } from "../../host/host.ts";
+import { callWithRetries } from "../../rpc/call-with-retries.ts";
 import type { Calls } from "../../rpc/calls.ts";
 import { messageType } from "../../rpc/message-types.ts";
 import type { BrickNumber } from "../../sizes.ts";
 import type { Gateway } from "../gateway/gateway.ts";
+import { type Origin, unavailable } from "../gateway/operation.ts";
 import { VolumeTask } from "../volume.ts";
 import type { VolumeChange } from "../volume-command.ts";
 import {
   type Asker,
   decodeForward,
+  decodeForwardReply,
   decodePart,
+  encodeConfirm,
   encodeForwardFault,
   encodeForwardReply,
   encodeRuns,
@@ -20,6 +24,14 @@ import { ForwardedReads } from "./forwarded-reads.ts";
 
 /** Commands of one brick remembered beyond its low-water mark; more are refused. */
 const rememberedMax = 65_536;
+
+/**
+ * A change that cannot show that it left its portal less than this time ago is confirmed with that
+ * portal first. Its host may have given it up meanwhile, and have written through another portal.
+ */
+export const unconfirmedMsMax = 100;
+/** Commands for the same range wait that long at most for a portal that does not answer. */
+const confirmTimeoutMs = 2500;
 
 type Reply = (parts: readonly Buffer[]) => void;
 
@@ -40,6 +52,8 @@ interface Sender {
 /** The gateway's side: serves other portals' commands, each change once. */
 export class ForwardService {
   readonly #gateway: (uuid: string, epoch: number) => Gateway | undefined;
+  readonly #host: Host;
+  readonly #calls: Calls;
   readonly #senders = new Map<BrickNumber, Sender>();
   readonly longReads: ForwardedReads;
 
@@ -49,6 +63,8 @@ export class ForwardService {
     gateway: (uuid: string, epoch: number) => Gateway | undefined,
   ) {
     this.#gateway = gateway;
+    this.#host = host;
+    this.#calls = calls;
     this.longReads = new ForwardedReads(host, gateway);
     calls.serve(messageType.volumeRead, (from, body, reply, boot) =>
       this.#read({ from, boot }, body, reply),
@@ -133,10 +149,33 @@ export class ForwardService {
       return;
     }
     gateway
-      .run(command, origin)
+      .run(command, { ...origin, confirm: this.#confirmation(asker, request) })
       .then((result) =>
         finish(change, result.ok ? encodeForwardReply([]) : encodeForwardFault(result.fault)),
       );
+  }
+
+  /**
+   * How to confirm the change; undefined: it is recent. The question tells the portal this brick's
+   * time, which its next changes repeat. So their age is known without comparing two clocks.
+   */
+  #confirmation({ from, boot }: Asker, request: ForwardRequest): Origin["confirm"] {
+    const gatewayMs = Math.floor(this.#host.clock.nowMs());
+    if (request.gatewayMs > 0 && gatewayMs - request.gatewayMs < unconfirmedMsMax) return undefined;
+    const body = [encodeConfirm({ boot, sequence: request.sequence, gatewayMs })];
+    const question = {
+      to: from,
+      type: messageType.volumeConfirm,
+      body,
+      timeoutMs: confirmTimeoutMs,
+    };
+    return (done) => {
+      callWithRetries(this.#host, this.#calls, question, (answer) => {
+        const reply = answer.ok ? decodeForwardReply(answer.body) : null;
+        if (reply === null) done(unavailable("its portal did not confirm it in time"));
+        else done(reply.ok ? null : { code: "cancelled" });
+      });
+    };
   }
 
   /** Cancels a change. One that arrives after its cancel is not carried out. */

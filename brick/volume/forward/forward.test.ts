@@ -36,7 +36,12 @@ const server = 2;
 const epoch = 5;
 const nexus = { initiatorPort: "iqn.2026-11.example:a,i,0x00023d000001", targetPort: 9 };
 const at = { brick: server, boot: 1, epoch };
-const to: ForwardTarget = { at, uuid, task: undefined, absences: 0 };
+const to: ForwardTarget = {
+  at,
+  uuid,
+  task: undefined,
+  portal: { brick: portal, boot: 1, absences: 0 },
+};
 const timeoutMs = 500;
 /** Long enough for retries. */
 const longMs = 20_000;
@@ -164,7 +169,7 @@ function bytesAt(offsetBytes: number, lengthBytes: number): Buffer {
 function requestOf(sequence: number, more: Partial<ForwardRequest> = {}): ForwardRequest {
   const lengthBytes = 4 * KiB;
   const place = { uuid, epoch, offsetBytes: 0, lengthBytes, sequence, lowWater: 1, runsMax: 0 };
-  return { ...place, nexus: null, noticeNext: 0, absences: 0, ...more };
+  return { ...place, nexus: null, noticeNext: 0, absences: 0, gatewayMs: 0, ...more };
 }
 
 const data = [Buffer.alloc(4 * KiB, 7)];
@@ -530,7 +535,10 @@ test("the nexus, its notices and the portal travel with a command", async () => 
   const pair = new Pair();
   const task = new VolumeTask(nexus, 12);
   await pair.world.complete(
-    pair.client.run({ ...to, task, absences: 3 }, { type: "write", offsetBytes: 0, data }),
+    pair.client.run(
+      { ...to, task, portal: { ...to.portal, absences: 3 } },
+      { type: "write", offsetBytes: 0, data },
+    ),
   );
   const arrived = pair.arrived[0]!;
   assert.deepEqual(arrived.task.nexus, nexus);
@@ -540,7 +548,7 @@ test("the nexus, its notices and the portal travel with a command", async () => 
 
 test("requests have a fixed format, and malformed ones are refused", () => {
   const request = { ...requestOf(7, { lowWater: 5, offsetBytes: 512 }), nexus, noticeNext: 12 };
-  const bytes = encodeForward({ ...request, absences: 3 });
+  const bytes = encodeForward({ ...request, absences: 3, gatewayMs: 258 });
   assert.equal(
     bytes.toString("hex"),
     "01260009" +
@@ -553,11 +561,12 @@ test("requests have a fixed format, and malformed ones are refused", () => {
       "0000000000000000" +
       "000000000000000c" +
       "0000000000000003" +
+      "0000000000000102" +
       "69716e2e323032362d31312e6578616d706c653a612c692c3078303030323364303030303031",
   );
   const body = Buffer.concat([bytes, Buffer.from("data")]);
   const decoded = decodeForward(body);
-  assert.deepEqual(decoded?.request, { ...request, absences: 3 });
+  assert.deepEqual(decoded?.request, { ...request, absences: 3, gatewayMs: 258 });
   assert.equal(decoded?.data.toString(), "data");
   assert.equal(decodeForward(bytes.subarray(0, bytes.length - 1)), null);
   for (const [at, value] of [

@@ -49,13 +49,13 @@ export class Writes {
         return;
       }
       if (task !== undefined) {
-        if (task.cancelled) {
+        if (task.isAbandoned()) {
           operation.answer({ code: "cancelled" });
           return;
         }
         task.inFlight = operation;
       }
-      operation.lock();
+      operation.lock(origin.confirm);
     });
   }
 }
@@ -82,7 +82,7 @@ class WriteOperation extends Operation implements PieceOwner {
   readonly #resolve: (result: VolumeDone) => void;
   #state: "waiting" | "writing" | "taking" | "finishing" | "cancelling" | "settled" = "waiting";
   readonly #ranges: HeldRange[] = [];
-  /** Ranges that other commands still hold. */
+  /** Ranges that other commands still hold, and one more until the command is confirmed. */
   #rangesMissing = 0;
   /** It has begun, and lands in two shards. */
   #isCrossing = false;
@@ -130,8 +130,11 @@ class WriteOperation extends Operation implements PieceOwner {
   /**
    * Takes all ranges in one turn: as each waits only for commands that came before, no two commands
    * can wait for each other.
+   *
+   * From here on, later commands wait behind this one, however long it takes. So `confirm` is asked
+   * afterwards: if the host still waits then, all that it sends after giving up comes later.
    */
-  lock(): void {
+  lock(confirm: Origin["confirm"]): void {
     const { locks } = this.#change;
     const { also, whole } = locks;
     const both = also === undefined ? [locks] : [locks, also];
@@ -158,9 +161,9 @@ class WriteOperation extends Operation implements PieceOwner {
       if (range.blockers > 0) this.#rangesMissing += 1;
     }
     this.#listNode = this.#unsettled.enter(this);
-    if (this.#rangesMissing > 0) return;
-    this.#rangesMissing = 1;
-    granted();
+    this.#rangesMissing += 1;
+    if (confirm === undefined) granted();
+    else confirm((refusal) => (refusal === null ? granted() : this.fail(refusal)));
   }
 
   #beginCrossing(): void {

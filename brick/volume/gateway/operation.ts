@@ -21,6 +21,11 @@ export interface PortalStamp {
 export interface Origin {
   readonly task?: VolumeTask | undefined;
   readonly portal?: PortalStamp | undefined;
+  /**
+   * Set for a change that may have been long on its way from another portal. Asks that portal
+   * whether the host still waits for it; `done` gets null if so.
+   */
+  readonly confirm?: ((done: (refusal: VolumeFault | null) => void) => void) | undefined;
 }
 
 /**

@@ -85,7 +85,7 @@ export class VolumeHandle extends VolumeCommands<VolumeTask> implements Volume {
       if (place !== null && "gateway" in place) return place.gateway.run(command, origin);
       if (place !== null) {
         deps.stats.forwarded += 1;
-        const target = { at: place.at, uuid, task, absences: portal.absences };
+        const target = { at: place.at, uuid, task, portal };
         const result = await deps.forward.run(target, command);
         if (result !== "elsewhere") return result;
       }
