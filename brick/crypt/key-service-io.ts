@@ -196,6 +196,14 @@ export class KeyService implements CipherSource {
   /** Makes a domain with a new key, durable on enough bricks, that a volume can then be given. */
   async make(uuid: string, copies: number): Promise<NewKey> {
     const { submit, state } = this.#deps;
+    const all = keepers(state());
+    const down = all.filter((brick) => !isReachable(brick)).map(({ number }) => `brick ${number}`);
+    const needed = keepersNeeded(all.length, copies);
+    if (all.length - down.length < needed) {
+      const are = down.length === 1 ? "is" : "are";
+      const reason = `its key must first be stored on ${needed} bricks, but ${down.join(" and ")} ${are} down`;
+      return { ok: false, reason };
+    }
     const key = this.#newKey();
     const check = keyCheckOf(key, state().clusterId, uuid);
     const reserved = await submit({ type: "reserveKeyDomain", uuid, check });

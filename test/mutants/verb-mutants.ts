@@ -28,6 +28,15 @@ export const verbMutants: readonly Mutant[] = [
       scenario: "a joining brick gets one number, even if the answer is lost",
     },
   ]),
+  ...inFile("test/sim/deleted-volumes.test.ts", [
+    {
+      name: "a volume is deleted before the hosts of a dead brick can log in again",
+      file: "tools/endisk/brick/volume-use.ts",
+      text: "clusterTimeMs - brick.downSinceMs < hostsReturnMs",
+      instead: "clusterTimeMs - brick.downSinceMs < 0",
+      scenario: "a host whose brick has died has time to log in elsewhere, and keeps its volume",
+    },
+  ]),
   ...inFile("test/sim/jobs.test.ts", [
     {
       name: "a brick is removed before its copies are elsewhere",

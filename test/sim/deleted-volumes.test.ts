@@ -3,6 +3,7 @@ import { test } from "node:test";
 import { Prng } from "../../brick/host/prng.ts";
 import { MiB } from "../../brick/sizes.ts";
 import { deleteVolume } from "../../tools/endisk/brick/volume-deletion.ts";
+import { hostsReturnMs } from "../../tools/endisk/node/volume-users.ts";
 import { SimCluster, volumeName } from "./sim-cluster.ts";
 import { RepairScene } from "./testing/repair-scene.ts";
 
@@ -77,35 +78,35 @@ test("deleted volumes are destroyed before a write is refused for lack of space"
   assert.ok(events.some((text) => text.includes("because the bricks are nearly full")));
 });
 
-test("a volume is not deleted unasked while its users may be on their way back", async () => {
-  const cluster = new SimCluster({
-    seed: 5,
-    bricks: 3,
-    shardCount: 4,
-    volumeBytes: 64 * MiB,
-    copies: 2,
-  });
+/** A cluster whose brick 3 has just been killed, and a deletion of its volume that begins now. */
+async function deleteAfterKill(isUsed: boolean) {
+  const sizes = { bricks: 3, shardCount: 4, volumeBytes: 64 * MiB, copies: 2 };
+  const cluster = new SimCluster({ seed: 5, ...sizes });
   await cluster.create();
-  const remove = () =>
-    cluster.world.complete(
-      deleteVolume(cluster.nodes.get(1)!, volumeName, { force: false, now: false }),
-    );
-  const isUnknown = async () => {
-    const deletion = await remove();
-    assert.ok("fault" in deletion, JSON.stringify(deletion));
-    assert.equal(deletion.fault.code, "unavailable");
-    assert.match(deletion.fault.message, /brick 3 did not say whether it is in use/);
-  };
+  const { world } = cluster;
+  if (isUsed) await world.complete(cluster.volumeAt(3)!.write(0, [Buffer.alloc(512, 1)]));
   cluster.crash(3);
-  await cluster.world.runUntil(
-    () => cluster.anyNode()!.control.state().bricks[3]!.status === "down",
-    60_000,
-  );
-  await isUnknown();
-  cluster.start(3);
-  await cluster.settled();
-  cluster.nodes.get(3)!.usersOf = () => null;
-  await isUnknown();
-  cluster.nodes.get(3)!.usersOf = () => [];
-  assert.ok("uuid" in (await remove()));
+  const wish = { force: false, now: false };
+  return { cluster, world, deletion: deleteVolume(cluster.nodes.get(1)!, volumeName, wish) };
+}
+
+test("a host whose brick has died has time to log in elsewhere, and keeps its volume", async () => {
+  const { cluster, world, deletion } = await deleteAfterKill(true);
+  await world.runFor(hostsReturnMs);
+  cluster.nodes.get(2)!.usersOf = () => ["iqn.2026-11.example:host,i,0x00023d000001"];
+  const refusal = await world.complete(deletion);
+  assert.match("fault" in refusal ? refusal.fault.message : "", /it is used by iqn.*:host/);
+});
+
+test("a volume is not deleted while a running brick does not say who uses it", async () => {
+  const { cluster, world, deletion } = await deleteAfterKill(true);
+  cluster.nodes.get(2)!.usersOf = () => null;
+  const refusal = await world.complete(deletion);
+  assert.ok("fault" in refusal && refusal.fault.code === "unavailable");
+  assert.match(refusal.fault.message, /: brick 2 did not say whether it is in use/);
+});
+
+test("the deletion of a volume that no host ever used waits for no host", async () => {
+  const { world, deletion } = await deleteAfterKill(false);
+  assert.ok("uuid" in (await world.complete(deletion, hostsReturnMs / 2)));
 });

@@ -79,6 +79,7 @@ export class RepositoryWork {
     let heardMs = host.clock.nowMs();
     for (;;) {
       const brick = workerBrickOf(state(), repository);
+      if (brick === null && repository.brick !== 0) return nobodyServes(repository, "is down");
       const request = {
         id,
         repository: sealedOf(repository),
@@ -87,7 +88,8 @@ export class RepositoryWork {
       };
       const answer = brick === null ? null : await this.#askBrick(brick, request);
       if (answer !== null) heardMs = host.clock.nowMs();
-      else if (host.clock.nowMs() - heardMs >= silentMsMax) return nobodyServes(repository);
+      else if (host.clock.nowMs() - heardMs >= silentMsMax)
+        return nobodyServes(repository, "does not answer");
       const wholeBytes = answer?.readUInt32BE(0) ?? 0;
       if (wholeBytes === 0) {
         await pauseFor(host.clock, againMs);
@@ -132,10 +134,10 @@ export class RepositoryWork {
   }
 
   #begin(id: string, repository: SealedRepository, work: Work): Begun {
-    const outcome =
-      this.#begun.size >= workMax
-        ? Promise.resolve(fault("unavailable", "the brick has too much to do; try again later"))
-        : this.#do(repository, work);
+    const isFull = this.#begun.size >= workMax && !this.#forgetOldestAnswer();
+    const outcome = isFull
+      ? Promise.resolve(fault("unavailable", "the brick has too much to do; try again later"))
+      : this.#do(repository, work);
     const begun: Begun = {
       answer: null,
       askedMs: this.#deps.host.clock.nowMs(),
@@ -143,8 +145,15 @@ export class RepositoryWork {
         begun.answer = Buffer.from(JSON.stringify(done));
       }),
     };
-    this.#begun.set(id, begun);
+    if (!isFull) this.#begun.set(id, begun);
     return begun;
+  }
+
+  /** Answers are kept only in case one gets lost, so they give way to new work. false: none. */
+  #forgetOldestAnswer(): boolean {
+    const finished = [...this.#begun].filter(([, { answer }]) => answer !== null);
+    const [oldest] = finished.sort(([, one], [, other]) => one.askedMs - other.askedMs);
+    return oldest !== undefined && this.#begun.delete(oldest[0]);
   }
 
   #forgetOld(): void {
@@ -214,11 +223,12 @@ function sealedOf(repository: SealedRepository): SealedRepository {
   return { id, address, endpoint, region, brick, keyDomain, sealed };
 }
 
-function nobodyServes({ address, brick }: SealedRepository): WorkOutcome & { ok: false } {
+function nobodyServes(
+  { address, brick }: SealedRepository,
+  why: "is down" | "does not answer",
+): WorkOutcome & { ok: false } {
   const who =
-    brick === 0
-      ? "no brick answers"
-      : `brick ${brick}, which alone reaches ${address}, does not answer`;
+    brick === 0 ? "no brick answers" : `brick ${brick}, which alone reaches ${address}, ${why}`;
   return fault("unavailable", `${who}; start it and try again`);
 }
 

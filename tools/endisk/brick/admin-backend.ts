@@ -2,6 +2,7 @@ import { randomBytes } from "node:crypto";
 import {
   brickOf,
   type ChapRecord,
+  isReachable,
   type RebalanceMode,
   type VolumeRecord,
   volumeByUuid,
@@ -89,7 +90,7 @@ export class NodeBackend implements AdminBackend {
     return this.#fresh(async () => {
       const brick = brickOf(this.#node.control.state(), number);
       if (brick === undefined) return notFound(`there is no brick ${number}`);
-      const stats = await askStats(this.#node.calls, number);
+      const stats = isReachable(brick) ? await askStats(this.#node.calls, number) : null;
       return {
         brick: brickSummary(this.#node, brick, stats ?? undefined),
         shardsLed: stats?.shardsLed ?? 0,

@@ -35,6 +35,7 @@ import { serveActivity } from "../node/activity.ts";
 import { BrickNode } from "../node/brick-node.ts";
 import { LateNetwork } from "../node/late-network-io.ts";
 import { TrafficMeter, tickMs } from "../node/traffic.ts";
+import { hostsReturnMs } from "../node/volume-users.ts";
 import { settleCompiler } from "../runtime/compiler-settings.ts";
 import { settleCollector } from "../runtime/memory-settings.ts";
 import { openFilesMax } from "../runtime/open-files-io.ts";
@@ -46,9 +47,6 @@ import { masterKeyOf } from "./master-key-io.ts";
 import { searchPeers } from "./peer-search-io.ts";
 import { watchQuorum } from "./quorum-io.ts";
 import { storeFolderName, withStartRoom } from "./start-room-io.ts";
-
-/** Initiators that lost their session with the last process log in again within this. */
-const hostsReturnMs = 10_000;
 
 /** What repositories have already, so that it is not sent again. It can be deleted at any time. */
 const archiveCacheName = "archives";

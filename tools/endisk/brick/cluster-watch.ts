@@ -85,7 +85,7 @@ export class NodeWatch implements ClusterWatch {
 
   async history(uuid: string | null): Promise<History> {
     const { calls, control } = this.#node;
-    const bricks = Object.values(control.state().bricks);
+    const bricks = Object.values(control.state().bricks).filter(isReachable);
     const answers = await Promise.all(bricks.map(({ number }) => askHistory(calls, number, uuid)));
     return historyOf(answers.filter((answer) => answer !== null));
   }
@@ -102,7 +102,9 @@ export class NodeWatch implements ClusterWatch {
 async function gather(node: BrickNode): Promise<Gathered> {
   const { calls, control } = node;
   const state = control.state();
-  const numbers = Object.values(state.bricks).map(({ number }) => number);
+  const numbers = Object.values(state.bricks)
+    .filter(isReachable)
+    .map(({ number }) => number);
   const [stats, ...answers] = await Promise.all([
     askAllStats(calls, state),
     ...numbers.map(async (number) => [number, await askActivity(calls, number)] as const),

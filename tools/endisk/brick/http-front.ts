@@ -71,7 +71,7 @@ export function certificateOf(
   };
 }
 
-function accountsOf({ control }: BrickNode): AccountStore {
+export function accountsOf({ control }: BrickNode): AccountStore {
   return {
     now: () => control.state().accounts,
     certificate: () => control.state().certificate?.chain ?? null,

@@ -31,7 +31,7 @@ import { askAllStats } from "../node/brick-stats.ts";
 import { type FaultReply, faultReply, noQuorum, refusalOf, refused } from "./admin-faults.ts";
 import { PastBytes } from "./past-bytes.ts";
 import { changedRanges, readRange } from "./past-reads.ts";
-import { useFault, usersOf } from "./volume-deletion.ts";
+import { checkUse } from "./volume-use.ts";
 
 /** Clocks of the caller and of this brick may differ by this. */
 const clockSlackMs = 60_000;
@@ -206,8 +206,8 @@ export class SnapshotAdmin implements SnapshotBackend {
     const { uuid } = volume;
     const past = this.#past(volume, to);
     if ("fault" in past) return past;
-    const inUse = force ? null : useFault("roll back", name, await usersOf(node, uuid));
-    if (inUse !== null) return { ok: false, fault: inUse };
+    const use = await checkUse(node, "roll back", volume, force);
+    if (!use.ok) return use;
     const undo = random(16).toString("hex");
     const undoName = this.#undoName(uuid);
     const refusal = await this.#take(undo, undoName, [uuid]);

@@ -1,24 +1,19 @@
 import {
   type ClusterState,
   type DeletedVolume,
-  isReachable,
   keptVolumes,
   type VolumeRecord,
   volumeNamed,
 } from "../../../brick/cluster/cluster-state.ts";
-import { initiatorNameOf } from "../../../brick/logical-unit/iscsi-name.ts";
 import type { AdminFault, DeletedVolumeSummary } from "../../../control/api/api.ts";
 import type { CommandFault } from "../../../control/state/command-result.ts";
-import { type Command, orphansPerVolumeMax } from "../../../control/state/commands.ts";
-import { bricksText, counted } from "../../../control/state/counted-text.ts";
+import type { Command } from "../../../control/state/commands.ts";
 import { keepDeletedMs } from "../../../control/state/deletion-commands.ts";
 import type { BrickNode } from "../node/brick-node.ts";
-import { askVolumeUsers } from "../node/volume-users.ts";
+import { checkUse } from "./volume-use.ts";
 
 /** The reply to a destruction waits this long until all bricks have destroyed the volume's key. */
 const keyGoneMsMax = 10_000;
-/** A refusal names at most this many initiators that use the volume. */
-const namedMax = 5;
 
 export interface DeletionWish {
   /** Delete it even while initiators use it. */
@@ -55,13 +50,12 @@ async function deleteUsed(
   { uuid, name, keyDomain }: VolumeRecord,
   { force, now, by }: DeletionWish,
 ): Promise<Deletion> {
-  const users = await usersOf(node, uuid);
-  const inUse = force ? null : useFault("delete", name, users);
-  if (inUse !== null) return { fault: inUse };
+  const use = await checkUse(node, "delete", { uuid, name }, force);
+  if (!use.ok) return { fault: use.fault };
   // An initiator that logs in after this check loses the volume when the command is applied. Its
   // writes are kept, unless the operator wants the data destroyed.
   const keepMs = now ? 0 : keepDeletedMs;
-  const sessions = [...users.ports];
+  const sessions = use.value;
   return submit(node, { type: "deleteVolume", uuid, keepMs, sessions }, by, keyDomain);
 }
 
@@ -136,54 +130,6 @@ function deletedCalled({ deleted }: ClusterState, given: string): DeletedVolume[
   if (byUuid !== undefined) return [byUuid];
   const named = Object.values(deleted).filter(({ name }) => name === given);
   return named.sort((a, b) => b.deletedMs - a.deletedMs || b.branch - a.branch);
-}
-
-interface VolumeUsers {
-  /** Initiator ports that use the volume at any portal. */
-  readonly ports: readonly string[];
-  /** Bricks that did not answer. */
-  readonly silent: readonly number[];
-}
-
-/** Why a change that takes data from initiators is refused without --force, or null. */
-export function useFault(
-  action: "delete" | "shrink" | "roll back",
-  name: string,
-  { ports, silent }: VolumeUsers,
-): AdminFault | null {
-  const refusal = `cannot ${action} volume ${name}`;
-  if (ports.length > 0) {
-    const message = `${refusal}: ${usersText(ports)}; log out there first, or use --force`;
-    return { code: "conflict", message };
-  }
-  if (silent.length === 0) return null;
-  const message = `${refusal}: ${bricksText(silent)} did not say whether it is in use; try again, or use --force`;
-  return { code: "unavailable", message };
-}
-
-export async function usersOf({ control, calls }: BrickNode, uuid: string): Promise<VolumeUsers> {
-  // Hosts of a brick that is down for a moment still have the volume, and log in again soon.
-  const bricks = Object.values(control.state().bricks).filter(
-    ({ status }) => status === "up" || status === "down" || status === "draining",
-  );
-  const ports = new Set<string>();
-  const silent: number[] = [];
-  await Promise.all(
-    bricks.map(async (brick) => {
-      const { number } = brick;
-      const found = isReachable(brick) ? await askVolumeUsers(calls, number, uuid) : null;
-      if (found === null) silent.push(number);
-      for (const port of found ?? []) ports.add(port);
-    }),
-  );
-  return { ports: [...ports].sort().slice(0, orphansPerVolumeMax), silent };
-}
-
-function usersText(ports: readonly string[]): string {
-  const initiators = [...new Set(ports.map(initiatorNameOf))];
-  const named = initiators.slice(0, namedMax).join(", ");
-  const more = initiators.length > namedMax ? ` and ${initiators.length - namedMax} more` : "";
-  return `it is used by ${named}${more} (${counted(ports.length, "session")})`;
 }
 
 export function deletedSummary(

@@ -1,7 +1,8 @@
+import { volumeNamed } from "../../../brick/cluster/cluster-state.ts";
 import { GiB } from "../../../brick/sizes.ts";
 import type { AdminFault } from "../../../control/api/api.ts";
 import type { BrickNode } from "../node/brick-node.ts";
-import { useFault, usersOf } from "./volume-deletion.ts";
+import { checkUse } from "./volume-use.ts";
 
 /** How much is unmapped at a time. */
 const stepBytesMax = 64 * GiB;
@@ -21,11 +22,14 @@ export async function dropTail(
   sizeBytes: number,
   force: boolean,
 ): Promise<AdminFault | null> {
+  const record = volumeNamed(node.control.state(), name);
+  if (record === undefined || record.sizeBytes <= sizeBytes) return null;
+  const use = await checkUse(node, "shrink", record, force);
+  if (!use.ok) return use.fault;
   const volume = node.volumes.open(name);
-  if (volume === undefined || volume.info.sizeBytes <= sizeBytes) return null;
-  const { uuid } = volume.info;
-  const inUse = force ? null : useFault("shrink", name, await usersOf(node, uuid));
-  if (inUse !== null) return inUse;
+  if (volume?.info.uuid !== record.uuid) {
+    return { code: "conflict", message: `cannot shrink volume ${name}: it was deleted meanwhile` };
+  }
   for (let endBytes = volume.info.sizeBytes; endBytes > sizeBytes; ) {
     const fromBytes = Math.max(sizeBytes, endBytes - stepBytesMax);
     const unmapped = await volume.unmap(fromBytes, endBytes - fromBytes);

@@ -10,6 +10,8 @@ const requestSchema = z.object({ uuid: z.string().max(32) });
 const replySchema = z.object({ ports: z.array(z.string().max(255)).max(orphansPerVolumeMax) });
 
 const usersTimeoutMs = 1500;
+/** Hosts whose portal has stopped log in again within this, there or at another portal. */
+export const hostsReturnMs = 10_000;
 
 /**
  * `usersOf` returns the initiator ports that use the volume at this brick's portal. While it

@@ -40,7 +40,7 @@ export class MemoryRepositories {
   }
 }
 
-export const memoryIdentity = "AGE-SECRET-KEY-1MEMORY";
+export const memoryIdentity = `AGE-SECRET-KEY-1${"M".repeat(58)}`;
 
 /** A worker for simulated bricks. `pause` takes time between two steps of a run or a restore. */
 export class MemoryWorker implements ArchiveWorker {
