@@ -1,3 +1,4 @@
+import { setTimeout as sleep } from "node:timers/promises";
 import type { ChapRecord, RebalanceMode } from "../../brick/cluster/cluster-state.ts";
 import type { KeepRule } from "../../brick/cluster/keep-rule.ts";
 import type {
@@ -20,7 +21,7 @@ import type {
   RepositorySummary,
   StoreCheck,
 } from "./archive-api.ts";
-import { askAsMember, type HttpReply, NotMemberError } from "./http-client-io.ts";
+import { askAsMember, type HttpReply, NotMemberError, noGreeting } from "./http-client-io.ts";
 import type { MemberCallName } from "./member-calls.ts";
 import type {
   FromPast,
@@ -30,12 +31,16 @@ import type {
   SnapshotScore,
   SnapshotSummary,
 } from "./snapshot-api.ts";
+import { isChange, uncertainText } from "./uncertain.ts";
 import { unreachedText, whyUnreached } from "./unreached.ts";
 
 /** Time limit of a call. */
 const callDeadlineMsDefault = 10_000;
-/** Calls that take a snapshot, which slow bricks try several times. */
-const snapshotDeadlineMs = 40_000;
+/** Longer than a brick waits for a new leader, for hosts and for a snapshot together. */
+const changeDeadlineMs = 90_000;
+/** A brick that takes longer to connect is asked after the others. */
+const quickConnectMs = 1000;
+const startingAgainMs = 100;
 /** Calls for which a brick asks a store on the internet, perhaps often. */
 const storeDeadlineMs = 5 * 60_000;
 /** Calls that read through a whole repository. */
@@ -50,6 +55,26 @@ interface ApiClientOptions {
   deadlineMs?: number;
   /** Who asks, for the event log. */
   by?: string;
+  /** Whether to wait for the brick at an address where nothing listens yet; absent: never. */
+  isStarting?(address: string): Promise<boolean>;
+}
+
+interface Call<T> {
+  /** The name of a call of the command line, or the path of a route. */
+  readonly name: string;
+  readonly method: "GET" | "POST";
+  readonly path: string;
+  readonly body: string;
+  /** It must not be sent twice (uncertain.ts). */
+  readonly isChange: boolean;
+  /** It is waited for as long as this, at least. */
+  readonly leastMs: number;
+  read(reply: HttpReply): AdminReply<T>;
+}
+
+interface Turn {
+  readonly address: string;
+  readonly isQuick: boolean;
 }
 
 /** Administration of a cluster from outside it. */
@@ -143,7 +168,7 @@ export class ApiClient {
     name: string,
     volumes: readonly string[],
   ): Promise<AdminReply<SnapshotSummary>> {
-    return this.#call("SnapshotCreate", { id, name, volumes }, snapshotDeadlineMs);
+    return this.#call("SnapshotCreate", { id, name, volumes });
   }
   /** `volume`: "" for all. */
   snapshotList(volume: string): Promise<AdminReply<PastSummary>> {
@@ -171,10 +196,10 @@ export class ApiClient {
     from: PastChoice,
     readOnly: boolean,
   ): Promise<AdminReply<FromPast>> {
-    return this.#call("VolumeClone", { source, name, from, readOnly }, snapshotDeadlineMs);
+    return this.#call("VolumeClone", { source, name, from, readOnly });
   }
   volumeRollback(name: string, to: PastChoice, force: boolean): Promise<AdminReply<FromPast>> {
-    return this.#call("VolumeRollback", { name, to, force }, snapshotDeadlineMs);
+    return this.#call("VolumeRollback", { name, to, force });
   }
   volumeJournal(
     name: string,
@@ -273,54 +298,82 @@ export class ApiClient {
   /** Calls a route of the HTTP API, as http/routes.ts lists them. */
   async http<T>(method: "GET" | "POST", path: string, input?: object): Promise<AdminReply<T>> {
     const body = input === undefined ? "" : JSON.stringify(input);
-    return this.#ask(method, path, body, ({ status, body: text }) => {
+    const read = ({ status, body: text }: HttpReply): AdminReply<T> => {
       const value = JSON.parse(text);
       if (status === 200) return { ok: true, value };
       const { code, message } = value.error;
+      if (code === "unavailable" && method === "GET") return turnedAway(message);
       return { ok: false, fault: { code: codesOfHttp[code] ?? "failed", message } };
-    });
+    };
+    const isChange = method === "POST";
+    return this.#ask({ name: path, method, path, body, isChange, leastMs: 0, read });
   }
 
-  /** `leastMs`: it is waited for as long as this, at least. */
   #call<T>(name: MemberCallName, request: object, leastMs = 0): Promise<AdminReply<T>> {
-    const body = JSON.stringify(request);
     const read = (reply: HttpReply): AdminReply<T> => {
       if (reply.status === 200) return JSON.parse(reply.body);
-      return unavailable("it has too much to do: try again in a moment");
+      return turnedAway("the brick has too much to do: try again in a moment");
     };
-    return this.#ask("POST", `/member/${name}`, body, read, leastMs);
+    const sent = {
+      method: "POST",
+      path: `/member/${name}`,
+      body: JSON.stringify(request),
+    } as const;
+    return this.#ask({ name, ...sent, isChange: isChange(name), leastMs, read });
   }
 
-  /** Asks one brick after the other, until one gives an answer. */
-  async #ask<T>(
-    method: "GET" | "POST",
-    path: string,
-    body: string,
-    read: (reply: HttpReply) => AdminReply<T>,
-    leastMs = 0,
-  ): Promise<AdminReply<T>> {
-    const { addresses, secret, by = "", deadlineMs = callDeadlineMsDefault } = this.#options;
-    const { secretFolder = "" } = this.#options;
-    const timeoutMs = Math.max(deadlineMs, leastMs);
-    const away: { address: string; why: string }[] = [];
-    for (const address of addresses) {
-      const asked = { address, clusterSecret: secret, by, method, path, body };
-      let reply: AdminReply<T>;
-      try {
-        reply = read(await askAsMember({ ...asked, timeoutMs }));
-      } catch (error) {
-        if (isOtherSecret(error)) {
-          return refused(`the brick at ${address} refuses ${secretText(secretFolder)}`);
-        }
-        if (error instanceof NotMemberError) {
-          return refused(`what answers at ${address} does not know ${secretText(secretFolder)}`);
-        }
-        reply = unavailable(whyUnreached(String(error)));
+  /** Asks one brick after the other, until one takes the call. */
+  async #ask<T>(call: Call<T>): Promise<AdminReply<T>> {
+    const { addresses, isStarting } = this.#options;
+    const turns = addresses.map((address) => ({ address, isQuick: addresses.length > 1 }));
+    const unreached = new Map<string, string>();
+    let refusal: AdminReply<T> | null = null;
+    for (let turn = turns.shift(); turn !== undefined; turn = turns.shift()) {
+      const { address, isQuick } = turn;
+      const reply = await this.#askBrick(call, turn);
+      if (typeof reply !== "string") {
+        if (reply.ok || reply.fault.askAnother !== true) return reply;
+        refusal ??= reply;
+        continue;
       }
-      if (reply.ok || reply.fault.code !== "unavailable") return reply;
-      away.push({ address, why: reply.fault.message });
+      unreached.set(address, whyUnreached(reply));
+      if (isQuick && reply.includes(noGreeting)) turns.push({ address, isQuick: false });
+      else if (reply.includes("ECONNREFUSED") && (await isStarting?.(address))) {
+        await sleep(startingAgainMs);
+        turns.push(turn);
+      }
     }
-    return unavailable(unreachedText(away));
+    // What a brick says names the bricks that are missing, so their addresses are left out.
+    return (
+      refusal ??
+      unavailable(unreachedText([...unreached].map(([address, why]) => ({ address, why }))))
+    );
+  }
+
+  /** A text is the system's error: the brick gave no answer, and another one may be asked. */
+  async #askBrick<T>(call: Call<T>, { address, isQuick }: Turn): Promise<AdminReply<T> | string> {
+    const { secret, secretFolder = "", by = "" } = this.#options;
+    const { method, path, body } = call;
+    const usualMs = call.isChange ? changeDeadlineMs : callDeadlineMsDefault;
+    const timeoutMs = Math.max(this.#options.deadlineMs ?? usualMs, call.leastMs);
+    const connectMs = isQuick ? quickConnectMs : callDeadlineMsDefault;
+    let isSent = false;
+    const onSend = () => {
+      isSent = true;
+    };
+    try {
+      const asked = { address, clusterSecret: secret, by, method, path, body };
+      return call.read(await askAsMember({ ...asked, timeoutMs, connectMs, onSend }));
+    } catch (error) {
+      if (isOtherSecret(error)) {
+        return refused(`the brick at ${address} refuses ${secretText(secretFolder)}`);
+      }
+      if (error instanceof NotMemberError) {
+        return refused(`what answers at ${address} does not know ${secretText(secretFolder)}`);
+      }
+      if (!isSent || !call.isChange) return String(error);
+      return unavailable(uncertainText(`${address}: ${whyUnreached(String(error))}`, call.name));
+    }
   }
 }
 
@@ -355,6 +408,10 @@ function unavailable(message: string): {
   fault: { code: "unavailable"; message: string };
 } {
   return { ok: false, fault: { code: "unavailable", message } };
+}
+
+function turnedAway(message: string): AdminReply<never> {
+  return { ok: false, fault: { code: "unavailable", message, askAnother: true } };
 }
 
 function refused(message: string): { ok: false; fault: { code: "refused"; message: string } } {

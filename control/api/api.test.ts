@@ -18,6 +18,10 @@ import { joinCluster } from "./join-client-io.ts";
 import { openGrant, parseJoinToken, sealGrant } from "./join-token.ts";
 
 const secret = Buffer.alloc(32, 7);
+const noLeader = {
+  ok: false,
+  fault: { code: "unavailable", message: "no leader", askAnother: true },
+} as const;
 
 function volumeNamed(name: string, sizeBytes: number, copies: number): VolumeSummary {
   return {
@@ -69,6 +73,10 @@ class EchoBackend implements AdminBackend {
     throw new Error("archive-calls.test.ts has a backend for these calls");
   }
 
+  isLed = true;
+  async ready(): Promise<AdminReply<null>> {
+    return this.isLed ? { ok: true, value: null } : noLeader;
+  }
   async status(): Promise<AdminReply<never>> {
     this.calls += 1;
     return { ok: false, fault: { code: "unavailable", message: "no leader" } };
@@ -324,6 +332,36 @@ test("a dead address is passed over", async () => {
   await withServer(async (address) => {
     const client = new ApiClient({ addresses: ["127.0.0.1:1", address], secret });
     assert.equal((await client.volumeShow("disk0")).ok, true);
+  });
+});
+
+test("a change goes to the next brick only if the first has certainly done nothing", async () => {
+  await withServer((first, failing) =>
+    withServer(async (second, other) => {
+      const client = new ApiClient({ addresses: [first, second], secret, deadlineMs: 200 });
+      const said = async (create: () => Promise<AdminReply<never>>) => {
+        Object.assign(failing, { volumeCreate: create });
+        const reply = await client.volumeCreate("disk1", 2 ** 20, 2);
+        assert.equal(other.calls, 0);
+        return reply.ok ? "" : reply.fault.message;
+      };
+      const uncertain = /\. The command may have been carried out.*`endisk events`/;
+      assert.match(await said(() => new Promise(() => {})), uncertain);
+      assert.match(await said(async () => noLeader), uncertain);
+      const fault = { code: "unavailable", message: "brick 3 is down" } as const;
+      assert.equal(await said(async () => ({ ok: false, fault })), "brick 3 is down");
+      failing.isLed = false;
+      assert.ok((await client.volumeCreate("disk1", 2 ** 20, 2)).ok);
+      assert.equal(other.calls, 1);
+    }),
+  );
+});
+
+test("what a brick says does not begin with the addresses of the others", async () => {
+  await withServer(async (address, backend) => {
+    backend.isLed = false;
+    const client = new ApiClient({ addresses: ["127.0.0.1:1", address, address], secret });
+    assert.deepEqual(await client.volumeDelete("disk0", false, false), noLeader);
   });
 });
 

@@ -23,6 +23,8 @@ export interface AdminFault {
   code: AdminFaultCode;
   /** For people: what was asked, why not, what would help. */
   message: string;
+  /** This brick cannot take calls now, and has done nothing. Another brick may do better. */
+  askAnother?: true;
 }
 
 export type AdminReply<T> = { ok: true; value: T } | { ok: false; fault: AdminFault };

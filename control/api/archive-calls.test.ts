@@ -19,7 +19,7 @@ const archives = new Proxy({} as ArchiveBackend, {
 });
 
 async function answerTo(method: ArchiveCallName, request: object): Promise<unknown> {
-  const backend = { archives } as unknown as AdminBackend;
+  const backend = { archives, ready: async () => ({ ok: true }) } as unknown as AdminBackend;
   const reply = await callBackend(backend, method, request, (bytes) => Buffer.alloc(bytes));
   if (reply.ok) throw new Error("nothing was done");
   const { code, message } = reply.fault;

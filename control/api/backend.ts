@@ -18,6 +18,8 @@ import type { SnapshotBackend } from "./snapshot-api.ts";
 export interface AdminBackend {
   readonly snapshots: SnapshotBackend;
   readonly archives: ArchiveBackend;
+  /** Fails if this brick hears of no leader, and so can change nothing. */
+  ready(): Promise<AdminReply<null>>;
   status(): Promise<AdminReply<ClusterStatus>>;
   /** Events with a larger sequence, oldest first. */
   events(since: number): Promise<AdminReply<{ events: EventSummary[] }>>;

@@ -27,6 +27,10 @@ export interface MemberRequest {
   readonly path: string;
   readonly body: string;
   readonly timeoutMs: number;
+  /** A shorter limit for the connection alone: a frozen brick accepts it, and then stays silent. */
+  readonly connectMs?: number;
+  /** Called before the request leaves. Until then, the brick cannot have seen it. */
+  onSend?(): void;
 }
 
 export interface HttpReply {
@@ -38,6 +42,9 @@ export interface HttpReply {
 export class NotMemberError extends Error {
   override readonly name = "NotMemberError";
 }
+
+/** The message of the error after `connectMs`. */
+export const noGreeting = "no TLS handshake";
 
 /** Rejects when there is no answer, or none of a brick of this cluster. */
 export async function askAsMember(asked: MemberRequest): Promise<HttpReply> {
@@ -65,8 +72,12 @@ export async function askAsMember(asked: MemberRequest): Promise<HttpReply> {
   const { promise, resolve, reject } = Promise.withResolvers<IncomingMessage>();
   request.on("response", resolve);
   request.on("error", reject);
+  const giveUp = () => request.destroy(new DOMException(noGreeting, "TimeoutError"));
+  const connecting = setTimeout(giveUp, asked.connectMs ?? timeoutMs);
+  request.on("close", () => clearTimeout(connecting));
   request.on("socket", (socket: TLSSocket) => {
     socket.once("secureConnect", () => {
+      clearTimeout(connecting);
       // RFC 8446 §2.2: a connection that begins with a known key counts as resumed.
       if (!socket.isSessionReused()) {
         request.destroy(new NotMemberError("it has a certificate, but not the secret"));
@@ -74,6 +85,7 @@ export async function askAsMember(asked: MemberRequest): Promise<HttpReply> {
       }
       const exported = socket.exportKeyingMaterial(exporterBytes, exporterLabel, Buffer.alloc(0));
       request.setHeader(proofHeader, memberProof(clusterSecret, exported));
+      asked.onSend?.();
       request.end(body);
     });
   });

@@ -9,6 +9,7 @@ import type { AdminBackend } from "./backend.ts";
 import { makeJoinToken } from "./join-token.ts";
 import { type MemberCall, memberCall, type RandomBytes } from "./member-call.ts";
 import { snapshotCalls } from "./snapshot-calls.ts";
+import { changeOnce, isChange } from "./uncertain.ts";
 
 /**
  * The calls of the command line, by name. Each checks its fields, and has the cluster carry it out.
@@ -136,6 +137,9 @@ export async function callBackend(
     return { ok: false, fault: invalid(message) };
   }
   const checked = asked.input.safeParse(request);
-  if (checked.success) return asked.act(backend, checked.data as never, random);
-  return { ok: false, fault: invalid(wrongValuesText(checked.error, request, hiddenFields)) };
+  if (!checked.success) {
+    return { ok: false, fault: invalid(wrongValuesText(checked.error, request, hiddenFields)) };
+  }
+  const act = () => asked.act(backend, checked.data as never, random);
+  return isChange(name) ? changeOnce(backend, name, act) : act();
 }

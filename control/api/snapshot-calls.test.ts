@@ -28,7 +28,7 @@ const snapshots: SnapshotBackend = {
 };
 
 async function answerTo(method: SnapshotCallName, request: object): Promise<unknown> {
-  const backend = { snapshots } as unknown as AdminBackend;
+  const backend = { snapshots, ready: async () => ({ ok: true }) } as unknown as AdminBackend;
   const reply = await callBackend(backend, method, request, (bytes) => Buffer.alloc(bytes));
   if (reply.ok) throw new Error("nothing was done");
   const { code, message } = reply.fault;

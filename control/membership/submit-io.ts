@@ -1,5 +1,6 @@
 import type { Host } from "../../brick/host/host.ts";
 import { pauseFor } from "../../brick/host/pause.ts";
+import { durationText } from "../../brick/metrics/duration-text.ts";
 import type { CallReply, Calls } from "../../brick/rpc/calls.ts";
 import { messageType } from "../../brick/rpc/message-types.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
@@ -81,8 +82,11 @@ export class Submitter {
     } finally {
       this.#inFlight.delete(id.sequence);
     }
-    const message = `no leader answered in ${submitTimeoutMs} ms; it may yet take effect`;
-    return fault("unavailable", `${command.type}: ${message}`);
+    const silent = `the cluster had no leader for ${durationText(submitTimeoutMs)}`;
+    return fault(
+      "unavailable",
+      `${silent}; the change may have been carried out, or may still be: \`endisk events\` tells`,
+    );
   }
 
   /** For the leader's own decisions: proposed once, and only if this brick leads. */
@@ -92,7 +96,7 @@ export class Submitter {
     try {
       const result = await this.#propose(id, this.#deps.timeMs(), command);
       if (result?.ok === false && result.fault.code === "bad_value") this.#logOnce(result.fault);
-      return result ?? fault("unavailable", `${command.type}: this brick leads no more`);
+      return result ?? fault("unavailable", "this brick is not the leader any more");
     } finally {
       this.#inFlight.delete(id.sequence);
     }

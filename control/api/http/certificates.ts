@@ -23,6 +23,7 @@ export function certificateView(chain: string | null): Certificate | null {
     validUntil: timeOf(validToDate.getTime()),
     fingerprint: fingerprint256,
     selfSigned: certificate.checkIssued(certificate),
+    pem: certificate.toString(),
   };
 }
 

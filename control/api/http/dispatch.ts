@@ -1,5 +1,6 @@
 import type { z } from "zod";
 import { wrongValuesText } from "../../state/wrong-values.ts";
+import { uncertainText } from "../uncertain.ts";
 import type { Caller, CallerFault } from "./caller.ts";
 import type { Fault, FaultCode } from "./resources.ts";
 import type { Route, RouteContext, RouteFaultCode } from "./route.ts";
@@ -126,8 +127,11 @@ export async function carryOut(
   const checked = route.input.safeParse(whole);
   if (!checked.success) return faultAnswer("invalid", wrongInput(checked.error, whole));
   const reply = await route.act(context, checked.data as never);
-  if (!reply.ok) return faultAnswer(codeOf(reply.fault.code), reply.fault.message);
-  return { status: 200, body: reply.value as object };
+  if (reply.ok) return { status: 200, body: reply.value as object };
+  const { code, message } = reply.fault;
+  // The leader may have been lost between a change and the look at its result.
+  const isUncertain = route.method === "POST" && "askAnother" in reply.fault;
+  return faultAnswer(codeOf(code), isUncertain ? uncertainText(message, route.path) : message);
 }
 
 /** The fields of the query or the body; a text says what is wrong with them. */

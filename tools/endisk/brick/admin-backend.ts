@@ -76,6 +76,12 @@ export class NodeBackend implements AdminBackend {
     });
   }
 
+  async ready(): Promise<AdminReply<null>> {
+    const { control, host } = this.#node;
+    const isLed = control.leaseValid(host.clock.nowMs()) || (await control.refresh());
+    return isLed ? { ok: true, value: null } : noQuorum(this.#node);
+  }
+
   async status(): Promise<AdminReply<ClusterStatus>> {
     return this.#fresh(async () => clusterStatus(this.#node, await this.#gather()));
   }

@@ -46,5 +46,6 @@ export function refusalOf(result: CommandResult): FaultReply | null {
 }
 
 export async function noQuorum(node: BrickNode): Promise<FaultReply> {
-  return faultReply("unavailable", await noQuorumText(node));
+  const message = await noQuorumText(node);
+  return { ok: false, fault: { code: "unavailable", message, askAnother: true } };
 }

@@ -24,6 +24,8 @@ export interface FoundCluster {
   secret: Buffer;
   /** The folder with that secret. */
   secretFolder: string;
+  /** The folders of its bricks on this machine, as far as they are known. */
+  brickFolders: string[];
 }
 
 export function findCluster(options: ClusterOptions): FoundCluster {
@@ -38,10 +40,10 @@ export function findCluster(options: ClusterOptions): FoundCluster {
       .split(",")
       .map((text) => addressHere(parseOption(from, text, addressSchema)));
     const folders = [...bricksUnder(folder), ...addresses.flatMap(rememberedFolder)];
-    const ours = folders.filter((brick) => apiOf(brick, addresses));
+    const ours = folders.filter((brick) => hasApiAt(brick, addresses));
     // A machine without bricks has the secret alone in a folder.
     const found = secretIn([...ours, folder, ...folders]);
-    if (found !== null) return { addresses, ...found };
+    if (found !== null) return { addresses, brickFolders: ours, ...found };
     throw new CommandError(
       exitCode.refused,
       `no cluster secret for ${given}: give the folder of one of its bricks with --data`,
@@ -62,15 +64,17 @@ export function findCluster(options: ClusterOptions): FoundCluster {
   for (const { number, apiAddress } of identities.flatMap(({ peers }) => peers)) {
     if (!addresses.has(number)) addresses.set(number, apiAddress);
   }
-  return { addresses: [...addresses.values()], ...found };
+  return { addresses: [...addresses.values()], brickFolders: bricks, ...found };
 }
 
-function apiOf(brickFolder: string, addresses: readonly string[]): boolean {
+export function hasApiAt(brickFolder: string, addresses: readonly string[]): boolean {
   const api = readIdentity(brickFolder)?.api;
   return api !== undefined && addresses.includes(addressHere(api));
 }
 
-function secretIn(folders: readonly string[]): Omit<FoundCluster, "addresses"> | null {
+function secretIn(
+  folders: readonly string[],
+): Pick<FoundCluster, "secret" | "secretFolder"> | null {
   for (const secretFolder of folders) {
     const secret = readSecret(secretFolder);
     if (secret !== null) return { secret, secretFolder };

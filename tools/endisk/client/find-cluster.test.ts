@@ -70,5 +70,10 @@ test("a machine without bricks needs only the cluster's secret in a folder", () 
   const secret = makeSecret();
   writeSecret(folder, secret);
   const found = findCluster({ api: "10.0.0.1:3280", data: folder });
-  assert.deepEqual(found, { addresses: ["10.0.0.1:3280"], secret, secretFolder: folder });
+  assert.deepEqual(found, {
+    addresses: ["10.0.0.1:3280"],
+    secret,
+    secretFolder: folder,
+    brickFolders: [],
+  });
 });

@@ -3,10 +3,14 @@ import { type Command, Option } from "commander";
 import type { AdminReply } from "../../../control/api/api.ts";
 import { ApiClient } from "../../../control/api/api-client-io.ts";
 import { type ClusterOptions, dataFolderDefault, findCluster } from "../client/find-cluster-io.ts";
+import { startingBricks } from "../client/starting-bricks-io.ts";
 import { CommandError, exitCode, exitOfFault } from "../command-line/exit-codes.ts";
 import { clusterOptionsHeading } from "../command-line/help.ts";
 
 /** Shared by all commands that talk to a running cluster. */
+
+/** How long a command waits for a brick of this machine that is starting. */
+const startMsMax = 60_000;
 
 export interface AdminOptions extends ClusterOptions {
   json?: boolean;
@@ -30,10 +34,11 @@ export async function ask<T>(
   options: AdminOptions,
   call: (client: ApiClient) => Promise<AdminReply<T>>,
 ): Promise<T> {
-  const client = new ApiClient({
-    ...findCluster(options),
-    by: personHere(),
+  const cluster = findCluster(options);
+  const isStarting = startingBricks(cluster.brickFolders, startMsMax, (line) => {
+    process.stderr.write(`endisk: ${line}\n`);
   });
+  const client = new ApiClient({ ...cluster, by: personHere(), isStarting });
   const reply = await call(client);
   if (!reply.ok) throw new CommandError(exitOfFault(reply.fault), reply.fault.message);
   return reply.value;

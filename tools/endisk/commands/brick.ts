@@ -72,7 +72,10 @@ export function withBrickOptions(command: Command): Command {
       "--api <HOST:PORT>",
       "address of the dashboard and the API, /metrics and /health (required for a new brick)",
     )
-    .option("--capacity <SIZE>", "space that the brick offers (default: 80% of the free space)")
+    .option(
+      "--capacity <SIZE>",
+      "space that the brick offers, at least 256MiB (default: 80% of the free space)",
+    )
     .option(
       "--memory <SIZE>",
       "memory budget of the process; repeat it at every start",

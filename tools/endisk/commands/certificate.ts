@@ -2,6 +2,7 @@ import { readFileSync } from "node:fs";
 import type { Command } from "commander";
 import type { Certificate } from "../../../control/api/http/resources.ts";
 import { UsageError } from "../command-line/options.ts";
+import { timeText } from "../health/health-text.ts";
 import { type AdminOptions, ask, print, withClusterOptions } from "./admin.ts";
 
 type SetOptions = AdminOptions & { chain?: string; key?: string };
@@ -11,14 +12,16 @@ export function addCertificate(endisk: Command): void {
     .command("certificate")
     .description("Manage the certificate that all bricks show to browsers");
 
-  withClusterOptions(certificate.command("show").description("Show the certificate")).action(
-    async (options: AdminOptions) => {
+  withClusterOptions(certificate.command("show").description("Show the certificate"))
+    .option("--pem", "print the certificate itself, for programs that are to trust it")
+    .action(async (options: AdminOptions & { pem?: boolean }) => {
       const shown = await ask(options, (client) =>
         client.http<Certificate>("GET", "/v1/certificate"),
       );
-      print(options, shown, () => certificateText(shown));
-    },
-  );
+      print(options, shown, () =>
+        options.pem === true ? shown.pem.trimEnd() : certificateText(shown),
+      );
+    });
 
   withClusterOptions(
     certificate
@@ -55,8 +58,8 @@ function textOf(option: string, file: string | undefined): string {
 function certificateText({ names, validUntil, fingerprint, selfSigned }: Certificate): string {
   return [
     `names        ${names.join(", ")}`,
-    `valid until  ${validUntil.slice(0, 10)}`,
-    `made by      ${selfSigned ? "END itself: browsers warn of it" : "an authority"}`,
+    `valid until  ${timeText(Date.parse(validUntil))}`,
+    `signed by    ${selfSigned ? "its own key: browsers warn of it" : "an authority"}`,
     `SHA-256      ${fingerprint}`,
   ].join("\n");
 }

@@ -16,6 +16,7 @@ import { requireMachine } from "../brick/machine-needs-io.ts";
 import { pidFileHolder, pidFileIn } from "../brick/pid-file-io.ts";
 import { requireRoom, withStartRoom } from "../brick/start-room-io.ts";
 import { dataFolderDefault } from "../client/find-cluster-io.ts";
+import { startingBricks } from "../client/starting-bricks-io.ts";
 import type { BrickOptions } from "../command-line/brick-options.ts";
 import { CommandError, exitCode } from "../command-line/exit-codes.ts";
 import { endpointAfter, memoryDefault, outerHost } from "../command-line/options.ts";
@@ -44,6 +45,8 @@ import {
 const readyWaitMsMax = 60_000;
 const bricksGoneMsMax = 30_000;
 const joinWaitMsMax = 60_000;
+/** A brick whose process runs is waited for this long: a busy machine may start it very slowly. */
+const startMsMax = 30 * 60_000;
 /** How long to wait for full replication once all bricks serve. */
 const wholeWaitMsMax = 20_000;
 
@@ -90,7 +93,7 @@ export function addUp(endisk: Command): void {
     )
     .option(
       "--capacity <SIZE>",
-      "space that each brick offers (default: unchanged; new bricks share 80% of the free space)",
+      "space that each brick offers, at least 256MiB (default: unchanged; new bricks share 80% of the free space)",
     )
     .option("--memory <SIZE>", "memory budget of each brick", memoryDefault)
     .option("--encrypt", "encrypt the volumes that are created")
@@ -194,7 +197,9 @@ async function run(plan: UpPlan, supervisor: SupervisorLink): Promise<void> {
   const secret = readSecret(first)!;
   const clientOf = (bricks: readonly number[]) => {
     const addresses = bricks.map((number) => apiOf(plan, number));
-    return new ApiClient({ addresses, secret });
+    const folders = bricks.map((number) => brickFolder(plan, number));
+    const isStarting = startingBricks(folders, startMsMax, say);
+    return new ApiClient({ addresses, secret, isStarting });
   };
   const anyBrick = clientOf(numbers);
   for (const number of joining) await startJoining(plan, supervisor, number, capacityBytes);
@@ -296,9 +301,11 @@ async function addBrick(
   await withStartRoom(brickFolder(plan, number), say, () =>
     writePrivateFile(tokenFile, `${made.token}\n`),
   );
-  const until = performance.now() + joinWaitMsMax;
-  while (readIdentity(brickFolder(plan, number)) === null) {
-    if (performance.now() > until || !supervisor.isKept(number)) {
+  const folder = brickFolder(plan, number);
+  const sinceMs = performance.now();
+  while (readIdentity(folder) === null) {
+    const waitMsMax = pidFileHolder(pidFileIn(folder)) === null ? joinWaitMsMax : startMsMax;
+    if (performance.now() - sinceMs > waitMsMax || !supervisor.isKept(number)) {
       throw new CommandError(
         exitCode.unavailable,
         `brick ${number} could not join; its messages above say why`,

@@ -84,10 +84,12 @@ export async function patiently<T>(
   waitMsMax: number,
   call: () => Promise<AdminReply<T>>,
 ): Promise<T> {
-  const until = performance.now() + waitMsMax;
+  let until: number | undefined;
   for (;;) {
     const reply = await call();
     if (reply.ok) return reply.value;
+    // The first call may have waited long for bricks to start.
+    until ??= performance.now() + waitMsMax;
     if (reply.fault.code !== "unavailable" || performance.now() > until) {
       throw new CommandError(exitOfFault(reply.fault), reply.fault.message);
     }

@@ -1,0 +1,41 @@
+import assert from "node:assert/strict";
+import { after, before, test } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
+import { RealCluster } from "../../tools/harness/real-cluster-io.ts";
+
+/** The command line while the brick that it asks first is frozen, dead or starting. */
+
+const cluster = new RealCluster({ bricks: 3, restart: false, capacity: "256MiB" });
+
+before(() => cluster.start());
+after(() => cluster.dispose());
+
+test("commands pass over a frozen brick, and delete a volume without it", async () => {
+  cluster.signal(1, "SIGSTOP");
+  try {
+    await cluster.endisk("volume", "create", "unused", "--size", "1GiB");
+    assert.match(await cluster.endisk("volume", "delete", "unused"), /unused is deleted/);
+  } finally {
+    cluster.kill(1);
+  }
+  await cluster.waitGone(1);
+});
+
+test("a command waits for a brick of this machine that is starting", async () => {
+  cluster.restartBrick(1);
+  await cluster.waitFor("brick 1 holds its folder", 60_000, async () => cluster.isRunning(1));
+  // A slow start, from the moment at which the file names the new process.
+  await cluster.waitFor("its id", 60_000, async () => isAlive(cluster.pidOrNull(1)));
+  cluster.signal(1, "SIGSTOP");
+  const token = cluster.endisk("token", "--api", cluster.api(1));
+  await Promise.race([token, sleep(4000)]).finally(() => cluster.signal(1, "SIGCONT"));
+  assert.doesNotMatch(await token, /nothing listens/);
+});
+
+function isAlive(pid: number | null): boolean {
+  try {
+    return pid !== null && process.kill(pid, 0);
+  } catch {
+    return false;
+  }
+}
