@@ -41,6 +41,7 @@ import { previewCommand } from "./state/committed-entry.ts";
 import { destructionsDue } from "./state/deletion-commands.ts";
 import { grownBricks } from "./state/growth.ts";
 import { levelCommand } from "./state/levels.ts";
+import { restartsDue } from "./state/loss-commands.ts";
 
 const checkEveryMs = 100;
 /** Without news, plans are reviewed this often: some steps become due by time alone. */
@@ -279,6 +280,7 @@ export class Leadership {
       this.#decideIfValid({ type: "copiesMade", uuid, copies });
     }
     for (const command of destructionsDue(state, this.timeMs())) this.#decideIfValid(command);
+    for (const command of restartsDue(state)) this.#decideIfValid(command);
     this.#snapshots.review();
     const gc = planGc(state, {
       nowMs: this.timeMs(),

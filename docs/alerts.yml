@@ -109,6 +109,14 @@ groups:
         annotations:
           summary: "brick {{ $labels.brick }} has found damaged data on its disk"
           action: "check its disk and memory; if more appears, drain the brick and replace it"
+      - alert: EndiskDataLost
+        expr: max(endisk_lost_chunks) > 0
+        labels:
+          severity: critical
+          problem: data_lost
+        annotations:
+          summary: "{{ $value }} chunks that volumes or snapshots need have no good copy"
+          action: "`endisk status` names the volumes, snapshots and bytes, and what to do"
       - alert: EndiskKeyMissing
         expr: endisk_keys_lacking > 0
         for: 1m

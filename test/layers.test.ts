@@ -72,6 +72,7 @@ const layers = [
   "brick/upkeep/gc",
   "brick/upkeep/repair",
   "brick/upkeep/home",
+  "brick/upkeep/loss",
   "iscsi/wire",
   "iscsi/login",
   "iscsi/scsi",

@@ -76,6 +76,16 @@ export interface ArchivedRecord {
   readonly takenMs: number;
 }
 
+/** A volume whose last run to a repository could not be finished. */
+export interface GivenUpRecord {
+  readonly uuid: string;
+  /** The repository's id. */
+  readonly repository: string;
+  readonly fault: string;
+  /** The leader's wall clock when the first of the runs in a row was given up. */
+  readonly sinceMs: number;
+}
+
 interface Repositories {
   readonly repositories: { readonly [name: string]: RepositoryRecord };
 }

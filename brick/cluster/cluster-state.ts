@@ -5,9 +5,11 @@ import type {
   ArchivedRecord,
   ArchiveRunRecord,
   ArchiveScheduleRecord,
+  GivenUpRecord,
   RepositoryRecord,
 } from "./archives.ts";
 import type { KeepRule } from "./keep-rule.ts";
+import type { AuditRecord } from "./loss-records.ts";
 import type { RestoreRecord } from "./restore.ts";
 
 /**
@@ -56,6 +58,10 @@ export interface ClusterState {
   readonly archiveRuns: { readonly [id: string]: ArchiveRunRecord };
   /** The newest archive of each volume in each repository. */
   readonly archived: readonly ArchivedRecord[];
+  /** Backups that were given up since then; absent: none. */
+  readonly archivesGivenUp?: readonly GivenUpRecord[];
+  /** What is known of lost data; absent: nothing was ever suspected. */
+  readonly audit?: AuditRecord;
   /** Sessions whose volume was deleted under them, the oldest first. */
   readonly orphans: readonly OrphanedSession[];
   readonly branchNext: number;
@@ -276,6 +282,8 @@ export interface ShardRecord extends ShardView {
    * records that they have, and get only what has changed since; absent: none.
    */
   readonly awaited?: readonly AwaitedReplica[];
+  /** The shard was lost, and began again empty in this view: older replicas are void. */
+  readonly restartedIn?: number;
 }
 
 export interface AwaitedReplica {

@@ -152,6 +152,8 @@ export class MapService {
       return;
     }
     const isSameView = replica.view?.view === record.view;
+    const isVoid = !isSameView && replica.facts.accepted < (record.restartedIn ?? 0);
+    if (isVoid) startAfresh(replica);
     replica.view = record;
     if (isSameView) {
       if (record.transfer) this.#wake(shard);

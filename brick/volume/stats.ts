@@ -69,4 +69,8 @@ export interface VolumeHooks {
   answered(kind: CommandKind, elapsedMs: number, volume: string, doneBytes: number): void;
   /** A chunk lacks a good copy on this brick: something for repair. */
   repairNote(key: Buffer, brick: number, what: "missing" | "damaged"): void;
+  /** A read has failed because no brick has this chunk. */
+  chunkLost?(key: Buffer): void;
 }
+
+export const noHooks: VolumeHooks = { answered: () => {}, repairNote: () => {} };

@@ -183,6 +183,8 @@ export interface ClusterStatus {
   rebalance: RebalanceMode;
   dedupHits: number;
   dedupBytes: number;
+  /** Every byte is known to have a good copy on a running brick. */
+  dataIsSafe: boolean;
   /** What is wrong, the worst first. */
   problems: ProblemSummary[];
   /** Long jobs that go on now, or wait. */

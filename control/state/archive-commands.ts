@@ -1,6 +1,7 @@
 import { isDeepStrictEqual } from "node:util";
 import {
   type ArchiveRunRecord,
+  type GivenUpRecord,
   type RepositoryRecord,
   repositoryById,
 } from "../../brick/cluster/archives.ts";
@@ -240,9 +241,26 @@ export function endArchive(state: ClusterState, command: CommandOf<"endArchive">
   const newest = [...new Map(archives.map((archive) => [archive.uuid, archive])).values()].map(
     ({ uuid, score }) => ({ uuid, repository, snapshot, score, takenMs: takenMs! }),
   );
-  return done(
-    withoutIdleSnapshots(state, { ...state, archiveRuns, archived: [...others, ...newest] }),
+  const archivesGivenUp = givenUpAfter(state, run, archives.length > 0);
+  const archived = [...others, ...newest];
+  return done(withoutIdleSnapshots(state, { ...state, archiveRuns, archived, archivesGivenUp }));
+}
+
+/** A run that ends with a fault and no archive is remembered until a later one succeeds. */
+function givenUpAfter(
+  state: ClusterState,
+  run: ArchiveRunRecord,
+  isDone: boolean,
+): GivenUpRecord[] {
+  const { repository, uuids, fault } = run;
+  const known = (state.archivesGivenUp ?? []).filter(
+    (one) => volumeByUuid(state, one.uuid) && repositoryById(state, one.repository),
   );
+  if (!isDone && fault === "") return known;
+  const isOurs = (one: GivenUpRecord) => one.repository === repository && uuids.includes(one.uuid);
+  const sinceMs = known.find(isOurs)?.sinceMs ?? state.wallTimeMs;
+  const ours = isDone ? [] : uuids.map((uuid) => ({ uuid, repository, fault, sinceMs }));
+  return [...known.filter((one) => !isOurs(one)), ...ours].slice(-archivedMax);
 }
 
 /** Why these volumes cannot be archived to the repository; null: they can. */

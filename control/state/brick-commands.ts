@@ -15,7 +15,8 @@ import type { CommandOf } from "./commands.ts";
 import { counted } from "./counted-text.ts";
 import { withGrowth, withSubstitute } from "./growth.ts";
 import { withoutHomesOn } from "./home-commands.ts";
-import { holdsReplica, withDamaged, withInterruption } from "./shard-commands.ts";
+import { withAuditDue } from "./loss-commands.ts";
+import { holdsReplica, liveMembers, withDamaged, withInterruption } from "./shard-commands.ts";
 import { withoutPort } from "./unit-commands.ts";
 
 /** Removed bricks count until a new one needs their place. */
@@ -219,8 +220,23 @@ export function brickFailed(state: ClusterState, command: CommandOf<"brickFailed
     const message = `cannot give up brick ${brick.number}: it is ${brick.status} and answers; drain it instead`;
     return refuse(state, "not_now", message);
   }
+  if (isAwaited(state, brick.number)) {
+    const message = `cannot give up brick ${brick.number}: an unavailable map shard may need its replica`;
+    return refuse(state, "not_now", message);
+  }
   const gone = { reachable: false, downSinceMs: 0, moving: leavesData(brick) } as const;
-  return done(withSubstitute(withBrick(state, { ...brick, status: "failed", ...gone }), brick));
+  const failed = withBrick(state, { ...brick, status: "failed", ...gone });
+  return done(withSubstitute(gone.moving ? withAuditDue(failed) : failed, brick));
+}
+
+/**
+ * Whether the brick has a replica of a shard that no running brick can serve. It must not count as
+ * lost by itself then: a brick that returns from that drops its replicas.
+ */
+export function isAwaited(state: ClusterState, number: BrickNumber): boolean {
+  return state.shards.some(
+    (shard) => holdsReplica(shard, number) && liveMembers(state, shard).length === 0,
+  );
 }
 
 /** Whether copies are to be made elsewhere because the brick is lost. */
@@ -282,7 +298,8 @@ export function removeBrick(state: ClusterState, command: CommandOf<"removeBrick
   const gone = { reachable: false, downSinceMs: 0 } as const;
   const moving = command.force && leavesData(brick);
   const homeless = withoutHomesOn(state, number);
-  const left = withBrick(homeless, { ...brick, status: "removed", ...gone, moving });
+  const audited = moving ? withAuditDue(homeless) : homeless;
+  const left = withBrick(audited, { ...brick, status: "removed", ...gone, moving });
   // A failed brick has been replaced already, and a drained one leaves nothing to replace.
   const isLost = brick.status === "up" || brick.status === "down";
   return done(isLost ? withSubstitute(left, brick) : left);

@@ -15,6 +15,7 @@ import { setHome } from "./home-commands.ts";
 import * as journals from "./journal-commands.ts";
 import * as keys from "./key-commands.ts";
 import * as levels from "./levels.ts";
+import * as losses from "./loss-commands.ts";
 import { withoutStaleKeys } from "./pending-keys.ts";
 import { noteRestore } from "./restore-commands.ts";
 import { setSchedule } from "./schedule-commands.ts";
@@ -147,6 +148,12 @@ function dispatch(state: ClusterState, command: Exclude<Command, { type: "initCl
       return shards.changeView(state, command);
     case "setTransfer":
       return shards.setTransfer(state, command);
+    case "beginAudit":
+      return done(losses.withAuditDue(state));
+    case "noteAudit":
+      return losses.noteAudit(state, command);
+    case "restartShard":
+      return losses.restartShard(state, command);
     case "markDamaged":
       return shards.markDamaged(state, command);
     case "beginGc":

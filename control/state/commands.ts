@@ -6,6 +6,7 @@ import { keyDomainMax } from "../../brick/crypt/key-file.ts";
 import { chap, initiatorName, lun } from "./access-schema.ts";
 import { accountCommands } from "./account-schema.ts";
 import { archiveCommands, archiveScore } from "./archive-schema.ts";
+import { lossCommands } from "./loss-schema.ts";
 import {
   journalRule,
   journalsMax,
@@ -356,6 +357,7 @@ const command = z.discriminatedUnion("type", [
   }),
   ...accountCommands,
   ...archiveCommands,
+  ...lossCommands,
   /** Feature level expect + 1: every brick has said that it knows it. */
   z.object({ type: z.literal("raiseLevel"), expect: counter }),
   /** Mirrors Raft's own configuration, which is what counts for Raft. */
@@ -384,6 +386,7 @@ export const leaderOnly: ReadonlySet<Command["type"]> = new Set([
   "changeView",
   "setTransfer",
   "markDamaged",
+  "restartShard",
   "beginGc",
   "finishGc",
   "trimJournals",

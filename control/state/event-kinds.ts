@@ -25,7 +25,14 @@ export const eventKinds = {
   ],
   network: ["link_broken", "link_restored"],
   space: ["space_threshold", "brick_full", "brick_has_room"],
-  damage: ["log_damaged", "damage_found", "replica_damaged", "replica_healed"],
+  damage: [
+    "log_damaged",
+    "damage_found",
+    "replica_damaged",
+    "replica_healed",
+    "data_lost",
+    "loss_cleared",
+  ],
   service: ["shards_unavailable", "shards_available"],
   volumes: [
     "volume_created",

@@ -13,6 +13,7 @@ import type { EventKind } from "./event-kinds.ts";
 import { accountEvents } from "./event-rules-accounts.ts";
 import { archiveEvents } from "./event-rules-archives.ts";
 import { brickEvents } from "./event-rules-bricks.ts";
+import { lossEvents } from "./event-rules-losses.ts";
 import { shardEvents } from "./event-rules-shards.ts";
 import { snapshotEvents } from "./event-rules-snapshots.ts";
 import type { EventDraft, Severity } from "./events.ts";
@@ -31,6 +32,7 @@ export function eventsOf(
   return [
     ...brickEvents(before, after, command),
     ...shardEvents(before, after, command),
+    ...lossEvents(before, after, command),
     ...levelEvents(before, after),
     ...tokenEvents(before, after, command),
     ...accountEvents(before, after, command),

@@ -114,6 +114,7 @@ export function changeView(state: ClusterState, command: CommandOf<"changeView">
     damaged: [],
     interrupted: false,
     ...(awaited.length > 0 && { awaited }),
+    ...(shard.restartedIn !== undefined && { restartedIn: shard.restartedIn }),
   };
   return done(withShard(state, command.shard, record), view);
 }

@@ -5,6 +5,7 @@ import {
   type DeletedVolume,
   isReachable,
   keptVolumes,
+  shardsOfFamily,
   type VolumeRecord,
   volumeByUuid,
   volumeNamed,
@@ -14,6 +15,7 @@ import { commonName } from "./access.ts";
 import { type Applied, type CommandFault, done, refuse } from "./command-result.ts";
 import type { CommandOf } from "./commands.ts";
 import { counted } from "./counted-text.ts";
+import { awaitsNobody } from "./loss-commands.ts";
 import { pendingUnknown, takePending } from "./pending-keys.ts";
 import { wrongCopies, wrongVolumeSize } from "./values.ts";
 
@@ -33,7 +35,12 @@ export function createVolume(state: ClusterState, command: CommandOf<"createVolu
     keyCheck: key.pending.check,
     keyUuid: uuid,
   };
-  const made = newBranchOf(state, command);
+  const family = soundFamily(state);
+  if (family === null) {
+    const message = `cannot create volume ${name}: it would lie in a lost part of the address map; destroy the volumes that \`endisk status\` names as lost first`;
+    return refuse(state, "not_now", message);
+  }
+  const made = newBranchOf(family, command);
   const volume: VolumeRecord = {
     name,
     uuid,
@@ -41,7 +48,7 @@ export function createVolume(state: ClusterState, command: CommandOf<"createVolu
     copies,
     degradedWrites: command.degradedWrites,
     ...made,
-    family: state.branchNext,
+    family,
     generation: 1,
     readOnly: false,
     access: {},
@@ -53,11 +60,18 @@ export function createVolume(state: ClusterState, command: CommandOf<"createVolu
   return done({ ...withVolume(key?.state ?? state, volume), branchNext: branch + 1 }, branch);
 }
 
+/** The next branch number whose family has no shard that waits in vain; null: there is none. */
+function soundFamily(state: ClusterState): number | null {
+  const { shards, branchNext } = state;
+  for (let family = branchNext; family < branchNext + shards.length; family += 1) {
+    if (!shardsOfFamily(state, family).some((at) => awaitsNobody(state, shards[at]!)))
+      return family;
+  }
+  return null;
+}
+
 /** The branch of a new volume, and what its record says of the archive that it begins with. */
-function newBranchOf(
-  { branchNext }: ClusterState,
-  { restore, sizeBytes }: CommandOf<"createVolume">,
-) {
+function newBranchOf(branchNext: number, { restore, sizeBytes }: CommandOf<"createVolume">) {
   if (restore === undefined) return { branch: branchNext, origins: [] };
   return {
     branch: branchNext + 1,

@@ -402,8 +402,8 @@ export const moduleMutants: readonly Mutant[] = [
     {
       name: "new chunks on a leaving brick are missed after its shard was checked",
       file: "brick/upkeep/repair/repair-io.ts",
-      text: "newChunksOf(entry).some(isShort)",
-      instead: "newChunksOf(entry).slice(0, 0).some(isShort)",
+      text: "chunks.some(isShort)",
+      instead: "chunks.slice(0, 0).some(isShort)",
       scenario: "chunks written to a draining brick after its shard was checked are moved too",
     },
   ]),

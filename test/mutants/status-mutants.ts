@@ -27,6 +27,57 @@ export const statusMutants: readonly Mutant[] = [
       scenario: "a snapshot on starved bricks takes longer, and succeeds",
     },
   ]),
+  ...inFile("test/sim/lost-data.test.ts", [
+    {
+      name: "loss: a chunk that cannot be healed begins no audit",
+      file: "brick/upkeep/repair/heal-io.ts",
+      text: "this.#deps.suspect(key);",
+      instead: "void 0;",
+      scenario: "lost data are named at every brick and after restarts, until nobody reads them",
+    },
+    {
+      name: "loss: a new primary does not look at recorded losses",
+      file: "brick/upkeep/loss/audit-io.ts",
+      text: "noted?.loss !== undefined || ",
+      instead: "",
+      scenario: "data with a single copy are unreachable with their brick, and lost without it",
+    },
+    {
+      name: "loss: the removal of a brick begins no audit",
+      file: "control/state/brick-commands.ts",
+      text: "moving ? withAuditDue(homeless) : homeless",
+      instead: "homeless",
+      scenario: "data with a single copy are unreachable with their brick, and lost without it",
+    },
+    {
+      name: "loss: a brick is removed without a look at its chunks",
+      file: "tools/endisk/brick/admin-backend.ts",
+      text: "lost && !acceptLoss ? await lossRefusal(this.#node, number) : null",
+      instead: "null",
+      scenario: "the brick with the only good copy is removed only with --accept-loss",
+    },
+    {
+      name: "loss: repair waits for lost chunks that nobody reads",
+      file: "brick/upkeep/repair/repair-io.ts",
+      text: " && !this.#deps.isWrittenOff(shard, extent.key)",
+      instead: "",
+      scenario: "the brick with the only good copy is removed only with --accept-loss",
+    },
+    {
+      name: "loss: the last replicas of a shard are given up after a day",
+      file: "control/state/brick-commands.ts",
+      text: "if (isAwaited(state, brick.number)) {",
+      instead: "if (false) {",
+      scenario: "the bricks of an unavailable shard never count as lost by themselves",
+    },
+    {
+      name: "loss: a lost shard begins again under its volume",
+      file: "control/state/loss-commands.ts",
+      text: "if (volume !== undefined) {",
+      instead: "if (false) {",
+      scenario: "a lost shard names its volumes, and begins again only when they are destroyed",
+    },
+  ]),
   ...inFile("iscsi/login/login-reports.test.ts", [
     {
       name: "status: a portal that is behind refuses for good",

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { chunkKey } from "../../brick/chunk/key.ts";
 import type { ClusterState } from "../../brick/cluster/cluster-state.ts";
 import { workerBrickOf } from "../../brick/cluster/worker-brick.ts";
 import { Prng } from "../../brick/host/prng.ts";
@@ -107,6 +108,27 @@ test("a volume is archived as it was when the command was answered", async () =>
   assert.equal(cluster.state.archived[0]!.score, archive!.score);
   assert.deepEqual(cluster.state.archiveRuns, {});
   assert.equal(cluster.state.snapshots.length, 1, "the next run compares with it");
+});
+
+test("a backup that was given up stays a problem until the next one succeeds", async () => {
+  const cluster = new ArchiveCluster(11);
+  await cluster.create();
+  await cluster.addRepository();
+  await cluster.write(7);
+  const key = chunkKey(Buffer.alloc(grainBytes, 7));
+  for (const { store } of cluster.nodes.values()) store.chunks.drop(key);
+  const failedAfterRun = async () => {
+    await cluster.ask(({ archives }) => archives.archiveCreate([volumeName], "offsite"));
+    await cluster.world.runFor(30 * second);
+    assert.deepEqual(cluster.state.archiveRuns, {});
+    const { problems } = await cluster.ask((backend) => backend.status());
+    const all = problems.flatMap((problem) => [problem, ...problem.effects]);
+    return all.find(({ code }) => code === "backup_failed")?.what;
+  };
+  const told = /^the last backup of volume disk0 to offsite was given up: no brick has the data/;
+  assert.match((await failedAfterRun()) ?? "", told);
+  await cluster.write(8);
+  assert.equal(await failedAfterRun(), undefined);
 });
 
 test("the next archive reads only what was written since", async () => {

@@ -30,6 +30,8 @@ interface GcDeps {
   state(): ClusterState;
   /** Sends a keepalive now: it has something that the leader waits for. */
   nudge(): void;
+  /** The map names this chunk, and no brick has it. */
+  suspect(key: Buffer): void;
   readonly options?: Partial<GcOptions>;
 }
 

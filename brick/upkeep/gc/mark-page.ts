@@ -126,10 +126,7 @@ export class MarkPage {
    */
   shortfalls(state: ClusterState): Map<BrickNumber, Buffer[]> {
     const short = new Map<BrickNumber, Buffer[]>();
-    const isSomeBrickAway = Object.values(state.bricks).some(
-      (brick) => mayHoldChunks(brick) && !isSteady(state, brick.number),
-    );
-    if (isSomeBrickAway) return short;
+    if (isSomeBrickAway(state)) return short;
     for (const { key, copies, having, lacking } of this.#marked.values()) {
       if (having.length === 0) continue;
       for (const brick of lacking.slice(0, Math.max(0, copies - having.length))) {
@@ -138,6 +135,20 @@ export class MarkPage {
     }
     return short;
   }
+
+  /** Chunks that no brick has, if all could be asked; call this when they have answered. */
+  unfound(state: ClusterState): Buffer[] {
+    if (isSomeBrickAway(state)) return [];
+    return [...this.#marked.values()].flatMap(({ key, having }) =>
+      having.length > 0 ? [] : [key],
+    );
+  }
+}
+
+function isSomeBrickAway(state: ClusterState): boolean {
+  return Object.values(state.bricks).some(
+    (brick) => mayHoldChunks(brick) && !isSteady(state, brick.number),
+  );
 }
 
 function ask(questions: Map<BrickNumber, Buffer[]>, brick: BrickNumber, key: Buffer): void {

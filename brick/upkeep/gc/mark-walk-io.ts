@@ -51,6 +51,7 @@ interface MarkDeps {
   replicas(): Iterable<Replica>;
   state(): ClusterState;
   isClosed(): boolean;
+  suspect(key: Buffer): void;
   /** How badly this brick needs space, from 0 to 1. */
   urgency(): number;
 }
@@ -144,6 +145,7 @@ export class MarkWalk {
       const workMs = host.clock.nowMs() - begunMs;
       if (!(await marked)) return false;
       this.#correct(replica, walk, page, entries);
+      for (const key of page.unfound(this.#deps.state())) this.#deps.suspect(key);
       if (after === null) return true;
       const pauseMs = restMs(workMs, timeShareAt(this.#deps.urgency()), options.pauseMs);
       await pauseFor(host.clock, pauseMs);

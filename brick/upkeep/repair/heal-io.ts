@@ -15,8 +15,6 @@ export interface HealCounters {
   /** Chunk bytes fetched from other bricks to replace what was damaged here. */
   healBytes: number;
   healedChunks: number;
-  /** Damaged chunks that no other brick has. */
-  unhealedChunks: number;
 }
 
 interface HealDeps {
@@ -25,6 +23,8 @@ interface HealDeps {
   readonly self: BrickNumber;
   readonly store: Store;
   readonly state: () => ClusterState;
+  /** No brick has a good copy of this chunk. Only the map can tell whether that matters. */
+  suspect(key: Buffer): void;
   readonly options?: Partial<HealOptions>;
 }
 
@@ -38,7 +38,7 @@ const scrubStepsPerSecond = 1;
  * asked, in the order in which they are likely to have it.
  */
 export class Heal {
-  readonly counters: HealCounters = { healBytes: 0, healedChunks: 0, unhealedChunks: 0 };
+  readonly counters: HealCounters = { healBytes: 0, healedChunks: 0 };
   readonly #deps: HealDeps;
   readonly #options: HealOptions;
   /** Chunks to fetch, by name, and when to try. */
@@ -99,8 +99,9 @@ export class Heal {
     for (const [name, { key, atMs }] of this.#queue) {
       nextMs = Math.min(nextMs, atMs);
       if (atMs > nowMs) continue;
-      this.#queue.delete(name);
+      // It stays in the queue meanwhile, so that status knows of it.
       const healed = await this.#heal(key);
+      this.#queue.delete(name);
       if (healed === "later") {
         this.#queue.set(name, { key, atMs: nowMs + this.#options.healRetryMs });
       }
@@ -126,7 +127,7 @@ export class Heal {
     }
     if (isSomeBrickAway) return "later";
     // The medium may return another time what it refused once.
-    if (!(await store.chunks.recheck(key))) this.counters.unhealedChunks += 1;
+    if (!(await store.chunks.recheck(key))) this.#deps.suspect(key);
     return 0;
   }
 

@@ -1,5 +1,6 @@
 import { Branches } from "../../cluster/branches.ts";
 import { brickOf, type ClusterState, widenedVolumes } from "../../cluster/cluster-state.ts";
+import { isGone } from "../../cluster/losses.ts";
 import { repairPlacement } from "../../cluster/placement.ts";
 import type { Host } from "../../host/host.ts";
 import { repeatSteps } from "../../host/repeat-steps.ts";
@@ -8,6 +9,7 @@ import { type Entry, newChunksOf } from "../../map/messages/entry.ts";
 import { homesOfRecord } from "../../map/replica/needed-records.ts";
 import type { Replica } from "../../map/replica/replica-state.ts";
 import type { TableEntry } from "../../map/table/cached-records.ts";
+import { hasChunk } from "../../map/table/grain.ts";
 import { walkPage } from "../../map/table-walk-io.ts";
 import { ServedWatch } from "../../metrics/served-watch.ts";
 import { Throughput } from "../../metrics/throughput.ts";
@@ -50,6 +52,8 @@ export interface RepairProgress {
   readonly uncounted: number;
   /** What was copied for each leaving brick since this brick started, and what is left. */
   readonly moves: readonly DataMove[];
+  /** Sets of bricks that alone hold some chunk which has too few copies, or a single one. */
+  readonly thinHolders: readonly (readonly BrickNumber[])[];
 }
 
 /** How far copies are made in place of those on a leaving brick, in the shards led here. */
@@ -69,6 +73,8 @@ interface RepairDeps {
   readonly state: () => ClusterState;
   /** Bytes that this brick's gateway has read and written for initiators; it only grows. */
   servedBytes(): number;
+  /** Whether the chunk is lost, and nobody reads it in that shard any more. */
+  isWrittenOff(shard: number, key: Buffer): boolean;
   readonly rates?: Partial<CopyRates>;
 }
 
@@ -171,11 +177,13 @@ export class Repair {
     let stuck = 0;
     let leftBytes = 0;
     const leftOf = new Map<BrickNumber, number>();
+    const thin = new Map<string, readonly BrickNumber[]>();
     for (const { shard } of this.#deps.map.led()) {
       const walk = this.#walks.get(shard);
       if (walk === undefined) continue;
       short += walk.left;
       stuck += walk.stuck;
+      for (const holders of walk.thinHolders) thin.set(holders.join(), holders);
       for (const [brick, bytes] of walk.leftBytes) {
         leftBytes += bytes;
         leftOf.set(brick, (leftOf.get(brick) ?? 0) + bytes);
@@ -191,7 +199,16 @@ export class Repair {
     const nowMs = this.#deps.host.clock.nowMs();
     const bytesPerSecond = this.#copying.bytesPerSecond(nowMs);
     const fillBytesPerSecond = this.#filling.bytesPerSecond(nowMs);
-    return { short, stuck, leftBytes, bytesPerSecond, fillBytesPerSecond, uncounted, moves };
+    const speeds = { bytesPerSecond, fillBytesPerSecond };
+    return {
+      short,
+      stuck,
+      leftBytes,
+      ...speeds,
+      uncounted,
+      moves,
+      thinHolders: [...thin.values()],
+    };
   }
 
   /**
@@ -208,7 +225,10 @@ export class Repair {
       for (const brick of holders) if (!leaves(state, brick)) staying += 1;
       return staying < copies;
     };
-    if (newChunksOf(entry).some(isShort)) this.#walk(replica.shard).noteCommittedShort();
+    const chunks = newChunksOf(entry);
+    const isAnyShort = chunks.some(isShort);
+    if (isAnyShort) this.#walk(replica.shard).noteCommittedShort();
+    if (isAnyShort || copies === 1) noteThin(this.#walk(replica.shard), state, copies, chunks);
   }
 
   /** When this brick last served an initiator. */
@@ -269,7 +289,7 @@ export class Repair {
     const isCurrent = () => purposeOf(this.#deps.state(), replica.view?.view) === purpose;
     const next = await walkPage(replica, walk.after, {
       inFlightMax: copiesInFlightMax,
-      plan: (entries) => this.#tasksIn(entries, walk),
+      plan: (entries) => this.#tasksIn(replica.shard, entries, walk),
       mayGoOn: isCurrent,
       carryOut: ({ entry, task }) => this.#mend(replica, walk, entry, task),
     });
@@ -280,6 +300,7 @@ export class Repair {
 
   /** What a mending walk is to do about these records. A survey only counts it. */
   #tasksIn(
+    shard: number,
     entries: readonly TableEntry[],
     walk: RepairWalk,
   ): { entry: TableEntry; task: RepairTask }[] {
@@ -291,7 +312,11 @@ export class Repair {
       if (copies === 0) continue;
       const [home = null] = this.#homesOf(state, entry);
       const placement = repairPlacement(state, copies, home);
-      for (const task of planRepairs(state, placement, copies, entry.grain, entry.value.extents)) {
+      const extents = entry.value.extents.filter(
+        (extent) => hasChunk(extent) && !this.#deps.isWrittenOff(shard, extent.key),
+      );
+      if (livingMax === null) noteThin(walk, state, copies, extents);
+      for (const task of planRepairs(state, placement, copies, entry.grain, extents)) {
         if (livingMax === null) walk.noteShort(task);
         else if (task !== "stuck" && task.living <= livingMax) tasks.push({ entry, task });
       }
@@ -317,6 +342,21 @@ export class Repair {
     if (this.#copied.size === 0) this.#copying = new Throughput();
     this.#copying.add(this.#deps.host.clock.nowMs(), copiedBytes(task));
     this.#copied.set(task.from, (this.#copied.get(task.from) ?? 0) + copiedBytes(task));
+  }
+}
+
+/** Tells the walk of chunks that fewer bricks hold than are wanted, or a single one. */
+function noteThin(
+  walk: RepairWalk,
+  state: ClusterState,
+  copies: number,
+  chunks: readonly { readonly holders: readonly BrickNumber[] }[],
+): void {
+  for (const { holders } of chunks) {
+    const left = holders.filter((brick) => !isGone(state, brick));
+    // What no brick holds is the audit's matter.
+    if (left.length > 0 && left.length < Math.max(2, copies))
+      walk.noteThin(left.sort((a, b) => a - b));
   }
 }
 

@@ -7,6 +7,9 @@ export const retryMs = 2000;
 /** When there was nothing that it could try, it is repeated after this. */
 export const stuckRetryMs = 30_000;
 
+/** Sets of holders that are kept for a shard; beyond that, any brick may be the last holder. */
+const thinSetsMax = 256;
+
 /** What is to be copied in one shard. */
 class Shortage {
   /** Extents by the number of copies that they have left. */
@@ -42,6 +45,9 @@ export class RepairWalk {
   #short = new Shortage();
   /** Extents that cannot be repaired until more bricks are up, or have room. */
   #stuck = 0;
+  /** The holders of chunks with too few copies or a single one, each set once, by its text. */
+  #thin = new Map<string, readonly BrickNumber[]>();
+  #foundThin = new Map<string, readonly BrickNumber[]>();
   /** What the present survey has found so far. */
   #found = new Shortage();
   #foundStuck = 0;
@@ -85,6 +91,19 @@ export class RepairWalk {
     return this.#short.bytes;
   }
 
+  /** Some chunk may be on these bricks alone. */
+  get thinHolders(): Iterable<readonly BrickNumber[]> {
+    return this.#thin.values();
+  }
+
+  /** A survey has met a chunk with too few copies or a single one, or an entry has named one. */
+  noteThin(holders: readonly BrickNumber[]): void {
+    for (const sets of [this.#thin, this.#foundThin]) {
+      const set = sets.size < thinSetsMax ? holders : [];
+      sets.set(set.join(), set);
+    }
+  }
+
   /** An entry has committed with too few copies. */
   noteCommittedShort(): void {
     this.cleanPurpose = "";
@@ -96,6 +115,7 @@ export class RepairWalk {
     if (this.livingMax !== null) return;
     this.#found = new Shortage();
     this.#foundStuck = 0;
+    this.#foundThin = new Map();
     this.#missed = 0;
   }
 
@@ -121,6 +141,7 @@ export class RepairWalk {
     }
     this.#short = this.#found;
     this.#stuck = this.#foundStuck;
+    this.#thin = this.#foundThin;
     this.surveyedPurpose = this.purpose;
     if (this.#short.extents.size > 0) {
       this.livingMax = Math.min(...this.#short.extents.keys());

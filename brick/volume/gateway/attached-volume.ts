@@ -5,6 +5,7 @@ import {
   shardOf,
   type VolumeRecord,
 } from "../../cluster/cluster-state.ts";
+import { isShardLost } from "../../cluster/losses.ts";
 import type { VolumeCipher } from "../../crypt/volume-cipher.ts";
 import type { Host, TimerHandle } from "../../host/host.ts";
 import type { UnitRecord } from "../../logical-unit/unit-record.ts";
@@ -198,6 +199,17 @@ export class AttachedVolume implements ShardLinkDeps {
 
   linkOf(grain: number): ShardLink {
     return this.linkTo(shardOf(this.state(), this.record.family, grain));
+  }
+
+  /** Whether the grain's part of the map is gone for good: a look-up would wait for ever. */
+  isMapLostAt(grain: number): boolean {
+    const state = this.state();
+    return isShardLost(state, state.shards[shardOf(state, this.record.family, grain)]!);
+  }
+
+  /** Tells that a read has failed because no brick has this chunk. */
+  noteLost(key: Buffer): void {
+    this.#deps.context.hooks.chunkLost?.(key);
   }
 
   linkTo(shard: number): ShardLink {

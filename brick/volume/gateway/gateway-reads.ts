@@ -286,6 +286,12 @@ export class Reads implements ChunkReceiver {
   /** Fetches the records of consecutive grains of one shard run. */
   #fill(parts: Part[], ahead: boolean): void {
     const first = parts[0]!.grain;
+    if (this.#attached.isMapLostAt(first)) {
+      for (const { read, grain } of parts) {
+        read.fail({ code: "lost", offsetBytes: Math.max(read.offsetBytes, grain * grainBytes) });
+      }
+      return;
+    }
     let count = parts.at(-1)!.grain + 1 - first;
     if (ahead) {
       const toRunEnd = grainsPerShardRun - (first % grainsPerShardRun);
@@ -371,6 +377,7 @@ export class Reads implements ChunkReceiver {
     if (fault === "lost" && part.lostKeys?.has(name)) {
       const offsetBytes = part.grain * grainBytes + extent.firstSector * sectorBytes;
       const lostAt = Math.max(part.read.offsetBytes, offsetBytes);
+      this.#attached.noteLost(extent.key);
       part.read.fail({ code: "lost", offsetBytes: lostAt });
       return;
     }

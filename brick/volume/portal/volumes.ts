@@ -44,7 +44,7 @@ import {
   type RestoreCommand,
   VolumeRestore,
 } from "../restore/volume-restore.ts";
-import { type VolumeHooks, VolumeStats } from "../stats.ts";
+import { noHooks, type VolumeHooks, VolumeStats } from "../stats.ts";
 import type { Volume, VolumeDirectory, VolumeDone, VolumeInfo, VolumeSpace } from "../volume.ts";
 import { VolumeHandle, type VolumeHandleDeps } from "./volume-handle.ts";
 
@@ -87,8 +87,6 @@ const noArchives: ArchiveSource = {
 };
 /** A volume that is being restored, and that nobody serves, is looked at again after this. */
 const serveAgainMs = 1000;
-
-const noHooks: VolumeHooks = { answered: () => {}, repairNote: () => {} };
 
 /**
  * The volumes as one brick's portal offers them: served here while this brick holds the attachment,

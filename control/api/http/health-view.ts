@@ -5,10 +5,9 @@ import { timeOf } from "./time-text.ts";
 
 /** The first thing that an operator reads: whether the data are safe, then what is wrong. */
 export function healthOf(status: ClusterStatus): Overview["health"] {
-  const { problems } = status;
+  const { problems, dataIsSafe } = status;
   const serious = problems.filter(({ severity }) => severity !== "info");
   const worst = serious[0];
-  const dataIsSafe = isDataSafe(status);
   const online = onlineText(status);
   const shown = { dataIsSafe, problems: problems.map(problemOf) };
   if (worst === undefined) {
@@ -23,20 +22,6 @@ export function healthOf(status: ClusterStatus): Overview["health"] {
   const state = serious.some(({ severity }) => severity === "critical") ? "critical" : "warning";
   const safe = dataIsSafe ? " Your data is safe." : "";
   return { state, headline: `${capital(worst.what)}.${safe}`, detail: online, ...shown };
-}
-
-/**
- * True only when every volume is served, and so few bricks are missing that each byte still has a
- * copy.
- */
-function isDataSafe({ bricks, volumes, shards, problems }: ClusterStatus): boolean {
-  const missing = bricks.filter(({ status, reachable }) => !reachable && status !== "joining");
-  const copiesMin = Math.min(...volumes.map(({ copies }) => copies));
-  return (
-    shards.unavailable === 0 &&
-    missing.length < copiesMin &&
-    problems.every(({ code }) => code !== "no_leader")
-  );
 }
 
 function survivesAnyBrick({ bricks, volumes, shards }: ClusterStatus): boolean {
@@ -54,7 +39,10 @@ function onlineText({ volumes, shards, problems }: ClusterStatus): string {
   if (problems.some(({ code }) => code === "no_leader")) {
     return "No volume is served until most bricks answer again.";
   }
-  if (shards.unavailable > 0) return "Some volumes cannot be read or written completely.";
+  const codes = problems.flatMap(({ code, effects }) => [code, ...effects.map((one) => one.code)]);
+  const lacksData = codes.includes("data_lost") || codes.includes("data_unreachable");
+  if (shards.unavailable > 0 || lacksData)
+    return "Some volumes cannot be read or written completely.";
   return `${count === 1 ? "The volume" : `All ${count} volumes`} ${isAre(count)} online.`;
 }
 

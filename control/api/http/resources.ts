@@ -105,7 +105,7 @@ export const overview = z
       state: about(z.enum(["ok", "warning", "critical"]), "ok: nothing needs the operator"),
       headline: z.string(),
       detail: z.string(),
-      dataIsSafe: about(z.boolean(), "every volume is served, and no data lacks its last copy"),
+      dataIsSafe: about(z.boolean(), "all data is known to have a good copy on a running brick"),
       problems: about(z.array(problem), "the worst first; one cause is one problem"),
     }),
     space: z.object({

@@ -97,6 +97,30 @@ const examples: Examples = {
     },
   ],
   setTransfer: [{ type: "setTransfer", shard: 0, view: 2, transfer: false }],
+  beginAudit: [{ type: "beginAudit" }],
+  noteAudit: [
+    { type: "noteAudit", shard: 0, view: 1, round: 0, loss: null },
+    {
+      type: "noteAudit",
+      shard: 0,
+      view: 1,
+      round: 0,
+      loss: {
+        chunks: 1,
+        branches: [
+          {
+            branch: 1,
+            present: { bytes: 512, ranges: [[0, 512]] },
+            past: { bytes: 0, ranges: [] },
+            generations: [2],
+            isInJournal: false,
+          },
+        ],
+        isPartial: false,
+      },
+    },
+  ],
+  restartShard: [{ type: "restartShard", shard: 0 }],
   markDamaged: [{ type: "markDamaged", shard: 0, view: 1, brick: 1 }],
   beginGc: [{ type: "beginGc", expect: 0 }],
   finishGc: [{ type: "finishGc", epoch: 1 }],

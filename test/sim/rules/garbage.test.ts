@@ -151,6 +151,7 @@ test("marking starts over when the view changes", async () => {
     self: 1,
     store,
     options: { ...gcOptionsDefault, markPageRecords: 1, pauseMs: 400 },
+    suspect: () => {},
     urgency: () => 0,
     replicas: () => map.replicas(),
     state: () => ({ ...emptyClusterState, ...state }),

@@ -29,6 +29,7 @@ import type { BrickNode } from "../node/brick-node.ts";
 import { askAllStats, askStats, mappedBytes } from "../node/brick-stats.ts";
 import { noQuorum, refusalOf, refused } from "./admin-faults.ts";
 import { ArchiveAdmin } from "./archive-admin.ts";
+import { lossRefusal } from "./brick-removal.ts";
 import {
   type AllStats,
   brickSummary,
@@ -123,6 +124,8 @@ export class NodeBackend implements AdminBackend {
   }
 
   async brickRemove(number: number, lost: boolean, acceptLoss: boolean) {
+    const refusal = lost && !acceptLoss ? await lossRefusal(this.#node, number) : null;
+    if (refusal !== null) return refusal;
     const drained = await this.#isDrained(number);
     const removal = { type: "removeBrick", number, drained, force: lost, acceptLoss } as const;
     return this.#onBrick(number, removal);

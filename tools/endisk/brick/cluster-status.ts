@@ -28,6 +28,7 @@ import type { HealthFacts } from "../health/facts.ts";
 import { homeCopyOf } from "../health/home-copy.ts";
 import { jobsOf } from "../health/jobs.ts";
 import { problemsOf } from "../health/problems.ts";
+import { isDataSafe } from "../health/safety.ts";
 import type { BrickNode } from "../node/brick-node.ts";
 import { type BrickStats, isMappedKnown, mappedBytes } from "../node/brick-stats.ts";
 import { buildVersion } from "../runtime/build-version.ts";
@@ -41,6 +42,7 @@ export type AllStats = ReadonlyMap<number, BrickStats>;
 export function clusterStatus(node: BrickNode, stats: AllStats): ClusterStatus {
   const state = node.control.state();
   const facts = healthFacts(node, stats);
+  const problems = problemsOf(facts);
   const mapped = mappedBytes(stats);
   const total = (pick: (one: BrickStats) => number) =>
     [...stats]
@@ -76,7 +78,8 @@ export function clusterStatus(node: BrickNode, stats: AllStats): ClusterStatus {
     rebalance: state.rebalance,
     dedupHits: total((one) => one.dedupHits),
     dedupBytes: total((one) => one.dedupBytes),
-    problems: problemsOf(facts),
+    dataIsSafe: isDataSafe(facts, problems),
+    problems,
     jobs: jobsOf(facts),
   };
 }

@@ -58,7 +58,10 @@ export class NodeWatch implements ClusterWatch {
     const { control } = this.#node;
     const status = clusterStatus(this.#node, stats);
     return {
-      status: unled === null ? status : { ...status, problems: [unled, ...status.problems] },
+      status:
+        unled === null
+          ? status
+          : { ...status, dataIsSafe: false, problems: [unled, ...status.problems] },
       initiators: initiatorSummaries(control.state()),
       events: eventSummaries(control.events(), 0),
       activity,

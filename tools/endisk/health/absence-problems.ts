@@ -5,9 +5,10 @@ import {
 } from "../../../brick/cluster/cluster-state.ts";
 import { durationText } from "../../../brick/metrics/duration-text.ts";
 import { progressText } from "../../../brick/metrics/progress.ts";
+import { isAwaited } from "../../../control/state/brick-commands.ts";
 import { bricksText, counted, isAre } from "../../../control/state/counted-text.ts";
 import { liveMembers } from "../../../control/state/shard-commands.ts";
-import { type CopyLimit, copyLimit } from "./copy-limit.ts";
+import { type CopyLimit, repairLimit } from "./copy-limit.ts";
 import {
   causesOf,
   type Finding,
@@ -62,7 +63,9 @@ function downProblem(facts: HealthFacts, down: readonly BrickRecord[]): Finding 
     starved.length === 0
       ? start
       : `${bricksText(starved)} got too little processor time and may still run: ${starvationAdvice}; otherwise ${start}`;
-  const waits = `if ${stay} away for another ${lostIn}, ${their} copies are made again on other bricks`;
+  const waits = numbers.every((number) => isAwaited(state, number))
+    ? `END waits for ${them}, however long ${stay} away`
+    : `if ${stay} away for another ${lostIn}, ${their} copies are made again on other bricks`;
   return {
     code: "brick_down",
     subject: named,
@@ -107,7 +110,7 @@ function leavingProblem(facts: HealthFacts, brick: BrickRecord): Finding | null 
   if (status !== "failed" && !(status === "removed" && moving)) return null;
   const subject = `brick ${number}`;
   const isRemoved = status === "removed";
-  const limit = copyLimit(facts.state);
+  const limit = repairLimit(facts.state);
   const remove = `\`endisk brick remove ${number}\``;
   const patience = isRemoved ? "wait" : `wait; when it is done, ${remove}`;
   return {
@@ -141,7 +144,7 @@ function draining(facts: HealthFacts, brick: BrickRecord): Finding {
     sinceMs: notedAt(facts, "brick_draining", subject),
     isCause: causesOf([number]),
   } as const;
-  const limit = copyLimit(facts.state);
+  const limit = repairLimit(facts.state);
   if (moving && limit !== null) {
     return {
       ...common,
@@ -162,7 +165,7 @@ function draining(facts: HealthFacts, brick: BrickRecord): Finding {
 
 function drainingDown(facts: HealthFacts, brick: BrickRecord): Finding {
   const { number, moving, downSinceMs } = brick;
-  const limit = copyLimit(facts.state);
+  const limit = repairLimit(facts.state);
   return {
     code: "brick_down",
     subject: `brick ${number}`,

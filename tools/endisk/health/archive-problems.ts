@@ -1,5 +1,5 @@
 import { repositoryById } from "../../../brick/cluster/archives.ts";
-import { snapshotById } from "../../../brick/cluster/cluster-state.ts";
+import { snapshotById, volumeByUuid } from "../../../brick/cluster/cluster-state.ts";
 import { durationText } from "../../../brick/metrics/duration-text.ts";
 import { counted } from "../../../control/state/counted-text.ts";
 import { volumesText } from "../../../control/state/event-rules-snapshots.ts";
@@ -10,7 +10,13 @@ import { causesOf, type Finding, type HealthFacts } from "./facts.ts";
 export function archiveProblems(facts: HealthFacts): Finding[] {
   const old = oldBackups(facts.state, facts.wallMs).map(oldBackup);
   // Why a run is stuck comes before the old backups that follow from it.
-  return [...stuckRuns(facts), ...old, ...damagedArchives(facts), ...unconfirmedKeys(facts)];
+  return [
+    ...stuckRuns(facts),
+    ...givenUp(facts),
+    ...old,
+    ...damagedArchives(facts),
+    ...unconfirmedKeys(facts),
+  ];
 }
 
 function stuckRuns({ state }: HealthFacts): Finding[] {
@@ -40,6 +46,23 @@ function stuckRuns({ state }: HealthFacts): Finding[] {
   });
 }
 
+function givenUp({ state }: HealthFacts): Finding[] {
+  return (state.archivesGivenUp ?? []).flatMap(({ uuid, repository: id, fault, sinceMs }) => {
+    const [volume, repository] = [volumeByUuid(state, uuid), repositoryById(state, id)];
+    if (volume === undefined || repository === undefined) return [];
+    return {
+      code: "backup_failed",
+      subject: `volume ${volume.name}`,
+      what: `the last backup of volume ${volume.name} to ${repository.name} was given up: ${fault}`,
+      sinceMs,
+      doing: "older backups are not affected, and a schedule goes on trying",
+      advice: `mend what it says, then \`endisk archive create ${volume.name} --repository ${repository.name}\``,
+      isCause: [`backup of ${uuid} to ${id}`],
+      because: [`loss in ${uuid}`],
+    };
+  });
+}
+
 function oldBackup({ volume, repository, everyMs, sinceMs, isFirst }: OldBackup): Finding {
   const none = isFirst ? "no backup" : "no new backup";
   return {
@@ -49,7 +72,7 @@ function oldBackup({ volume, repository, everyMs, sinceMs, isFirst }: OldBackup)
     sinceMs,
     doing: "the next backup has everything that was written meanwhile",
     advice: "`endisk archive status` shows what goes on; if it only takes long, archive less often",
-    because: [`repository ${repository.name}`],
+    because: [`repository ${repository.name}`, `backup of ${volume.uuid} to ${repository.id}`],
   };
 }
 

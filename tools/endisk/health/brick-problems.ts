@@ -3,6 +3,7 @@ import { durationText } from "../../../brick/metrics/duration-text.ts";
 import { bricksText, counted, isAre } from "../../../control/state/counted-text.ts";
 import type { BrickStats } from "../node/brick-stats.ts";
 import { diskOf, type Finding, type HealthFacts, notedAt } from "./facts.ts";
+import { hasDamagedLog, mayLackChunks } from "./safety.ts";
 
 /** Clocks of bricks may differ by this much before it is a problem. */
 export const clockDifferenceMsMax = 10_000;
@@ -17,35 +18,43 @@ export function brickProblems(facts: HealthFacts): Finding[] {
   return [...own, ...differentBuilds(facts), ...differentClocks(facts)];
 }
 
-function damagedDisk(
-  facts: HealthFacts,
-  { number }: BrickRecord,
-  { corruptChunks, damagedRanges, logLoss }: BrickStats,
-): Finding[] {
+/** Damage is a warning until it is healed. Then it is a note, because the disk may be failing. */
+function damagedDisk(facts: HealthFacts, brick: BrickRecord, stats: BrickStats): Finding[] {
+  const { number } = brick;
+  const { corruptChunks, healedChunks, damagedRanges, chunksInDoubt } = stats;
   const subject = `brick ${number}`;
   const cause = [diskOf(number)];
   const findings: Finding[] = [];
-  if (corruptChunks > 0) {
+  if (corruptChunks + stats.healingChunks > 0) {
+    // Chunks are also healed that were missing without being found damaged.
+    const found = Math.max(corruptChunks, healedChunks + stats.healingChunks);
+    const rest =
+      healedChunks < found ? "; the others were not in use, unless they are named as lost" : "";
     findings.push({
-      code: "chunks_damaged",
+      code: chunksInDoubt ? "chunks_damaged" : "damage_healed",
       subject,
-      what: `brick ${number} has found ${counted(corruptChunks, "damaged chunk")} since it started`,
+      what: `brick ${number} has found ${counted(found, "damaged chunk")} since it started, and healed ${healedChunks}`,
       sinceMs: notedAt(facts, "damage_found", subject),
-      doing: "damaged data is never served: reads use the copies on other bricks",
+      doing: chunksInDoubt
+        ? "damaged data is never served: END looks for good copies on other bricks"
+        : `damaged data was never served, and good copies from other bricks have replaced it${rest}`,
       advice: `check its disk and memory; if more appear, \`endisk brick drain ${number}\` and replace it`,
-      isCause: cause,
+      isCause: chunksInDoubt ? cause : [],
     });
   }
-  if (damagedRanges > 0 || logLoss) {
+  if (hasDamagedLog(stats)) {
     const ranges = damagedRanges > 0 ? ` in ${counted(damagedRanges, "place")}` : " at its end";
+    const isOpen = mayLackChunks(facts, brick);
     findings.push({
-      code: "log_damaged",
+      code: isOpen ? "log_damaged" : "damage_healed",
       subject,
-      what: `the log of brick ${number} is damaged${ranges}`,
+      what: `the log of brick ${number} ${isOpen ? "is" : "was"} damaged${ranges}`,
       sinceMs: notedAt(facts, "log_damaged", subject),
-      doing: "lost map records are restored from the replicas on other bricks",
+      doing: isOpen
+        ? "lost map records are restored from other bricks, and lost chunks after the next round of garbage collection"
+        : "what it lost has been restored from other bricks",
       advice: "check its disk; after a power cut, damage at the end alone is normal",
-      isCause: cause,
+      isCause: isOpen ? cause : [],
       because: cause,
     });
   }

@@ -78,7 +78,11 @@ test("full bricks of a full cluster, and damage on one disk, are told once", () 
     wellFacts(),
   );
   assert.deepEqual(codes(full), [["space_exhausted", "brick_full", "brick_full", "brick_full"]]);
-  const damaged = withStats(wellFacts(), 2, { corruptChunks: 1, damagedRanges: 1 });
+  const damaged = withStats(wellFacts(), 2, {
+    corruptChunks: 1,
+    chunksInDoubt: true,
+    damagedRanges: 1,
+  });
   assert.deepEqual(codes(withShards(damaged, { damaged: [2] })), [
     ["chunks_damaged", "log_damaged", "replicas_damaged", "shards_short"],
   ]);

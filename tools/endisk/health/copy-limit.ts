@@ -3,6 +3,7 @@ import {
   keptVolumes,
   type VolumeRecord,
 } from "../../../brick/cluster/cluster-state.ts";
+import { isShardLost, shardLosses } from "../../../brick/cluster/losses.ts";
 import { isLasting } from "../../../brick/cluster/placement.ts";
 import { bricksText, counted } from "../../../control/state/counted-text.ts";
 
@@ -10,6 +11,15 @@ import { bricksText, counted } from "../../../control/state/counted-text.ts";
 export interface CopyLimit {
   readonly what: string;
   readonly advice: string;
+}
+
+/** Why copying the data of a leaving brick cannot end; null: it can. */
+export function repairLimit(state: ClusterState): CopyLimit | null {
+  const isLost =
+    shardLosses(state).some(({ chunks }) => chunks > 0) ||
+    state.shards.some((shard) => isShardLost(state, shard));
+  if (!isLost) return copyLimit(state);
+  return { what: "some data has no copy left", advice: "deal with the lost data first" };
 }
 
 /** Volumes that want more copies than there are bricks to hold them; null: there are none. */

@@ -12,9 +12,10 @@ import { bricksText } from "../../../control/state/counted-text.ts";
 import { shareBytesOf } from "../../../control/state/growth.ts";
 import type { BrickStats } from "../node/brick-stats.ts";
 import { archiveJobs } from "./backups.ts";
-import { copyLimit } from "./copy-limit.ts";
+import { repairLimit } from "./copy-limit.ts";
 import { type HealthFacts, notedAt } from "./facts.ts";
 import { homeCopyOf } from "./home-copy.ts";
+import { isCounted } from "./safety.ts";
 
 /** The long jobs of a cluster, by brick. */
 export function jobsOf(facts: HealthFacts): JobSummary[] {
@@ -132,7 +133,7 @@ function moveJob(facts: HealthFacts, { number, status }: BrickRecord): JobSummar
 
 /** Why copies that are due cannot be made now; "": they can. */
 function copiesWaitFor({ state, stats }: HealthFacts): string {
-  const limit = copyLimit(state);
+  const limit = repairLimit(state);
   if (limit !== null) return `${limit.what}: ${limit.advice}`;
   const isStuck = sumOf(stats, ({ repairStuck }) => repairStuck) > 0;
   return isStuck && sumOf(stats, leftBytesOf) === 0
@@ -144,11 +145,9 @@ function copiesWaitFor({ state, stats }: HealthFacts): string {
  * How far copies are made in place of those on a leaving brick; 0: in place of those that were
  * never made.
  */
-export function copyProgress({ state, stats }: HealthFacts, brick: number): Progress {
-  const isCounted =
-    sumOf(stats, ({ shardsLed }) => shardsLed) >= state.shards.length &&
-    sumOf(stats, ({ uncountedShards }) => uncountedShards) === 0;
-  if (!isCounted) return progressOf(0, 0, 0);
+export function copyProgress(facts: HealthFacts, brick: number): Progress {
+  const { stats } = facts;
+  if (!isCounted(facts)) return progressOf(0, 0, 0);
   const doneBytes = sumOf(stats, ({ moves }) => moveOf(moves, brick).doneBytes);
   const leftBytes = sumOf(stats, ({ moves }) => moveOf(moves, brick).leftBytes);
   const allLeftBytes = sumOf(stats, leftBytesOf);

@@ -6,10 +6,12 @@ import {
   type ShardRecord,
   widenedVolumes,
 } from "../../../brick/cluster/cluster-state.ts";
+import { isGone, volumesIn } from "../../../brick/cluster/losses.ts";
 import { durationText } from "../../../brick/metrics/duration-text.ts";
 import { progressText } from "../../../brick/metrics/progress.ts";
 import { sizeText } from "../../../brick/metrics/size-text.ts";
 import { bricksText, counted, isAre } from "../../../control/state/counted-text.ts";
+import { awaitsNobody } from "../../../control/state/loss-commands.ts";
 import {
   chainBricks,
   isDamaged,
@@ -22,6 +24,8 @@ import { copyProgress } from "./jobs.ts";
 
 /** Garbage collection is reported as stuck when one epoch takes longer than this. */
 export const gcStuckAfterMs = 15 * 60_000;
+
+const volumesNamedMax = 8;
 
 /** Problems of the address map, and of the copies of mapped data. */
 export function mapProblems(facts: HealthFacts): Finding[] {
@@ -40,22 +44,27 @@ function unavailable(facts: HealthFacts): Finding[] {
   const { state } = facts;
   const shards = state.shards.filter((shard) => liveMembers(state, shard).length === 0);
   if (shards.length === 0) return [];
-  const needed = awayOf(
-    state,
-    shards.flatMap(({ members }) => members),
-  );
+  const needed = awayOf(state, shards.flatMap(chainBricks)).filter((one) => !isGone(state, one));
+  const hopeless = [...state.shards.keys()].filter((at) => awaitsNobody(state, state.shards[at]!));
+  const doomed = volumesIn(state, hopeless);
+  const names = doomed.slice(0, volumesNamedMax).map(({ name }) => name);
+  let advice = "wait a moment; if it persists, read the logs of the bricks";
+  if (needed.length > 0) advice = `start ${bricksText(needed)} again`;
+  else if (doomed.length > 0) {
+    advice = `if it persists, what the remaining bricks hold is not enough: restore ${names.join(", ")} from backups as new volumes, and destroy the old ones`;
+  }
+  const outlook =
+    doomed.length > 0
+      ? "some of the bricks that had them are gone for good"
+      : "no data is lost, and service resumes when a complete replica is back";
   return [
     onMap(
       {
         code: "shards_unavailable",
         what: `${of(shards.length, facts)} unavailable, so some reads and writes wait: no complete replica is running`,
-        doing:
-          "initiators get BUSY and retry; no data is lost, and service resumes when a complete replica is back",
-        advice:
-          needed.length === 0
-            ? "wait a moment; if it persists, read the logs of the bricks"
-            : `start ${bricksText(needed)} again`,
-        because: causesIn(state, shards),
+        doing: `initiators get BUSY and retry; ${outlook}`,
+        advice,
+        because: [...doomed.map(({ uuid }) => `loss in ${uuid}`), ...causesIn(state, shards)],
       },
       oldest(facts, shards),
     ),

@@ -3,6 +3,9 @@ import type { Severity } from "../../../control/state/events.ts";
 /** Every problem that `endisk status` may tell; docs/operations.md has the same table. */
 export const problemSeverity = {
   no_leader: "critical",
+  data_lost: "critical",
+  data_unreachable: "critical",
+  data_in_doubt: "warning",
   brick_down: "warning",
   brick_failed: "warning",
   brick_removed: "warning",
@@ -14,6 +17,7 @@ export const problemSeverity = {
   brick_full: "warning",
   chunks_damaged: "warning",
   log_damaged: "warning",
+  damage_healed: "info",
   key_missing: "warning",
   builds_differ: "warning",
   clocks_differ: "warning",
@@ -33,6 +37,7 @@ export const problemSeverity = {
   snapshot_late: "warning",
   journals_short: "warning",
   backup_stuck: "warning",
+  backup_failed: "warning",
   backup_old: "warning",
   archives_damaged: "warning",
   recovery_key_unconfirmed: "warning",

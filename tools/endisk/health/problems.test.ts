@@ -290,7 +290,12 @@ const cases: readonly Case[] = [
   {
     code: "chunks_damaged",
     broken: (well) =>
-      noted(withStats(well, 2, { corruptChunks: 2 }), "damage_found", "brick 2", 11),
+      noted(
+        withStats(well, 2, { corruptChunks: 2, chunksInDoubt: true }),
+        "damage_found",
+        "brick 2",
+        11,
+      ),
     agoMs: 11,
     what: /^brick 2 has found 2 damaged chunks/,
     doing: /damaged data is never served/,
@@ -300,14 +305,14 @@ const cases: readonly Case[] = [
     code: "log_damaged",
     broken: (well) => withStats(well, 2, { damagedRanges: 1 }),
     what: /^the log of brick 2 is damaged in 1 place$/,
-    doing: /replicas on other bricks/,
+    doing: /map records are restored from other bricks/,
     advice: /disk/,
   },
   {
     code: "log_damaged",
     broken: (well) => withStats(well, 1, { logLoss: true }),
     what: /^the log of brick 1 is damaged at its end$/,
-    doing: /replicas on other bricks/,
+    doing: /map records are restored from other bricks/,
     advice: /power cut/,
   },
   {
@@ -365,7 +370,7 @@ const cases: readonly Case[] = [
   {
     code: "shards_unavailable",
     severity: "critical",
-    // Its last replica was on a brick that is removed.
+    // Its last replica was on a brick that is removed. No volume uses it, so it begins again.
     broken: (well) =>
       withShards(withBrick(well, 3, { status: "removed", reachable: false, voter: false }), {
         members: [3],
@@ -374,7 +379,7 @@ const cases: readonly Case[] = [
     agoMs: 40,
     what: /^1 of 4 map shards is unavailable/,
     doing: /BUSY/,
-    advice: /^start brick 3 again$/,
+    advice: /^wait a moment/,
   },
   {
     code: "shards_unled",

@@ -5,8 +5,10 @@ import { brickProblems } from "./brick-problems.ts";
 import { certificateProblems } from "./certificate-problems.ts";
 import type { Finding, HealthFacts, Problem } from "./facts.ts";
 import { linkProblems } from "./link-problems.ts";
+import { doubtProblems, lossProblems } from "./loss-problems.ts";
 import { mapProblems } from "./map-problems.ts";
 import { problemSeverity } from "./problem-codes.ts";
+import { unreachableProblems } from "./safety.ts";
 import { skippedProblems } from "./skipped-problems.ts";
 import { snapshotProblems } from "./snapshot-problems.ts";
 import { spaceProblems } from "./space-problems.ts";
@@ -20,13 +22,16 @@ import { voterProblems } from "./voter-problems.ts";
 export function problemsOf(facts: HealthFacts): Problem[] {
   // Causes come before what may follow from them.
   const problems = joinedByCause([
+    ...lossProblems(facts),
     ...starvationProblems(facts),
     ...linkProblems(facts),
     ...absenceProblems(facts),
     ...spaceProblems(facts),
     ...brickProblems(facts),
+    ...doubtProblems(facts),
     ...voterProblems(facts),
     ...mapProblems(facts),
+    ...unreachableProblems(facts),
     ...snapshotProblems(facts),
     ...archiveProblems(facts),
     ...certificateProblems(facts),

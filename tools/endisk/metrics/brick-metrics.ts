@@ -1,4 +1,5 @@
 import { type ClusterState, isLed } from "../../../brick/cluster/cluster-state.ts";
+import { shardLosses } from "../../../brick/cluster/losses.ts";
 import type { LatencyHistogram } from "../../../brick/metrics/latency-histogram.ts";
 import type { RealNetwork } from "../../../brick/rpc/network-io.ts";
 import { liveMembers, replicasNow } from "../../../control/state/shard-commands.ts";
@@ -23,6 +24,7 @@ function clusterGauges(state: ClusterState) {
   return {
     endisk_bricks_down: bricks.filter(({ downSinceMs }) => downSinceMs > 0).length,
     endisk_bricks_failed: bricks.filter(({ status }) => status === "failed").length,
+    endisk_lost_chunks: shardLosses(state).reduce((sum, { chunks }) => sum + chunks, 0),
     endisk_shards_unavailable: unavailable,
     endisk_shards_unled: unled,
     endisk_shards_short: short,
@@ -63,7 +65,6 @@ export function brickMetrics(parts: {
         endisk_home_bytes_total: node.homes.copiedBytes,
         endisk_heal_bytes_total: heal.counters.healBytes,
         endisk_healed_chunks_total: heal.counters.healedChunks,
-        endisk_unhealed_chunks_total: heal.counters.unhealedChunks,
         endisk_settle_bytes_total: counters.settleBytes,
         endisk_map_transfer_bytes_total: counters.transferBytes,
         endisk_chunk_written_bytes_total: store.counters.chunkBytesWritten,

@@ -21,7 +21,7 @@ export const metricTable = {
   ],
   endisk_heal_bytes_total: ["counter", "Chunk bytes fetched to replace damaged ones on this brick"],
   endisk_healed_chunks_total: ["counter", "Damaged chunks restored from another brick"],
-  endisk_unhealed_chunks_total: ["counter", "Damaged chunks that no other brick had"],
+  endisk_lost_chunks: ["gauge", "Chunks that a volume or snapshot needs, and that no brick has"],
   endisk_map_transfer_bytes_total: ["counter", "Map bytes sent to replicas that are catching up"],
   endisk_chunk_written_bytes_total: ["counter", "Chunk bytes written to the log"],
   endisk_chunk_corrupt_total: ["counter", "Chunks whose content does not match their key"],

@@ -24,6 +24,7 @@ import type { DefragOptions } from "../../../brick/upkeep/defrag/defrag-options.
 import { Gc } from "../../../brick/upkeep/gc/gc-io.ts";
 import type { GcOptions } from "../../../brick/upkeep/gc/gc-options.ts";
 import { HomeCopies } from "../../../brick/upkeep/home/home-copies-io.ts";
+import { Audit } from "../../../brick/upkeep/loss/audit-io.ts";
 import type { CopyRates } from "../../../brick/upkeep/repair/copy-budget.ts";
 import { Heal } from "../../../brick/upkeep/repair/heal-io.ts";
 import type { HealOptions } from "../../../brick/upkeep/repair/heal-options.ts";
@@ -31,7 +32,7 @@ import { Repair } from "../../../brick/upkeep/repair/repair-io.ts";
 import type { VolumeOptions } from "../../../brick/volume/options.ts";
 import { Volumes } from "../../../brick/volume/portal/volumes.ts";
 import type { ArchiveSource } from "../../../brick/volume/restore/volume-restore.ts";
-import type { VolumeHooks } from "../../../brick/volume/stats.ts";
+import { noHooks, type VolumeHooks } from "../../../brick/volume/stats.ts";
 import { type Bootstrap, Control } from "../../../control/control-io.ts";
 import type { MembershipTiming } from "../../../control/membership/membership.ts";
 import { openRaft } from "../../../control/raft/raft-driver-io.ts";
@@ -155,6 +156,7 @@ export class BrickNode {
   readonly repair: Repair;
   readonly homes: HomeCopies;
   readonly heal: Heal;
+  readonly audit: Audit;
   readonly gc: Gc;
   readonly defrag: Defrag;
   readonly keys: KeyService;
@@ -247,6 +249,15 @@ export class BrickNode {
     });
     parts.keys = keys;
     keys.onState(control.state());
+    const state = () => control.state();
+    const audit = new Audit({
+      host,
+      calls,
+      map,
+      state,
+      submit: (command) => control.submit(command),
+    });
+    const suspect = (key: Buffer) => audit.suspect(key);
     const volumes = new Volumes({
       host,
       calls,
@@ -264,7 +275,7 @@ export class BrickNode {
         return stats === null ? null : new Map(stats.mapped);
       },
       options: { ...volumeMemory(memory.parts), ...options.volumeOptions },
-      ...(options.hooks !== undefined && { hooks: options.hooks }),
+      hooks: { ...(options.hooks ?? noHooks), chunkLost: suspect },
       archives: options.archives ?? {
         open: (volume) =>
           parts.archives?.reads.open(volume) ?? Promise.reject(new Error("starting")),
@@ -272,15 +283,18 @@ export class BrickNode {
     });
     parts.volumes = volumes;
     volumes.onState(control.state());
-    const state = () => control.state();
     const { copyRates: rates } = options;
     const servedBytes = () => volumes.stats.readBytes + volumes.stats.writeBytes;
     const repairParts = { host, calls, self, map, store, state, servedBytes };
-    const repair = new Repair({ ...repairParts, ...(rates !== undefined && { rates }) });
+    const repair = new Repair({
+      ...repairParts,
+      isWrittenOff: (shard, key) => audit.isWrittenOff(shard, key),
+      ...(rates !== undefined && { rates }),
+    });
     parts.repair = repair;
     const homes = new HomeCopies(repairParts);
     const { healOptions } = options;
-    const healParts = { host, calls, self, store, state };
+    const healParts = { host, calls, self, store, state, suspect };
     const heal = new Heal({
       ...healParts,
       ...(healOptions !== undefined && { options: healOptions }),
@@ -288,7 +302,7 @@ export class BrickNode {
     const nudge = () => control.nudge();
     store.watchSpace(nudge);
     const { gcOptions } = options;
-    const gcParts = { host, calls, self, map, store, state, nudge };
+    const gcParts = { host, calls, self, map, store, state, nudge, suspect };
     const gc = new Gc({ ...gcParts, ...(gcOptions !== undefined && { options: gcOptions }) });
     parts.gc = gc;
     const { defragOptions } = options;
@@ -311,7 +325,7 @@ export class BrickNode {
     parts.archives = archives;
     archives.onState(state());
     const data = { store, map, volumes, repair, homes, heal, gc, defrag, keys, archives, levels };
-    const node = new BrickNode({ host, memory, relay, loopDelay, calls, control, ...data });
+    const node = new BrickNode({ host, memory, relay, loopDelay, calls, control, audit, ...data });
     serveStats(node);
     serveVolumeUsers(calls, (uuid) => node.usersOf(uuid));
     return node;
@@ -330,6 +344,7 @@ export class BrickNode {
     repair: Repair;
     homes: HomeCopies;
     heal: Heal;
+    audit: Audit;
     gc: Gc;
     defrag: Defrag;
     keys: KeyService;
@@ -348,6 +363,7 @@ export class BrickNode {
     this.repair = parts.repair;
     this.homes = parts.homes;
     this.heal = parts.heal;
+    this.audit = parts.audit;
     this.gc = parts.gc;
     this.defrag = parts.defrag;
     this.keys = parts.keys;
@@ -364,6 +380,7 @@ export class BrickNode {
     await this.archives.close();
     this.repair.close();
     this.homes.close();
+    this.audit.close();
     this.defrag.close();
     this.volumes.close();
     this.keys.close();

@@ -11,6 +11,7 @@ import type { Store } from "../../../brick/store/store.ts";
 import type { Gc } from "../../../brick/upkeep/gc/gc-io.ts";
 import type { PastCount } from "../../../brick/upkeep/gc/past-space-io.ts";
 import type { HomeCopies } from "../../../brick/upkeep/home/home-copies-io.ts";
+import type { Heal } from "../../../brick/upkeep/repair/heal-io.ts";
 import type { Repair } from "../../../brick/upkeep/repair/repair-io.ts";
 import type { Control } from "../../../control/control-io.ts";
 import type { Archives } from "../archive/archives.ts";
@@ -63,6 +64,13 @@ const statsSchema = z.object({
   /** Damaged chunks found since the start, and damaged places found when the log was replayed. */
   corruptChunks: count,
   damagedRanges: count,
+  /** Chunks that were replaced by a copy from another brick, and those that wait for that. */
+  healedChunks: count,
+  healingChunks: count,
+  /** Some chunk is damaged here, and no good copy of it has been found yet. */
+  chunksInDoubt: z.boolean(),
+  /** Sets of bricks that alone hold some chunk with too few copies, or a single one. */
+  thinHolders: z.array(z.array(count)),
   /** The log may lack acknowledged records, until other replicas have restored them. */
   logLoss: z.boolean(),
   /** The file system is full, even if the brick's capacity is not used up. */
@@ -124,6 +132,8 @@ interface StatsSources {
   readonly store: Store;
   readonly map: MapService;
   readonly repair: Repair;
+  readonly heal: Pick<Heal, "counters" | "queuedCount">;
+  readonly audit: { readonly isSuspicious: boolean };
   readonly homes: HomeCopies;
   readonly gc: Pick<Gc, "dataBytes" | "guessedBranches" | "pastSpace">;
   readonly control: Control;
@@ -161,6 +171,10 @@ export function brickStats(node: StatsSources): BrickStats {
     homeBytesPerSecond: node.homes.bytesPerSecond(),
     corruptChunks: node.store.counters.corruptChunks,
     damagedRanges: node.store.counters.damagedRanges,
+    healedChunks: node.heal.counters.healedChunks,
+    healingChunks: node.heal.queuedCount,
+    chunksInDoubt: node.heal.queuedCount > 0 || node.audit.isSuspicious,
+    thinHolders: repair.thinHolders.map((holders) => [...holders]),
     logLoss: node.store.cut || node.store.damaged,
     fileSystemFull: node.store.isFileSystemFull,
     keysLacking: node.keys.lackingVolumes.slice(0, keysNamedMax).map(({ name }) => name),

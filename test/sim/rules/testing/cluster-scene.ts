@@ -234,7 +234,7 @@ export class ClusterScene {
   /** The bricks on which a large write puts its chunk. */
   holdersFor(text: string, lengthBytes: number): readonly BrickNumber[] {
     const { copies } = this.cluster.options;
-    const order = repairPlacement(this.state, copies).order(chunkKey(bytesOf(text, lengthBytes)));
+    const order = repairPlacement(this.state, copies).order(keyOf(text, lengthBytes));
     return order.slice(0, copies);
   }
 
@@ -293,6 +293,11 @@ export class ClusterScene {
     assert.ok(volume !== undefined, `brick ${through} does not offer the volume`);
     return volume;
   }
+}
+
+/** The key of the chunk that a write of the text makes. */
+export function keyOf(text: string, lengthBytes: number): Buffer {
+  return chunkKey(bytesOf(text, lengthBytes));
 }
 
 function bytesOf(text: string, lengthBytes: number): Buffer {

@@ -1,0 +1,112 @@
+import { liveGeneration, type Reader } from "../../cluster/branches.ts";
+import type { Point } from "../../cluster/cluster-state.ts";
+import {
+  type BranchLoss,
+  type ByteRange,
+  bytesIn,
+  type FoundLoss,
+  joinedRanges,
+  type LostBytes,
+  lostBranchesMax,
+  lostGenerationsMax,
+  lostRangesMax,
+} from "../../cluster/loss-records.ts";
+import { readThrough } from "../../map/replica/read-points.ts";
+import type { Replica } from "../../map/replica/replica-state.ts";
+import { grainBytes, sectorBytes } from "../../sizes.ts";
+import { keyName } from "../../store/index/chunk-index.ts";
+
+/** A grain of a branch whose record named a lost chunk. */
+export interface LostGrain {
+  readonly branch: number;
+  readonly grain: number;
+  /** The generation in which that record was last changed. */
+  readonly changedIn: number;
+}
+
+interface Tally {
+  /** By their text: many snapshots lack the same. */
+  readonly present: Map<string, ByteRange>;
+  readonly past: Map<string, ByteRange>;
+  readonly generations: Set<number>;
+  isInJournal: boolean;
+}
+
+/**
+ * Finds out which volumes and snapshots lack which bytes. It looks each grain up as the reader
+ * would, so what a volume has overwritten, or a clone has covered, does not count.
+ */
+export class LossTally {
+  /** The lost chunks that somebody reads, by name. */
+  readonly readKeys = new Set<string>();
+  readonly #replica: Replica;
+  readonly #lostKeys: ReadonlyMap<string, unknown>;
+  readonly #branches = new Map<number, Tally>();
+
+  constructor(replica: Replica, lostKeys: ReadonlyMap<string, unknown>) {
+    this.#replica = replica;
+    this.#lostKeys = lostKeys;
+  }
+
+  add(lost: LostGrain, reader: Reader): void {
+    const points = pointsOf(reader, lost);
+    if (points === null) return;
+    const { grain } = lost;
+    const { branch, generation } = points[0]!;
+    for (const extent of readThrough(this.#replica, points, grain, 1).get(grain) ?? []) {
+      const name = keyName(extent.key);
+      if (!this.#lostKeys.has(name)) continue;
+      this.readKeys.add(name);
+      const first = grain * grainBytes + extent.firstSector * sectorBytes;
+      const range = [first, first + extent.sectorCount * sectorBytes] as const;
+      const tally = this.#tallyOf(branch);
+      (generation === liveGeneration ? tally.present : tally.past).set(range.join(), range);
+      if (reader.moments !== undefined) tally.isInJournal = true;
+      else if (generation !== liveGeneration) tally.generations.add(generation);
+    }
+  }
+
+  /** `isPartial`: not all grains with lost chunks were added. */
+  result(isPartial: boolean): FoundLoss {
+    const all = [...this.#branches].sort(([a], [b]) => a - b);
+    const isCut =
+      all.length > lostBranchesMax ||
+      all.some(([, { generations }]) => generations.size > lostGenerationsMax);
+    const branches = all.slice(0, lostBranchesMax).map(
+      ([branch, { present, past, generations, isInJournal }]): BranchLoss => ({
+        branch,
+        present: lostBytesOf(present),
+        past: lostBytesOf(past),
+        generations: [...generations].sort((a, b) => a - b).slice(0, lostGenerationsMax),
+        isInJournal,
+      }),
+    );
+    return { chunks: this.readKeys.size, branches, isPartial: isPartial || isCut };
+  }
+
+  #tallyOf(branch: number): Tally {
+    const tally = this.#branches.get(branch) ?? {
+      present: new Map(),
+      past: new Map(),
+      generations: new Set(),
+      isInJournal: false,
+    };
+    this.#branches.set(branch, tally);
+    return tally;
+  }
+}
+
+/**
+ * Where the reader looks for the grain. For a journal that is the first moment which can have read
+ * the record: if that one does not, no later one does. null: there is no such moment.
+ */
+function pointsOf({ points, moments }: Reader, lost: LostGrain): readonly Point[] | null {
+  if (moments === undefined || points[0]!.branch !== lost.branch) return points;
+  const generation = moments.find((moment) => moment > lost.changedIn);
+  return generation === undefined ? null : points.with(0, { branch: lost.branch, generation });
+}
+
+function lostBytesOf(found: ReadonlyMap<string, ByteRange>): LostBytes {
+  const ranges = joinedRanges([...found.values()]);
+  return { bytes: bytesIn(ranges), ranges: ranges.slice(0, lostRangesMax) };
+}

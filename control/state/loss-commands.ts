@@ -1,0 +1,89 @@
+import {
+  brickOf,
+  type ClusterState,
+  isReachable,
+  type ShardRecord,
+} from "../../brick/cluster/cluster-state.ts";
+import type { ShardLoss } from "../../brick/cluster/loss-records.ts";
+import { auditOf, isGone, volumesIn } from "../../brick/cluster/losses.ts";
+import { type Applied, done, refuse } from "./command-result.ts";
+import type { CommandOf } from "./commands.ts";
+import { chainBricks, liveMembers } from "./shard-commands.ts";
+
+/** Asks for an audit of every shard. */
+export function withAuditDue(state: ClusterState): ClusterState {
+  const audit = auditOf(state);
+  return { ...state, audit: { ...audit, round: audit.round + 1 } };
+}
+
+export function noteAudit(state: ClusterState, command: CommandOf<"noteAudit">): Applied {
+  const { shard, view, round, loss } = command;
+  const audit = auditOf(state);
+  const known = audit.shards[shard];
+  if (state.shards[shard]?.view !== view || round > audit.round || round < (known?.round ?? 0)) {
+    const message = `the audit of shard ${shard} in view ${view} and round ${round} is out of date`;
+    return refuse(state, "stale", message);
+  }
+  const hadReaders = (known?.loss?.branches.length ?? 0) > 0;
+  const sinceMs = hadReaders ? known!.loss!.sinceMs : state.wallTimeMs;
+  return done(withAudited(state, shard, round, loss && { ...loss, sinceMs }));
+}
+
+function withAudited(state: ClusterState, shard: number, round: number, loss: ShardLoss | null) {
+  const audit = auditOf(state);
+  const shards = { ...audit.shards, [shard]: loss === null ? { round } : { round, loss } };
+  return { ...state, audit: { ...audit, shards } };
+}
+
+/**
+ * Whether no return of a brick can help a shard that has no complete replica: some of its bricks
+ * are gone for good, and all others are here. What these hold may or may not be enough.
+ */
+export function awaitsNobody(state: ClusterState, shard: ShardRecord): boolean {
+  if (liveMembers(state, shard).length > 0) return false;
+  const bricks = chainBricks(shard);
+  const left = bricks.filter((number) => !isGone(state, number));
+  return left.length < bricks.length && left.every((number) => isReachable(brickOf(state, number)));
+}
+
+/** Shards that may have to begin again; the command checks the rest. */
+export function restartsDue(state: ClusterState): CommandOf<"restartShard">[] {
+  return [...state.shards.keys()]
+    .filter((shard) => awaitsNobody(state, state.shards[shard]!))
+    .map((shard) => ({ type: "restartShard", shard }));
+}
+
+/**
+ * A lost shard would stop garbage collection and repair for ever. It must not begin again while a
+ * volume uses it, because what that volume has lost would read as zeros.
+ */
+export function restartShard(state: ClusterState, { shard }: CommandOf<"restartShard">): Applied {
+  const old = state.shards[shard];
+  const takers = Object.values(state.bricks).filter(
+    (brick) => brick.status === "up" && !brick.spare,
+  );
+  if (old === undefined || !awaitsNobody(state, old) || takers.length === 0) {
+    return refuse(state, "not_now", `shard ${shard} is not lost, or no brick can take it`);
+  }
+  const [volume] = volumesIn(state, [shard]);
+  if (volume !== undefined) {
+    return refuse(state, "not_now", `volume ${volume.name} still uses the lost shard ${shard}`);
+  }
+  const { number, boot } = takers[shard % takers.length]!;
+  const view = old.view + 1;
+  const record: ShardRecord = {
+    view,
+    primary: number,
+    primaryBoot: boot,
+    members: [number],
+    candidates: [],
+    transfer: false,
+    chain: [],
+    shortSinceMs: 0,
+    damaged: [],
+    interrupted: false,
+    restartedIn: view,
+  };
+  const audited = withAudited(state, shard, auditOf(state).round, null);
+  return done({ ...audited, shards: state.shards.with(shard, record) }, view);
+}
