@@ -7,6 +7,7 @@ import { type FeatureLevels, levelRefusal, ownLevels } from "../brick/rpc/featur
 import { messageType } from "../brick/rpc/message-types.ts";
 import type { BrickNumber } from "../brick/sizes.ts";
 import { Leadership } from "./leader-io.ts";
+import { Expulsion } from "./membership/expulsion-io.ts";
 import { decodeKeepalive, encodeAnswer, type KeepaliveAnswer } from "./membership/keepalive.ts";
 import { KeepaliveSender } from "./membership/keepalive-io.ts";
 import { isLeaseValid, noLease, reachVersion, takeGrant } from "./membership/lease.ts";
@@ -18,7 +19,9 @@ import { Proposals } from "./membership/proposals-io.ts";
 import { Recoveries, serveRecovery } from "./membership/recovery-io.ts";
 import { Submitter } from "./membership/submit-io.ts";
 import type { GarbageReport } from "./planning/gc-planner.ts";
-import type { OpenRaft, RaftPort } from "./raft/raft-port.ts";
+import { forcedConfiguration } from "./raft/configuration.ts";
+import type { LogEnd, OpenRaft, RaftPort } from "./raft/raft-port.ts";
+import type { Configuration } from "./raft/raft-types.ts";
 import { snapshotNotTaken, type TakeSnapshot } from "./snapshots-io.ts";
 import type { CommandResult } from "./state/command-result.ts";
 import type { Command, CommandId } from "./state/commands.ts";
@@ -101,6 +104,7 @@ export class Control {
   readonly #submitter: Submitter;
   readonly #recoveries: Recoveries;
   readonly #sender: KeepaliveSender;
+  readonly #expulsion: Expulsion;
   readonly #levels: FeatureLevels;
   #machine = emptyMachine;
   /** Size of the last snapshot made or restored. */
@@ -153,13 +157,20 @@ export class Control {
       decide: (command) => this.#submitter.decide(command),
       wake: () => this.#leadership?.wake(),
     });
+    this.#expulsion = new Expulsion({
+      host,
+      calls,
+      self: superblock.brick,
+      peers: () => this.#peers.keys(),
+      report: async (number) => (await this.submit({ type: "noteExpelled", number })).ok,
+    });
     this.#sender = new KeepaliveSender({
       host,
       calls,
       timing: this.timing,
       compose: () => this.#composeKeepalive(),
       leader: () => this.#raft.leader(),
-      peers: () => [...this.#peers.keys()],
+      peers: () => [...this.#peers.keys()].filter((peer) => !this.#expelled().includes(peer)),
       onAnswer: (answer) => this.#handleAnswer(answer),
       onLeaderAt: (leader, place) => {
         if (leader === superblock.brick) return;
@@ -198,6 +209,32 @@ export class Control {
   /** 0 when none is known. */
   leader(): BrickNumber {
     return this.#raft.leader();
+  }
+
+  /** Raft's configuration. A brick knows it from its log, even before it has a state. */
+  members(): Configuration {
+    return this.#raft.members();
+  }
+
+  logEnd(): LogEnd {
+    return this.#raft.logEnd();
+  }
+
+  /** The state as it would be if all of this brick's log were committed. */
+  loggedState(): ClusterState {
+    let machine = this.#machine;
+    for (const payload of this.#raft.unapplied()) {
+      const applied = applyEntry(machine, payload);
+      if (applied.ok) machine = applied.machine;
+    }
+    return machine.cluster;
+  }
+
+  /** Lets the survivors go on without a quorum, with this brick's log (raft/force.ts). */
+  force(survivors: readonly BrickNumber[], lost: readonly BrickNumber[]): void {
+    const { brick } = this.#options.superblock;
+    this.#raft.force(forcedConfiguration(this.members(), brick, { survivors, lost }));
+    this.#expulsion.follow(this.#expelled());
   }
 
   leaseValid(nowMs: number): boolean {
@@ -251,6 +288,7 @@ export class Control {
   async close(): Promise<void> {
     this.#closed = true;
     this.#sender.close();
+    this.#expulsion.close();
     this.#submitter.close();
     this.#leadership?.end();
     this.#leadership = null;
@@ -273,7 +311,11 @@ export class Control {
       restore: (snapshot) => this.#restore(snapshot),
       onRoleChange: (leads, term) => this.#changeRole(leads, term),
     });
-    calls.serve(messageType.raft, (from, body) => this.#raft.receive(from, body));
+    this.#expulsion.follow(this.#expelled());
+    calls.serve(messageType.raft, (from, body) => {
+      this.#raft.receive(from, body);
+      this.#expulsion.follow(this.#expelled());
+    });
     calls.serve(messageType.keepalive, (from, body, reply) => {
       const answer = (value: KeepaliveAnswer) => reply([encodeAnswer(value)]);
       const keepalive = decodeKeepalive(body);
@@ -287,6 +329,11 @@ export class Control {
     serveRecovery(calls, map);
     this.#changeRole(this.#raft.isLeader(), this.#raft.term());
     this.#sender.start();
+  }
+
+  /** The state may be restored before Raft is open. */
+  #expelled(): readonly BrickNumber[] {
+    return this.#raft?.members().expelled ?? [];
   }
 
   #changeRole(leads: boolean, term: number): void {
@@ -375,7 +422,7 @@ export class Control {
     const peers = peersOf(superblock.brick, state, known);
     for (const [number, place] of known) {
       const left = !peers.has(number) && state.bricks[number]?.status === "removed";
-      if (left && this.#staysPeer(number)) peers.set(number, place);
+      if (left && this.#staysPeer(number, place, peers)) peers.set(number, place);
     }
     if (!isDeepStrictEqual(peers, known)) this.#usePeers(peers);
   }
@@ -393,8 +440,14 @@ export class Control {
       .catch((error) => host.log(`peers could not be noted: ${error}`));
   }
 
-  /** A brick that still runs must be told that it was removed: it stays a peer for a while. */
-  #staysPeer(number: BrickNumber): boolean {
+  /**
+   * A brick that still runs must be told that it was removed: it stays a peer for a while. An
+   * expelled one may return at any time, and stays until another brick has its address.
+   */
+  #staysPeer(number: BrickNumber, place: PeerPlace, others: Map<BrickNumber, PeerPlace>): boolean {
+    if (this.#expelled().includes(number)) {
+      return ![...others.values()].some(({ address }) => address === place.address);
+    }
     const { clock } = this.#options.host;
     const untilMs = this.#removedUntilMs.get(number);
     if (untilMs !== undefined) return clock.nowMs() < untilMs;

@@ -1,4 +1,4 @@
-import type { ClusterState } from "../brick/cluster/cluster-state.ts";
+import { type ClusterState, isRemoved } from "../brick/cluster/cluster-state.ts";
 import type { Host, TimerHandle } from "../brick/host/host.ts";
 import { pauseFor } from "../brick/host/pause.ts";
 import type { LevelRange } from "../brick/rpc/feature-level.ts";
@@ -130,11 +130,25 @@ export class Leadership {
     }
     if (this.#ended) return;
     if (this.#deps.state().version === 0) await this.#deps.decide(this.#deps.foundingCommand());
+    await this.#removeExpelled();
+    if (this.#ended) return;
     const atMs = this.#deps.state().clusterTimeMs;
     this.#clusterTime = { atMs, fromMs: this.#nowMs() };
     // The first command makes known that this brick leads, even if there is nothing to decide.
     this.#deps.decide({ type: "advanceTime", toMs: this.timeMs() });
     this.#checkBricks();
+  }
+
+  /** Completes a forced quorum, before any brick gets a lease. */
+  async #removeExpelled(): Promise<void> {
+    const { raft, state, decide, host } = this.#deps;
+    const command = {
+      type: "expelBricks",
+      bricks: raft().members().expelled ?? [],
+    } as const;
+    while (!this.#ended && command.bricks.some((brick) => !isRemoved(state(), brick))) {
+      if (!(await decide(command)).ok) await pauseFor(host.clock, checkEveryMs);
+    }
   }
 
   end(): void {

@@ -91,6 +91,8 @@ export class Calls {
    * they are served when another brick sends them first.
    */
   level = 1;
+  /** Asked for every message; true drops it. null: nothing is dropped. */
+  isIgnored: ((from: BrickNumber) => boolean) | null = null;
   readonly #host: Host;
   /** Messages to oneself are not encoded. null: this brick's number is not known. */
   readonly #self: BrickNumber | null;
@@ -190,6 +192,7 @@ export class Calls {
   }
 
   #receive(from: BrickNumber, message: Message): void {
+    if (this.isIgnored?.(from)) return;
     const received = new Received(message.body, message.release ?? null, message.localBody ?? null);
     const { boot } = message;
     if (boot > (this.#boots.get(from) ?? 0)) this.#boots.set(from, boot);

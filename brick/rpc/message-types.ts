@@ -22,6 +22,9 @@ export const messageType = {
   /** rpc: which links work; another message, on its way around a link that does not. */
   heartbeat: 11,
   relayed: 12,
+  /** control: force a quorum, for the survivor with the newest log; these bricks are expelled. */
+  forceQuorum: 13,
+  expelled: 14,
 
   /** map: gateway to primary. */
   mapWrite: 16,

@@ -106,6 +106,9 @@ export class ApiClient {
   rebalance(mode: RebalanceMode): Promise<AdminReply<null>> {
     return this.#call("Rebalance", { mode });
   }
+  forceQuorum(lost: readonly number[], acceptLoss: boolean): Promise<AdminReply<null>> {
+    return this.#call("ForceQuorum", { lost, acceptLoss }, changeDeadlineMs);
+  }
   brickRemove(
     number: number,
     lost: boolean,

@@ -91,6 +91,7 @@ class EchoBackend implements AdminBackend {
   brickDrain = this.brickShow;
   brickRemove = this.brickShow;
   brickUse = this.brickShow;
+  forceQuorum = this.status;
   mode = "";
   async rebalance(mode: string) {
     this.mode = mode;

@@ -30,8 +30,11 @@ export interface AdminBackend {
   brickUse(number: number): Promise<AdminReply<BrickSummary>>;
   rebalance(mode: RebalanceMode): Promise<AdminReply<null>>;
   /**
-   * `lost`: without draining it first. `acceptLoss`: even if it has the last replica of a shard.
+   * Lets the running bricks go on after most voters were lost for good. `lost`: all other bricks.
+   * Without `acceptLoss` it is refused, and the message says what it would risk.
    */
+  forceQuorum(lost: readonly number[], acceptLoss: boolean): Promise<AdminReply<null>>;
+  /** `lost`: without draining it first. `acceptLoss`: even if it has the last copy of something. */
   brickRemove(
     number: number,
     lost: boolean,

@@ -1,6 +1,7 @@
 import { z } from "zod";
 import { rebalanceModes } from "../../brick/cluster/cluster-state.ts";
 import { chap, initiatorName, lun } from "../state/access-schema.ts";
+import { bricksMax } from "../state/brick-commands.ts";
 import { tokenValidMsMax, volumeName } from "../state/values.ts";
 import { wrongValuesText } from "../state/wrong-values.ts";
 import { type AdminReply, checkVolume, invalid } from "./api.ts";
@@ -39,6 +40,10 @@ export const memberCalls = {
   BrickRemove: memberCall(
     bricked.extend({ lost: z.boolean(), acceptLoss: z.boolean() }),
     (backend, { number, lost, acceptLoss }) => backend.brickRemove(number, lost, acceptLoss),
+  ),
+  ForceQuorum: memberCall(
+    z.object({ lost: z.array(number).min(1).max(bricksMax), acceptLoss: z.boolean() }),
+    (backend, { lost, acceptLoss }) => backend.forceQuorum(lost, acceptLoss),
   ),
   Rebalance: memberCall(z.object({ mode: z.enum(rebalanceModes) }), (backend, { mode }) =>
     backend.rebalance(mode),

@@ -9,7 +9,8 @@ import type { AdminBackend } from "./backend.ts";
  */
 
 /** Calls of the command line that can be repeated freely. Every other call counts as a change. */
-const repeatable = /^(?:Status|Events|Backups|\w+(?:List|Show|Scores)|Repository(?:Test|Verify))$/;
+const repeatable =
+  /^(?:Status|Events|Backups|ForceQuorum|\w+(?:List|Show|Scores)|Repository(?:Test|Verify))$/;
 
 export function isChange(call: string): boolean {
   return !repeatable.test(call);

@@ -37,6 +37,29 @@ type ChangedConfiguration =
  * old voters and any of the new have a member in common (Raft thesis, section 4.1).
  */
 export function changeConfiguration(
+  configuration: Configuration,
+  change: MembershipChange,
+): ChangedConfiguration {
+  const { expelled } = configuration;
+  if (expelled?.includes(change.brick)) return invalid(`brick ${change.brick} is expelled`);
+  const changed = changeMembers(configuration, change);
+  if (!changed.ok || expelled === undefined) return changed;
+  return { ok: true, configuration: { ...changed.configuration, expelled } };
+}
+
+/** The configuration of a forced quorum: `self` votes alone, and the other survivors learn. */
+export function forcedConfiguration(
+  before: Configuration,
+  self: BrickNumber,
+  { survivors, lost }: { survivors: readonly BrickNumber[]; lost: readonly BrickNumber[] },
+): Configuration {
+  const all = new Set([...(before.expelled ?? []), ...lost].filter((one) => one <= brickNumberMax));
+  // Beyond the limit, the bricks that were expelled longest ago are forgotten.
+  const expelled = [...all].slice(-raftLimits.membersMax).sort((a, b) => a - b);
+  return { voters: [self], learners: without(survivors, self).sort((a, b) => a - b), expelled };
+}
+
+function changeMembers(
   { voters, learners }: Configuration,
   { type, brick }: MembershipChange,
 ): ChangedConfiguration {
@@ -91,14 +114,16 @@ function invalid(reason: string): ChangedConfiguration {
 
 /**
  * Configuration, version 1, big-endian:
- * version[1]=1 zero[1] voterCount[2] learnerCount[2] then a brick number[2] each, voters first.
+ * version[1]=1 zero[1] voterCount[2] learnerCount[2] then a brick number[2] each: the voters, the
+ * learners, and up to the end the expelled bricks.
  */
-export function encodeConfiguration({ voters, learners }: Configuration): Buffer {
-  const out = Buffer.alloc(6 + 2 * (voters.length + learners.length));
+export function encodeConfiguration({ voters, learners, expelled = [] }: Configuration): Buffer {
+  const all = [...voters, ...learners, ...expelled];
+  const out = Buffer.alloc(6 + 2 * all.length);
   out.writeUInt8(configurationVersion, 0);
   out.writeUInt16BE(voters.length, 2);
   let at = out.writeUInt16BE(learners.length, 4);
-  for (const brick of [...voters, ...learners]) at = out.writeUInt16BE(brick, at);
+  for (const brick of all) at = out.writeUInt16BE(brick, at);
   return out;
 }
 
@@ -107,13 +132,17 @@ export function decodeConfiguration(bytes: Buffer): Configuration | null {
   if (bytes.length < 6 || bytes[0] !== configurationVersion || bytes[1] !== 0) return null;
   const voterCount = bytes.readUInt16BE(2);
   const learnerCount = bytes.readUInt16BE(4);
-  const count = voterCount + learnerCount;
-  if (count > raftLimits.membersMax || bytes.length !== 6 + 2 * count) return null;
+  const memberCount = voterCount + learnerCount;
+  const count = (bytes.length - 6) / 2;
+  if (!Number.isInteger(count) || count < memberCount) return null;
+  if (Math.max(memberCount, count - memberCount) > raftLimits.membersMax) return null;
   const all = Array.from({ length: count }, (_, at) => bytes.readUInt16BE(6 + 2 * at));
   const voters = all.slice(0, voterCount);
-  const learners = all.slice(voterCount);
+  const learners = all.slice(voterCount, memberCount);
+  const expelled = all.slice(memberCount);
   const isAscending = (list: number[]) =>
     list.every((number, at) => at === 0 || list[at - 1]! < number);
   if (all.includes(0) || new Set(all).size !== count) return null;
-  return isAscending(voters) && isAscending(learners) ? { voters, learners } : null;
+  if (![voters, learners, expelled].every(isAscending)) return null;
+  return { voters, learners, ...(expelled.length > 0 && { expelled }) };
 }

@@ -58,6 +58,7 @@ interface RaftStatus {
   readonly commitIndex: number;
   readonly appliedIndex: number;
   readonly lastIndex: number;
+  readonly lastTerm: number;
   readonly configuration: Configuration;
   /** The server has lost entries, and does not vote until it has them back. */
   readonly isHealing: boolean;
@@ -183,6 +184,19 @@ export class RaftNode {
     this.#handleEvent({ type: "transferLeadership", to });
   }
 
+  /** Makes this server the only voter. Its log must have no holes. */
+  force(configuration: Configuration): void {
+    this.#handleEvent({ type: "force", configuration });
+  }
+
+  /** The commands that the log has beyond those applied, whether they are committed or not. */
+  unapplied(): Buffer[] {
+    const { log, appliedIndex } = this.#raft;
+    const all = { toIndex: log.wholeThroughIndex, bytesMax: Infinity, countMax: Infinity };
+    const entries = all.toIndex > appliedIndex ? log.slice(appliedIndex + 1, all) : [];
+    return entries.filter(({ kind }) => kind === "command").map(({ payload }) => payload);
+  }
+
   receive(from: BrickNumber, body: Buffer): void {
     const decoded = decodeRaftMessage(body);
     if (decoded.ok) this.#handleEvent({ type: "message", from, message: decoded.message });
@@ -200,6 +214,7 @@ export class RaftNode {
       commitIndex,
       appliedIndex,
       lastIndex: log.lastIndex,
+      lastTerm: log.lastTerm,
       configuration: configurationOf(raft),
       isHealing: raft.healing !== null,
       holes: log.holes.length,
@@ -461,6 +476,12 @@ export function openRaft({
       members: () => node.status().configuration,
       change: async (change) => (await node.changeMembership(change)).ok,
       transferLeadership: (to) => node.transferLeadership(to),
+      logEnd: () => {
+        const { lastTerm, lastIndex, holes } = node.status();
+        return { lastTerm, lastIndex, isWhole: holes === 0 };
+      },
+      unapplied: () => node.unapplied(),
+      force: (configuration) => node.force(configuration),
       close: () => node.close(),
     };
   };

@@ -17,7 +17,19 @@ export interface RaftPort {
   members(): Configuration;
   change(change: MembershipChange): Promise<boolean>;
   transferLeadership(to: BrickNumber): void;
+  logEnd(): LogEnd;
+  /** The commands that the log has beyond those applied, whether they are committed or not. */
+  unapplied(): readonly Buffer[];
+  /** Makes this brick the only voter (force.ts). Its log must be whole. */
+  force(configuration: Configuration): void;
   close(): Promise<void>;
+}
+
+/** The last entry of a brick's log. `isWhole`: none before it is damaged. */
+export interface LogEnd {
+  readonly lastTerm: number;
+  readonly lastIndex: number;
+  readonly isWhole: boolean;
 }
 
 export interface RaftCallbacks {

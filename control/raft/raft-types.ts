@@ -14,6 +14,8 @@ export interface Entry {
 export interface Configuration {
   readonly voters: readonly BrickNumber[];
   readonly learners: readonly BrickNumber[];
+  /** Bricks that a forced quorum has given up (force.ts), sorted; absent: none. */
+  readonly expelled?: readonly BrickNumber[];
 }
 
 /** One single-server change; the next may begin when it is committed. */
@@ -205,6 +207,8 @@ export type RaftEvent =
     }
   | { readonly type: "read"; readonly id: number }
   | { readonly type: "changeMembership"; readonly id: number; readonly change: MembershipChange }
+  /** This server is to be the only voter from now on (force.ts). */
+  | { readonly type: "force"; readonly configuration: Configuration }
   | { readonly type: "transferLeadership"; readonly to: BrickNumber }
   /** The state machine's state after the entry `index`, which must have been applied. */
   | { readonly type: "snapshotMade"; readonly index: number; readonly data: Buffer };

@@ -2,6 +2,7 @@ import { assert, assertNever } from "../../brick/assert.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 import { quorumValue } from "./configuration.ts";
 import * as election from "./election.ts";
+import { takeForce } from "./force.ts";
 import { leaveIfNoVoter, takeMembershipChange } from "./membership.ts";
 import { flushOutbox, send, takePersisted } from "./outbox.ts";
 import { configurationOf, type Leader, mayStand, type Raft } from "./raft-state.ts";
@@ -58,6 +59,9 @@ function takeEvent(raft: Raft, event: RaftEvent): void {
       return;
     case "changeMembership":
       takeMembershipChange(raft, event.id, event.change);
+      return;
+    case "force":
+      takeForce(raft, event.configuration);
       return;
     case "transferLeadership":
       transfer.takeTransfer(raft, event.to);

@@ -9,6 +9,7 @@ import * as clones from "./clone-commands.ts";
 import { type Applied, type CommandResult, done, refuse } from "./command-result.ts";
 import type { Command, CommandOf } from "./commands.ts";
 import * as deletions from "./deletion-commands.ts";
+import { expelBricks } from "./force-commands.ts";
 import * as gc from "./gc-commands.ts";
 import * as growth from "./growth-commands.ts";
 import { setHome } from "./home-commands.ts";
@@ -216,6 +217,9 @@ function dispatch(state: ClusterState, command: Exclude<Command, { type: "initCl
       return access.openVolume(state, command);
     case "allowLoopback":
       return access.allowLoopback(state, command);
+    case "expelBricks":
+      return expelBricks(state, command);
+    case "noteExpelled":
     case "noteSharedName":
       // Only a command that makes a new state has events.
       return done({ ...state });

@@ -358,6 +358,10 @@ const command = z.discriminatedUnion("type", [
   ...accountCommands,
   ...archiveCommands,
   ...lossCommands,
+  /** Removes the bricks that a forced quorum has given up. */
+  z.object({ type: z.literal("expelBricks"), bricks: z.array(brickNumber).max(1024).readonly() }),
+  /** Such a brick has run again. It makes an event. */
+  z.object({ type: z.literal("noteExpelled"), number: brickNumber }),
   /** Feature level expect + 1: every brick has said that it knows it. */
   z.object({ type: z.literal("raiseLevel"), expect: counter }),
   /** Mirrors Raft's own configuration, which is what counts for Raft. */
@@ -387,6 +391,7 @@ export const leaderOnly: ReadonlySet<Command["type"]> = new Set([
   "setTransfer",
   "markDamaged",
   "restartShard",
+  "expelBricks",
   "beginGc",
   "finishGc",
   "trimJournals",

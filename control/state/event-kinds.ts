@@ -5,7 +5,15 @@
  * do. They are shown only if asked for.
  */
 export const eventKinds = {
-  cluster: ["cluster_begun", "cold_start", "token_made", "level_raised", "command_skipped"],
+  cluster: [
+    "cluster_begun",
+    "cold_start",
+    "token_made",
+    "level_raised",
+    "command_skipped",
+    "quorum_forced",
+    "split_brain",
+  ],
   bricks: [
     "brick_joined",
     "brick_up",

@@ -7,6 +7,7 @@ const causes: ReadonlySet<Command["type"]> = new Set([
   "noteAudit",
   "brickFailed",
   "removeBrick",
+  "expelBricks",
   "deleteVolume",
   "destroyVolume",
 ]);

@@ -1,5 +1,6 @@
 import {
   type ClusterState,
+  isRemoved,
   type VolumeRecord,
   volumeByUuid,
   volumeNamed,
@@ -7,7 +8,7 @@ import {
 import { durationText } from "../../brick/metrics/duration-text.ts";
 import { sizeText } from "../../brick/metrics/size-text.ts";
 import type { Command, CommandOf } from "./commands.ts";
-import { counted } from "./counted-text.ts";
+import { bricksText, counted } from "./counted-text.ts";
 import { deletedMax } from "./deletion-commands.ts";
 import type { EventKind } from "./event-kinds.ts";
 import { accountEvents } from "./event-rules-accounts.ts";
@@ -30,6 +31,7 @@ export function eventsOf(
 ): EventDraft[] {
   if (before === after) return [];
   return [
+    ...forceEvents(before, command),
     ...brickEvents(before, after, command),
     ...shardEvents(before, after, command),
     ...lossEvents(before, after, command),
@@ -59,6 +61,18 @@ function levelEvents(before: ClusterState, after: ClusterState): EventDraft[] {
   if (before.level === after.level) return [];
   const text = `every brick knows feature level ${after.level}: the cluster uses it from now on`;
   return [{ severity: "info", kind: "level_raised", subject: "cluster", text }];
+}
+
+function forceEvents(before: ClusterState, command: Command): EventDraft[] {
+  if (command.type === "expelBricks") {
+    const lost = command.bricks.filter((one) => before.bricks[one] && !isRemoved(before, one));
+    const text = `the quorum was forced: the cluster goes on without ${bricksText(lost)}`;
+    return [{ severity: "critical", kind: "quorum_forced", subject: "cluster", text }];
+  }
+  if (command.type !== "noteExpelled") return [];
+  const subject = `brick ${command.number}`;
+  const text = `${subject} has run again, though it was given up when the quorum was forced`;
+  return [{ severity: "critical", kind: "split_brain", subject, text }];
 }
 
 function sharedNameEvents(command: Command): EventDraft[] {

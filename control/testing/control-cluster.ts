@@ -147,6 +147,13 @@ class OracleNode implements RaftPort {
 
   transferLeadership(): void {}
 
+  /** The oracle has no log of its own, so its quorum cannot be forced. */
+  logEnd = () => ({ lastTerm: 0, lastIndex: 0, isWhole: false });
+  unapplied = () => [];
+  force(): void {
+    throw new Error("the oracle's quorum cannot be forced");
+  }
+
   async close(): Promise<void> {
     this.#oracle.nodes.delete(this.brick);
   }

@@ -78,6 +78,43 @@ export const statusMutants: readonly Mutant[] = [
       scenario: "a lost shard names its volumes, and begins again only when they are destroyed",
     },
   ]),
+  ...inFile("test/sim/verbs/force-quorum.test.ts", [
+    {
+      name: "force: the brick that is asked leads, however old its log",
+      file: "tools/endisk/node/force-quorum.ts",
+      text: "b.lastTerm - a.lastTerm || b.lastIndex - a.lastIndex",
+      instead: "Number(b.brick === self) - Number(a.brick === self)",
+      scenario: "the survivor with the newest log leads, whichever is asked",
+    },
+    {
+      name: "force: generations go on where the survivor's log ends",
+      file: "control/state/force-commands.ts",
+      text: "volume.generation + counterLeap",
+      instead: "volume.generation",
+      scenario: "a generation that only the survivor's map knows is not given out again",
+    },
+    {
+      name: "force: branches go on where the survivor's log ends",
+      file: "control/state/force-commands.ts",
+      text: "branchNext + counterLeap",
+      instead: "branchNext",
+      scenario: "a branch that only the survivor's map knows is not given out again",
+    },
+    {
+      name: "force: survivors stop calling the expelled bricks",
+      file: "control/control-io.ts",
+      text: "if (this.#expelled().includes(number)) {",
+      instead: "if (false) {",
+      scenario: "an old majority that returns is stopped for good, and reported",
+    },
+    {
+      name: "force: an expelled brick starts again",
+      file: "tools/endisk/node/brick-node.ts",
+      text: "await refuseIfExpelled(machine, self);",
+      instead: "",
+      scenario: "an old majority that returns is stopped for good, and reported",
+    },
+  ]),
   ...inFile("iscsi/login/login-reports.test.ts", [
     {
       name: "status: a portal that is behind refuses for good",

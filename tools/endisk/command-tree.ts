@@ -7,6 +7,7 @@ import { addBrick } from "./commands/brick.ts";
 import { addCertificate } from "./commands/certificate.ts";
 import { addCompletion } from "./commands/completion.ts";
 import { addEvents } from "./commands/events.ts";
+import { addForceQuorum } from "./commands/force-quorum.ts";
 import { addInit } from "./commands/init.ts";
 import { addDiscovery, addInitiator } from "./commands/initiator.ts";
 import { addLogin } from "./commands/login.ts";
@@ -61,6 +62,7 @@ export function endiskCommands(): Command {
   addApiToken(endisk);
   addCertificate(endisk);
   endisk.commandsGroup("Other commands:");
+  addForceQuorum(endisk);
   addRescue(endisk);
   addCompletion(endisk);
   endisk.helpCommand("help [command]", "Show the help of a command");

@@ -1,7 +1,9 @@
 import { z } from "zod";
+import { bricksMax } from "../../state/brick-commands.ts";
 import { tokenValidMsMax } from "../../state/values.ts";
 import { type AdminReply, type BrickSummary, tokenValidMsDefault } from "../api.ts";
 import { makeJoinToken } from "../join-token.ts";
+import { nothing } from "./cluster-routes.ts";
 import { pageInput, pageOf } from "./lists.ts";
 import { brick, listOf } from "./resources.ts";
 import { answerFrom, route } from "./route.ts";
@@ -84,6 +86,27 @@ export const brickRoutes = [
     reply: brick,
     act: async ({ backend }, { number: asked, lost, acceptLoss }) =>
       shown(await backend.brickRemove(asked, lost, acceptLoss)),
+  }),
+  route({
+    method: "POST",
+    path: "/v1/force-quorum",
+    summary: "Let the bricks that still run go on, after most voters were lost for good",
+    role: "change",
+    commands: ["force-quorum"],
+    input: z.object({
+      lost: z
+        .array(z.int().min(1).max(65_535))
+        .min(1)
+        .max(bricksMax)
+        .meta({ description: "all bricks that do not run: they will never come back" }),
+      acceptLoss: z
+        .boolean()
+        .default(false)
+        .meta({ description: "without it, the refusal says what would be at risk" }),
+    }),
+    reply: z.object({}),
+    act: async ({ backend }, { lost, acceptLoss }) =>
+      nothing(await backend.forceQuorum(lost, acceptLoss)),
   }),
   route({
     method: "POST",

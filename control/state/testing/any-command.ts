@@ -97,6 +97,8 @@ const examples: Examples = {
     },
   ],
   setTransfer: [{ type: "setTransfer", shard: 0, view: 2, transfer: false }],
+  expelBricks: [{ type: "expelBricks", bricks: [3, 9] }],
+  noteExpelled: [{ type: "noteExpelled", number: 3 }],
   beginAudit: [{ type: "beginAudit" }],
   noteAudit: [
     { type: "noteAudit", shard: 0, view: 1, round: 0, loss: null },

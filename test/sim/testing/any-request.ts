@@ -17,6 +17,7 @@ const examples: { readonly [Method in MemberCallName]: Readonly<Record<string, u
   BrickUse: { number: 3 },
   Rebalance: { mode: "on" },
   BrickRemove: { number: 3, lost: false, acceptLoss: false },
+  ForceQuorum: { lost: [3], acceptLoss: true },
   VolumeCreate: volume,
   VolumeList: {},
   VolumeShow: { name: "disk1" },

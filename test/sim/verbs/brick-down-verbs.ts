@@ -47,7 +47,10 @@ const newArchive: Fields = async (has) => {
   return { volumes: [await has.volume()], repository: await has.repository() };
 };
 
-export const callFields: Readonly<Record<MemberCallName, Fields>> = {
+/** These are for a cluster without a quorum, and refused otherwise (force-quorum.test.ts). */
+export const withoutQuorum = ["ForceQuorum", "POST /v1/force-quorum"] as const;
+
+export const callFields: Readonly<Record<Exclude<MemberCallName, "ForceQuorum">, Fields>> = {
   Status: none,
   Events: async () => ({ since: 0 }),
   BrickList: none,

@@ -11,7 +11,7 @@ import {
 import { serveActivity } from "../../../tools/endisk/node/activity.ts";
 import { TrafficMeter } from "../../../tools/endisk/node/traffic.ts";
 import { SimCluster } from "../sim-cluster.ts";
-import { callFields, type Fields, inTurn, routeFields } from "./brick-down-verbs.ts";
+import { callFields, type Fields, inTurn, routeFields, withoutQuorum } from "./brick-down-verbs.ts";
 import { Operator, type Reply, routeName } from "./operator.ts";
 
 /** One brick that is down must not stop the operator: every verb is tried without it. */
@@ -80,7 +80,7 @@ async function inRealTime({ world }: SimCluster, asked: Promise<Reply>): Promise
 
 test("the table has every call of the command line and every route", () => {
   const known = [...Object.keys(memberCalls), ...routes.map(routeName)];
-  assert.deepEqual(Object.keys(verbs).sort(), known.sort());
+  assert.deepEqual([...Object.keys(verbs), ...withoutQuorum].sort(), known.sort());
 });
 
 for (const role of roles) {

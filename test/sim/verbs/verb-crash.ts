@@ -30,7 +30,7 @@ export interface Crash {
 }
 
 /** Counts the steps of every brick, and cuts the power before one of them. */
-class Steps {
+export class Steps {
   readonly #scene: VerbScene;
   readonly #crash: Crash | null;
   readonly #taken = new Map<BrickNumber, number>();

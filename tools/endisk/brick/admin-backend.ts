@@ -27,6 +27,7 @@ import type { CommandResult } from "../../../control/state/command-result.ts";
 import type { Command, CommandOf } from "../../../control/state/commands.ts";
 import type { BrickNode } from "../node/brick-node.ts";
 import { askAllStats, askStats, mappedBytes } from "../node/brick-stats.ts";
+import { forceQuorum } from "../node/force-quorum.ts";
 import { noQuorum, refusalOf, refused } from "./admin-faults.ts";
 import { ArchiveAdmin } from "./archive-admin.ts";
 import { lossRefusal } from "./brick-removal.ts";
@@ -121,6 +122,10 @@ export class NodeBackend implements AdminBackend {
 
   rebalance(mode: RebalanceMode): Promise<AdminReply<null>> {
     return this.#done({ type: "setRebalance", mode });
+  }
+
+  forceQuorum(lost: readonly number[], acceptLoss: boolean): Promise<AdminReply<null>> {
+    return forceQuorum(this.#node, { lost: [...new Set(lost)], acceptLoss });
   }
 
   async brickRemove(number: number, lost: boolean, acceptLoss: boolean) {

@@ -9,6 +9,7 @@ import { openNetwork, type RealNetwork } from "../../../brick/rpc/network-io.ts"
 import type { ApiFront } from "../../../control/api/api-front-io.ts";
 import { startApiServer } from "../../../control/api/api-server-io.ts";
 import { bootstrapDefault } from "../../../control/control-io.ts";
+import { ExpelledError } from "../../../control/membership/expulsion-io.ts";
 import { isLoopback } from "../../../control/state/access.ts";
 import { type Portal, startPortal } from "../../../iscsi/portal.ts";
 import {
@@ -121,6 +122,7 @@ export async function startBrick(options: BrickOptions): Promise<RunningBrick> {
       });
     },
   }).catch((error: unknown) => {
+    if (error instanceof ExpelledError) throw new BrickStartError("invalid", error.message);
     if (!(error instanceof WrongMasterKeyError)) throw error;
     const sealed = join(storeFolder, error.path);
     const why = `${master.path} is not the master key that ${sealed} is sealed with`;

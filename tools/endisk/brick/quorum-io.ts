@@ -9,12 +9,12 @@ const lookEveryMs = 10_000;
 
 /**
  * Why the control plane has no leader, and what to do: names the voters and which of them answer. A
- * brick that has just started may not know the voters; then it names all bricks that it knows.
+ * brick that has just joined may not know the voters; then it names all bricks that it knows.
  */
 export async function noQuorumText({ control, calls, number }: BrickNode): Promise<string> {
   const places = control.peers();
-  const voters = Object.values(control.state().bricks).filter((brick) => brick.voter);
-  const known = voters.length > 0 ? voters.map((one) => one.number) : [number, ...places.keys()];
+  const { voters } = control.members();
+  const known = voters.length > 0 ? [...voters] : [number, ...places.keys()];
   const bricks = known.sort((one, other) => one - other);
   const answers = await Promise.all(bricks.map((one) => askStats(calls, one)));
   const silent = bricks.filter((_, at) => answers[at] === null);
@@ -29,7 +29,8 @@ export async function noQuorumText({ control, calls, number }: BrickNode): Promi
   return (
     `${cause}. Brick ${number} hears nothing of ${named.join(", ")}: start what does not run. ` +
     "If addresses have changed, start each brick with --peer HOST:PORT, " +
-    "the --listen address that another one has now"
+    "the --listen address that another one has now. " +
+    `If too many are lost for good, \`endisk force-quorum --lost ${silent.join(" ")}\` says how the others can go on`
   );
 }
 

@@ -23,6 +23,7 @@ export const problemSeverity = {
   clocks_differ: "warning",
   quorum_thin: "warning",
   single_voter: "info",
+  split_brain: "warning",
   command_skipped: "warning",
   shards_unavailable: "critical",
   shards_unled: "warning",

@@ -34,12 +34,14 @@ import { Volumes } from "../../../brick/volume/portal/volumes.ts";
 import type { ArchiveSource } from "../../../brick/volume/restore/volume-restore.ts";
 import { noHooks, type VolumeHooks } from "../../../brick/volume/stats.ts";
 import { type Bootstrap, Control } from "../../../control/control-io.ts";
+import { refuseIfExpelled } from "../../../control/membership/expulsion-io.ts";
 import type { MembershipTiming } from "../../../control/membership/membership.ts";
 import { openRaft } from "../../../control/raft/raft-driver-io.ts";
 import { snapshotNotTaken } from "../../../control/snapshots-io.ts";
 import { type ArchiveWorker, noArchiveWorker } from "../archive/archive-worker.ts";
 import { Archives } from "../archive/archives.ts";
 import { askStats, serveStats } from "./brick-stats.ts";
+import { serveForceQuorum } from "./force-quorum.ts";
 import { serveVolumeUsers } from "./volume-users.ts";
 
 /** Memory budget of the process, its division, and the present use. */
@@ -168,6 +170,7 @@ export class BrickNode {
   static async open(machine: Host, options: NodeOptions): Promise<BrickNode> {
     const { levels = ownLevels } = options;
     const { self, identity, segmentBytes, bootstrap, seeds, timing, domain } = options;
+    await refuseIfExpelled(machine, self);
     const parts: LateParts = {
       control: null,
       volumes: null,
@@ -327,6 +330,7 @@ export class BrickNode {
     const data = { store, map, volumes, repair, homes, heal, gc, defrag, keys, archives, levels };
     const node = new BrickNode({ host, memory, relay, loopDelay, calls, control, audit, ...data });
     serveStats(node);
+    serveForceQuorum(node);
     serveVolumeUsers(calls, (uuid) => node.usersOf(uuid));
     return node;
   }

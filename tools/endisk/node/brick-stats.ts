@@ -77,6 +77,8 @@ const statsSchema = z.object({
   fileSystemFull: z.boolean(),
   /** Encrypted volumes whose keys are missing here. */
   keysLacking: z.array(z.string()).max(keysNamedMax),
+  /** The last entry of the Raft log, and whether none before it is damaged. */
+  raftLog: z.object({ lastTerm: count, lastIndex: count, isWhole: z.boolean() }),
   /** The process gets too little processor time. */
   isStarved: z.boolean(),
   /** The running build, and the wall clock at the time of the report. */
@@ -178,6 +180,7 @@ export function brickStats(node: StatsSources): BrickStats {
     logLoss: node.store.cut || node.store.damaged,
     fileSystemFull: node.store.isFileSystemFull,
     keysLacking: node.keys.lackingVolumes.slice(0, keysNamedMax).map(({ name }) => name),
+    raftLog: node.control.logEnd(),
     isStarved: node.loopDelay.isStarved,
     build: buildVersion,
     levels: { oldest, newest },

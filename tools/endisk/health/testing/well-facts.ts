@@ -51,6 +51,7 @@ export const stats: BrickStats = {
   chunksInDoubt: false,
   thinHolders: [],
   logLoss: false,
+  raftLog: { lastTerm: 1, lastIndex: 1, isWhole: true },
   isStarved: false,
   build: "1.0",
   wallMs,

@@ -1,0 +1,55 @@
+import {
+  brickOf,
+  type ClusterState,
+  isReachable,
+  isRemoved,
+  type VolumeRecord,
+} from "../../brick/cluster/cluster-state.ts";
+import { keyDomainMax } from "../../brick/crypt/key-file.ts";
+import { brickDown, removeBrick, setVoter } from "./brick-commands.ts";
+import { type Applied, done, refuse } from "./command-result.ts";
+import type { CommandOf } from "./commands.ts";
+
+/**
+ * The lost voters may have committed a few commands that no survivor's log has, and acted on them.
+ * The survivors' map replicas and keyrings may then hold numbers that this state would give out
+ * again. So each such counter leaps further than it can grow within a lease.
+ */
+const counterLeap = 1024;
+/** There are only 65,535 key domains. */
+const keyDomainLeap = 64;
+
+/** The first command after a forced quorum (raft/force.ts): the expelled bricks are removed. */
+export function expelBricks(state: ClusterState, { bricks }: CommandOf<"expelBricks">): Applied {
+  const left = bricks.filter((number) => !isRemoved(state, number));
+  if (left.length === 0) return refuse(state, "no_change", "these bricks are removed already");
+  let after = state;
+  for (const number of left) {
+    const brick = brickOf(after, number);
+    if (brick === undefined) continue;
+    if (isReachable(brick)) after = brickDown(after, { type: "brickDown", ...brick }).state;
+    after = setVoter(after, { type: "setVoter", number, voter: false }).state;
+    const anyway = { drained: false, force: true, acceptLoss: true };
+    after = removeBrick(after, { type: "removeBrick", number, ...anyway }).state;
+  }
+  const { attachmentEpochNext, branchNext, brickNumberNext, keyDomainNext } = after;
+  return done({
+    ...after,
+    brickNumberNext: Math.max(brickNumberNext, ...left.map((number) => number + 1)),
+    // A shard may have fenced these attachments already.
+    attachments: {},
+    attachmentEpochNext: attachmentEpochNext + counterLeap,
+    branchNext: branchNext + counterLeap,
+    keyDomainNext: Math.min(keyDomainNext + keyDomainLeap, keyDomainMax + 1),
+    volumes: withEach(after.volumes, inLaterGeneration),
+    deleted: withEach(after.deleted, (one) => ({ ...inLaterGeneration(one), attachment: null })),
+  });
+}
+
+function inLaterGeneration<Volume extends VolumeRecord>(volume: Volume): Volume {
+  return { ...volume, generation: volume.generation + counterLeap };
+}
+
+function withEach<Value>(table: Readonly<Record<string, Value>>, change: (value: Value) => Value) {
+  return Object.fromEntries(Object.entries(table).map(([key, value]) => [key, change(value)]));
+}

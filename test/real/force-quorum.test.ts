@@ -1,0 +1,40 @@
+import assert from "node:assert/strict";
+import { after, test } from "node:test";
+import { MiB } from "../../brick/sizes.ts";
+import { VerifiedLoad } from "../../tools/harness/load/verified-load-io.ts";
+import { RealCluster, targetOf } from "../../tools/harness/real-cluster-io.ts";
+
+const cluster = new RealCluster({ bricks: 2, volumes: ["disk0:1GiB"], capacity: "512MiB" });
+after(() => cluster.dispose());
+
+test("one survivor of two bricks goes on, and a new brick joins it", async () => {
+  await cluster.startSeparately();
+  const load = new VerifiedLoad({
+    portals: [cluster.portal(1)],
+    target: targetOf("disk0"),
+    areaBytes: 16 * MiB,
+    depth: 4,
+    commandsPerSecond: 500,
+    seed: 44,
+  });
+  load.start();
+  assert.ok(await load.progress(500, 60_000));
+  assert.deepEqual((await load.stop()).violations, []);
+  await cluster.killAll([1]);
+
+  await cluster.endisk("force-quorum", "--accept-loss", "--lost", "1");
+  assert.deepEqual(await load.verify(cluster.portal(2)), []);
+
+  cluster.restartBrick(1);
+  const stopped = () => cluster.lines.some((line) => /brick 1 was given up by/.test(line));
+  await cluster.waitFor("the old voter stops", 60_000, async () => stopped());
+
+  await cluster.startBrick(3, 2);
+  await cluster.waitHealthy(3);
+  await cluster.waitFor("two copies again", 120_000, async () => {
+    const { problems } = await cluster.callApi((client) => client.status());
+    const codes = problems.filter(({ severity }) => severity !== "info").map(({ code }) => code);
+    return codes.includes("split_brain") && !codes.includes("brick_removed");
+  });
+  assert.deepEqual(await load.verify(cluster.portal(3)), []);
+});

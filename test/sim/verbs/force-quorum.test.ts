@@ -1,0 +1,151 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { messageType } from "../../../brick/rpc/message-types.ts";
+import type { BrickNumber } from "../../../brick/sizes.ts";
+import { ExpelledError } from "../../../control/membership/expulsion-io.ts";
+import { ClusterScene } from "../rules/testing/cluster-scene.ts";
+import { volumeName } from "../sim-cluster.ts";
+import { call, eventTexts, must, problemsAt, untilProblems } from "../testing/status-scene.ts";
+import { forceWithCrash, outages } from "./force-quorum-scene.ts";
+
+/** `FORCE_EVERY_STEP=1` cuts the power before every step, not only before a few. */
+const isThorough = process.env.FORCE_EVERY_STEP === "1";
+
+for (const outage of outages) {
+  test(`${outage.name} goes on, wherever the power is cut`, async () => {
+    const { steps, wrong } = await forceWithCrash(outage, 1, null);
+    assert.equal(wrong, null);
+    assert.ok(steps > 20);
+    // The first steps change Raft's files.
+    const all = Array.from({ length: steps }, (_, at) => at + 1);
+    for (const step of isThorough ? all : [2, 5, 19]) {
+      const role = step % 2 === 0 || outage.lost.length < 3 ? "all" : "subject";
+      assert.equal((await forceWithCrash(outage, 1, { role, step })).wrong, null);
+    }
+  });
+}
+
+async function refusal(scene: ClusterScene, at: BrickNumber, lost: number[], acceptLoss = true) {
+  const reply = await call(scene, at, (backend) => backend.forceQuorum(lost, acceptLoss));
+  return reply.ok ? "done" : reply.fault.message;
+}
+
+const forceAt = (scene: ClusterScene, at: BrickNumber, lost: number[]) =>
+  must(scene, at, (backend) => backend.forceQuorum(lost, true));
+
+test("the way out is named, says what it risks, and is refused where it is wrong", async () => {
+  const scene = await ClusterScene.begin({ bricks: 5 });
+  await scene.write(1, 1, "data");
+  scene.crash(1);
+  await scene.run(5000);
+  assert.match(await refusal(scene, 5, [1]), /there is a quorum/);
+  scene.crash(2, 3);
+  // A brick that starts without a quorum knows its log, but has no state.
+  scene.kill(4);
+  await scene.start(4);
+  const status = await call(scene, 4, (backend) => backend.status());
+  assert.match(status.ok ? "" : status.fault.message, /`endisk force-quorum --lost 1 2 3`/);
+  assert.match(await refusal(scene, 4, [1, 2]), /brick 3 cannot be reached either.*--lost 1 2 3$/);
+  assert.match(await refusal(scene, 4, [1, 2, 3, 5]), /brick 5 can still be reached/);
+  assert.match(await refusal(scene, 4, [1, 2, 3, 9]), /brick 9 is no member/);
+  const risks = await refusal(scene, 4, [1, 2, 3], false);
+  assert.match(risks, /gives up bricks 1, 2, 3 for good.*disk0.*--accept-loss$/s);
+  await scene.start(1, 2, 3);
+  assert.equal(await scene.read(5, 1), "data");
+  assert.deepEqual(eventTexts(scene, "quorum_forced"), []);
+});
+
+test("the survivor with the newest log leads, whichever is asked", async () => {
+  const scene = await ClusterScene.begin({ bricks: 5, copies: 4 });
+  scene.crash(4);
+  await scene.cluster.addVolume("newest", "1".repeat(32));
+  await scene.run(1000);
+  scene.crash(1, 2, 3);
+  await scene.start(4);
+  await forceAt(scene, 4, [1, 2, 3]);
+  await scene.until(() => scene.cluster.volumeAt(4, "newest") !== undefined);
+});
+
+test("a generation that only the survivor's map knows is not given out again", async () => {
+  const scene = await ClusterScene.begin({ bricks: 2 });
+  await scene.write(1, 1, "old");
+  await scene.run(2000);
+  scene.lose(1, messageType.raft);
+  // Brick 2 backs all this up, but hears nothing of the new generation.
+  await must(scene, 1, ({ snapshots }) => snapshots.create("1".repeat(32), "unseen", [volumeName]));
+  await scene.write(1, 1, "new");
+  scene.cluster.dismiss(1);
+  await forceAt(scene, 2, [1]);
+
+  assert.equal(await scene.read(2, 1), "new");
+  await must(scene, 2, ({ snapshots }) => snapshots.create("3".repeat(32), "later", [volumeName]));
+  await scene.write(2, 1, "newer");
+  await must(scene, 2, ({ snapshots }) =>
+    snapshots.rollback(volumeName, { snapshot: "later", atMs: 0 }, true),
+  );
+  assert.equal(await scene.read(2, 1), "new");
+});
+
+test("a branch that only the survivor's map knows is not given out again", async () => {
+  const scene = await ClusterScene.begin({ bricks: 2 });
+  const { cluster } = scene;
+  await scene.run(2000);
+  scene.lose(1, messageType.raft);
+  await cluster.addVolume("unseen", "1".repeat(32));
+  const written = cluster.volumeAt(1, "unseen")!.write(0, [Buffer.alloc(512, 1)]);
+  assert.ok((await cluster.world.complete(written)).ok);
+  cluster.dismiss(1);
+  await forceAt(scene, 2, [1]);
+  await cluster.addVolume("fresh", "2".repeat(32));
+  await scene.run(1000);
+  const read = await cluster.world.complete(cluster.volumeAt(2, "fresh")!.read(0, 512));
+  assert.deepEqual(read.ok && Buffer.concat(read.buffers), Buffer.alloc(512));
+});
+
+test("an old majority that returns is stopped for good, and reported", async () => {
+  const scene = await ClusterScene.begin({ copies: 3 });
+  const { cluster } = scene;
+  await scene.write(1, 1, "before");
+  scene.crash(1, 3);
+  await forceAt(scene, 2, [1, 3]);
+  await scene.write(2, 1, "after");
+  scene.kill(2);
+  await scene.start(2);
+  await scene.run(120_000);
+
+  // They find a quorum, and give the survivor up: from then on they do not call it any more.
+  scene.isolate(2);
+  await scene.start(1, 3);
+  await scene.write(1, 1, "astray");
+  await scene.until(() => scene.node(1).control.state().bricks[2]!.status === "down");
+  await must(scene, 1, (backend) => backend.brickRemove(2, true, true));
+  await scene.run(120_000);
+  cluster.world.isBug = ({ reason }) => !String(reason).includes("was given up by");
+  scene.heal();
+  await scene.until(() => cluster.nodes.size === 1, 5000);
+  await scene.run(2000);
+  assert.equal(await scene.read(2, 1), "after");
+  const problem = (await problemsAt(scene, 2)).find(({ code }) => code === "split_brain");
+  assert.match(problem!.what, /^brick [13] has run again, though it was given up/);
+
+  scene.isolate(2);
+  const failures: unknown[] = [];
+  cluster.onStartFailure = (_brick, error) => failures.push(error);
+  for (const brick of [1, 3]) cluster.start(brick);
+  await scene.run(5000);
+  assert.deepEqual(
+    failures.map((error) => error instanceof ExpelledError),
+    [true, true],
+  );
+});
+
+test("if the quorum was forced on both sides, both go on and both report it", async () => {
+  const scene = await ClusterScene.begin({ copies: 3 });
+  scene.crash(3);
+  scene.isolate(1);
+  await scene.run(5000);
+  await forceAt(scene, 1, [2, 3]);
+  await forceAt(scene, 2, [1, 3]);
+  scene.heal();
+  for (const brick of [1, 2]) await untilProblems(scene, brick, ["too_few_bricks", "split_brain"]);
+});
