@@ -551,6 +551,11 @@ export function volumeByUuid({ volumes }: ClusterState, uuid: string): VolumeRec
   return index.get(uuid);
 }
 
+/** The volume that an operator means: the one of that name, else the one with that uuid. */
+export function volumeCalled(state: ClusterState, given: string): VolumeRecord | undefined {
+  return volumeNamed(state, given) ?? volumeByUuid(state, given);
+}
+
 /** The volume in use, or the deleted one that can still be restored. */
 export function keptVolume(state: ClusterState, uuid: string): VolumeRecord | undefined {
   return volumeByUuid(state, uuid) ?? state.deleted[uuid];

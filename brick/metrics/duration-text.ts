@@ -14,3 +14,15 @@ export function durationText(spanMs: number): string {
   const whole = `${Math.floor(ms / large)} ${largeName}`;
   return rest === 0 ? whole : `${whole} ${rest} ${smallName}`;
 }
+
+/** For a span that an operator chose and may type in again: nothing is left out, "1 min 30 s". */
+export function exactDurationText(spanMs: number): string {
+  const parts = [
+    [Math.floor(spanMs / day), "d"],
+    [Math.floor((spanMs % day) / hour), "h"],
+    [Math.floor((spanMs % hour) / minute), "min"],
+    [(spanMs % minute) / second, "s"],
+  ] as const;
+  const shown = parts.filter(([count]) => count > 0);
+  return shown.map(([count, unit]) => `${count} ${unit}`).join(" ") || "0 s";
+}

@@ -1,6 +1,7 @@
+const units = ["B", "KiB", "MiB", "GiB", "TiB", "PiB"];
+
 /** Three significant digits, rounded down: "1TiB", "512MiB", "1.23GiB". */
 export function sizeText(bytes: number): string {
-  const units = ["B", "KiB", "MiB", "GiB", "TiB", "PiB"];
   let unit = 0;
   let value = bytes;
   while (value >= 1024 && unit < units.length - 1) {
@@ -10,4 +11,16 @@ export function sizeText(bytes: number): string {
   const digits = value >= 100 || Number.isInteger(value) ? 0 : value >= 10 ? 1 : 2;
   const scale = 10 ** digits;
   return `${Math.floor(value * scale) / scale}${units[unit]}`;
+}
+
+/**
+ * For a size that an operator chose and may type in again, such as that of a volume: as `sizeText`
+ * if that loses nothing, else a whole number of the largest unit that fits, as in "9537MiB".
+ */
+export function exactSizeText(bytes: number): string {
+  const short = sizeText(bytes);
+  const shortUnit = units.findLastIndex((name) => short.endsWith(name));
+  if (Number.parseFloat(short) * 1024 ** shortUnit === bytes) return short;
+  const unit = units.findLastIndex((_, at) => bytes % 1024 ** at === 0);
+  return `${bytes / 1024 ** unit}${units[unit]}`;
 }

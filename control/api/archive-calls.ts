@@ -10,6 +10,7 @@ import {
 import { keepRule, snapshotVolumesMax } from "../state/snapshot-schema.ts";
 import { recoveryKey, volumeName } from "../state/values.ts";
 import { type MemberCall, memberCall } from "./member-call.ts";
+import { wallTime } from "./read-time.ts";
 
 /** Calls of the command line about repositories and archives. */
 
@@ -74,7 +75,7 @@ export const archiveCalls = {
   ArchiveDelete: memberCall(archive, ({ archives }, asked) =>
     archives.archiveDelete(asked.repository, asked.score),
   ),
-  ArchiveLock: memberCall(archive.extend({ untilMs: z.int().min(1) }), ({ archives }, asked) =>
+  ArchiveLock: memberCall(archive.extend({ untilMs: wallTime }), ({ archives }, asked) =>
     archives.archiveLock(asked.repository, asked.score, asked.untilMs),
   ),
   ArchiveSchedule: memberCall(

@@ -2,13 +2,14 @@ import { z } from "zod";
 import { journalRule, keepRule, snapshotVolumesMax } from "../state/snapshot-schema.ts";
 import { clientId, snapshotName, volumeName } from "../state/values.ts";
 import { type MemberCall, memberCall } from "./member-call.ts";
+import { wallTime } from "./read-time.ts";
 
 /** Calls of the command line about snapshots. */
 
 const volumes = z.array(volumeName).min(1, "name at least one volume").max(snapshotVolumesMax);
 const choice = z.object({ name: snapshotName, volume: z.literal("").or(volumeName) });
 const past = z
-  .object({ snapshot: z.literal("").or(snapshotName), atMs: z.int().min(0) })
+  .object({ snapshot: z.literal("").or(snapshotName), atMs: wallTime })
   .refine(
     ({ snapshot, atMs }) => (snapshot === "") !== (atMs === 0),
     "name either a snapshot or a time",
@@ -23,7 +24,7 @@ export const snapshotCalls = {
     ({ snapshots }, { volume }) => snapshots.list(volume),
   ),
   SnapshotDelete: memberCall(choice, ({ snapshots }, asked) => snapshots.delete(asked)),
-  SnapshotLock: memberCall(z.object({ choice, untilMs: z.int().min(1) }), ({ snapshots }, asked) =>
+  SnapshotLock: memberCall(z.object({ choice, untilMs: wallTime }), ({ snapshots }, asked) =>
     snapshots.lock(asked.choice, asked.untilMs),
   ),
   SnapshotScores: memberCall(choice, ({ snapshots }, asked) => snapshots.scores(asked)),

@@ -130,7 +130,8 @@ export class Submitter {
   async #answer(from: BrickNumber, body: Buffer): Promise<Answer | null> {
     const decoded = decodeEnvelope(body);
     if (!decoded.ok) {
-      return { type: "result", result: fault("bad_value", decoded.fault.message) };
+      const values = decoded.fault.code === "malformed" ? decoded.fault.values : undefined;
+      return { type: "result", result: fault("bad_value", values ?? decoded.fault.message) };
     }
     return this.#carryOut(from, decoded.envelope);
   }

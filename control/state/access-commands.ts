@@ -3,7 +3,7 @@ import {
   type ClusterState,
   type InitiatorRecord,
   type VolumeRecord,
-  volumeNamed,
+  volumeCalled,
 } from "../../brick/cluster/cluster-state.ts";
 import { type Applied, done, refuse } from "./command-result.ts";
 import type { CommandOf } from "./commands.ts";
@@ -59,7 +59,7 @@ export function removeInitiator(
 
 export function allowVolume(state: ClusterState, command: CommandOf<"allowVolume">): Applied {
   const { name, initiator, lun } = command;
-  const volume = volumeNamed(state, name);
+  const volume = volumeCalled(state, name);
   if (volume === undefined) return unknownVolume(state, "allow", name);
   if (state.initiators[initiator] === undefined) {
     return unknownInitiator(state, `allow volume ${name} to`, initiator);
@@ -83,7 +83,7 @@ export function allowVolume(state: ClusterState, command: CommandOf<"allowVolume
 
 export function denyVolume(state: ClusterState, command: CommandOf<"denyVolume">): Applied {
   const { name, initiator } = command;
-  const volume = volumeNamed(state, name);
+  const volume = volumeCalled(state, name);
   if (volume === undefined) return unknownVolume(state, "deny", name);
   if (volume.access[initiator] === undefined) {
     const message = `cannot deny volume ${name} to ${initiator}: it is not allowed to it`;
@@ -95,7 +95,7 @@ export function denyVolume(state: ClusterState, command: CommandOf<"denyVolume">
 
 export function openVolume(state: ClusterState, command: CommandOf<"openVolume">): Applied {
   const { name, open } = command;
-  const volume = volumeNamed(state, name);
+  const volume = volumeCalled(state, name);
   if (volume === undefined) return unknownVolume(state, open ? "open" : "close", name);
   if (volume.open === open) {
     const message = `volume ${name} is ${open ? "" : "not "}open to everyone already`;
@@ -106,7 +106,7 @@ export function openVolume(state: ClusterState, command: CommandOf<"openVolume">
 
 export function allowLoopback(state: ClusterState, command: CommandOf<"allowLoopback">): Applied {
   const { name } = command;
-  const volume = volumeNamed(state, name);
+  const volume = volumeCalled(state, name);
   if (volume === undefined) return unknownVolume(state, "allow", name);
   if (volume.loopback) {
     return refuse(state, "no_change", `volume ${name} is open at loopback portals already`);

@@ -429,8 +429,11 @@ type EnvelopeDecode =
   | { ok: true; envelope: Envelope }
   /** Written by a newer END: this brick must be upgraded before it can go on. */
   | { ok: false; fault: { code: "newer_version"; message: string } }
-  /** No brick can apply it. `wallMs`: when it was proposed; 0: that cannot be read either. */
-  | { ok: false; fault: { code: "malformed"; message: string; wallMs: number } };
+  /**
+   * No brick can apply it. `wallMs`: when it was proposed; 0: that cannot be read either. `values`:
+   * what is wrong with its values, for an operator, who does not know the names of commands.
+   */
+  | { ok: false; fault: { code: "malformed"; message: string; wallMs: number; values?: string } };
 
 export function encodeEnvelope(value: Envelope): Buffer {
   return Buffer.from(JSON.stringify({ version: envelopeVersion, ...value }));
@@ -461,7 +464,11 @@ export function decodeEnvelope(bytes: Buffer): EnvelopeDecode {
   if (!checked.success) {
     const wallMs = counter.safeParse(json.wallMs).data ?? 0;
     const what = typeof kind === "string" ? kind : "a command";
-    return malformed(`${what}: ${wrongValuesText(checked.error, json, hiddenFields)}`, wallMs);
+    const values = wrongValuesText(checked.error, json, hiddenFields);
+    return {
+      ok: false,
+      fault: { code: "malformed", message: `${what}: ${values}`, wallMs, values },
+    };
   }
   const { version: _version, ...rest } = checked.data;
   return { ok: true, envelope: rest };

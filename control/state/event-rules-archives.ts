@@ -1,7 +1,7 @@
 import { type RepositoryRecord, repositoryById } from "../../brick/cluster/archives.ts";
 import type { ClusterState } from "../../brick/cluster/cluster-state.ts";
 import { keepText } from "../../brick/cluster/keep-rule.ts";
-import { durationText } from "../../brick/metrics/duration-text.ts";
+import { exactDurationText } from "../../brick/metrics/duration-text.ts";
 import { sizeText } from "../../brick/metrics/size-text.ts";
 import type { Command, CommandOf } from "./commands.ts";
 import { counted } from "./counted-text.ts";
@@ -50,7 +50,7 @@ export function archiveEvents(
       const when =
         rule === null
           ? "not archived by themselves any more"
-          : `archived every ${durationText(rule.everyMs)}, keeping ${keepText(rule.keep)}`;
+          : `archived every ${exactDurationText(rule.everyMs)}, keeping ${keepText(rule.keep)}`;
       const text = `${volumesText(after, uuids)} to ${repository.name}: ${when}`;
       return [onRepository(repository, "archive_schedule_changed", text)];
     }

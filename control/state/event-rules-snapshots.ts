@@ -5,7 +5,7 @@ import {
   volumeByUuid,
 } from "../../brick/cluster/cluster-state.ts";
 import { keepText } from "../../brick/cluster/keep-rule.ts";
-import { durationText } from "../../brick/metrics/duration-text.ts";
+import { durationText, exactDurationText } from "../../brick/metrics/duration-text.ts";
 import type { Command } from "./commands.ts";
 import { counted } from "./counted-text.ts";
 import type { EventKind } from "./event-kinds.ts";
@@ -62,7 +62,7 @@ export function snapshotEvents(
       const text =
         command.journal === null
           ? `volume ${name} has no journal any more, and its moments are gone`
-          : `volume ${name} has a journal of ${durationText(command.journal.windowMs)}`;
+          : `volume ${name} has a journal of ${exactDurationText(command.journal.windowMs)}`;
       return [event("journal_changed", `volume ${name}`, text)];
     }
     case "trimJournals": {

@@ -6,7 +6,7 @@ import {
   volumeNamed,
 } from "../../brick/cluster/cluster-state.ts";
 import { durationText } from "../../brick/metrics/duration-text.ts";
-import { sizeText } from "../../brick/metrics/size-text.ts";
+import { exactSizeText } from "../../brick/metrics/size-text.ts";
 import type { Command, CommandOf } from "./commands.ts";
 import { bricksText, counted } from "./counted-text.ts";
 import { deletedMax } from "./deletion-commands.ts";
@@ -100,7 +100,7 @@ function volumeEvents(before: ClusterState, after: ClusterState, command: Comman
       const as = name === volume.name ? "" : ` as ${volume.name}`;
       events.push(onVolume(volume, "volume_restored", `deleted volume ${name} is restored${as}`));
     } else if (old === undefined || old.uuid !== volume.uuid) {
-      const size = `${sizeText(volume.sizeBytes)} in ${volume.copies} copies`;
+      const size = `${exactSizeText(volume.sizeBytes)} in ${volume.copies} copies`;
       const from = command.type === "cloneVolume" && volumeByUuid(after, command.from.uuid);
       const how = from
         ? `created as a clone of volume ${from.name}`
@@ -149,7 +149,7 @@ function changedVolume(old: VolumeRecord, volume: VolumeRecord): EventDraft[] {
   const { name } = volume;
   const events: EventDraft[] = [];
   if (old.sizeBytes !== volume.sizeBytes) {
-    const text = `volume ${name} resized from ${sizeText(old.sizeBytes)} to ${sizeText(volume.sizeBytes)}`;
+    const text = `volume ${name} resized from ${exactSizeText(old.sizeBytes)} to ${exactSizeText(volume.sizeBytes)}`;
     events.push(onVolume(volume, "volume_resized", text));
   }
   if (old.copies !== volume.copies) {

@@ -5,7 +5,7 @@ import {
   keptVolumes,
   shardsOfFamily,
   type VolumeRecord,
-  volumeNamed,
+  volumeCalled,
 } from "../../brick/cluster/cluster-state.ts";
 import { homesOfShard } from "../../brick/cluster/homes.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
@@ -22,7 +22,7 @@ export const homesPerShardMax = 8;
 
 export function setHome(state: ClusterState, command: CommandOf<"setHome">): Applied {
   const { name, brick: number } = command;
-  const volume = volumeNamed(state, name);
+  const volume = volumeCalled(state, name);
   if (volume === undefined) return unknownVolume(state, "change the home of", name);
   if (number === null) {
     if (volume.home !== undefined) return done(withOtherKeeping(state, withoutHome(volume)));

@@ -8,6 +8,7 @@ import {
   shardsOfFamily,
   type VolumeRecord,
   volumeByUuid,
+  volumeCalled,
   volumeNamed,
 } from "../../brick/cluster/cluster-state.ts";
 import { archivedPoint } from "../../brick/cluster/restore.ts";
@@ -82,7 +83,7 @@ function newBranchOf(branchNext: number, { restore, sizeBytes }: CommandOf<"crea
 
 export function resizeVolume(state: ClusterState, command: CommandOf<"resizeVolume">): Applied {
   const { name, sizeBytes, shrink } = command;
-  const volume = volumeNamed(state, name);
+  const volume = volumeCalled(state, name);
   if (volume === undefined) return unknownVolume(state, "resize", name);
   const wrong = wrongVolumeSize(sizeBytes);
   if (wrong !== null) return refuse(state, "bad_value", `cannot resize volume ${name}: ${wrong}`);
@@ -98,7 +99,7 @@ export function resizeVolume(state: ClusterState, command: CommandOf<"resizeVolu
 
 export function protectVolume(state: ClusterState, command: CommandOf<"protectVolume">): Applied {
   const { name, copies } = command;
-  const volume = volumeNamed(state, name);
+  const volume = volumeCalled(state, name);
   if (volume === undefined) return unknownVolume(state, "protect", name);
   const wrong = wrongCopies(copies);
   if (wrong !== null) return refuse(state, "bad_value", `cannot protect volume ${name}: ${wrong}`);

@@ -5,6 +5,7 @@ import { recoveryKey, volumeName } from "../../state/values.ts";
 import type { AdminReply } from "../api.ts";
 import type { ArchiveSchedule, ArchiveSummary, RepositorySummary } from "../archive-api.ts";
 import { newRepository, scoreStart } from "../archive-calls.ts";
+import { timeField } from "../read-time.ts";
 import {
   archive,
   archiveOf,
@@ -23,7 +24,6 @@ import { volumeOf } from "./views.ts";
 
 const named = z.object({ name: repositoryName });
 const volumes = z.array(volumeName).min(1).max(snapshotVolumesMax);
-const time = z.iso.datetime({ offset: true });
 const bytes = z.int().min(0);
 const given = newRepository.shape;
 const chosen = z.object({
@@ -214,10 +214,10 @@ export const archiveRoutes = [
     summary: "Keep an archive from being deleted until a certain time; never shortened",
     role: "change",
     commands: ["archive lock"],
-    input: chosen.extend({ until: time }),
+    input: chosen.extend({ until: timeField }),
     reply: archive,
     act: async ({ backend }, { repository: name, score, until }) =>
-      shownArchive(await backend.archives.archiveLock(name, score, Date.parse(until))),
+      shownArchive(await backend.archives.archiveLock(name, score, until.ms)),
   }),
   route({
     method: "POST",

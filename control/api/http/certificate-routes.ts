@@ -10,9 +10,10 @@ import { certificate } from "./resources.ts";
 import { route } from "./route.ts";
 
 const pem = z.string().max(certificateCharactersMax);
-const hostName = z
-  .string()
-  .regex(/^(?:[\w-]{1,63}(?:\.[\w-]{1,63})*|[0-9a-fA-F:.]+)$/, "is not a host name or an address");
+const hostName = z.string().refine((name) => {
+  if (/^[\d.]+$/.test(name)) return z.ipv4().safeParse(name).success;
+  return /^[\w-]{1,63}(?:\.[\w-]{1,63})*$/.test(name) || z.ipv6().safeParse(name).success;
+}, "is not a host name or an address");
 
 export const certificateRoutes = [
   route({

@@ -1,7 +1,14 @@
 import { z } from "zod";
-import { keepRule, snapshotVolumesMax } from "../../state/snapshot-schema.ts";
+import { durationText } from "../../../brick/metrics/duration-text.ts";
+import {
+  journalEveryMs,
+  journalWindowMs,
+  keepRule,
+  snapshotVolumesMax,
+} from "../../state/snapshot-schema.ts";
 import { clientId, snapshotName, volumeName } from "../../state/values.ts";
 import type { AdminReply } from "../api.ts";
+import { type GivenTime, timeField } from "../read-time.ts";
 import type { FromPast, PastSummary, SnapshotSummary } from "../snapshot-api.ts";
 import { pageInput, pageOf } from "./lists.ts";
 import { listOf, volume } from "./resources.ts";
@@ -21,17 +28,24 @@ const volumes = z.array(volumeName).min(1).max(snapshotVolumesMax);
 const ofVolume = volumeName
   .optional()
   .meta({ description: "needed if several volumes have a snapshot of that name" });
-const time = z.iso.datetime({ offset: true });
 const past = {
   snapshot: snapshotName.optional().meta({ description: "the state in this snapshot" }),
-  at: time.optional().meta({ description: "or the newest one at that time or before" }),
+  at: timeField.optional().meta({ description: "or the newest one at that time or before" }),
 };
 const fromPast = z.object({
   volume,
   takenAt: z.iso.datetime().meta({ description: "when the volume was like that" }),
   undo: z.string().optional().meta({ description: "the snapshot that undoes a rollback" }),
 });
-const seconds = z.int().min(1);
+/** Whole seconds within these limits of milliseconds. */
+function secondsWithin({ min, max }: { min: number; max: number }) {
+  const [least, most] = [min, max].map((ms) => `${ms / 1000} (${durationText(ms)})`);
+  const rule = `must be from ${least} to ${most}`;
+  return z
+    .int()
+    .min(min / 1000, rule)
+    .max(max / 1000, rule);
+}
 
 export const snapshotRoutes = [
   route({
@@ -98,10 +112,10 @@ export const snapshotRoutes = [
     summary: "Keep a snapshot from being deleted until a certain time; never shortened",
     role: "change",
     commands: ["snapshot lock"],
-    input: z.object({ name: snapshotName, volume: ofVolume, until: time }),
+    input: z.object({ name: snapshotName, volume: ofVolume, until: timeField }),
     reply: snapshot,
     act: async ({ backend }, { name, volume = "", until }) =>
-      shownSnapshot(await backend.snapshots.lock({ name, volume }, Date.parse(until))),
+      shownSnapshot(await backend.snapshots.lock({ name, volume }, until.ms)),
   }),
   route({
     method: "GET",
@@ -145,10 +159,12 @@ export const snapshotRoutes = [
     commands: ["volume journal"],
     input: z.object({
       name: volumeName,
-      windowSeconds: seconds
+      windowSeconds: secondsWithin(journalWindowMs)
         .optional()
         .meta({ description: "how far back; absent: no journal any more" }),
-      everySeconds: seconds.default(10).meta({ description: "least time between two moments" }),
+      everySeconds: secondsWithin(journalEveryMs)
+        .default(10)
+        .meta({ description: "least time between two moments" }),
     }),
     reply: listOf(journal),
     act: async ({ backend }, { name, windowSeconds, everySeconds }) => {
@@ -202,9 +218,9 @@ const noChoice = {
   fault: { code: "invalid", message: "give either `snapshot` or `at`, and not both" },
 } as const;
 
-function choiceOf({ snapshot, at }: { snapshot?: string | undefined; at?: string | undefined }) {
+function choiceOf({ snapshot, at }: { snapshot?: string | undefined; at?: GivenTime | undefined }) {
   if ((snapshot === undefined) === (at === undefined)) return null;
-  return { snapshot: snapshot ?? "", atMs: at === undefined ? 0 : Date.parse(at) };
+  return { snapshot: snapshot ?? "", atMs: at?.lastMs ?? 0 };
 }
 
 function shownSnapshot(reply: AdminReply<SnapshotSummary>) {

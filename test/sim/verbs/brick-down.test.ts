@@ -4,15 +4,9 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { MiB } from "../../../brick/sizes.ts";
 import { routes } from "../../../control/api/http/routes.ts";
 import { memberCalls } from "../../../control/api/member-calls.ts";
-import {
-  MemoryRepositories,
-  MemoryWorker,
-} from "../../../tools/endisk/archive/testing/memory-worker.ts";
-import { serveActivity } from "../../../tools/endisk/node/activity.ts";
-import { TrafficMeter } from "../../../tools/endisk/node/traffic.ts";
-import { SimCluster } from "../sim-cluster.ts";
-import { callFields, type Fields, inTurn, routeFields, withoutQuorum } from "./brick-down-verbs.ts";
-import { Operator, type Reply, routeName } from "./operator.ts";
+import type { SimCluster } from "../sim-cluster.ts";
+import { callFields, type Fields, inTurn, routeFields, withoutQuorum } from "./every-verb.ts";
+import { beginOperating, type Operator, type Reply, roles, routeName } from "./operator.ts";
 
 /** One brick that is down must not stop the operator: every verb is tried without it. */
 
@@ -22,27 +16,6 @@ const together = Object.keys(verbs).filter((verb) => !inTurn.includes(verb));
 const failoverMsMax = 25_000;
 /** Later none waits for the brick: the shortest timeout of a call to it is longer than this. */
 const atOnceMs = 900;
-
-const roles = ["the leader", "the gateway's brick", "another brick"] as const;
-type Role = (typeof roles)[number];
-
-async function begin(role: Role): Promise<{ cluster: SimCluster; operator: Operator }> {
-  const repositories = new MemoryRepositories();
-  const archiveWorker = () => new MemoryWorker(repositories, () => Promise.resolve());
-  const sizes = { bricks: 3, shardCount: 4, volumeBytes: 64 * MiB, copies: 2 };
-  const cluster = new SimCluster({ seed: 1 + roles.indexOf(role), ...sizes, archiveWorker });
-  await cluster.create();
-  for (const { calls } of cluster.nodes.values()) {
-    serveActivity(calls, { meter: new TrafficMeter(), hosts: () => [] });
-  }
-  const voters = () => Object.values(cluster.anyNode()!.control.state().bricks);
-  await cluster.world.runUntil(() => voters().every(({ voter }) => voter));
-  const leader = cluster.anyNode()!.control.leader();
-  const [gateway, other] = cluster.bricks.filter((brick) => brick !== leader) as [number, number];
-  const absent = [leader, gateway, other][roles.indexOf(role)]!;
-  const asked = absent === other ? leader : other;
-  return { cluster, operator: new Operator(cluster, { asked, gateway, absent }) };
-}
 
 interface Request {
   readonly verb: string;
@@ -86,7 +59,7 @@ test("the table has every call of the command line and every route", () => {
 for (const role of roles) {
   for (const fate of ["killed", "frozen"]) {
     test(`every verb works while ${role} is ${fate}`, async () => {
-      const scene = await begin(role);
+      const scene = await beginOperating(1 + roles.indexOf(role), role);
       const { cluster, operator } = scene;
       const { world } = cluster;
       const first = await world.complete(prepare(operator, together));
@@ -107,7 +80,7 @@ for (const role of roles) {
 }
 
 test("a verb that needs the brick that is down says so at once", async () => {
-  const scene = await begin("another brick");
+  const scene = await beginOperating(3, "another brick");
   const { cluster, operator } = scene;
   const { world } = cluster;
   const { absent } = operator;

@@ -9,11 +9,17 @@ import type { RouteContext } from "../../../control/api/http/route.ts";
 import { routes } from "../../../control/api/http/routes.ts";
 import { secretHash } from "../../../control/api/http/secrets.ts";
 import { callBackend } from "../../../control/api/member-calls.ts";
+import {
+  MemoryRepositories,
+  MemoryWorker,
+} from "../../../tools/endisk/archive/testing/memory-worker.ts";
 import { NodeBackend } from "../../../tools/endisk/brick/admin-backend.ts";
 import { NodeWatch } from "../../../tools/endisk/brick/cluster-watch.ts";
 import { accountsOf } from "../../../tools/endisk/brick/http-front.ts";
+import { serveActivity } from "../../../tools/endisk/node/activity.ts";
 import type { BrickNode } from "../../../tools/endisk/node/brick-node.ts";
-import type { SimCluster } from "../sim-cluster.ts";
+import { TrafficMeter } from "../../../tools/endisk/node/traffic.ts";
+import { SimCluster } from "../sim-cluster.ts";
 
 export const password = "a long password";
 
@@ -93,7 +99,7 @@ export class Operator {
 
   name(): string {
     this.#count += 1;
-    return `thing${this.#count}`;
+    return `thing${this.#count}-${this.id().slice(0, 6)}`;
   }
 
   hostName(): string {
@@ -176,4 +182,28 @@ export class Operator {
   async #until(holds: () => boolean): Promise<void> {
     while (!holds()) await pauseFor(this.#node.host.clock, 50);
   }
+}
+
+export const roles = ["the leader", "the gateway's brick", "another brick"] as const;
+
+/** Three voters with different roles. `role`: that of the brick which a test may take away. */
+export async function beginOperating(
+  seed: number,
+  role: (typeof roles)[number],
+): Promise<{ cluster: SimCluster; operator: Operator }> {
+  const repositories = new MemoryRepositories();
+  const archiveWorker = () => new MemoryWorker(repositories, () => Promise.resolve());
+  const sizes = { bricks: 3, shardCount: 4, volumeBytes: 64 * MiB, copies: 2 };
+  const cluster = new SimCluster({ seed, ...sizes, archiveWorker });
+  await cluster.create();
+  for (const { calls } of cluster.nodes.values()) {
+    serveActivity(calls, { meter: new TrafficMeter(), hosts: () => [] });
+  }
+  const voters = () => Object.values(cluster.anyNode()!.control.state().bricks);
+  await cluster.world.runUntil(() => voters().every(({ voter }) => voter));
+  const leader = cluster.anyNode()!.control.leader();
+  const [gateway, other] = cluster.bricks.filter((brick) => brick !== leader) as [number, number];
+  const absent = [leader, gateway, other][roles.indexOf(role)]!;
+  const asked = absent === other ? leader : other;
+  return { cluster, operator: new Operator(cluster, { asked, gateway, absent }) };
 }

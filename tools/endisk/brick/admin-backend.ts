@@ -6,6 +6,7 @@ import {
   type RebalanceMode,
   type VolumeRecord,
   volumeByUuid,
+  volumeCalled,
   volumeNamed,
 } from "../../../brick/cluster/cluster-state.ts";
 import type {
@@ -356,7 +357,7 @@ export class NodeBackend implements AdminBackend {
   }
 
   async #volumeNamed(name: string): Promise<VolumeSummary | FaultAnswer> {
-    const volume = volumeNamed(this.#node.control.state(), name);
+    const volume = volumeCalled(this.#node.control.state(), name);
     if (volume === undefined) return notFound(`there is no volume ${name}`);
     return this.#volume(volume);
   }

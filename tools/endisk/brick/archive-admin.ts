@@ -5,7 +5,7 @@ import {
   brickOf,
   type VolumeRecord,
   volumeByUuid,
-  volumeNamed,
+  volumeCalled,
 } from "../../../brick/cluster/cluster-state.ts";
 import { type KeepRule, keepText } from "../../../brick/cluster/keep-rule.ts";
 import { pauseFor } from "../../../brick/host/pause.ts";
@@ -197,9 +197,11 @@ export class ArchiveAdmin implements ArchiveBackend {
     if (!begun.ok) return refused(begun.fault);
     if (!(await node.control.refresh())) return noQuorum(node);
     await this.#whenTaken(id, snapshot);
-    const all = backupsOf(node.control.state(), await this.#stats());
+    const stats = await this.#stats();
+    const state = node.control.state();
+    const all = backupsOf(state, stats);
     const isAsked = (one: BackupSummary) =>
-      one.repository === repository && volumes.includes(one.volume);
+      one.repository === repository && uuids.includes(volumeCalled(state, one.volume)!.uuid);
     return { ok: true, value: { backups: all.filter(isAsked) } };
   }
 
@@ -222,8 +224,9 @@ export class ArchiveAdmin implements ArchiveBackend {
   ): Promise<AdminReply<{ archives: ArchiveSummary[] }>> {
     const found = await this.#work(repository, { name: "list" });
     if (!found.ok) return found;
-    const { clusterId, volumes } = this.#deps.node.control.state();
-    const uuid = Object.hasOwn(volumes, volume) ? volumes[volume]!.uuid : "";
+    const state = this.#deps.node.control.state();
+    const { clusterId } = state;
+    const uuid = volumeCalled(state, volume)?.uuid ?? volume;
     // A volume that was renamed since keeps its archives.
     const isAsked = (one: FoundArchive) =>
       volume === "" || one.volume === volume || (one.uuid === uuid && one.clusterId === clusterId);
@@ -260,6 +263,8 @@ export class ArchiveAdmin implements ArchiveBackend {
       return faultReply("invalid", `cannot lock archive ${score}: that time is past`);
     }
     if (untilMs < lockedUntilMs) {
+      // Lists show the end of a lock in whole seconds.
+      if (lockedUntilMs - untilMs < 1000) return { ok: true, value: shown(repository, newest!) };
       const until = new Date(lockedUntilMs).toISOString();
       const message = `archive ${score} is locked until ${until}, and a lock is never made shorter`;
       return faultReply("conflict", message);
@@ -375,7 +380,7 @@ export class ArchiveAdmin implements ArchiveBackend {
     if (!found.ok) return found;
     const volumes: VolumeRecord[] = [];
     for (const name of names) {
-      const volume = volumeNamed(this.#deps.node.control.state(), name);
+      const volume = volumeCalled(this.#deps.node.control.state(), name);
       if (volume === undefined) return faultReply("not_found", `there is no volume ${name}`);
       volumes.push(volume);
     }

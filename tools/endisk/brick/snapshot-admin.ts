@@ -3,7 +3,7 @@ import {
   snapshotById,
   type VolumeRecord,
   volumeByUuid,
-  volumeNamed,
+  volumeCalled,
 } from "../../../brick/cluster/cluster-state.ts";
 import { type KeepRule, keepText } from "../../../brick/cluster/keep-rule.ts";
 import { momentCount, newestMoment, oldestMoment } from "../../../brick/cluster/moments.ts";
@@ -37,6 +37,7 @@ import { checkUse } from "./volume-use.ts";
 const clockSlackMs = 60_000;
 /** A rollback is answered once every reachable brick acts on it, or after this. */
 const settleMsMax = 10_000;
+const choicesShownMax = 5;
 
 export interface SnapshotAdminDeps {
   readonly node: BrickNode;
@@ -161,14 +162,14 @@ export class SnapshotAdmin implements SnapshotBackend {
     const { id, name, volumes } = chosen.value;
     const { control, volumes: all } = this.#deps.node;
     const uuids = Object.keys(volumes);
-    const wanted = volumeNamed(control.state(), choice.volume)?.uuid;
+    const wanted = volumeCalled(control.state(), choice.volume)?.uuid;
     if (wanted === undefined && uuids.length > 1) {
       const names = this.#namesOf(uuids).join(", ");
       return faultReply("conflict", `snapshot ${name} has several volumes: name one of ${names}`);
     }
     const volume = wanted ?? uuids[0]!;
     const isOlder = (one: SnapshotRecord) =>
-      one.name === since && one.volumes[volume] !== undefined;
+      isCalled(one, since) && one.volumes[volume] !== undefined;
     const older = control.state().snapshots.find(isOlder);
     if (since !== "" && older === undefined) {
       return faultReply("not_found", `the volume has no snapshot ${since} to compare with`);
@@ -259,7 +260,7 @@ export class SnapshotAdmin implements SnapshotBackend {
       return faultReply("not_found", message);
     }
     const named = state.snapshots.find(
-      (one) => one.name === snapshot && one.volumes[uuid] !== undefined,
+      (one) => isCalled(one, snapshot) && one.volumes[uuid] !== undefined,
     );
     if (named !== undefined) return { ...named.volumes[uuid]!, takenMs: named.takenMs };
     return faultReply("not_found", `volume ${name} has no snapshot ${snapshot}`);
@@ -271,7 +272,7 @@ export class SnapshotAdmin implements SnapshotBackend {
     if (!(await node.control.refresh())) return noQuorum(node);
     const volumes: VolumeRecord[] = [];
     for (const name of names) {
-      const volume = volumeNamed(node.control.state(), name);
+      const volume = volumeCalled(node.control.state(), name);
       if (volume === undefined) return faultReply("not_found", `there is no volume ${name}`);
       volumes.push(volume);
     }
@@ -285,12 +286,15 @@ export class SnapshotAdmin implements SnapshotBackend {
     const found = this.#deps.node.control
       .state()
       .snapshots.filter(
-        (one) => one.name === name && (only === undefined || one.volumes[only.uuid] !== undefined),
+        (one) =>
+          isCalled(one, name) && (only === undefined || one.volumes[only.uuid] !== undefined),
       );
     if (found.length === 1) return { ok: true, value: found[0]! };
     if (found.length === 0) return faultReply("not_found", `there is no snapshot ${name}`);
-    const names = found.map((one) => this.#namesOf(Object.keys(one.volumes))[0]).join(", ");
-    const message = `${found.length} snapshots are called ${name}: choose one by --volume (${names})`;
+    const choices = found.slice(0, choicesShownMax).map(({ id, volumes }) => {
+      return `${id} of ${this.#namesOf(Object.keys(volumes))[0]}`;
+    });
+    const message = `${found.length} snapshots are called ${name}: choose one by --volume, or give its id (${choices.join(", ")})`;
     return faultReply("conflict", message);
   }
 
@@ -369,6 +373,10 @@ export class SnapshotAdmin implements SnapshotBackend {
       volumeByUuid(state, uuid)?.name ?? `${state.deleted[uuid]?.name ?? uuid} (deleted)`;
     return uuids.map(nameOf).sort();
   }
+}
+
+function isCalled({ name, id }: SnapshotRecord, given: string): boolean {
+  return name === given || id === given;
 }
 
 /** "2026-12-24-130507", in UTC. */

@@ -3,6 +3,7 @@ import {
   type DeletedVolume,
   keptVolumes,
   type VolumeRecord,
+  volumeCalled,
   volumeNamed,
 } from "../../../brick/cluster/cluster-state.ts";
 import type { AdminFault, DeletedVolumeSummary } from "../../../control/api/api.ts";
@@ -41,7 +42,7 @@ export async function deleteVolume(
   name: string,
   wish: DeletionWish,
 ): Promise<Deletion> {
-  const volume = volumeNamed(node.control.state(), name);
+  const volume = volumeCalled(node.control.state(), name);
   return volume === undefined ? destroyDeleted(node, name, wish) : deleteUsed(node, volume, wish);
 }
 

@@ -1,4 +1,4 @@
-import { volumeNamed } from "../../../brick/cluster/cluster-state.ts";
+import { volumeCalled } from "../../../brick/cluster/cluster-state.ts";
 import { GiB } from "../../../brick/sizes.ts";
 import type { AdminFault } from "../../../control/api/api.ts";
 import type { BrickNode } from "../node/brick-node.ts";
@@ -22,13 +22,16 @@ export async function dropTail(
   sizeBytes: number,
   force: boolean,
 ): Promise<AdminFault | null> {
-  const record = volumeNamed(node.control.state(), name);
+  const record = volumeCalled(node.control.state(), name);
   if (record === undefined || record.sizeBytes <= sizeBytes) return null;
   const use = await checkUse(node, "shrink", record, force);
   if (!use.ok) return use.fault;
-  const volume = node.volumes.open(name);
+  const volume = node.volumes.open(record.name);
   if (volume?.info.uuid !== record.uuid) {
-    return { code: "conflict", message: `cannot shrink volume ${name}: it was deleted meanwhile` };
+    return {
+      code: "conflict",
+      message: `cannot shrink volume ${name}: it was deleted or renamed meanwhile`,
+    };
   }
   for (let endBytes = volume.info.sizeBytes; endBytes > sizeBytes; ) {
     const fromBytes = Math.max(sizeBytes, endBytes - stepBytesMax);

@@ -4,6 +4,7 @@ import {
   type SchedulePeriod,
   schedulePeriods,
 } from "../../../brick/cluster/keep-rule.ts";
+import { readTime, wallTime } from "../../../control/api/read-time.ts";
 import { keepRule } from "../../../control/state/snapshot-schema.ts";
 
 /** Times, durations and schedules on the command line. */
@@ -11,14 +12,18 @@ import { keepRule } from "../../../control/state/snapshot-schema.ts";
 const unitsMs: Readonly<Record<string, number>> = {
   s: 1000,
   m: 60_000,
+  min: 60_000,
   h: 3_600_000,
   d: 86_400_000,
   w: 7 * 86_400_000,
 };
+const durationPart = /(\d{1,7}) ?(min|[smhdw]) ?/g;
 
+/** One part or several, as END prints them: "90m", "1 h 30 min". null: not a duration. */
 function durationMs(text: string): number | null {
-  const match = /^(\d{1,6}) ?([smhdw])$/.exec(text);
-  return match === null ? null : Number(match[1]) * unitsMs[match[2]!]!;
+  const parts = [...text.matchAll(durationPart)];
+  if (parts.length === 0 || parts.map(([whole]) => whole).join("") !== text) return null;
+  return parts.reduce((sum, [, count, unit]) => sum + Number(count) * unitsMs[unit!]!, 0);
 }
 
 /** "10s", "90m", "2d". */
@@ -30,36 +35,30 @@ export const durationSchema = z.string().transform((text, context) => {
   return z.NEVER;
 });
 
-const timeForm = /^(\d{4}-\d{2}-\d{2})(?:[ T](\d{2}:\d{2}(?::\d{2})?)(Z)?)?$/;
-
-/** Milliseconds since 1970; null: not a time. Without a Z it is this machine's local time. */
-function timeMs(text: string): number | null {
-  const match = timeForm.exec(text);
-  if (match === null) return null;
-  const [, date, time = "00:00", zone = ""] = match;
-  const ms = Date.parse(`${date}T${time}${zone}`);
-  // Date turns the 31st of February into a day in March.
-  const isOnCalendar = new Date(`${date}T00:00Z`).toISOString().startsWith(date!);
-  return Number.isNaN(ms) || !isOnCalendar ? null : ms;
-}
-
 const timeHint =
   'is not a time: write "YYYY-MM-DD HH:MM:SS" in local time, with Z behind it for UTC';
 
-function timeSchema(relative: string, fromNow: 1 | -1) {
+/** `read` returns milliseconds since 1970. They may also be given as such, as `--json` has them. */
+function timeSchema(relative: string, read: (text: string) => number | undefined) {
   return z.string().transform((text, context) => {
-    const spanMs = durationMs(text);
-    const ms = spanMs === null ? timeMs(text) : Date.now() + fromNow * spanMs;
-    if (ms !== null) return ms;
+    const ms = wallTime.safeParse(/^\d{12,15}$/.test(text) ? Number(text) : read(text));
+    if (ms.success) return ms.data;
     context.addIssue({ code: "custom", message: `${timeHint}, or ${relative}` });
     return z.NEVER;
   });
 }
 
 /** "2026-12-23 21:17:05", "2026-12-23 21:17Z", or "15m" for a quarter of an hour ago. */
-export const pastTimeSchema = timeSchema("how long ago it was, as in 15m", -1);
+export const pastTimeSchema = timeSchema("how long ago it was, as in 15m", (text) => {
+  const agoMs = durationMs(text.replace(/ ago$/, ""));
+  return agoMs === null ? readTime(text)?.lastMs : Date.now() - agoMs;
+});
+
 /** "2027-02-01", or "30d" for in thirty days. */
-export const futureTimeSchema = timeSchema("how long from now, as in 30d", 1);
+export const futureTimeSchema = timeSchema("how long from now, as in 30d", (text) => {
+  const inMs = durationMs(text);
+  return inMs === null ? readTime(text)?.ms : Date.now() + inMs;
+});
 
 /** "hourly=48,daily=14". */
 export const keepSchema = z.string().transform((text, context): KeepRule => {

@@ -1,7 +1,7 @@
 import type { ArchiveRecord } from "../../../brick/archive/archive-record.ts";
-import { durationText } from "../../../brick/metrics/duration-text.ts";
+import { durationText, exactDurationText } from "../../../brick/metrics/duration-text.ts";
 import { progressText } from "../../../brick/metrics/progress.ts";
-import { sizeText } from "../../../brick/metrics/size-text.ts";
+import { exactSizeText } from "../../../brick/metrics/size-text.ts";
 import type {
   ArchiveSchedule,
   ArchiveSummary,
@@ -19,7 +19,7 @@ export function archivesText(archives: readonly ArchiveSummary[]): string {
     shown[at]!,
     one.volume,
     timeText(one.takenMs),
-    sizeText(one.sizeBytes),
+    exactSizeText(one.sizeBytes),
     one.lockedUntilMs === 0 ? "" : timeText(one.lockedUntilMs),
   ]);
   return table(["score", "volume", "taken", "size", "locked until"], rows);
@@ -33,7 +33,7 @@ export function recordsText(records: readonly ArchiveRecord[]): string {
     shown[at]!,
     volume.name,
     timeText(snapshot.takenMs),
-    sizeText(sizeBytes),
+    exactSizeText(sizeBytes),
   ]);
   return table(["score", "volume", "taken", "size"], rows);
 }
@@ -69,7 +69,7 @@ export function archiveSchedulesText(schedules: readonly ArchiveSchedule[]): str
   const rows = schedules.map((one) => [
     one.volumes.join(", "),
     one.repository,
-    durationText(one.everyMs),
+    exactDurationText(one.everyMs),
     one.keep,
   ]);
   return table(["scheduled volumes", "to", "every", "keeps"], rows);

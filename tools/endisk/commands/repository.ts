@@ -1,6 +1,6 @@
 import type { Command } from "commander";
 import { z } from "zod";
-import { sizeText } from "../../../brick/metrics/size-text.ts";
+import { exactSizeText, sizeText } from "../../../brick/metrics/size-text.ts";
 import type { RepositorySummary, StoreCheck } from "../../../control/api/archive-api.ts";
 import {
   archiveRate,
@@ -143,7 +143,7 @@ async function create(given: string, options: CreateOptions): Promise<void> {
     file?.remove();
     throw error;
   });
-  if (dependsOnOneRoom(asked.secretAccessKey)) {
+  if (options.rooms !== undefined && dependsOnOneRoom(asked.secretAccessKey)) {
     sayNote(
       `each archive lies in one room alone, and is lost with it; for safety, forget ${name} and create it in new rooms of two friends or more`,
     );
@@ -238,7 +238,7 @@ function repositoriesText(repositories: readonly RepositorySummary[]): string {
     one.address,
     one.encrypted ? "yes" : "no",
     one.encrypted ? (one.confirmed ? "yes" : "NO") : "-",
-    one.rateBytes === 0 ? "-" : `${sizeText(one.rateBytes)}/s`,
+    one.rateBytes === 0 ? "-" : `${exactSizeText(one.rateBytes)}/s`,
     one.brick === 0 ? "any" : `brick ${one.brick}`,
   ]);
   const heads = ["repository", "address", "encrypted", "key written down", "at most", "reached by"];

@@ -1,6 +1,6 @@
 import { randomBytes } from "node:crypto";
 import type { Command } from "commander";
-import { durationText } from "../../../brick/metrics/duration-text.ts";
+import { exactDurationText } from "../../../brick/metrics/duration-text.ts";
 import { sizeText } from "../../../brick/metrics/size-text.ts";
 import type {
   PastSummary,
@@ -12,7 +12,7 @@ import { CommandError, exitCode } from "../command-line/exit-codes.ts";
 import { parseOption, parseOptional, UsageError } from "../command-line/options.ts";
 import { table } from "../command-line/table.ts";
 import { futureTimeSchema, keepSchema } from "../command-line/time-options.ts";
-import { timeText } from "../health/health-text.ts";
+import { exactTimeText, timeText } from "../health/health-text.ts";
 import { type AdminOptions, ask, print, withClusterOptions } from "./admin.ts";
 
 type VolumesOptions = AdminOptions & { volume?: string[] };
@@ -62,7 +62,7 @@ export function addSnapshot(endisk: Command): void {
       return;
     }
     const { snapshots } = await ask(options, (client) => client.snapshotList(choice.volume));
-    const found = snapshots.filter(({ name }) => name === choice.name);
+    const found = snapshots.filter(({ name, id }) => name === choice.name || id === choice.name);
     if (found.length === 0)
       throw new CommandError(exitCode.notFound, `there is no snapshot ${choice.name}`);
     print(options, found, () => snapshotsText(found));
@@ -138,7 +138,7 @@ function snapshotsText(snapshots: readonly SnapshotSummary[]): string {
   const rows = snapshots.map((one) => [
     one.name,
     one.volumes.join(", "),
-    timeText(one.takenMs),
+    exactTimeText(one.takenMs),
     one.onlyBytes < 0 ? "-" : sizeText(one.onlyBytes),
     one.lockedUntilMs === 0 ? "" : timeText(one.lockedUntilMs),
   ]);
@@ -159,10 +159,10 @@ export function journalsText({ journals }: PastSummary): string {
   if (journals.length === 0) return "no journals";
   const rows = journals.map((one) => [
     one.volume,
-    durationText(one.windowMs),
-    durationText(one.everyMs),
-    timeText(one.oldestMs),
-    timeText(one.newestMs),
+    exactDurationText(one.windowMs),
+    exactDurationText(one.everyMs),
+    exactTimeText(one.oldestMs),
+    exactTimeText(one.newestMs),
     one.onlyBytes < 0 ? "-" : sizeText(one.onlyBytes),
   ]);
   return table(

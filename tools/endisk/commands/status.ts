@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Command } from "commander";
 import { progressText } from "../../../brick/metrics/progress.ts";
-import { sizeText } from "../../../brick/metrics/size-text.ts";
+import { exactSizeText, sizeText } from "../../../brick/metrics/size-text.ts";
 import type {
   BrickSummary,
   ClusterStatus,
@@ -169,7 +169,7 @@ export function volumesText(volumes: readonly VolumeSummary[]): string {
   const hasHomes = volumes.some(({ home }) => home !== null);
   const rows = volumes.map((volume) => [
     volume.name,
-    sizeText(volume.sizeBytes),
+    exactSizeText(volume.sizeBytes),
     volume.usedKnown ? sizeText(volume.usedBytes) : "unknown",
     volume.usedKnown ? sizeText(volume.freeBytes) : "unknown",
     copiesWord(volume),

@@ -5,6 +5,7 @@ import type { ApiToken, User } from "../../../control/api/http/resources.ts";
 import { apiTokenName, userName } from "../../../control/state/account-schema.ts";
 import { parseOption, parseOptional, wholeNumberSchema } from "../command-line/options.ts";
 import { table } from "../command-line/table.ts";
+import { timeText } from "../health/health-text.ts";
 import { type AdminOptions, ask, print, withClusterOptions } from "./admin.ts";
 
 /** People and programs that use the dashboard and the HTTP API. */
@@ -88,5 +89,5 @@ export function addApiToken(endisk: Command): void {
 
 /** As times look in all other tables. */
 function timeShown(time: string): string {
-  return `${time.slice(0, 19).replace("T", " ")}Z`;
+  return timeText(Date.parse(time));
 }

@@ -4,7 +4,7 @@ import { journalEveryMs, journalWindowMs } from "../../../control/state/snapshot
 import { snapshotName, volumeName } from "../../../control/state/values.ts";
 import { parseOption, parseOptional, UsageError } from "../command-line/options.ts";
 import { durationSchema, pastTimeSchema } from "../command-line/time-options.ts";
-import { timeText } from "../health/health-text.ts";
+import { exactTimeText } from "../health/health-text.ts";
 import { type AdminOptions, ask, print, withClusterOptions } from "./admin.ts";
 import { journalsText } from "./snapshot.ts";
 import { volumesText } from "./status.ts";
@@ -65,8 +65,8 @@ export function addVolumePast(volume: Command): void {
     volume
       .command("journal <NAME>")
       .description("Keep moments of a volume, so that it can go back to any of them")
-      .option("--window <DURATION>", "how far back, as in 2d (required unless --off)")
-      .option("--every <DURATION>", "least time between two moments", "10s")
+      .option("--window <DURATION>", "how far back, from 1h to 30d (required unless --off)")
+      .option("--every <DURATION>", "least time between two moments, from 1s to 1h", "10s")
       .option("--off", "keep none; snapshots stay"),
   )
     .addHelpText(
@@ -104,5 +104,5 @@ function choiceOf(
 }
 
 function fromText(source: string, { volume, takenMs }: FromPast): string {
-  return `volume ${volume.name} is as ${source === volume.name ? "it" : source} was at ${timeText(takenMs)}`;
+  return `volume ${volume.name} is as ${source === volume.name ? "it" : source} was at ${exactTimeText(takenMs)}`;
 }

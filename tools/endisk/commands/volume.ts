@@ -1,5 +1,5 @@
 import type { Command } from "commander";
-import { sizeText } from "../../../brick/metrics/size-text.ts";
+import { exactSizeText, sizeText } from "../../../brick/metrics/size-text.ts";
 import type { DeletedVolumeSummary, VolumeSummary } from "../../../control/api/api.ts";
 import type { ApiClient } from "../../../control/api/api-client-io.ts";
 import { volumeName } from "../../../control/state/values.ts";
@@ -152,7 +152,7 @@ function deletedText(volumes: readonly DeletedVolumeSummary[]): string {
   if (volumes.length === 0) return "no deleted volumes";
   const rows = volumes.map((one) => [
     one.name,
-    sizeText(one.sizeBytes),
+    exactSizeText(one.sizeBytes),
     sizeText(one.usedBytes),
     timeText(one.deletedMs),
     timeText(one.untilMs),

@@ -11,13 +11,17 @@ const lookEveryMs = 1000;
 /** Begins a run, and shows how far it is until every volume has its archive. */
 export async function waitForArchives(
   options: AdminOptions,
-  volumes: readonly string[],
+  given: readonly string[],
   repository: string,
 ): Promise<BackupSummary[]> {
+  const known = await ask(options, (client) => client.backups());
+  const begun = await ask(options, (client) => client.archiveCreate(given, repository));
+  // Volumes may have been given by their uuids.
+  const named = begun.backups.map(({ volume }) => volume);
+  const volumes = named.length === new Set(given).size ? named : given;
   const ofRun = (backups: readonly BackupSummary[]) =>
     backups.filter((one) => one.repository === repository && volumes.includes(one.volume));
-  const before = ofRun((await ask(options, (client) => client.backups())).backups);
-  await ask(options, (client) => client.archiveCreate(volumes, repository));
+  const before = ofRun(known.backups);
   const stopTelling = tellOfInterrupt();
   for (;;) {
     const found = await askPatiently(options, (client) => client.backups());

@@ -32,3 +32,8 @@ export function timeText(wallMs: number): string {
   if (wallMs === 0) return "-";
   return `${new Date(wallMs).toISOString().slice(0, 19).replace("T", " ")}Z`;
 }
+
+/** With milliseconds, for a time that chooses a snapshot: one second may have several. */
+export function exactTimeText(wallMs: number): string {
+  return wallMs === 0 ? "-" : new Date(wallMs).toISOString().replace("T", " ");
+}

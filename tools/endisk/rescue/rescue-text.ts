@@ -1,4 +1,4 @@
-import { sizeText } from "../../../brick/metrics/size-text.ts";
+import { exactSizeText, sizeText } from "../../../brick/metrics/size-text.ts";
 import type { StoreFault } from "../../../brick/rescue/stopped-store.ts";
 import type { Loss } from "../../../brick/rescue/stopped-volume.ts";
 import { grainBytes } from "../../../brick/sizes.ts";
@@ -100,7 +100,7 @@ export function volumesText(volumes: readonly VolumeFindings[]): string {
     const isWhole = isAllThere(volume);
     return [
       isDeleted ? `${name} (deleted)` : name,
-      sizeText(sizeBytes),
+      exactSizeText(sizeBytes),
       sizeText(dataBytes),
       missingBytes > 0 ? sizeText(missingBytes) : isWhole ? "nothing" : "see below",
       isEncrypted ? "yes" : "no",

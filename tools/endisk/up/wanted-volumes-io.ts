@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from "node:timers/promises";
-import { sizeText } from "../../../brick/metrics/size-text.ts";
+import { exactSizeText } from "../../../brick/metrics/size-text.ts";
 import type { AdminReply, VolumeSummary } from "../../../control/api/api.ts";
 import type { ApiClient } from "../../../control/api/api-client-io.ts";
 import { CommandError, exitOfFault } from "../command-line/exit-codes.ts";
@@ -48,7 +48,7 @@ export async function provideVolumes(client: VolumeClient, wanted: Wanted): Prom
       return reply;
     });
     const encrypted = encrypt ? ", encrypted" : "";
-    say(`volume ${name} created: ${sizeText(sizeBytes)}, ${copies} copies${encrypted}`);
+    say(`volume ${name} created: ${exactSizeText(sizeBytes)}, ${copies} copies${encrypted}`);
   }
   const { volumes } = await patiently(waitMsMax, () => client.volumeList());
   const names = volumes.map(({ name }) => name);
@@ -67,7 +67,7 @@ async function adapt(
     say(`volume ${name} stays unencrypted: --encrypt applies only to new volumes`);
   }
   if (isDefault || there.sizeBytes === sizeBytes) return;
-  const [now, asked] = [sizeText(there.sizeBytes), sizeText(sizeBytes)];
+  const [now, asked] = [exactSizeText(there.sizeBytes), exactSizeText(sizeBytes)];
   if (there.sizeBytes > sizeBytes) {
     const how = `\`endisk volume resize ${name} --size ${asked} --shrink\``;
     say(

@@ -212,7 +212,7 @@ export const routeFields: Readonly<Record<string, Fields>> = {
     await has.order("POST /v1/certificate/make", {});
     return {};
   },
-  "POST /v1/certificate/make": none,
+  "POST /v1/certificate/make": async () => ({ names: ["::1"] }),
   "POST /v1/certificate": async (has) => {
     const keys = generateKeyPairSync("ec", { namedCurve: "P-256" });
     const about = { names: ["storage.example"], serial: Buffer.alloc(16, 1) };

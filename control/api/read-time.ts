@@ -1,0 +1,55 @@
+import { z } from "zod";
+
+/**
+ * Times as people and programs give them. Every time that END prints must be valid input, in the
+ * command line and in the API alike, so both read times here.
+ */
+
+/** The end of the year 9999: later times have no text of the usual form. */
+const wallMsMax = Date.UTC(10_000, 0) - 1;
+
+/** Milliseconds since 1970, as the command line sends them. */
+export const wallTime = z.int().min(0).max(wallMsMax, "must be before the year 10000");
+
+export interface GivenTime {
+  /** Milliseconds since 1970. */
+  readonly ms: number;
+  /**
+   * The last millisecond that the text stands for. A time in whole seconds includes that second, so
+   * that it leads to a snapshot whose time was printed without the fraction.
+   */
+  readonly lastMs: number;
+  /** false: it was read as this machine's local time. */
+  readonly hasZone: boolean;
+}
+
+const timeForm =
+  /^(\d{4}-\d{2}-\d{2})(?:[ T](\d{2}:\d{2})(?:(:\d{2})(?:[.,](\d{1,9}))?)? ?(Z|UTC|[+-]\d{2}:?\d{2})?)?$/;
+
+/**
+ * Reads RFC 3339, also with a space for the T, and without seconds, time or zone. null: it is no
+ * time of the years 1970 to 9999.
+ */
+export function readTime(text: string): GivenTime | null {
+  const [, date, time = "00:00", seconds = ":00", fraction, zone = ""] = timeForm.exec(text) ?? [];
+  const dayMs = Date.parse(`${date}T00:00Z`);
+  // Date turns the 31st of February into a day in March.
+  if (Number.isNaN(dayMs) || !new Date(dayMs).toISOString().startsWith(date!)) return null;
+  const offset = zone === "UTC" ? "Z" : zone.replace(/(\d{2})(\d{2})$/, "$1:$2");
+  const millis = (fraction ?? "").padEnd(3, "0").slice(0, 3);
+  const ms = Date.parse(`${date}T${time}${seconds}.${millis}${offset}`);
+  if (!wallTime.safeParse(ms).success) return null;
+  return { ms, lastMs: fraction === undefined ? ms + 999 : ms, hasZone: zone !== "" };
+}
+
+/** A field of the HTTP API. It needs a zone, because the bricks' local time means nothing. */
+export const timeField = z
+  .string()
+  .meta({ format: "date-time" })
+  .transform((text, context) => {
+    const time = readTime(text);
+    if (time?.hasZone === true) return time;
+    const message = 'is not a time with its zone, as in "2026-12-24T13:30:00Z"';
+    context.addIssue({ code: "custom", message });
+    return z.NEVER;
+  });

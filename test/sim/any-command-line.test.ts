@@ -1,0 +1,106 @@
+import assert from "node:assert/strict";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { test } from "node:test";
+import { type Command, CommanderError } from "commander";
+import { Prng } from "../../brick/host/prng.ts";
+import { failureOf } from "../../tools/endisk/command-line/failure.ts";
+import { endiskCommands } from "../../tools/endisk/command-tree.ts";
+import { brickOptions } from "../../tools/endisk/commands/brick.ts";
+import { upPlan } from "../../tools/endisk/commands/up-plan.ts";
+import { oddText } from "./testing/odd-text.ts";
+
+/**
+ * No command line ends in a stack trace. Every command gets usual values, of which some are
+ * replaced by odd ones. There is no cluster, so a command ends once it has read its input.
+ * COMMAND_LINES=1000 tries that many for each command.
+ */
+
+const linesEach = Number(process.env.COMMAND_LINES ?? 60);
+const seed = Number(process.env.SEED ?? Math.floor(Math.random() * 2 ** 31));
+
+/** By the placeholder in the help. */
+const usualValues: Readonly<Record<string, readonly string[]>> = {
+  TIME: ["2026-12-25 19:25:20Z", "2026-12-25T19:02:49.000+01:00", "15m"],
+  DURATION: ["2d", "1 h 30 min", "10m"],
+  SIZE: ["1.5GiB"],
+  "NAME:SIZE": ["disk0:1TiB"],
+  "HOST:PORT": ["127.0.0.1:3000", "[::1]:4000", "localhost:5000"],
+  RULE: ["hourly=48,daily=14"],
+  SCORE: ["60c5cc2c"],
+  SHARE: ["5%"],
+  "K+M": ["8+8"],
+  N: ["2"],
+  NUMBER: ["2"],
+  BRICK: ["2"],
+  ROLE: ["look"],
+  SHELL: ["bash", "fish"],
+  INITIATOR: ["iqn.2026-11.example:host"],
+  ADDRESS: ["/nonexistent/backup"],
+  FILE: ["secrets", "junk", "empty", "."],
+  CARD: ["secrets", "junk", "empty", "."],
+};
+
+/** These would run a cluster, so they only read their options. */
+const readersOnly: Readonly<Record<string, (options: never) => unknown>> = {
+  up: upPlan,
+  init: brickOptions,
+  brick: brickOptions,
+};
+
+function runnable(command: Command, words: string[] = []): { words: string[]; command: Command }[] {
+  const under = command.commands.flatMap((child) => runnable(child, [...words, child.name()]));
+  const isRunnable = under.length === 0 || words.join(" ") in readersOnly;
+  return [...(isRunnable ? [{ words, command }] : []), ...under];
+}
+
+function anyArguments(prng: Prng, command: Command): string[] {
+  const value = (placeholder: string) => {
+    const usual = prng.pick(usualValues[placeholder] ?? ["disk0", "iqn.2026-11.example:host"]);
+    // No odd text leads out of the test's folder, or to standard input.
+    return prng.chance(0.3) ? oddText(prng, usual).replace(/^[/.-]+/, "x") : usual;
+  };
+  const options = command.options.flatMap(({ long, flags }) => {
+    const placeholder = /<([^.,>]+)/.exec(flags)?.[1];
+    // A room would open in any folder that can be made.
+    if (long === "--data") return ["--data", command.name() === "open" ? "empty/data" : "nothing"];
+    // That one goes on until it is interrupted.
+    if (long === "--watch" || !prng.chance(0.4)) return [];
+    return [placeholder === undefined ? long! : `${long}=${value(placeholder)}`];
+  });
+  return [...command.registeredArguments.map((one) => value(one.name())), ...options];
+}
+
+test(`any command line is carried out or refused with a reason: SEED=${seed}`, async (t) => {
+  const folder = mkdtempSync(join(tmpdir(), "endisk-lines-"));
+  t.after(() => rmSync(folder, { recursive: true }));
+  process.chdir(folder);
+  Object.assign(process.env, { XDG_STATE_HOME: folder, ENDISK_API: "" });
+  const prng = new Prng(seed);
+  const files = { secrets: "abcdefghijklmnop\n", junk: prng.fill(Buffer.alloc(300)), empty: "" };
+  for (const [name, text] of Object.entries(files)) writeFileSync(name, text, { mode: 0o600 });
+  t.mock.method(process.stderr, "write", () => true);
+  const traces: string[] = [];
+  const exits = new Set<number>();
+  for (const { words, command } of runnable(endiskCommands())) {
+    const name = words.join(" ");
+    // One waits for a line of standard input, and the others print to standard output.
+    if (["repository confirm", "completion", "complete"].includes(name)) continue;
+    for (let count = 0; count < linesEach; count += 1) {
+      const endisk = endiskCommands();
+      const reader = readersOnly[name];
+      const own = endisk.commands.find((one) => one.name() === name);
+      if (reader !== undefined) own!.action((options) => void reader(options as never));
+      const line = [...words, ...anyArguments(prng, command)];
+      await endisk.parseAsync(line, { from: "user" }).catch((error: unknown) => {
+        if (error instanceof CommanderError) return;
+        const { text, exit } = failureOf(error);
+        exits.add(exit);
+        if (/\n\s+at /.test(text)) traces.push(`${JSON.stringify(line)}: ${text}`);
+      });
+    }
+  }
+  assert.deepEqual(traces.slice(0, 3), []);
+  assert.ok(exits.has(2) && exits.has(3), "some lines are refused, and some get as far as asking");
+});

@@ -1,0 +1,55 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { Prng } from "../../../brick/host/prng.ts";
+import { oddText } from "../testing/odd-text.ts";
+import { callFields, inTurn, routeFields, withoutQuorum } from "./every-verb.ts";
+import { beginOperating } from "./operator.ts";
+
+/**
+ * Every verb gets a request that would succeed, but for one odd value. The answer must speak of
+ * that value in the caller's words: no exception, and no name from inside END.
+ * ODD_REQUESTS=100 tries that many for each verb.
+ */
+
+const requestsEach = Number(process.env.ODD_REQUESTS ?? 6);
+const seed = Number(process.env.SEED ?? 1);
+const numbers = [0, -1, 1, 60, 0.5, 65_536, 2 ** 31, 2 ** 53 - 1, 1e300];
+/** Names of the cluster's commands, as "beginSnapshot: ", and the same words twice. */
+const unfit =
+  /(?:^|: )[a-z]+(?:Volume|Snapshots?|Journal|Archive|Brick|Repository)\w*(?::| failed)|(cannot [^:]+): .*\1|undefined|\[object|NaN/;
+
+function withOddValue(prng: Prng, value: unknown): unknown {
+  if (typeof value === "string") return oddText(prng, value);
+  if (typeof value === "number") return prng.pick(numbers);
+  if (typeof value !== "object" || value === null) return !value;
+  const copy = structuredClone(value) as Record<string, unknown>;
+  const fields = Object.keys(copy);
+  const field = fields.length === 0 ? "x" : prng.pick(fields);
+  copy[field] = withOddValue(prng, copy[field]);
+  return copy;
+}
+
+test("an odd value in any request is taken, or refused in plain words", async () => {
+  const { cluster, operator } = await beginOperating(seed, "another brick");
+  const { world } = cluster;
+  const prng = new Prng(seed);
+  const wrong: string[] = [];
+  for (const [verb, fieldsOf] of Object.entries({ ...callFields, ...routeFields })) {
+    if (inTurn.includes(verb) || withoutQuorum.includes(verb)) continue;
+    const usual = await world.complete(fieldsOf(operator));
+    for (let count = 0; count < requestsEach; count += 1) {
+      const fields = withOddValue(prng, usual) as object;
+      const asked = operator.ask(verb, fields).catch((error: Error) => {
+        return { ok: false, fault: { code: "failed", message: error.stack! } } as const;
+      });
+      const reply = await world.complete(asked);
+      if (reply.ok) continue;
+      const { code, message } = reply.fault;
+      if (code === "failed" || code === "unavailable" || unfit.test(message)) {
+        wrong.push(`${verb} ${JSON.stringify(fields).slice(0, 300)}: ${message}`);
+      }
+    }
+  }
+  assert.deepEqual(wrong, []);
+  assert.deepEqual(world.crashes, []);
+});
