@@ -132,6 +132,8 @@ export interface BrickRecord {
   readonly capacityBytes: number;
   /** Updated in steps of 1/64 of the capacity. */
   readonly usedBytes: number;
+  /** The threshold of used space, in percent, that an event has warned of; absent: none. */
+  readonly warnedPercent?: number;
   /** It is nearly full, and gets no new chunks. */
   readonly full: boolean;
   /** A Raft voter; the other bricks are learners. */

@@ -100,7 +100,9 @@ export class MapLog implements StoreParticipant {
   replay(record: Buffer): void {
     const shard = shardOfRecord(record);
     if (shard === null) {
-      this.#host.log("map: a log record cannot be read; every replica may lack what it said");
+      this.#host.log(
+        "map: a log record cannot be read, so all replicas here are restored from other bricks",
+      );
       this.#isUnreadable = true;
     } else replayRecord(this.getOrMake(shard), record);
   }

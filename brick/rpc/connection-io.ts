@@ -5,6 +5,7 @@ import { assert } from "../assert.ts";
 import type { Message } from "../host/host.ts";
 import { giveBack } from "../memory/lent-memory.ts";
 import { type BrickNumber, KiB } from "../sizes.ts";
+import { addressText } from "./address.ts";
 import { adoptSocket, type OnRead } from "./adopt-socket-io.ts";
 import {
   encodeFrameHeader,
@@ -58,6 +59,8 @@ export class Connection {
   encrypted = false;
   lastReceivedMs = performance.now();
   lastSentMs = performance.now();
+  /** Noted at the start, because a socket that has closed no longer knows it. */
+  readonly remoteAddress: string;
   readonly #identity: HandshakeIdentity;
   readonly #events: ConnectionEvents;
   readonly #reader = new FrameReader();
@@ -92,6 +95,10 @@ export class Connection {
       randomBytes(nonceBytes),
       "peer" in end ? end.peer : null,
     );
+    const host = "peer" in end ? end.host : end.accepted.remoteAddress;
+    const port = "peer" in end ? end.port : end.accepted.remotePort;
+    this.remoteAddress =
+      host === undefined ? "a caller that has left" : addressText({ host, port: port! });
     const onread = this.#onread;
     this.#socket =
       "peer" in end
@@ -116,10 +123,6 @@ export class Connection {
   /** Bytes written to the socket that the kernel has not taken yet. */
   get waitingBytes(): number {
     return this.#socket.writableLength;
-  }
-
-  get remoteAddress(): string {
-    return `${this.#socket.remoteAddress ?? "?"}:${this.#socket.remotePort ?? "?"}`;
   }
 
   /** Sends the messages in one write, and releases their memory when it has ended. */

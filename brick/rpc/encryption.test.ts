@@ -250,6 +250,14 @@ test("handshakes that stop half-way end at the deadline, and then bricks get in"
   for (const stranger of strangers) stranger.destroy();
 });
 
+test("a stranger that says nothing is logged with its address", async (t) => {
+  const { accepter, log } = await open(t);
+  const stranger = dial(accepter.address);
+  await until(() => log.some((line) => line.includes("no handshake in time")));
+  stranger.destroy();
+  assert.match(log.join("\n"), /network: refused 127\.0\.0\.1:\d+: no handshake in time/);
+});
+
 test("what waited for a slow brick is encrypted piece by piece", async (t) => {
   const { middle, arrived, send } = await open(t);
   send("first");

@@ -493,6 +493,6 @@ function describe(why: CloseReason): string {
     case "fault":
       return why.fault.code === "tls_record"
         ? "bytes were changed on their way"
-        : `bad bytes: ${why.fault.code}`;
+        : `it sent bytes that no brick sends (${why.fault.code})`;
   }
 }

@@ -6,7 +6,7 @@ import type { BrickNumber } from "../../brick/sizes.ts";
 import { replicasAfterRecovery } from "../planning/view-planner.ts";
 import type { CommandResult } from "../state/command-result.ts";
 import type { Command } from "../state/commands.ts";
-import { chainBricks } from "../state/shard-commands.ts";
+import { chainBricks, liveMembers } from "../state/shard-commands.ts";
 import type { MapControl } from "./map-control.ts";
 
 /** Shards recovered at the same time; the others wait for the next round of planning. */
@@ -91,8 +91,11 @@ export class Recoveries {
     this.#busy.add(shard);
     const { host, wake } = this.#deps;
     this.#recover(shard, view, bricks).then((fault) => {
-      if (fault !== null && this.#logged.get(shard) !== fault) {
-        host.log(`shard ${shard} is unavailable: ${fault}`);
+      // A replica that returns meanwhile ends the recovery, and the shard is served.
+      const state = this.#deps.state();
+      const isServed = liveMembers(state, state.shards[shard]!).length > 0;
+      if (fault !== null && !isServed && this.#logged.get(shard) !== fault) {
+        host.log(`map: shard ${shard} cannot be recovered yet: ${fault}`);
         this.#logged.set(shard, fault);
       }
       if (fault === null) this.#logged.delete(shard);

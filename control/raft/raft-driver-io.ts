@@ -10,7 +10,7 @@ import { defaultRaftTiming, type RaftTiming, raftLimits } from "./raft-limits.ts
 import { decodeRaftMessage, encodeRaftMessage } from "./raft-messages.ts";
 import type { OpenRaft } from "./raft-port.ts";
 import { configurationOf, createRaft, type Raft } from "./raft-state.ts";
-import { RaftStore } from "./raft-store-io.ts";
+import { RaftStore, type StoreReport } from "./raft-store-io.ts";
 import type {
   Configuration,
   Entry,
@@ -119,13 +119,17 @@ export class RaftNode {
         return pauseFor(host.clock, fullRetryMs);
       },
     });
-    if (!opened.ok) throw new RaftStoreLost(`open ${folder}: ${opened.fault.code}`);
+    if (!opened.ok)
+      throw new RaftStoreLost(
+        `both copies of this brick's vote in ${folder} are damaged, so it cannot take part again: replace it by a new brick`,
+      );
     const { store, report } = opened;
     let { loaded } = opened;
-    if (report.torn !== null) host.log(`raft: cut an unfinished write ${show(report.torn)}`);
+    if (report.torn !== null)
+      host.log("raft: the last write to its log is incomplete, as a power cut leaves it");
     const damaged = report.damage.length + report.holes + report.damagedSnapshots.length;
     if (damaged > 0 || report.lostThroughIndex !== null) {
-      host.log(`raft: damaged, healing from peers: ${show(report)}`);
+      host.log(`raft: ${damageText(report)}; the other bricks send what is missing`);
     }
     if (options.bootstrap !== undefined && isNew(loaded)) {
       loaded = bootstrapped(options.bootstrap.voters);
@@ -440,8 +444,13 @@ function bootstrapWork({ hardState, entries }: Loaded): PersistEffect {
   };
 }
 
-function show(value: object): string {
-  return JSON.stringify(value);
+function damageText({ damage, holes, lostThroughIndex, damagedSnapshots }: StoreReport): string {
+  const found = [
+    damage.length + holes > 0 && "its log is damaged",
+    lostThroughIndex !== null && `entries up to number ${lostThroughIndex} may be lost`,
+    damagedSnapshots.length > 0 && "a snapshot of the cluster state is damaged",
+  ];
+  return found.filter((text) => text !== false).join(", and ");
 }
 
 /** Raft behind the port that the control plane uses. */

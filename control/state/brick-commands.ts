@@ -8,6 +8,7 @@ import {
   isReachable,
   replicasOf,
   type ShardRecord,
+  usedShareOf,
 } from "../../brick/cluster/cluster-state.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 import { type Applied, done, refuse } from "./command-result.ts";
@@ -358,6 +359,11 @@ function isLastOf(state: ClusterState, shard: ShardRecord, number: BrickNumber):
   );
 }
 
+/** Used space, in percent, of which events warn. */
+export const spaceThresholds = [80, 90] as const;
+/** A warning ends this far below its threshold, because used space swings under overwrites. */
+const spaceHysteresis = 10;
+
 export function brickSpace(state: ClusterState, command: CommandOf<"brickSpace">): Applied {
   const { number, capacityBytes, usedBytes, full, health } = command;
   const brick = brickOf(state, number);
@@ -368,7 +374,15 @@ export function brickSpace(state: ClusterState, command: CommandOf<"brickSpace">
     brick.full === full &&
     isDeepStrictEqual(brick.health, health);
   if (same) return refuse(state, "no_change", `brick ${number}: the same space is noted already`);
-  return done(withBrick(state, { ...brick, capacityBytes, usedBytes, full, health }));
+  const { warnedPercent: before = 0, ...rest } = brick;
+  const noted = { ...rest, capacityBytes, usedBytes, full, health };
+  const percent = 100 * usedShareOf([noted]);
+  const warnedPercent = spaceThresholds.findLast(
+    (threshold) => percent >= (threshold <= before ? threshold - spaceHysteresis : threshold),
+  );
+  return done(
+    withBrick(state, { ...noted, ...(warnedPercent !== undefined && { warnedPercent }) }),
+  );
 }
 
 export function setVoter(state: ClusterState, command: CommandOf<"setVoter">): Applied {

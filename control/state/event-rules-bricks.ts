@@ -3,18 +3,14 @@ import {
   type BrickRecord,
   type ClusterState,
   isReachable,
-  usedShareOf,
 } from "../../brick/cluster/cluster-state.ts";
 import { durationText } from "../../brick/metrics/duration-text.ts";
 import { sizeText } from "../../brick/metrics/size-text.ts";
-import { noHealth } from "./brick-commands.ts";
+import { noHealth, spaceThresholds } from "./brick-commands.ts";
 import type { Command } from "./commands.ts";
 import { counted } from "./counted-text.ts";
 import type { EventKind } from "./event-kinds.ts";
 import type { EventDraft, Severity } from "./events.ts";
-
-/** Shares of a brick's capacity at which an operator is told, in per cent. */
-export const spaceThresholds = [80, 90] as const;
 
 /** Events about bricks. */
 export function brickEvents(
@@ -127,8 +123,8 @@ function spaceEvents(old: BrickRecord, brick: BrickRecord): EventDraft[] {
   const { number } = brick;
   const events: EventDraft[] = [];
   for (const percent of spaceThresholds) {
-    const was = usedShareOf([old]) * 100 >= percent;
-    const is = usedShareOf([brick]) * 100 >= percent;
+    const was = (old.warnedPercent ?? 0) >= percent;
+    const is = (brick.warnedPercent ?? 0) >= percent;
     if (was === is) continue;
     const text = `brick ${number} is ${is ? `${percent} % full` : `less than ${percent} % full again`}`;
     events.push(onBrick(number, "space_threshold", text, is ? "warning" : "info"));

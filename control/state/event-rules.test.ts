@@ -151,6 +151,9 @@ test("space: thresholds, full, room again", () => {
   assert.deepEqual(said(cluster, space(0.85, false)), [
     "space_threshold/warning: brick 1 is 80 % full",
   ]);
+  for (const share of [0.79, 0.81, 0.72, 0.85]) {
+    assert.deepEqual(said(cluster, space(share, false)), [], "it swings around the threshold");
+  }
   assert.deepEqual(said(cluster, space(0.99, true)), [
     "space_threshold/warning: brick 1 is 90 % full",
     "brick_full/critical: brick 1 is full: new data goes to others",

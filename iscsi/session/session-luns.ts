@@ -132,7 +132,7 @@ function releaseReserve6(
 ): void {
   unit.volume.changeUnit({ type: "nexusLost", nexus: nexus.id }).then((changed) => {
     if (changed.ok) return;
-    portalGroup.log(`iscsi: ${nexus.id.initiatorPort} keeps a reservation: ${changed.fault.code}`);
+    portalGroup.log(`iscsi: the reservation of ${nexus.id.initiatorPort} cannot be released now`);
     if (tried >= nexusLossRetriesMax) return;
     portalGroup.clock.after(nexusLossRetryMs, () => {
       // The initiator port may have logged in again; then the reservation is its own.

@@ -136,7 +136,9 @@ test("every command that a message or a document recommends exists, with its opt
   const wrong = named.flatMap(({ path, words }) => {
     const fault = faultIn(endisk, words.replaceAll(/[[\]]/g, "").split(/\s+/));
     // These are a line of output, and the context of a key.
-    return fault === null || /^(?:ready|chap)\b/.test(words) ? [] : [`${path}: endisk ${words}: ${fault}`];
+    return fault === null || /^(?:ready|chap)\b/.test(words)
+      ? []
+      : [`${path}: endisk ${words}: ${fault}`];
   });
   assert.deepEqual(wrong, []);
 });

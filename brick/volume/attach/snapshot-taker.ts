@@ -149,7 +149,10 @@ export class SnapshotTaker {
         }
       }
       if (host.clock.nowMs() >= deadlineMs) {
-        const message = `cannot take snapshot ${request.name}: ${obstacle}; try again`;
+        // A refusal of the control plane has this beginning already.
+        const why = obstacle.replace(/^cannot take .*?: /, "");
+        const what = request.kind === "moment" ? "a moment" : `snapshot ${request.name}`;
+        const message = `cannot take ${what}: ${why}; try again`;
         return { ok: false, fault: { code: "unavailable", message } };
       }
       await pauseFor(host.clock, againMs);

@@ -49,6 +49,12 @@ export function clusterStatus(node: BrickNode, stats: AllStats): ClusterStatus {
       // The space of spares does not count yet.
       .filter(([number]) => brickOf(state, number)?.spare !== true)
       .reduce((sum, [, one]) => sum + pick(one), 0);
+  // Bricks that do not answer still have their data, and count as they last reported.
+  const absent = (pick: (brick: BrickRecord) => number) =>
+    Object.values(state.bricks)
+      .filter(({ number, spare }) => !spare && !stats.has(number))
+      .filter(({ status }) => status === "up" || status === "down" || status === "draining")
+      .reduce((sum, brick) => sum + pick(brick), 0);
   return {
     clusterId: state.clusterId,
     version: state.version,
@@ -63,8 +69,8 @@ export function clusterStatus(node: BrickNode, stats: AllStats): ClusterStatus {
       .map((volume) => volumeSummary(state, volume, { stats, mapped })),
     deleted: deletedVolumes(node, mapped),
     shards: shardsSummary(state),
-    capacityBytes: total((one) => one.capacityBytes),
-    usedBytes: total((one) => one.usedBytes),
+    capacityBytes: total((one) => one.capacityBytes) + absent((one) => one.capacityBytes),
+    usedBytes: total((one) => one.usedBytes) + absent((one) => one.usedBytes),
     freeBytes: total((one) => one.freeBytes),
     chunkCount: total((one) => one.chunkCount),
     chunkBytes: total((one) => one.chunkBytes),

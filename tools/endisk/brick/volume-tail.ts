@@ -37,7 +37,7 @@ export async function dropTail(
     const fromBytes = Math.max(sizeBytes, endBytes - stepBytesMax);
     const unmapped = await volume.unmap(fromBytes, endBytes - fromBytes);
     if (!unmapped.ok) {
-      const message = `cannot shrink volume ${name} now: the data beyond the new end cannot be removed (${unmapped.fault.code}); try again`;
+      const message = `cannot shrink volume ${name} now: the data beyond the new end cannot all be removed, and some may be gone already; see \`endisk status\`, and try again`;
       return { code: "unavailable", message };
     }
     endBytes = fromBytes;

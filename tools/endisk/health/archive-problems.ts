@@ -56,7 +56,7 @@ function givenUp({ state }: HealthFacts): Finding[] {
       what: `the last backup of volume ${volume.name} to ${repository.name} was given up: ${fault}`,
       sinceMs,
       doing: "older backups are not affected, and a schedule goes on trying",
-      advice: `mend what it says, then \`endisk archive create ${volume.name} --repository ${repository.name}\``,
+      advice: `mend what it says, then \`endisk archive create ${volume.name} --to ${repository.name}\``,
       isCause: [`backup of ${uuid} to ${id}`],
       because: [`loss in ${uuid}`],
     };

@@ -1,7 +1,7 @@
 import type { BrickRecord } from "../../../brick/cluster/cluster-state.ts";
 import { sizeText } from "../../../brick/metrics/size-text.ts";
+import { spaceThresholds } from "../../../control/state/brick-commands.ts";
 import { counted } from "../../../control/state/counted-text.ts";
-import { spaceThresholds } from "../../../control/state/event-rules-bricks.ts";
 import { isMappedKnown, mappedBytes } from "../node/brick-stats.ts";
 import { type Finding, type HealthFacts, notedAt } from "./facts.ts";
 

@@ -1,0 +1,27 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { setImmediate } from "node:timers/promises";
+import { TestCluster } from "../state/testing/test-cluster.ts";
+import { Recoveries } from "./recovery-io.ts";
+
+/** The lines that are logged when the recovery of a shard on brick 1 fails. */
+async function loggedWith(reachable: boolean): Promise<string[]> {
+  const { state: well } = new TestCluster(1);
+  const state = { ...well, bricks: { 1: { ...well.bricks[1]!, reachable } } };
+  const lines: string[] = [];
+  const deps = {
+    host: { log: (line: string) => lines.push(line), clock: { after: () => {} } },
+    map: { planMerge: () => ({ ok: false, reason: "no brick has reported" }) },
+    state: () => state,
+  };
+  new Recoveries(deps as never).begin(0, state.shards[0]!.view, []);
+  await setImmediate();
+  return lines;
+}
+
+test("a recovery that fails is logged, unless a complete replica has returned", async () => {
+  assert.deepEqual(await loggedWith(false), [
+    "map: shard 0 cannot be recovered yet: no brick has reported",
+  ]);
+  assert.deepEqual(await loggedWith(true), []);
+});
