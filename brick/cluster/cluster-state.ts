@@ -62,7 +62,7 @@ export interface ClusterState {
   readonly archivesGivenUp?: readonly GivenUpRecord[];
   /** What is known of lost data; absent: nothing was ever suspected. */
   readonly audit?: AuditRecord;
-  /** Sessions whose volume was deleted under them, the oldest first. */
+  /** Sessions whose volume was deleted or renamed under them, the oldest first. */
   readonly orphans: readonly OrphanedSession[];
   readonly branchNext: number;
   /** Attachments by volume uuid. */
@@ -312,6 +312,8 @@ export function tombstonesSince(
 
 export interface VolumeRecord {
   readonly name: string;
+  /** The name that it had before it was last renamed; absent: it never was. */
+  readonly formerName?: string;
   /** 32 hex digits; the volume's identity towards initiators. */
   readonly uuid: string;
   readonly sizeBytes: number;

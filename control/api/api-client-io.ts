@@ -138,6 +138,9 @@ export class ApiClient {
   ): Promise<AdminReply<VolumeSummary>> {
     return this.#call("VolumeResize", { name, sizeBytes, shrink, force });
   }
+  volumeRename(name: string, to: string, force: boolean): Promise<AdminReply<VolumeSummary>> {
+    return this.#call("VolumeRename", { name, to, force });
+  }
   volumeProtect(name: string, copies: number): Promise<AdminReply<VolumeSummary>> {
     return this.#call("VolumeProtect", { name, copies });
   }

@@ -111,6 +111,7 @@ class EchoBackend implements AdminBackend {
     return { ok: true as const, value: volumeNamed(name, 2 ** 20, copies) };
   }
   volumeHome = this.volumeShow;
+  volumeRename = this.volumeShow;
   async volumeDelete() {
     return { ok: true as const, value: { deleted: null } };
   }

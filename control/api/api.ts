@@ -69,6 +69,8 @@ export interface BrickDetail {
 
 export interface VolumeSummary {
   name: string;
+  /** Its name before it was last renamed; absent: it never was. */
+  formerName?: string;
   uuid: string;
   /** iqn of its iSCSI target. */
   target: string;

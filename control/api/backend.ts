@@ -59,6 +59,11 @@ export interface AdminBackend {
     shrink: boolean,
     force: boolean,
   ): Promise<AdminReply<VolumeSummary>>;
+  /**
+   * Its target gets the new name, too; its WWN stays. `force`: even while initiators use it. A call
+   * that is repeated answers as the first one did.
+   */
+  volumeRename(name: string, to: string, force: boolean): Promise<AdminReply<VolumeSummary>>;
   /** Changes how many bricks keep a copy of its data. It takes effect in the background. */
   volumeProtect(name: string, copies: number): Promise<AdminReply<VolumeSummary>>;
   /** That brick keeps a full copy of the volume from now on; null: none does. */

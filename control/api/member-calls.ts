@@ -71,6 +71,10 @@ export const memberCalls = {
       return backend.volumeResize(name, sizeBytes, shrink, force);
     },
   ),
+  VolumeRename: memberCall(
+    z.object({ name: volumeName, to: volumeName, force: z.boolean() }),
+    (backend, { name, to, force }) => backend.volumeRename(name, to, force),
+  ),
   VolumeProtect: memberCall(named.extend({ copies: z.number() }), (backend, { name, copies }) =>
     backend.volumeProtect(name, copies),
   ),

@@ -45,7 +45,7 @@ export function cloneVolume(state: ClusterState, command: CommandOf<"cloneVolume
   }
   const branch = state.branchNext;
   const { sizeBytes } = past;
-  const { home: _home, ...same } = source!;
+  const { home: _home, formerName: _former, ...same } = source!;
   const clone: VolumeRecord = {
     ...same,
     name,

@@ -179,6 +179,8 @@ function dispatch(state: ClusterState, command: Exclude<Command, { type: "initCl
       return setHome(state, command);
     case "deleteVolume":
       return deletions.deleteVolume(state, command);
+    case "renameVolume":
+      return deletions.renameVolume(state, command);
     case "restoreVolume":
       return deletions.restoreVolume(state, command);
     case "destroyVolume":

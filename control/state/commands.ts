@@ -53,6 +53,7 @@ const replicas = z.array(brickNumber).max(replicasMax);
 const asker = z.object({ brick: brickNumber, boot: counter });
 const uuids = z.array(id128).min(1).max(snapshotVolumesMax).readonly();
 const name = volumeName;
+const sessions = z.array(z.string().max(255)).max(orphansPerVolumeMax);
 
 /** What a brick reports about itself. */
 const brickFacts = {
@@ -241,8 +242,10 @@ const command = z.discriminatedUnion("type", [
     /** How long it can be restored, with its snapshots; 0: it has none, and goes at once. */
     keepMs: counter.max(keepDeletedMsMax),
     /** Initiator ports that use it, and will look for it again. */
-    sessions: z.array(z.string().max(255)).max(orphansPerVolumeMax),
+    sessions,
   }),
+  /** Gives the volume another name, and with it another target. `sessions`: as above. */
+  z.object({ type: z.literal("renameVolume"), uuid: id128, name, sessions }),
   /** The deleted volume is there again, under this name. */
   z.object({ type: z.literal("restoreVolume"), uuid: id128, name }),
   /** Destroys a deleted volume for good: its data become garbage, and its key is retired. */

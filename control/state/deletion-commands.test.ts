@@ -228,6 +228,16 @@ test("a session that lost its volume does not find another one at the same LUN",
   assert.equal(isOrphaned(cluster.state, newSession, "same-lun"), false);
 });
 
+test("a session whose volume was renamed is kept from the next one of the old name", () => {
+  const cluster = withDisk();
+  create(cluster, "next", 101);
+  cluster.ok({ type: "renameVolume", uuid: disk, name: "old", sessions: [port] });
+  cluster.ok({ type: "renameVolume", uuid: uuid(101), name: "disk", sessions: [] });
+  assert.equal(isOrphaned(cluster.state, port, "disk"), true);
+  assert.equal(isOrphaned(cluster.state, port, "disk", false), false, "at the common target");
+  assert.equal(isOrphaned(cluster.state, port, "old"), false);
+});
+
 test("a session gets its own volume back", () => {
   const cluster = withDisk();
   cluster.ok({ type: "deleteVolume", uuid: disk, keepMs: 1000, sessions: [port] });

@@ -71,6 +71,26 @@ function snapshotsInTheWay(state: ClusterState, uuid: string, keepMs: number): s
   return `it has ${counted(wanted.length, "snapshot")}, which would be destroyed with it; delete it without --now first, so that all can still be restored`;
 }
 
+/**
+ * To hosts that know the old target, this is a deletion. Everything else finds the volume by its
+ * uuid and stays as it is: WWN, access, reservations, snapshots, schedules, journal and backups.
+ */
+export function renameVolume(state: ClusterState, command: CommandOf<"renameVolume">): Applied {
+  const { uuid, name, sessions } = command;
+  const volume = volumeByUuid(state, uuid);
+  if (volume === undefined) {
+    return refuse(state, "unknown", `cannot rename volume ${uuid}: there is none, or no more`);
+  }
+  if (volume.name === name) return refuse(state, "no_change", `volume ${name} has that name`);
+  const taken = takenName(state, name);
+  if (taken !== null) {
+    return refuse(state, "taken", `cannot rename volume ${volume.name} to ${name}: ${taken}`);
+  }
+  const { [volume.name]: _old, ...volumes } = state.volumes;
+  const renamed = withVolume({ ...state, volumes }, { ...volume, name, formerName: volume.name });
+  return done(withOrphans(renamed, volume, sessions));
+}
+
 export function restoreVolume(state: ClusterState, command: CommandOf<"restoreVolume">): Applied {
   const { uuid, name } = command;
   const { [uuid]: record, ...deleted } = state.deleted;
@@ -190,16 +210,22 @@ export function withoutStaleOrphans(state: ClusterState, toMs: number): ClusterS
 }
 
 /**
- * Whether the initiator port would take this volume for a deleted one that it used: the volume has
- * the name, or this initiator's LUN, that the deleted one had.
+ * Whether the initiator port would take this volume for one that it used and lost: the volume has
+ * the name, or this initiator's LUN, that the other one had. `isByName` is false at the common
+ * target, where initiators see no names.
  */
-export function isOrphaned(state: ClusterState, initiatorPort: string, name: string): boolean {
+export function isOrphaned(
+  state: ClusterState,
+  initiatorPort: string,
+  name: string,
+  isByName = true,
+): boolean {
   const volume = volumeNamed(state, name);
   const lun = volume?.access[initiatorNameOf(initiatorPort)]?.lun ?? null;
   return state.orphans.some(
     (session) =>
       session.initiatorPort === initiatorPort &&
       session.uuid !== volume?.uuid &&
-      (session.volume === name || (lun !== null && session.lun === lun)),
+      ((isByName && session.volume === name) || (lun !== null && session.lun === lun)),
   );
 }

@@ -44,6 +44,7 @@ export const eventKinds = {
   service: ["shards_unavailable", "shards_available"],
   volumes: [
     "volume_created",
+    "volume_renamed",
     "volume_resized",
     "volume_protected",
     "copies_made",

@@ -93,13 +93,13 @@ function volumeEvents(before: ClusterState, after: ClusterState, command: Comman
   if (before.volumes === after.volumes) return [];
   const events: EventDraft[] = [];
   for (const volume of Object.values(after.volumes)) {
-    const old = volumeNamed(before, volume.name);
-    if (old === volume) continue;
+    if (volumeNamed(before, volume.name) === volume) continue;
+    const old = volumeByUuid(before, volume.uuid);
     if (before.deleted[volume.uuid] !== undefined) {
       const { name } = before.deleted[volume.uuid]!;
       const as = name === volume.name ? "" : ` as ${volume.name}`;
       events.push(onVolume(volume, "volume_restored", `deleted volume ${name} is restored${as}`));
-    } else if (old === undefined || old.uuid !== volume.uuid) {
+    } else if (old === undefined) {
       const size = `${exactSizeText(volume.sizeBytes)} in ${volume.copies} copies`;
       const from = command.type === "cloneVolume" && volumeByUuid(after, command.from.uuid);
       const how = from
@@ -148,6 +148,9 @@ const destroyedBecause = {
 function changedVolume(old: VolumeRecord, volume: VolumeRecord): EventDraft[] {
   const { name } = volume;
   const events: EventDraft[] = [];
+  if (old.name !== name) {
+    events.push(onVolume(volume, "volume_renamed", `volume ${old.name} is renamed to ${name}`));
+  }
   if (old.sizeBytes !== volume.sizeBytes) {
     const text = `volume ${name} resized from ${exactSizeText(old.sizeBytes)} to ${exactSizeText(volume.sizeBytes)}`;
     events.push(onVolume(volume, "volume_resized", text));

@@ -20,10 +20,10 @@ export interface Authority {
   /** How a login must authenticate. `targetName` is null for a discovery session. */
   proof(initiatorName: string, targetName: string | null): Proof;
   /**
-   * Whether the initiator port still looks for another volume of that name, which was deleted while
-   * it used it. The new volume is not for that port.
+   * Whether the initiator port still looks for another volume of that name, which was deleted or
+   * renamed while it used it. The new volume is not for that port at this target.
    */
-  isOrphaned(initiatorPort: string, volumeName: string): boolean;
+  isOrphaned(initiatorPort: string, volumeName: string, targetName: string): boolean;
   /**
    * The portal that serves instead while this one drains, or null. A wildcard address stands for
    * this machine, as in `VolumeDirectory.portals`.

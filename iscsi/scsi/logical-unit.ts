@@ -17,7 +17,7 @@ import { softThreshold } from "./space-threshold.ts";
 export interface LogicalUnit {
   readonly volume: Volume;
   /** iSCSI name of the target whose LUN 0 this is. */
-  readonly targetName: string;
+  targetName: string;
   /** Relative target port identifier and portal group: the brick's number. */
   readonly portalGroupTag: number;
   readonly nexuses: Set<Nexus>;

@@ -32,7 +32,7 @@ export function volumesOf(portalGroup: PortalGroup, identity: LoginIdentity): Ma
   const port = initiatorPortOf(identity);
   const luns = [...view.luns].sort(([a], [b]) => a - b).slice(0, lunsPerSessionMax);
   for (const [lun, name] of luns) {
-    if (portalGroup.authority.isOrphaned(port, name)) continue;
+    if (portalGroup.authority.isOrphaned(port, name, identity.targetName)) continue;
     const volume = portalGroup.directory.open(name);
     if (volume !== undefined) volumes.set(lun, volume);
   }
@@ -46,7 +46,9 @@ export function isOrphanOf(
   { luns }: TargetView,
 ): boolean {
   const port = initiatorPortOf(identity);
-  return [...luns.values()].some((name) => portalGroup.authority.isOrphaned(port, name));
+  return [...luns.values()].some((name) =>
+    portalGroup.authority.isOrphaned(port, name, identity.targetName),
+  );
 }
 
 export function attachLuns(session: Session, volumes: ReadonlyMap<number, Volume>): void {
@@ -70,7 +72,11 @@ function attach(session: Session, volume: Volume): AttachedUnit {
 function openUnit(portalGroup: PortalGroup, volume: Volume): LogicalUnit {
   const { uuid, name } = volume.info;
   const known = portalGroup.units.get(uuid);
-  if (known !== undefined) return known.unit;
+  if (known !== undefined) {
+    // The volume may have been renamed while sessions of the common target kept its unit.
+    known.unit.targetName = targetNameOf(name);
+    return known.unit;
+  }
   const { tag: portalGroupTag } = portalGroup;
   const unit = makeLogicalUnit({ volume, targetName: targetNameOf(name), portalGroupTag });
   const watch = volume.watchUnit((record) => applyRecord(portalGroup, unit, record));

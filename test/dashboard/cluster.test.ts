@@ -91,6 +91,16 @@ test("a snapshot is taken, and a copy of the volume opened as it was", async () 
   assert.match(await cluster.endisk("volume", "list"), /projects-copy/);
 });
 
+test("a volume is renamed, and its page follows", async () => {
+  await page.goto(at(1, "/volumes/projects-copy"));
+  await button("More for projects-copy").click();
+  await button("Rename").click();
+  await page.getByLabel("New name").fill("trial");
+  await page.getByRole("dialog").getByRole("button", { name: "Rename" }).click();
+  await page.getByRole("heading", { name: "trial", exact: true }).waitFor();
+  assert.match(await cluster.endisk("volume", "list"), /iqn\S+:trial/);
+});
+
 test("a volume is backed up to a folder, and restored from there", async () => {
   const folder = join(cluster.folder, "backups");
   mkdirSync(folder);

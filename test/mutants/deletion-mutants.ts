@@ -70,7 +70,7 @@ export const deletionMutants: readonly Mutant[] = [
     {
       name: "an initiator that lost its volume logs in to the next one",
       file: "iscsi/session/session-luns.ts",
-      text: "    if (portalGroup.authority.isOrphaned(port, name)) continue;\n",
+      text: "    if (portalGroup.authority.isOrphaned(port, name, identity.targetName)) continue;\n",
       instead: "",
       scenario: "an initiator port that lost its volume does not get into its successor",
     },

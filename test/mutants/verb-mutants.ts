@@ -37,6 +37,24 @@ export const verbMutants: readonly Mutant[] = [
       scenario: "a host whose brick has died has time to log in elsewhere, and keeps its volume",
     },
   ]),
+  ...inFile("control/state/deletion-commands.test.ts", [
+    {
+      name: "the host of a renamed volume logs in to the next one of the old name",
+      file: "control/state/deletion-commands.ts",
+      text: "  return done(withOrphans(renamed, volume, sessions));",
+      instead: "  return done(withOrphans(renamed, volume, sessions.slice(0, 0)));",
+      scenario: "a session whose volume was renamed is kept from the next one of the old name",
+    },
+  ]),
+  ...inFile("control/api/api.test.ts", [
+    {
+      name: "a change without an answer is sent to the next brick",
+      file: "control/api/api-client-io.ts",
+      text: "if (!isSent || !call.isChange) return String(error);",
+      instead: 'if (!isSent || call.path !== "") return String(error);',
+      scenario: "a change goes to the next brick only if the first has certainly done nothing",
+    },
+  ]),
   ...inFile("test/sim/jobs.test.ts", [
     {
       name: "a brick is removed before its copies are elsewhere",

@@ -116,3 +116,29 @@ test("a destroyed volume cannot be restored, and none is destroyed by mistake", 
   await endisk(0, "volume", "delete", "db", "--now");
   await endisk(4, "volume", "undelete", "db");
 });
+
+test("a renamed volume keeps its WWN and its LUN; its host never writes to a successor", async () => {
+  const made = JSON.parse(await endisk(0, "volume", "create", "app", "--size", "64MiB", "--json"));
+  await endisk(0, "volume", "create", "app-new", "--size", "64MiB");
+  await endisk(0, "initiator", "add", host, "--no-auth");
+  await endisk(0, "volume", "allow", "app", host);
+  await endisk(0, "volume", "allow", "app-new", host, "--lun", "0");
+  const session = await login(1, "app");
+  // The same initiator port uses the other volume at the common target.
+  const { commonTarget } = await cluster.status();
+  const common = await login(2, commonTarget.split(":")[1]!);
+  assert.equal((await command(session, written)).status, 0);
+  assert.match(await endisk(5, "volume", "rename", "app", "app-old"), /it is used by iqn.*:host/);
+
+  const renaming = ["volume", "rename", "app", "app-old", "--force", "--json"];
+  const renamed = JSON.parse(await endisk(0, ...renaming));
+  assert.deepEqual([renamed.wwn, renamed.target], [made.wwn, targetOf("app-old")]);
+  await endisk(0, "volume", "rename", "app-new", "app", "--force");
+  assert.equal((await command(session, written)).sense, "5/25/00");
+  session.destroy();
+  await assert.rejects(login(1, "app"), /status 0x0204/, "the host looks for the old volume");
+  assert.equal((await command(common, null)).status, 0, "a LUN of the common target stays");
+  await common.logout();
+  assert.ok((await contentOf("app-old")).equals(written));
+  assert.ok((await contentOf("app")).equals(Buffer.alloc(blockBytes)));
+});

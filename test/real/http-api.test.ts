@@ -89,6 +89,8 @@ const calls: readonly (readonly [
   ["GET /v1/volumes/{name}", { name: "a" }],
   ["GET /v1/volumes/{name}/history", { name: "a" }],
   ["POST /v1/volumes/{name}/resize", { name: "a", sizeBytes: 2 ** 31 }],
+  ["POST /v1/volumes/{name}/rename", { name: "a", to: "renamed" }],
+  ["POST /v1/volumes/{name}/rename", { name: "renamed", to: "a" }],
   ["POST /v1/volumes/{name}/protect", { name: "a", copies: 3 }],
   ["POST /v1/volumes/{name}/home", { name: "a", brick: 2 }],
   ["POST /v1/volumes/{name}/home", { name: "a", brick: 9 }, 404],

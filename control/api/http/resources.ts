@@ -130,6 +130,7 @@ export type Overview = z.infer<typeof overview>;
 export const volume = z
   .object({
     name: z.string(),
+    formerName: about(z.string().optional(), "its name before it was last renamed"),
     uuid: z.string(),
     target: about(z.string(), "iSCSI name of its target"),
     wwn: about(z.string(), "worldwide name: Linux has the disk at /dev/disk/by-id/wwn-…"),

@@ -113,6 +113,17 @@ export const volumeRoutes = [
   }),
   route({
     method: "POST",
+    path: "/v1/volumes/{name}/rename",
+    summary: "Give a volume and its iSCSI target another name; its WWN and all else stay",
+    role: "change",
+    commands: ["volume rename"],
+    input: z.object({ name, to: name.meta({ description: "the new name" }), force }),
+    reply: volume,
+    act: async (context, asked) =>
+      shown(context, await context.backend.volumeRename(asked.name, asked.to, asked.force)),
+  }),
+  route({
+    method: "POST",
     path: "/v1/volumes/{name}/protect",
     summary: "Change how many bricks keep a copy of a volume's data",
     role: "change",

@@ -161,6 +161,9 @@ const examples: Examples = {
   deleteVolume: [
     { type: "deleteVolume", uuid: uuid(51), keepMs: 1000, sessions: [nexus.initiatorPort] },
   ],
+  renameVolume: [
+    { type: "renameVolume", uuid: uuid(51), name: "disk3", sessions: [nexus.initiatorPort] },
+  ],
   restoreVolume: [{ type: "restoreVolume", uuid: uuid(51), name: "disk2" }],
   destroyVolume: [{ type: "destroyVolume", uuid: uuid(51), why: "asked" }],
   createRepository: [

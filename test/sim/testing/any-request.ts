@@ -22,6 +22,7 @@ const examples: { readonly [Method in MemberCallName]: Readonly<Record<string, u
   VolumeList: {},
   VolumeShow: { name: "disk1" },
   VolumeResize: { name: "disk1", sizeBytes: 2 ** 27, shrink: true, force: true },
+  VolumeRename: { name: "copy", to: "renamed", force: false },
   VolumeProtect: { name: "disk1", copies: 3 },
   VolumeHome: { name: "disk1", brick: 1 },
   VolumeDelete: { name: "disk1", force: false, now: false },

@@ -37,6 +37,7 @@ const newVolume: Fields = async (has) => ({
   encrypt: true,
 });
 const shrink = ofVolume({ sizeBytes: sizeBytes / 2, shrink: true, force: false });
+const rename: Fields = async (has) => ({ name: await has.volume(), to: has.name(), force: false });
 const home: Fields = async (has) => ({ name: await has.volume(), brick: has.absent });
 const destroy: Fields = async (has) => ({ name: await has.volume(true), force: false, now: true });
 const newSnapshot: Fields = async (has) => {
@@ -64,6 +65,7 @@ export const callFields: Readonly<Record<Exclude<MemberCallName, "ForceQuorum">,
   VolumeList: none,
   VolumeShow: ofVolume(),
   VolumeResize: shrink,
+  VolumeRename: rename,
   VolumeProtect: ofVolume({ copies: 1 }),
   VolumeHome: home,
   VolumeDelete: destroy,
@@ -123,6 +125,7 @@ export const routeFields: Readonly<Record<string, Fields>> = {
   "GET /v1/volumes/{name}": ofVolume(),
   "GET /v1/volumes/{name}/history": ofVolume(),
   "POST /v1/volumes/{name}/resize": shrink,
+  "POST /v1/volumes/{name}/rename": rename,
   "POST /v1/volumes/{name}/protect": ofVolume({ copies: 1 }),
   "POST /v1/volumes/{name}/home": home,
   "POST /v1/volumes/{name}/delete": ofVolume(),

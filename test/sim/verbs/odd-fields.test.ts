@@ -35,7 +35,7 @@ test("an odd value in any request is taken, or refused in plain words", async ()
   const prng = new Prng(seed);
   const wrong: string[] = [];
   for (const [verb, fieldsOf] of Object.entries({ ...callFields, ...routeFields })) {
-    if (inTurn.includes(verb) || withoutQuorum.includes(verb)) continue;
+    if (inTurn.includes(verb) || withoutQuorum.some((one) => one === verb)) continue;
     const usual = await world.complete(fieldsOf(operator));
     for (let count = 0; count < requestsEach; count += 1) {
       const fields = withOddValue(prng, usual) as object;

@@ -24,6 +24,7 @@ const changes = [
   "volume journal",
   "repository forget",
   "volume home --off",
+  "volume rename",
 ];
 /** Commands with a test of their own below. */
 const tender = [

@@ -174,6 +174,19 @@ const volumes: readonly Verb[] = [
     },
   },
   {
+    name: "volume rename",
+    prepare: (scene) => scene.order((api) => api.volumeCreate("before", extraBytes, 2, false)),
+    ask: (_scene, api) => api.volumeRename("before", "after", false),
+    effect: (scene) => {
+      const [before, after] = ["before", "after"].map((name) =>
+        offered(scene, name, scene.state.volumes[name]?.sizeBytes ?? 0),
+      );
+      if (before === "whole" && after === "absent") return "absent";
+      if (before === "absent" && after === "whole") return "whole";
+      return { half: `the two names are ${JSON.stringify([before, after])}` };
+    },
+  },
+  {
     name: "volume protect",
     ask: (_scene, api) => api.volumeProtect(volumeName, 3),
     effect: ({ state, cluster }) => {

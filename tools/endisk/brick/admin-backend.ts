@@ -29,7 +29,7 @@ import type { Command, CommandOf } from "../../../control/state/commands.ts";
 import type { BrickNode } from "../node/brick-node.ts";
 import { askAllStats, askStats, mappedBytes } from "../node/brick-stats.ts";
 import { forceQuorum } from "../node/force-quorum.ts";
-import { noQuorum, refusalOf, refused } from "./admin-faults.ts";
+import { faultReply, noQuorum, refusalOf, refused } from "./admin-faults.ts";
 import { ArchiveAdmin } from "./archive-admin.ts";
 import { lossRefusal } from "./brick-removal.ts";
 import {
@@ -44,6 +44,7 @@ import {
 import { SnapshotAdmin } from "./snapshot-admin.ts";
 import { type Deletion, deleteVolume, restoreVolume } from "./volume-deletion.ts";
 import { dropTail } from "./volume-tail.ts";
+import { checkUse } from "./volume-use.ts";
 
 /** Carries out administration calls; every brick can do so for the whole cluster. */
 export class NodeBackend implements AdminBackend {
@@ -208,6 +209,23 @@ export class NodeBackend implements AdminBackend {
       if (fault !== null) return { ok: false, fault };
     }
     return this.#onVolume(name, { type: "resizeVolume", name, sizeBytes, shrink });
+  }
+
+  async volumeRename(name: string, to: string, force: boolean): Promise<AdminReply<VolumeSummary>> {
+    const node = this.#node;
+    if (!(await node.control.refresh())) return noQuorum(node);
+    const volume = volumeCalled(node.control.state(), name);
+    const other = volumeNamed(node.control.state(), to);
+    const isDone = volume === undefined ? other?.formerName === name : volume === other;
+    if (isDone) return this.volumeShow(to);
+    if (volume === undefined) return faultReply("not_found", `there is no volume ${name}`);
+    if (other !== undefined) {
+      return faultReply("exists", `cannot rename volume ${name}: there is a volume ${to} already`);
+    }
+    const use = await checkUse(node, "rename", volume, force);
+    if (!use.ok) return use;
+    const { uuid } = volume;
+    return this.#onVolume(to, { type: "renameVolume", uuid, name: to, sessions: use.value });
   }
 
   async volumeProtect(name: string, copies: number) {

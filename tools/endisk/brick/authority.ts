@@ -123,8 +123,9 @@ export class ClusterAuthority implements Authority {
     return volumes.length === 0 && login.loopback ? noProof : vainProof;
   }
 
-  isOrphaned(initiatorPort: string, volumeName: string): boolean {
-    return isOrphaned(this.#parts.state(), initiatorPort, volumeName);
+  isOrphaned(initiatorPort: string, volumeName: string, targetName: string): boolean {
+    const isByName = targetName === targetNameOf(volumeName);
+    return isOrphaned(this.#parts.state(), initiatorPort, volumeName, isByName);
   }
 
   redirect(): { address: string } | null {

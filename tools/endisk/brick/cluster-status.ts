@@ -148,7 +148,7 @@ export function volumeSummary(
   volume: VolumeRecord,
   { stats, mapped }: { stats: AllStats; mapped: ReadonlyMap<number, number> },
 ): VolumeSummary {
-  const { name, uuid, sizeBytes, copies } = volume;
+  const { name, formerName, uuid, sizeBytes, copies } = volume;
   const usedBytes = mapped.get(volume.branch) ?? 0;
   const roomBytes = writableBytes(
     [...stats.values()].map((brick) => brick.freeBytes),
@@ -156,6 +156,7 @@ export function volumeSummary(
   );
   return {
     name,
+    ...(formerName !== undefined && { formerName }),
     uuid,
     target: targetNameOf(name),
     wwn: `0x${naaIdentifier(uuid).toString("hex")}`,

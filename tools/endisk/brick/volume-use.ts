@@ -29,7 +29,7 @@ const namedMax = 5;
  */
 export async function checkUse(
   node: BrickNode,
-  action: "delete" | "shrink" | "roll back",
+  action: "delete" | "shrink" | "roll back" | "rename",
   { uuid, name }: Pick<VolumeRecord, "uuid" | "name">,
   force: boolean,
 ): Promise<AdminReply<string[]>> {

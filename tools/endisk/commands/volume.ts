@@ -91,10 +91,36 @@ export function addVolume(endisk: Command): void {
     .option("--wait", "show the progress, and end once all data have their copies")
     .action(protect);
 
+  addRename(volume);
   addVolumeHome(volume);
   addVolumePast(volume);
   addDeletion(volume);
   addAccess(volume);
+}
+
+const renameHelp = `
+The volume's iSCSI target gets the new name, so hosts must log in to that one. Its WWN, access,
+snapshots, schedules and backups stay as they are.`;
+
+function addRename(volume: Command): void {
+  withClusterOptions(
+    volume
+      .command("rename <NAME> <NEW>")
+      .description("Give a volume that is not in use another name"),
+  )
+    .option("--force", "rename it even while initiators use it; those at its own target lose it")
+    .addHelpText("after", renameHelp)
+    .action(async (given: string, asked: string, options: AdminOptions & { force?: boolean }) => {
+      const name = parseOption("NAME", given, volumeName);
+      const to = parseOption("NEW", asked, volumeName);
+      const force = options.force === true;
+      const value = await ask(options, (client) => client.volumeRename(name, to, force));
+      print(
+        options,
+        value,
+        () => `${volumesText([value])}\n\nhosts find it at ${value.target} now`,
+      );
+    });
 }
 
 type ProtectOptions = AdminOptions & { copies?: string; wait?: boolean };

@@ -36,6 +36,13 @@ export async function provideVolumes(client: VolumeClient, wanted: Wanted): Prom
       continue;
     }
     if (isDefault && !(isNewCluster && volumes.length === 0)) continue;
+    // Hosts that still look for the old name would find an empty disk there.
+    const renamed = volumes.find(({ formerName }) => formerName === name);
+    if (renamed !== undefined) {
+      const create = `\`endisk volume create ${name}\` makes a new one`;
+      say(`volume ${name} is not created: it was renamed to ${renamed.name}; ${create}`);
+      continue;
+    }
     if (deleted.some((volume) => volume.name === name)) {
       const restore = `\`endisk volume undelete ${name}\` restores the deleted one`;
       say(`volume ${name} is not created: ${restore}, \`endisk volume create ${name}\` a new one`);

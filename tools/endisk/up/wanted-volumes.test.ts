@@ -42,6 +42,12 @@ test("an existing volume grows to the requested size and keeps what cannot chang
   assert.deepEqual(await linesOf({ ...there, encrypted: true }, encrypt), []);
 });
 
+test("a volume that was renamed is not made again under its old name", async () => {
+  assert.deepEqual(await linesOf({ name: "db", formerName: "disk0" }, { sizeBytes: GiB }), [
+    "volume disk0 is not created: it was renamed to db; `endisk volume create disk0` makes a new one",
+  ]);
+});
+
 test("an existing default volume may have any size", async () => {
   const there = { sizeBytes: 2 * GiB };
   assert.deepEqual(await linesOf(there, { sizeBytes: 3 * GiB, isDefault: true }), []);

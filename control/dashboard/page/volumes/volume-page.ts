@@ -15,6 +15,7 @@ import { DeleteVolume } from "./delete-volume.ts";
 import { HomeVolume, homeWords } from "./home-volume.ts";
 import { ProtectVolume } from "./protect-volume.ts";
 import { protectionOf } from "./protection.ts";
+import { RenameVolume } from "./rename-volume.ts";
 import { ResizeVolume } from "./resize-volume.ts";
 import { useVolume } from "./use-volume.ts";
 import { VolumeHosts } from "./volume-hosts.ts";
@@ -22,7 +23,7 @@ import { VolumeTraffic } from "./volume-traffic.ts";
 
 export function VolumePage({ name }: { name: string }) {
   const { live, mayChange } = usePage();
-  const [asked, ask] = useState<"resize" | "protect" | "home" | "delete" | null>(null);
+  const [asked, ask] = useState<"rename" | "resize" | "protect" | "home" | "delete" | null>(null);
   const found = useVolume(name);
   useTitle(name);
   const crumb = html`<a class="crumb" href="/volumes">${icon("left")}Volumes</a>`;
@@ -33,6 +34,7 @@ export function VolumePage({ name }: { name: string }) {
   const { volume } = found;
   const close = () => ask(null);
   const items = [
+    { text: "Rename", act: () => ask("rename") },
     { text: "Change size", act: () => ask("resize") },
     { text: "Change protection", act: () => ask("protect") },
     { text: "Keep a full copy", act: () => ask("home") },
@@ -52,6 +54,7 @@ export function VolumePage({ name }: { name: string }) {
       ${about(volume, live.overview.failuresMax)}
       <${VolumeHosts} volume=${volume} />
     <//>
+    ${asked === "rename" && html`<${RenameVolume} volume=${volume} onClose=${close} />`}
     ${asked === "resize" && html`<${ResizeVolume} volume=${volume} onClose=${close} />`}
     ${asked === "protect" && html`<${ProtectVolume} volume=${volume} onClose=${close} />`}
     ${asked === "home" && html`<${HomeVolume} volume=${volume} onClose=${close} />`}

@@ -1,0 +1,71 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { MiB } from "../../../brick/sizes.ts";
+import type { EventSummary, VolumeSummary } from "../../../control/api/api.ts";
+import type { ArchiveSummary, BackupSummary } from "../../../control/api/archive-api.ts";
+import type { FromPast, PastSummary } from "../../../control/api/snapshot-api.ts";
+import { beginOperating } from "./operator.ts";
+
+test("all that a volume has follows it to its new name, and nothing to the old one", async () => {
+  const { cluster, operator } = await beginOperating(1, "another brick");
+  const { world } = cluster;
+  const order = <Value>(verb: string, fields: object) =>
+    world.complete(operator.order<Value>(verb, fields));
+  const { name, initiator } = await world.complete(operator.access());
+  const repository = await world.complete(operator.repository());
+  const [volumes, keep] = [[name], { daily: 7 }];
+  await order("SnapshotCreate", { id: operator.id(), name: "before", volumes });
+  await order("SnapshotSchedule", { volumes, keep });
+  await order("VolumeJournal", { name, rule: { windowMs: 3_600_000, everyMs: 10_000 } });
+  await order("ArchiveSchedule", { volumes, repository, rule: { everyMs: 86_400_000, keep } });
+  await world.runUntil(() => cluster.anyNode()!.control.state().archived.length === 1);
+  const before = await order<VolumeSummary>("VolumeShow", { name });
+
+  const rename = { name, to: "db", force: false };
+  const after = await order<VolumeSummary>("VolumeRename", rename);
+  assert.deepEqual([after.uuid, after.wwn], [before.uuid, before.wwn]);
+  assert.deepEqual(
+    [after.target, after.access],
+    ["iqn.2026-11.endisk:db", [{ initiator, lun: -1 }]],
+  );
+  assert.deepEqual(await order("VolumeRename", rename), after, "it can be repeated");
+  const { events } = await order<{ events: EventSummary[] }>("Events", { since: 0 });
+  const told = events.filter(({ subject }) => subject === "volume db");
+  assert.deepEqual(
+    told.filter(({ kind }) => kind.startsWith("volume_")).map(({ text }) => text),
+    [`volume ${name} is renamed to db`],
+  );
+
+  await order("VolumeCreate", { name, sizeBytes: MiB, copies: 2, encrypt: false });
+  const again = await world.complete(operator.ask("VolumeRename", rename));
+  assert.equal(again.ok || again.fault.code, "exists", "now another volume has the old name");
+  const none = { snapshots: [], schedules: [], journals: [] };
+  assert.deepEqual(await order("SnapshotList", { volume: name }), none);
+  const past = await order<PastSummary>("SnapshotList", { volume: "db" });
+  assert.deepEqual([past.schedules[0]!.volumes, past.journals[0]!.volume], [["db"], "db"]);
+  const { backups } = await order<{ backups: BackupSummary[] }>("Backups", {});
+  assert.deepEqual(
+    backups.map(({ volume, lastGoodMs }) => [volume, lastGoodMs > 0]),
+    [["db", true]],
+  );
+  const { archives } = await order<{ archives: ArchiveSummary[] }>("ArchiveList", {
+    repository,
+    volume: "db",
+  });
+  assert.deepEqual(
+    archives.map(({ volume }) => volume),
+    [name],
+  );
+  const from = { snapshot: "before", atMs: 0 };
+  const clone = await order<FromPast>("VolumeClone", {
+    source: "db",
+    name: "copy",
+    from,
+    readOnly: false,
+  });
+  assert.equal(clone.volume.formerName, undefined);
+  for (const volume of ["db", "copy"]) {
+    const read = await world.complete(cluster.volumeAt(operator.absent, volume)!.read(0, 512));
+    assert.deepEqual(read.ok && Buffer.concat(read.buffers), Buffer.alloc(512, name));
+  }
+});
