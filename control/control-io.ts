@@ -8,7 +8,12 @@ import { messageType } from "../brick/rpc/message-types.ts";
 import type { BrickNumber } from "../brick/sizes.ts";
 import { Leadership } from "./leader-io.ts";
 import { Expulsion } from "./membership/expulsion-io.ts";
-import { decodeKeepalive, encodeAnswer, type KeepaliveAnswer } from "./membership/keepalive.ts";
+import {
+  decodeKeepalive,
+  encodeAnswer,
+  type Keepalive,
+  type KeepaliveAnswer,
+} from "./membership/keepalive.ts";
 import { KeepaliveSender } from "./membership/keepalive-io.ts";
 import { isLeaseValid, noLease, reachVersion, takeGrant } from "./membership/lease.ts";
 import type { MapControl } from "./membership/map-control.ts";
@@ -52,7 +57,7 @@ interface ControlOptions {
   readonly map: MapControl;
   /** The feature levels that this brick knows; absent: those of its build. */
   readonly levels?: FeatureLevels;
-  space(): { capacityBytes: number; usedBytes: number; full: boolean };
+  space(): Pick<Keepalive, "capacityBytes" | "usedBytes" | "full" | "pressure">;
   /** See `garbage` of Keepalive. */
   garbage?(): GarbageReport | undefined;
   /** This brick's view of its own health. */
@@ -474,7 +479,7 @@ export class Control {
 
   #composeKeepalive() {
     const { superblock, cut, map, space } = this.#options;
-    const { usedBytes, full } = space();
+    const { usedBytes, full, pressure } = space();
     const { oldest, newest } = this.#levels;
     const garbage = this.#options.garbage?.();
     const changed = this.#options.changedVolumes?.() ?? [];
@@ -483,6 +488,7 @@ export class Control {
       ...this.#brickFacts(),
       usedBytes,
       full,
+      ...(pressure !== undefined && { pressure }),
       cut,
       discarded: this.#discarded,
       levels: { oldest, newest },

@@ -1,7 +1,11 @@
 import type { ClusterState } from "../brick/cluster/cluster-state.ts";
 import type { Host } from "../brick/host/host.ts";
 import type { SnapshotRequest, SnapshotTaken } from "../brick/volume/attach/snapshot-taker.ts";
-import { archiveSnapshotsDue, archivesDue } from "./planning/archive-planner.ts";
+import {
+  archiveSnapshotsDue,
+  archiveSnapshotsGivenUp,
+  archivesDue,
+} from "./planning/archive-planner.ts";
 import { isTrimDue, journalsShortened, momentsDue } from "./planning/journal-planner.ts";
 import { snapshotsDue, snapshotsExpired } from "./planning/schedule-planner.ts";
 import { archiveFaultMax } from "./state/archive-schema.ts";
@@ -77,6 +81,8 @@ export class SnapshotKeeper {
     this.#followJournals(state);
     const shortened = journalsShortened(state, timeMs());
     if (shortened !== null) decide(shortened);
+    const givenUp = archiveSnapshotsGivenUp(state).slice(0, snapshotIdsMax);
+    if (givenUp.length > 0) decide({ type: "deleteSnapshots", ids: givenUp, why: "space" });
     this.#trimJournals(state);
     const nowMs = host.clock.nowMs();
     if (nowMs - this.#tidiedMs < tidyEveryMs) return;

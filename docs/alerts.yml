@@ -161,7 +161,7 @@ groups:
           severity: critical
           problem: space_exhausted
         annotations:
-          summary: "the cluster is full: writes are refused"
+          summary: "the cluster is full: writes of new data are refused"
           action: "add a brick, or delete or trim data that you do not need"
       - alert: EndiskBrickFull
         expr: endisk_full == 1

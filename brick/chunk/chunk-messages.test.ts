@@ -20,7 +20,7 @@ import {
   getStatus,
   putStatus,
 } from "./chunk-messages.ts";
-import { chunkKey } from "./key.ts";
+import { chunkKey, putPurposes } from "./key.ts";
 
 const keyOf = (seed: number) => chunkKey(Buffer.from([seed]));
 const keys = [keyOf(1), keyOf(2), keyOf(3)];
@@ -32,7 +32,13 @@ test("a put and its reply come back as they were sent", () => {
     encodeChunkPut(keyOf(1), origin, [bytes.subarray(0, 9), bytes.subarray(9)], 2 ** 32 - 1),
   );
   const facts = { key: keyOf(1), origin, lengthBytes: bytes.length, gcEpoch: 2 ** 32 - 1 };
-  assert.deepEqual(decodeChunkPut([body]), { ...facts, data: [bytes] });
+  assert.deepEqual(decodeChunkPut([body]), { ...facts, purpose: "new", data: [bytes] });
+  for (const purpose of putPurposes) {
+    assert.equal(
+      decodeChunkPut(encodeChunkPut(keyOf(1), origin, bytes, 1, purpose))?.purpose,
+      purpose,
+    );
+  }
   for (const status of Object.values(putStatus)) {
     assert.equal(decodeChunkPutReply(Buffer.concat(encodeChunkPutReply(status))), status);
   }

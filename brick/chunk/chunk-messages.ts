@@ -3,16 +3,23 @@ import { PartsCursor } from "../memory/parts.ts";
 import { pooledZeros } from "../memory/pooled-zeros.ts";
 import { readUint64, writeUint64 } from "../memory/uint64.ts";
 import { MiB } from "../sizes.ts";
-import type { ChunkOrigin } from "./key.ts";
-import { chunkBytesMax, chunkBytesMin, chunkKeyBytes } from "./key.ts";
+import {
+  type ChunkOrigin,
+  chunkBytesMax,
+  chunkBytesMin,
+  chunkKeyBytes,
+  type PutPurpose,
+  putPurposes,
+} from "./key.ts";
 
 /**
  * Bodies of the chunk service's messages, version 1, big-endian. Decoding returns null for a body
  * that does not match this description exactly.
  *
  * chunkPut request:  version[1] = 1, zero[3], length[4], key[32], origin: branch[8], grain[8],
- *                    sequence[8], first sector[2]; zero[2], garbage-collection epoch in which the
- *                    write began[4]; then the chunk's bytes
+ *                    sequence[8], first sector[2]; purpose[1] (0 new, 1 overwrite, 2 upkeep),
+ *                    zero[1], garbage-collection epoch in which the write began[4]; then the
+ *                    chunk's bytes
  * chunkPut reply:    version[1] = 1, status[1], zero[2]
  * chunkGet request:  version[1] = 1, key count[1], zero[2]; then 32 bytes a key
  * chunkGet reply:    version[1] = 1, key count[1], zero[2]; for each key, in the order asked:
@@ -46,6 +53,7 @@ export interface ChunkPut {
   origin: ChunkOrigin;
   data: readonly Buffer[];
   lengthBytes: number;
+  purpose: PutPurpose;
   gcEpoch: number;
 }
 
@@ -55,6 +63,7 @@ export function encodeChunkPut(
   origin: ChunkOrigin,
   bytes: Buffer | readonly Buffer[],
   gcEpoch: number,
+  purpose: PutPurpose = "new",
 ): Buffer[] {
   assert(key.length === chunkKeyBytes);
   const parts = Buffer.isBuffer(bytes) ? [bytes] : bytes;
@@ -67,7 +76,8 @@ export function encodeChunkPut(
   at = writeUint64(header, origin.branch, at);
   at = writeUint64(header, origin.grain, at);
   at = writeUint64(header, origin.sequence, at);
-  at = header.writeUInt16BE(origin.firstSector, at) + 2;
+  at = header.writeUInt16BE(origin.firstSector, at);
+  at = header.writeUInt8(putPurposes.indexOf(purpose), at) + 1;
   at = header.writeUInt32BE(gcEpoch, at);
   assert(at === putHeaderBytes);
   return [header, ...parts];
@@ -81,7 +91,8 @@ export function decodeChunkPut(parts: readonly Buffer[]): ChunkPut | null {
   if (lengthBytes < chunkBytesMin || lengthBytes > chunkBytesMax) return null;
   const cursor = new PartsCursor(parts, putHeaderBytes);
   const data = cursor.take(lengthBytes);
-  if (data === null || !cursor.isAtEnd) return null;
+  const purpose = putPurposes[body[66]!];
+  if (data === null || !cursor.isAtEnd || purpose === undefined) return null;
   return {
     key: body.subarray(8, 40),
     origin: {
@@ -92,6 +103,7 @@ export function decodeChunkPut(parts: readonly Buffer[]): ChunkPut | null {
     },
     data,
     lengthBytes,
+    purpose,
     gcEpoch: body.readUInt32BE(68),
   };
 }

@@ -34,3 +34,10 @@ export interface ChunkOrigin {
   firstSector: number;
   sequence: number;
 }
+
+/**
+ * Why a chunk is stored, which decides how much of a brick's reserve it may use. An `overwrite`
+ * replaces data of the same size. `upkeep` frees more than it takes, or replaces a damaged copy.
+ */
+export const putPurposes = ["new", "overwrite", "upkeep"] as const;
+export type PutPurpose = (typeof putPurposes)[number];

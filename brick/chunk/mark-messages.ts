@@ -2,26 +2,41 @@ import { assert } from "../assert.ts";
 import { chunkKeyBytes } from "./key.ts";
 
 /**
- * A shard marks the chunks that it refers to. Version 1, big-endian: version[1] = 1, zero[1], key
+ * A shard marks the chunks that it refers to. Version 1, big-endian: version[1] = 1, source[1], key
  * count[2] (1 to 1024), garbage-collection epoch[4]; then 32 bytes a key. The receiver protects
- * those that it has, as if they had been stored in that epoch, and replies like chunkHas.
+ * those that it has, as if they had been stored in that epoch, and replies with one bit a key.
  */
 const version = 1;
 const headerBytes = 8;
 export const markKeysMax = 1024;
 
-export function encodeChunkMark(gcEpoch: number, keys: readonly Buffer[]): Buffer[] {
+/**
+ * What names the chunks, by its number in the format: `present` records of the map, one mark for
+ * each grain; a `copy`, which is about to name them once more; or something `other`.
+ */
+const markSources = ["other", "present", "copy"] as const;
+export type MarkSource = (typeof markSources)[number];
+
+export interface ChunkMarks {
+  readonly gcEpoch: number;
+  readonly source: MarkSource;
+  readonly keys: readonly Buffer[];
+}
+
+export function encodeChunkMark({ gcEpoch, source, keys }: ChunkMarks): Buffer[] {
   assert(keys.length >= 1 && keys.length <= markKeysMax);
   const header = Buffer.alloc(headerBytes);
   header[0] = version;
+  header[1] = markSources.indexOf(source);
   header.writeUInt16BE(keys.length, 2);
   header.writeUInt32BE(gcEpoch, 4);
   return [header, ...keys];
 }
 
 /** null if the body does not match this description exactly. The keys are slices. */
-export function decodeChunkMark(body: Buffer): { gcEpoch: number; keys: Buffer[] } | null {
-  if (body.length < headerBytes || body[0] !== version || body[1] !== 0) return null;
+export function decodeChunkMark(body: Buffer): ChunkMarks | null {
+  const source = markSources[body[1] ?? -1];
+  if (body.length < headerBytes || body[0] !== version || source === undefined) return null;
   const count = body.readUInt16BE(2);
   if (count === 0 || count > markKeysMax) return null;
   if (body.length !== headerBytes + count * chunkKeyBytes) return null;
@@ -29,5 +44,5 @@ export function decodeChunkMark(body: Buffer): { gcEpoch: number; keys: Buffer[]
   for (let at = headerBytes; at < body.length; at += chunkKeyBytes) {
     keys.push(body.subarray(at, at + chunkKeyBytes));
   }
-  return { gcEpoch: body.readUInt32BE(4), keys };
+  return { gcEpoch: body.readUInt32BE(4), source, keys };
 }

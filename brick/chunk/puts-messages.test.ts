@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { messageBodyBytesMax } from "../rpc/frame.ts";
 import { putStatus } from "./chunk-messages.ts";
-import { chunkBytesMax, chunkKey } from "./key.ts";
+import { chunkBytesMax, chunkKey, putPurposes } from "./key.ts";
 import {
   type ChunkToPut,
   decodeChunkPuts,
@@ -20,6 +20,7 @@ function chunkToPut(seed: number, lengthBytes: number): ChunkToPut {
     origin: { branch: 2 ** 40 + seed, grain: seed, firstSector: 127, sequence: 2 ** 50 },
     data: [bytes.subarray(0, cut), bytes.subarray(cut)],
     lengthBytes,
+    purpose: putPurposes[(seed + 2) % 3]!,
   };
 }
 
@@ -29,8 +30,8 @@ test("several puts come back as they were sent, and as many as one message holds
       return chunkToPut(at, at % 2 === 0 ? chunkBytesMax : 512);
     });
     const body = Buffer.concat(encodeChunkPuts(sent, 2 ** 32 - 1));
-    const received = sent.map(({ key, origin, data, lengthBytes }) => {
-      return { key, origin, data: [Buffer.concat(data)], lengthBytes, gcEpoch: 2 ** 32 - 1 };
+    const received = sent.map(({ data, ...same }) => {
+      return { ...same, data: [Buffer.concat(data)], gcEpoch: 2 ** 32 - 1 };
     });
     assert.deepEqual(decodeChunkPuts([body]), received);
     // A message to oneself arrives in parts, and its data is not copied.
@@ -51,7 +52,7 @@ test("the bytes of two puts are laid out as docs/formats.md says", () => {
   const head = [
     "01 02 0000 00000007",
     `${key(1, 512)}0000010000000001 0000000000000001 0004000000000000 007f 0000 00000200`,
-    `${key(2, 1024)}0000010000000002 0000000000000002 0004000000000000 007f 0000 00000400`,
+    `${key(2, 1024)}0000010000000002 0000000000000002 0004000000000000 007f 0100 00000400`,
   ];
   const expected = Buffer.from(head.join("").replaceAll(" ", ""), "hex");
   assert.deepEqual(body.subarray(0, expected.length), expected);
@@ -71,7 +72,8 @@ test("malformed messages are refused", () => {
   assert.equal(decodeChunkPuts([body.subarray(0, body.length - 1)]), null);
   assert.equal(decodeChunkPuts([Buffer.concat([body, Buffer.alloc(1)])]), null);
   assert.equal(decodeChunkPuts([Buffer.alloc(0)]), null);
-  // Version; count of 0, one too few, too many; lengths too small, too large, beyond the body.
+  // Version; count of 0, one too few, too many; lengths too small, too large, beyond the body;
+  // an unknown purpose.
   for (const [at, value] of [
     [0, 2],
     [1, 0],
@@ -80,6 +82,7 @@ test("malformed messages are refused", () => {
     [70, 1],
     [69, 1],
     [70, 3],
+    [66, 3],
   ] as const) {
     assert.equal(decodeChunkPuts([changed(at, value)]), null, `byte ${at} = ${value}`);
   }

@@ -4,15 +4,15 @@ import { pooledZeros } from "../memory/pooled-zeros.ts";
 import { readUint64, writeUint64 } from "../memory/uint64.ts";
 import { MiB } from "../sizes.ts";
 import { type ChunkPut, type PutStatus, putStatus } from "./chunk-messages.ts";
-import { chunkBytesMax, chunkBytesMin, chunkKeyBytes } from "./key.ts";
+import { chunkBytesMax, chunkBytesMin, chunkKeyBytes, putPurposes } from "./key.ts";
 
 /**
  * Several chunks for one brick in one message, version 1, big-endian.
  *
  * chunkPuts request: version[1] = 1, chunk count[1], zero[2], garbage-collection epoch in which the
  *                    newest of the writes began[4]; for each chunk: key[32], origin: branch[8],
- *                    grain[8], sequence[8], first sector[2]; zero[2], length[4]; then the chunks'
- *                    bytes in the same order
+ *                    grain[8], sequence[8], first sector[2]; purpose[1], zero[1], length[4]; then
+ *                    the chunks' bytes in the same order
  * chunkPuts reply:   version[1] = 1, chunk count[1], zero[2]; for each chunk: status[1]
  */
 
@@ -34,13 +34,14 @@ export function encodeChunkPuts(chunks: readonly ChunkToPut[], gcEpoch: number):
   header[1] = chunks.length;
   let at = header.writeUInt32BE(gcEpoch, 4);
   const parts: Buffer[] = [header];
-  for (const { key, origin, data, lengthBytes } of chunks) {
+  for (const { key, origin, data, lengthBytes, purpose } of chunks) {
     assert(key.length === chunkKeyBytes);
     at += key.copy(header, at);
     at = writeUint64(header, origin.branch, at);
     at = writeUint64(header, origin.grain, at);
     at = writeUint64(header, origin.sequence, at);
-    at = header.writeUInt16BE(origin.firstSector, at) + 2;
+    at = header.writeUInt16BE(origin.firstSector, at);
+    at = header.writeUInt8(putPurposes.indexOf(purpose), at) + 1;
     at = header.writeUInt32BE(lengthBytes, at);
     for (const part of data) parts.push(part);
   }
@@ -62,7 +63,8 @@ export function decodeChunkPuts(parts: readonly Buffer[]): ChunkPut[] | null {
     const lengthBytes = body.readUInt32BE(at + 60);
     if (lengthBytes < chunkBytesMin || lengthBytes > chunkBytesMax) return null;
     const data = cursor.take(lengthBytes);
-    if (data === null) return null;
+    const purpose = putPurposes[body[at + 58]!];
+    if (data === null || purpose === undefined) return null;
     puts.push({
       key: body.subarray(at, at + chunkKeyBytes),
       origin: {
@@ -73,6 +75,7 @@ export function decodeChunkPuts(parts: readonly Buffer[]): ChunkPut[] | null {
       },
       data,
       lengthBytes,
+      purpose,
       gcEpoch,
     });
   }

@@ -54,7 +54,7 @@ interface BranchReaders {
 }
 
 /** What a state says of a branch that is written. */
-type WrittenBranch = Pick<VolumeRecord, "generation" | "origins" | "restore">;
+type WrittenBranch = Pick<VolumeRecord, "uuid" | "generation" | "origins" | "restore">;
 
 type ReadersByBranch = ReadonlyMap<number, BranchReaders>;
 
@@ -181,6 +181,12 @@ export class Branches {
     return new Set(found.filter(([, readers]) => isPast(readers)).map(([branch]) => branch));
   }
 
+  /** The uuid of the volume that writes the branch; undefined: none does. */
+  writerOf(state: ClusterState, branch: number): string | undefined {
+    this.#follow(state);
+    return this.#written.get(branch)?.uuid;
+  }
+
   /** The newest generation of the branch that the state knows; 0: no volume writes it. */
   generationOf(state: ClusterState, branch: number): number {
     this.#follow(state);
@@ -218,7 +224,7 @@ export class Branches {
 function writtenBranches(volume: VolumeRecord): [number, WrittenBranch][] {
   const { branch, restore } = volume;
   if (restore === undefined) return [[branch, volume]];
-  const archived = { generation: archivedGeneration, origins: [] };
+  const archived = { uuid: volume.uuid, generation: archivedGeneration, origins: [] };
   return [
     [branch, volume],
     [restore.branch, archived],

@@ -8,6 +8,7 @@ import type {
   GivenUpRecord,
   RepositoryRecord,
 } from "./archives.ts";
+import type { ChapRecord, InitiatorRecord } from "./initiator-records.ts";
 import type { KeepRule } from "./keep-rule.ts";
 import type { AuditRecord } from "./loss-records.ts";
 import type { OrphanedSession } from "./orphans.ts";
@@ -131,12 +132,14 @@ export interface BrickRecord {
   /** The failure domain; "": the brick is a domain of its own. */
   readonly domain: string;
   readonly capacityBytes: number;
-  /** Updated in steps of 1/64 of the capacity. */
+  /** Data that can be read, without garbage. Updated in steps of 1/64 of the capacity. */
   readonly usedBytes: number;
   /** The threshold of used space, in percent, that an event has warned of; absent: none. */
   readonly warnedPercent?: number;
-  /** It is nearly full, and gets no new chunks. */
+  /** It takes no new data, only overwrites. */
   readonly full: boolean;
+  /** Absent until its first report. */
+  readonly pressure?: SpacePressure;
   /** A Raft voter; the other bricks are learners. */
   readonly voter: boolean;
   /** It holds no data until it takes the place of a lost brick. */
@@ -166,6 +169,26 @@ export interface BrickRecord {
   readonly unwitnessed: boolean;
 }
 
+/** What a brick reports about its garbage and how short of space it is. Sizes are in bytes. */
+export interface SpacePressure {
+  /** The part of the capacity that new data cannot use. */
+  readonly reserveBytes: number;
+  /** All its chunks with their headers, garbage included. */
+  readonly storedBytes: number;
+  /** Overwritten or unmapped in its map replicas, and not swept yet. */
+  readonly releasedBytes: number;
+  /** Overwritten parts of chunks, in all copies, as counted in the shards that it leads. */
+  readonly hiddenBytes: number;
+  /** It may have to hold chunks back at any moment. */
+  readonly short: boolean;
+  /** It has held chunks back in the last seconds. */
+  readonly throttled: boolean;
+  /** It is full, but garbage collection may be about to change that. */
+  readonly reclaiming: boolean;
+  /** It is full, and so is its file system. */
+  readonly outOfSpace: boolean;
+}
+
 /** Never, while initiators are quiet, or always. The bandwidth is the same. */
 export const rebalanceModes = ["off", "idle", "on"] as const;
 export type RebalanceMode = (typeof rebalanceModes)[number];
@@ -182,36 +205,6 @@ export interface BrickHealth {
   /** It gets too little processor time (metrics/loop-delay.ts). */
   readonly isStarved: boolean;
 }
-
-/** An initiator and what it must prove (RFC 7143 §12.1.3, CHAP). */
-export interface InitiatorRecord {
-  /** iSCSI name, lower case. */
-  readonly name: string;
-  /** null: it is known by its name alone. */
-  readonly chap: ChapRecord | null;
-}
-
-export interface ChapRecord {
-  /** CHAP_N that the initiator sends: an iSCSI name in any case, other names byte for byte. */
-  readonly user: string;
-  readonly secret: SealedSecret;
-  /** The weakest algorithm that is accepted. */
-  readonly weakest: ChapAlgorithm;
-  /** What the target proves in return, when the initiator asks for it. */
-  readonly mutual: { readonly user: string; readonly secret: SealedSecret } | null;
-}
-
-/** A secret, encrypted for the state (control/api/secret-seal.ts). */
-export interface SealedSecret {
-  /** Encrypted with a key of the cluster secret; hex digits. */
-  readonly sealed: string;
-  /** 32 hex digits that are equal for equal secrets, so that reuse can be refused. */
-  readonly fingerprint: string;
-}
-
-/** Weakest first. */
-export const chapAlgorithms = ["md5", "sha1", "sha256", "sha3-256"] as const;
-export type ChapAlgorithm = (typeof chapAlgorithms)[number];
 
 /** The progress of garbage collection (docs/garbage.md). */
 export interface GcRecord {

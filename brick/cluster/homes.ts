@@ -1,6 +1,7 @@
 import type { BrickNumber } from "../sizes.ts";
 import { brickOf, type ClusterState, shardsOfFamily, type VolumeRecord } from "./cluster-state.ts";
 import { domainCount } from "./failure-domain.ts";
+import { isOutOfSpace } from "./full-bricks.ts";
 import { isLasting, takesNew } from "./placement.ts";
 
 /**
@@ -62,9 +63,9 @@ export function homesOfShard(state: ClusterState, shard: number): BrickNumber[] 
   });
 }
 
-/** The same without full bricks, which hold no replicas while others have room. */
+/** The same without bricks that are out of space, which hold no replicas while others can. */
 export function homesWithRoom(state: ClusterState, shard: number): BrickNumber[] {
-  return homesOfShard(state, shard).filter((number) => !brickOf(state, number)!.full);
+  return homesOfShard(state, shard).filter((number) => !isOutOfSpace(brickOf(state, number)));
 }
 
 /**

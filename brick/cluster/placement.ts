@@ -1,19 +1,22 @@
 import { assert } from "../assert.ts";
 import type { BrickNumber } from "../sizes.ts";
 import { type BrickRecord, brickOf, type ClusterState, usedShareOf } from "./cluster-state.ts";
-import { distinctDomainsFirst, failureDomain } from "./failure-domain.ts";
+import { distinctDomainsFirst, failureDomain, spreadOverDomains } from "./failure-domain.ts";
 import { fillWeights } from "./fill-weights.ts";
+import { freeBytesOf } from "./space-pressure.ts";
 
 /**
  * A brick is crowded when its used share is above `least`, and above the cluster's by `above`.
- * `least` is there because up to a third of the capacity may be garbage that the next sweep frees.
+ * Below `least` the difference does no harm.
  */
 export interface Crowd {
   readonly least: number;
   readonly above: number;
+  /** If this share of the cluster's free share is less than `above`, it counts instead. */
+  readonly aboveFree?: number;
 }
 /** The limits for a brick that takes a copy of everything that its gateway writes. */
-const crowdedGateway: Crowd = { least: 1 / 2, above: 1 / 8 };
+const crowdedGateway: Crowd = { least: 1 / 2, above: 1 / 8, aboveFree: 1 / 8 };
 
 /** Assumed where the volume of a chunk is not known. */
 const copiesUsual = 2;
@@ -89,7 +92,7 @@ export function repairPlacement(
   first: BrickNumber | null = null,
 ): Placement {
   return remembered(state, `repair ${copies} ${first}`, () =>
-    placementOf(state, { copies, eligible: takesNew, roomOf: freeBytes, first }),
+    placementOf(state, { copies, eligible: takesNew, roomOf: freeBytesOf, first }),
   );
 }
 
@@ -116,7 +119,7 @@ export function writePlacement(
     placementOf(state, {
       copies,
       eligible: (brick) => takesNew(brick) || (isDraining(brick) && canTake(brick)),
-      roomOf: freeBytes,
+      roomOf: freeBytesOf,
       comesLast: isDraining,
       first,
     }),
@@ -142,6 +145,36 @@ export function localCopyPlacement(
   });
 }
 
+/** Where a chunk may go that can use the reserve: to full bricks as well, after all others. */
+export function reservePlacement(state: ClusterState, copies: number): Placement {
+  return remembered(state, `reserve ${copies}`, () =>
+    placementOf(state, {
+      copies,
+      eligible: ({ status, reachable, spare }) => status === "up" && reachable && !spare,
+      roomOf: freeBytesOf,
+      comesLast: ({ full }) => full,
+    }),
+  );
+}
+
+/**
+ * The order for a chunk that replaces data on `holders`. After the `pinned` bricks come those with
+ * space, so that full ones get some back, and of equal ones the holders.
+ */
+export function replacingOrder(
+  state: ClusterState,
+  order: readonly BrickNumber[],
+  holders: readonly BrickNumber[],
+  pinned: readonly BrickNumber[],
+): BrickNumber[] {
+  const rankOf = (brick: BrickNumber) =>
+    (brickOf(state, brick)!.full ? 2 : 0) + (holders.includes(brick) ? 0 : 1);
+  const first = order.filter((brick) => pinned.includes(brick));
+  const others = order.filter((brick) => !pinned.includes(brick));
+  others.sort((a, b) => rankOf(a) - rankOf(b));
+  return [...first, ...spreadOverDomains(state, first, others)];
+}
+
 /** Where chunks belong in the long run: by capacity alone, however full the bricks are. */
 export function lastingPlacement(state: ClusterState, copies: number): Placement {
   return remembered(state, `lasting ${copies}`, () =>
@@ -162,9 +195,12 @@ export function clusterUsedShare(state: ClusterState): number {
 export function isCrowded(
   brick: BrickRecord,
   clusterShare: number,
-  { least, above }: Crowd,
+  { least, above, aboveFree = 1 }: Crowd,
 ): boolean {
-  return brick.full || usedShareOf([brick]) > Math.max(least, clusterShare + above);
+  // The fuller the cluster, the less room is left for differences.
+  const marginShare = Math.min(above, (1 - clusterShare) * aboveFree);
+  const isAbove = usedShareOf([brick]) > Math.max(least, clusterShare + marginShare);
+  return isAbove || brick.pressure?.outOfSpace === true;
 }
 
 /**
@@ -184,10 +220,6 @@ export function mayHoldChunks(brick: BrickRecord): boolean {
 
 function capacityBytes(brick: BrickRecord): number {
   return brick.capacityBytes;
-}
-
-function freeBytes(brick: BrickRecord): number {
-  return Math.max(0, brick.capacityBytes - brick.usedBytes);
 }
 
 /** By rule, for each table of bricks. States are never changed in place, so these stay valid. */

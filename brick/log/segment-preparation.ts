@@ -208,7 +208,7 @@ export class SegmentPreparation {
   /** On a full disk the log can still use segments that have space from an earlier use. */
   #takePrepared(): void {
     const table = this.table;
-    while (table.leftCount > table.ready.length) {
+    while (this.#mayTakeMore()) {
       if (table.preparedAheadBytes() >= this.#wantedAheadBytes()) return;
       const segment = table.takePrepared();
       if (segment === null) return;
@@ -248,7 +248,7 @@ export class SegmentPreparation {
 
   /** The segment that needs space next, or null. */
   #segmentToPrepare(): Segment | null {
-    const { current, ready, leftCount, segmentBytes } = this.table;
+    const { current, ready, segmentBytes } = this.table;
     const [next] = ready;
     // After a full disk several segments may be incomplete. The log needs the first ones first.
     if (next !== undefined && this.#endsSoon(current)) return current;
@@ -258,11 +258,16 @@ export class SegmentPreparation {
     if (current.preparedBytes < segmentBytes) return current;
     const incomplete = ready.find(isIncomplete);
     if (incomplete !== undefined) return incomplete;
-    if (leftCount <= ready.length) return null;
+    if (!this.#mayTakeMore()) return null;
     const segment = this.table.takeFree();
     this.#files.setUncached(segment.number, true);
     ready.push(segment);
     return isIncomplete(segment) ? segment : null;
+  }
+
+  /** Beyond the capacity only one segment is prepared at a time (space-claims.ts). */
+  #mayTakeMore(): boolean {
+    return this.table.ready.length < Math.max(1, this.table.leftCount);
   }
 
   /** Whether the prepared space ends before the file does, so that a batch may not fit. */

@@ -17,6 +17,7 @@ export class SegmentTable {
   #numberNext = 1;
   #usedCount = 0;
   #closedBytes = 0;
+  #preparedFreeBytes = 0;
 
   constructor(segmentBytes: number, capacityBytes: number) {
     this.segmentBytes = segmentBytes;
@@ -29,7 +30,7 @@ export class SegmentTable {
     return this.#current;
   }
 
-  /** Segments that may still be taken into use, including the reserved ones. */
+  /** Segments that may still be taken into use within the capacity; negative beyond it. */
   get leftCount(): number {
     return this.countMax - this.#usedCount;
   }
@@ -42,6 +43,11 @@ export class SegmentTable {
   preparedAheadBytes(): number {
     const inCurrent = this.current.preparedBytes - this.current.writtenBytes;
     return this.ready.reduce((sum, segment) => sum + segment.preparedBytes, inCurrent);
+  }
+
+  /** Space in free segments that is prepared from an earlier use. */
+  get preparedFreeBytes(): number {
+    return this.#preparedFreeBytes;
   }
 
   /** Adds a segment that exists on disk. */
@@ -58,7 +64,7 @@ export class SegmentTable {
       if (segment.state === "closed") {
         this.#usedCount += 1;
         this.#closedBytes += this.segmentBytes;
-      } else this.#free.push(segment);
+      } else this.#addFree(segment);
     }
     this.#sortFree();
     this.#current = current ?? this.takePrepared() ?? this.takeFree();
@@ -71,6 +77,7 @@ export class SegmentTable {
     const at = this.#free.findLastIndex(({ preparedBytes, wipe }) => preparedBytes > 0 && !wipe);
     if (at < 0) return null;
     const segment = this.#free.splice(at, 1)[0]!;
+    this.#preparedFreeBytes -= segment.preparedBytes;
     segment.state = "ready";
     return segment;
   }
@@ -84,6 +91,7 @@ export class SegmentTable {
     }
     segment.state = "ready";
     if (segment.wipe) segment.preparedBytes = 0;
+    this.#preparedFreeBytes -= segment.preparedBytes;
     return segment;
   }
 
@@ -102,7 +110,7 @@ export class SegmentTable {
     return closed;
   }
 
-  /** Counts bytes of indexed chunks, unless the segment was recycled since. */
+  /** Counts the records of indexed chunks, unless the segment was recycled since. */
   addLive(number: number, epoch: number, bytes: number): void {
     const segment = this.byNumber.get(number);
     if (segment === undefined || segment.epoch !== epoch) return;
@@ -131,8 +139,13 @@ export class SegmentTable {
     segment.state = "free";
     this.#usedCount -= 1;
     this.#closedBytes -= this.segmentBytes;
-    this.#free.push(segment);
+    this.#addFree(segment);
     this.#sortFree();
+  }
+
+  #addFree(segment: Segment): void {
+    this.#free.push(segment);
+    if (!segment.wipe) this.#preparedFreeBytes += segment.preparedBytes;
   }
 
   #sortFree(): void {

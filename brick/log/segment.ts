@@ -18,7 +18,7 @@ export interface Segment {
   flushedBytes: number;
   /** Log position of the last batch; 0 before the first. */
   lastPosition: number;
-  /** Bytes of indexed chunks. */
+  /** Bytes of indexed chunks and of their record headers. */
   liveBytes: number;
   /** The file must be emptied before use. */
   wipe: boolean;

@@ -11,7 +11,13 @@ import type { Segment } from "./segment.ts";
 import type { SegmentFiles } from "./segment-files.ts";
 import { SegmentPreparation } from "./segment-preparation.ts";
 import { SegmentTable } from "./segment-table.ts";
-import { type Claim, findPlace, fitsCurrent, ordinaryFreeBytes } from "./space-claims.ts";
+import {
+  type Claim,
+  claimableBytes,
+  findPlace,
+  fitsCurrent,
+  unwrittenBytes,
+} from "./space-claims.ts";
 
 export const segmentBytesDefault = 64 * MiB;
 export const segmentBytesMin = 16 * 1024;
@@ -70,9 +76,14 @@ export class Segments {
     return this.#isWaitingForSpace;
   }
 
-  /** Bytes that ordinary records may still use. */
-  freeBytes(): number {
-    return ordinaryFreeBytes(this.#preparation);
+  /** Bytes that records with this claim may still take; negative if others have taken more. */
+  claimableBytes(claim: Claim): number {
+    return claimableBytes(this.#preparation, claim);
+  }
+
+  /** The size of the log when all of it is used: less than the capacity on a full disk. */
+  sizeBytes(): number {
+    return this.table.usedBytes() + unwrittenBytes(this.#preparation);
   }
 
   /** Starts the log in `current`, or in another segment if null. */

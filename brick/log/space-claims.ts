@@ -3,18 +3,22 @@ import type { Segment } from "./segment.ts";
 import type { SegmentTable } from "./segment-table.ts";
 
 /**
- * How far a record may use up the log's last space. Each kind leaves some for the next:
+ * A full log must still take the records that make space again. So each record has a claim, which
+ * says how much of the last free space it may use.
  *
- * - `ordinary` records, such as chunks, leave a segment for the segment cleaner, without which a
- *   full brick would never have space again;
- * - `cleaning` leaves a segment for records that must be logged;
- * - `reserve` records must be logged for the brick to remain manageable. They leave a little for
- * - `control` records, small ones without which a shard could not get a new leader.
+ * - `ordinary` records, such as chunks, leave two segments of the brick's capacity free.
+ * - `cleaning` records are the segment cleaner's copies.
+ * - `reserve` records are map entries, which trim and delete.
+ * - `control` records are small ones without which a shard could not get a new leader.
+ *
+ * Only ordinary records are ever refused because of the capacity. The others normally fit into the
+ * two segments, and take a further one if they do not: the cleaner soon frees what they took. In a
+ * full file system that is not possible, and each claim leaves some space for the next.
  */
 export type Claim = "ordinary" | "cleaning" | "reserve" | "control";
 
-/** Logs with fewer segments reserve none for the segment cleaner. */
-const cleaningSegmentsMin = 16;
+/** Logs with fewer segments keep only one free. */
+const twoKeptSegmentsMin = 16;
 /**
  * With a full disk, the part of the prepared space that only reserve records may use. It lasts for
  * a second or two of full load, until all bricks know that this one is full, and then for long.
@@ -40,49 +44,48 @@ export type Place = "current" | "next" | "later" | "never";
 /** Where a batch of `bytes` (whole pages) can go. */
 export function findPlace(space: LogSpace, bytes: number, claim: Claim): Place {
   const { table, isDiskFull } = space;
-  const keptCount = keptSegments(table, claim);
-  if (table.leftCount < keptCount) return "never";
-  if (fitsCurrent(space, bytes, claim)) return "current";
+  if (!mayTake(space, bytes, claim)) return "never";
   const { preparedBytes, writtenBytes } = table.current;
-  const isKept = isKeptFrom(space, bytes, claim);
-  // Only the zeros that are being written are in the way.
-  if (writtenBytes + bytes <= preparedBytes && !isKept) return "later";
+  if (writtenBytes + bytes <= space.writableBytes(table.current)) return "current";
   const endBytes = isDiskFull ? preparedBytes : table.segmentBytes;
-  if (writtenBytes + bytes <= endBytes) return isDiskFull || isKept ? "never" : "later";
-  if (table.leftCount < keptCount + 1) return "never";
+  // Only the preparation of the current segment is in the way.
+  if (writtenBytes + bytes <= endBytes) return "later";
+  if (!mayTake(space, endBytes - writtenBytes + bytes, claim)) return "never";
   const [next] = table.ready;
-  const lostBytes = preparedBytes - writtenBytes;
-  if (next !== undefined && next.preparedBytes >= bytes) {
-    if (!isKeptFrom(space, bytes + lostBytes, claim)) {
-      return space.writableBytes(next) < bytes ? "later" : "next";
-    }
-  }
-  return isDiskFull ? "never" : "later";
+  if (next === undefined || next.preparedBytes < bytes) return isDiskFull ? "never" : "later";
+  return space.writableBytes(next) < bytes ? "later" : "next";
 }
 
 /** Whether `bytes` can be written to the current segment as it is. */
 export function fitsCurrent(space: LogSpace, bytes: number, claim: Claim): boolean {
-  const { table } = space;
-  if (table.leftCount < keptSegments(table, claim)) return false;
-  if (isKeptFrom(space, bytes, claim)) return false;
-  return table.current.writtenBytes + bytes <= space.writableBytes(table.current);
+  const { current } = space.table;
+  return (
+    current.writtenBytes + bytes <= space.writableBytes(current) && mayTake(space, bytes, claim)
+  );
 }
 
-/** Bytes that ordinary records may still use. */
-export function ordinaryFreeBytes({ table, isDiskFull }: LogSpace): number {
-  const keptCount = keptSegments(table, "ordinary");
-  if (table.leftCount < keptCount) return 0;
-  const inSegments = (table.leftCount - keptCount) * table.segmentBytes;
-  const freeBytes = inSegments + table.segmentBytes - table.current.writtenBytes;
-  if (!isDiskFull) return freeBytes;
-  const preparedBytes = table.preparedAheadBytes() - reserveBytes(table);
-  return Math.max(0, Math.min(freeBytes, preparedBytes));
+/** Bytes that the log can take before a segment must be recycled. Negative beyond the capacity. */
+export function unwrittenBytes({ table, isDiskFull }: LogSpace): number {
+  const inCapacity = table.countMax * table.segmentBytes - table.usedBytes();
+  if (!isDiskFull) return inCapacity;
+  return Math.min(inCapacity, table.preparedAheadBytes() + table.preparedFreeBytes);
 }
 
-/** Segments that records with this claim leave unused. */
-function keptSegments({ countMax }: SegmentTable, claim: Claim): number {
-  if (claim === "ordinary") return countMax < cleaningSegmentsMin ? 1 : 2;
-  return claim === "cleaning" ? 1 : 0;
+/** Bytes that records with this claim may still take. */
+export function claimableBytes(space: LogSpace, claim: Claim): number {
+  const { table, isDiskFull } = space;
+  if (claim === "ordinary") {
+    const keptCount = table.countMax < twoKeptSegmentsMin ? 1 : 2;
+    return unwrittenBytes(space) - keptCount * table.segmentBytes;
+  }
+  if (!isDiskFull) return Number.POSITIVE_INFINITY;
+  const preparedBytes = table.preparedAheadBytes() + table.preparedFreeBytes;
+  if (claim === "control") return preparedBytes;
+  return preparedBytes - (claim === "reserve" ? controlBytes(table) : reserveBytes(table));
+}
+
+function mayTake(space: LogSpace, bytes: number, claim: Claim): boolean {
+  return bytes <= claimableBytes(space, claim);
 }
 
 function reserveBytes({ segmentBytes }: SegmentTable): number {
@@ -91,16 +94,4 @@ function reserveBytes({ segmentBytes }: SegmentTable): number {
 
 export function controlBytes({ segmentBytes }: SegmentTable): number {
   return Math.min(controlBytesMax, segmentBytes * controlSegmentShare);
-}
-
-/**
- * Whether `bytes` would use space that is kept for claims further on. With a full disk this is the
- * end of the prepared space; else only control records may use the end of the very last segment.
- */
-function isKeptFrom({ table, isDiskFull }: LogSpace, bytes: number, claim: Claim): boolean {
-  if (claim === "control") return false;
-  const keptBytes = claim === "reserve" ? controlBytes(table) : reserveBytes(table);
-  if (isDiskFull) return table.preparedAheadBytes() - bytes < keptBytes;
-  if (claim !== "reserve" || table.leftCount > 0) return false;
-  return table.segmentBytes - table.current.writtenBytes - bytes < keptBytes;
 }

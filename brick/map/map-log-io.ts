@@ -3,7 +3,7 @@ import type { Host, Kv, KvChange } from "../host/host.ts";
 import type { MemoryParts } from "../memory/memory-budget.ts";
 import type { BrickNumber } from "../sizes.ts";
 import type { Store } from "../store/store.ts";
-import type { StoreParticipant } from "../store/store-options.ts";
+import type { PutResult, StoreParticipant } from "../store/store-options.ts";
 import { type Entry, originOf } from "./messages/entry.ts";
 import { checkpointImage, replayRecord, restore, shardOfRecord } from "./replica/replay.ts";
 import { isLiveIncarnation, newReplica, truncate } from "./replica/replica.ts";
@@ -123,9 +123,9 @@ export class MapLog implements StoreParticipant {
     for (const done of waiting) this.#host.clock.soon(done);
   }
 
-  /** The brick takes no more chunks. */
-  get isFull(): boolean {
-    return this.#store!.space().full;
+  /** The log has only its last reserve left, because the file system is full. */
+  get isOutOfSpace(): boolean {
+    return this.#store!.gauge.isOutOfSpace();
   }
 
   get dirtyBytes(): number {
@@ -182,7 +182,10 @@ export class MapLog implements StoreParticipant {
     }
     this.effects.counters.settleBytes += entry.inline.length;
     return new Promise((resolve) => {
-      this.#store!.chunks.put(entry.key!, entry.inline!, originOf(entry), ({ ok }) => resolve(ok));
+      const done = ({ ok }: PutResult) => resolve(ok);
+      // A shard must be able to recover on a full brick, too.
+      const as = { purpose: "upkeep" } as const;
+      this.#store!.chunks.put(entry.key!, entry.inline!, originOf(entry), done, as);
     });
   }
 

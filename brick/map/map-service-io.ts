@@ -284,9 +284,9 @@ export class MapService {
       // Nothing changes before a state is known, for lack of origins.
       unrestoredIn: (branch) => this.#branches.unrestoredIn(this.#state!, branch),
       spaceIn: (bricks) => {
-        const full = this.log.isFull ? [this.#self] : [];
-        if (this.#state === null) return full.length === 0 ? "room" : "soon";
-        return spaceInView(this.#state, bricks, full);
+        const out = this.log.isOutOfSpace ? [this.#self] : [];
+        if (this.#state === null) return out.length === 0 ? "room" : "soon";
+        return spaceInView(this.#state, bricks, out);
       },
       send: (to, parts) => this.#calls.tell(to, messageType.mapReplica, parts),
       soon: (action) => clock.soon(action),

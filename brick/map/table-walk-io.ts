@@ -7,7 +7,7 @@ const pageRecords = 128;
 
 /** What a walk does with the records that it meets. */
 interface PageWork<T> {
-  plan(entries: readonly TableEntry[]): T[];
+  plan(entries: readonly TableEntry[]): T[] | Promise<T[]>;
   carryOut(task: T): Promise<void>;
   /** Asked before each task; false ends the page early. */
   mayGoOn(): boolean;
@@ -25,7 +25,7 @@ export async function walkPage<T>(
   { plan, carryOut, mayGoOn, inFlightMax }: PageWork<T>,
 ): Promise<GrainKey | null | "cut"> {
   const page = table.scan("base", shard, facts.incarnation, after, pageRecords);
-  const tasks = plan(page.entries).reverse();
+  const tasks = (await plan(page.entries)).reverse();
   let isCut = false;
   const work = async () => {
     for (let task = tasks.pop(); task !== undefined; task = tasks.pop()) {

@@ -225,7 +225,7 @@ const stoppedEffects: ReplicaEffects = {
   gcEpoch: refuse,
   isDead: refuse,
   isReadBetween: refuse,
-  originsOf: refuse,
+  originsOf: () => null,
   unrestoredIn: refuse,
   spaceIn: refuse,
   hasChunk: refuse,

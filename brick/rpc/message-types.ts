@@ -58,6 +58,8 @@ export const messageType = {
   chunkHeal: 38,
   /** chunk: store several at once. */
   chunkPuts: 39,
+  /** chunk: ask whether several grains name these chunks. */
+  chunkShared: 47,
 
   /** crypt: store a new data key; fetch a missing one; ask whether a retired one is gone. */
   keyPut: 40,

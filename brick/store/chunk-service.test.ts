@@ -13,6 +13,7 @@ import {
   putStatus,
 } from "../chunk/chunk-messages.ts";
 import { chunkKey } from "../chunk/key.ts";
+import type { MarkSource } from "../chunk/mark-messages.ts";
 import { hashSliceBytes, outboardOf } from "../chunk/outboard.ts";
 import { decodeChunkPutsReply, encodeChunkPuts } from "../chunk/puts-messages.ts";
 import { decodeSliceReply, encodeSliceRequest, type SliceWish } from "../chunk/slice-messages.ts";
@@ -71,6 +72,34 @@ test("other bricks can put, look up and get chunks", async () => {
   ]);
 });
 
+test("a chunk is shared while two grains name it epoch after epoch, or lately did", async () => {
+  const world = new SimWorld(7);
+  const { store, ask } = await serviceOf(world);
+  const chunks = [1, 2, 3, 4].map((fill) => Buffer.alloc(64 * KiB, fill));
+  const keys = chunks.map((bytes) => chunkKey(bytes));
+  const put = (at: number) =>
+    ask(messageType.chunkPut, encodeChunkPut(keys[at]!, origin, chunks[at]!, 0));
+  const mark = (gcEpoch: number, source: MarkSource, ...which: number[]) =>
+    world.complete(
+      store.chunks.protectMany({ gcEpoch, source, keys: which.map((at) => keys[at]!) }),
+    );
+  const shared = async () =>
+    decodeChunkHasReply(await ask(messageType.chunkShared, encodeChunkHas(keys)));
+  for (const at of [0, 1, 2, 3, 1]) await put(at);
+  await mark(0, "copy", 2);
+  assert.deepEqual(await shared(), [false, true, true, false], "written twice; copied");
+  for (const epoch of [1, 2, 3]) {
+    await mark(epoch, "present", 0, 1, 2, 3);
+    // A snapshot of the same grain does not count.
+    await mark(epoch, "other", 0);
+    await mark(epoch, "present", 3);
+  }
+  assert.deepEqual(await shared(), [false, false, false, true]);
+  // A new primary marks again.
+  await mark(3, "present", 0);
+  assert.deepEqual(await shared(), [false, false, false, true]);
+});
+
 test("bytes that do not match their key are not stored", async () => {
   const { store, ask } = await serviceOf(new SimWorld(8));
   const bytes = Buffer.alloc(4096, 5);
@@ -85,7 +114,7 @@ test("several puts in one message get separate answers", async () => {
   const world = new SimWorld(10);
   const { store, ask } = await serviceOf(world);
   const toPut = (bytes: Buffer, key = chunkKey(bytes)) => {
-    return { key, origin, data: [bytes], lengthBytes: bytes.length };
+    return { key, origin, data: [bytes], lengthBytes: bytes.length, purpose: "new" } as const;
   };
   const [first, second] = [Buffer.alloc(4096, 1), Buffer.alloc(8192, 2)];
   const damaged = toPut(Buffer.alloc(4096, 3), chunkKey(Buffer.alloc(4096, 4)));

@@ -89,6 +89,11 @@ export function serveChunks(calls: Calls, store: Store, self: BrickNumber): void
     if (keys === null) return;
     reply(encodeChunkHasReply(keys.map((key) => store.chunks.has(key))));
   });
+  calls.serve(messageType.chunkShared, (_from, body, reply) => {
+    const keys = decodeChunkHas(body);
+    if (keys === null) return;
+    store.chunks.areShared(keys).then((areShared) => reply(encodeChunkHasReply(areShared)));
+  });
 }
 
 /**
@@ -107,8 +112,10 @@ function putChecked(
   }
   store.stamps.advanceTo(put.gcEpoch);
   // The gateway that serves a volume will probably read from its own brick what it wrote.
+  const { purpose } = put;
+  const isRead = isOwn && purpose !== "upkeep";
   const answer = (result: PutResult) => done(statusOfPut(result));
-  store.chunks.put(put.key, put.data, put.origin, answer, { isRead: isOwn });
+  store.chunks.put(put.key, put.data, put.origin, answer, { isRead, purpose });
 }
 
 /** A read's memory can be reused, unless the chunk was still on its way into the log. */

@@ -1,4 +1,5 @@
-import { type ChunkOrigin, chunkBytesMax, chunkBytesMin } from "../chunk/key.ts";
+import { type ChunkOrigin, chunkBytesMax, chunkBytesMin, type PutPurpose } from "../chunk/key.ts";
+import type { ChunkMarks } from "../chunk/mark-messages.ts";
 import type { Clock } from "../host/host.ts";
 import { type RecordChunk, recordType } from "../log/batch-format.ts";
 import type { Log, LogRecord, RecordLocation } from "../log/log.ts";
@@ -10,9 +11,11 @@ import { PendingChunks } from "./pending-chunks.ts";
 import type { ChunkRead, ChunkReads, ChunksRead } from "./reads/chunk-reads.ts";
 import type { ChunkWritten, EarlyOutboards } from "./reads/early-outboards.ts";
 import type { SliceReads } from "./reads/slice-reads.ts";
+import type { SpaceGauge } from "./space/space-gauge.ts";
+import type { Throttle } from "./space/throttle.ts";
 import type { StoreCounters } from "./store-counters.ts";
 import type { PutDone, PutResult } from "./store-options.ts";
-import type { Stamps } from "./upkeep/stamps.ts";
+import type { ChunkStamps } from "./upkeep/chunk-stamps.ts";
 
 interface ChunkStoreDeps {
   readonly clock: Clock;
@@ -20,13 +23,33 @@ interface ChunkStoreDeps {
   /** Puts are refused while more bytes than this wait for the log. */
   readonly logQueueBytesMax: number;
   readonly segments: Segments;
+  readonly gauge: SpaceGauge;
+  readonly throttle: Throttle;
   readonly cachePolicy: PageCachePolicy;
   readonly index: ChunkIndex;
   readonly reads: ChunkReads;
   readonly slices: SliceReads;
   readonly earlyOutboards: EarlyOutboards;
-  readonly stamps: Stamps;
+  readonly stamps: ChunkStamps;
   readonly counters: StoreCounters;
+}
+
+const deduplicated: PutResult = { ok: true, deduplicated: true };
+
+interface PutOptions {
+  readonly purpose: PutPurpose;
+  /** Parts of the chunk will probably be read on this brick. */
+  readonly isRead: boolean;
+  /** See LogRecord. */
+  readonly isBackground: boolean;
+}
+
+/** A chunk on its way into the log. */
+interface Put extends PutOptions {
+  readonly name: string;
+  readonly chunk: RecordChunk;
+  readonly parts: readonly Buffer[];
+  readonly done: PutDone;
 }
 
 /** The chunks of one brick: stores, finds and reads them by their keys. */
@@ -44,17 +67,17 @@ export class ChunkStore {
 
   /**
    * Stores a chunk, whose key the caller has computed or checked. `done` never runs before `put`
-   * returns; afterwards the bytes are no longer needed. `isRead` says that parts of the chunk will
-   * probably be read on this brick. `isBackground`: see LogRecord.
+   * returns; afterwards the bytes are no longer needed. While space is short, the chunk waits for
+   * its turn.
    */
   put(
     key: Buffer,
     data: Buffer | readonly Buffer[],
     origin: ChunkOrigin,
     done: PutDone,
-    { isRead = false, isBackground = false }: { isRead?: boolean; isBackground?: boolean } = {},
+    { isRead = false, isBackground = false, purpose = "new" }: Partial<PutOptions> = {},
   ): void {
-    const { log, segments, index, stamps, counters } = this.#deps;
+    const { segments, throttle, counters } = this.#deps;
     counters.puts += 1;
     const parts = Buffer.isBuffer(data) ? [data] : data;
     const lengthBytes = parts.reduce((sum, part) => sum + part.length, 0);
@@ -63,37 +86,57 @@ export class ChunkStore {
       this.#answer(done, { ok: false, fault: { code: "bad_size", lengthBytes } });
       return;
     }
-    const name = keyName(key);
-    if (this.#pending.join(name, done)) {
-      this.#countDedup(lengthBytes);
-      return;
+    const chunk: RecordChunk = { key, offsetBytes: 0, lengthBytes, origin };
+    const put: Put = { name: keyName(key), chunk, parts, purpose, isRead, isBackground, done };
+    if (this.#answerUnwritten(put)) return;
+    const isUpkeep = purpose === "upkeep";
+    if (throttle.admitNow(lengthBytes, isUpkeep)) this.#write(put);
+    else {
+      throttle.wait(lengthBytes, isUpkeep, (isAdmitted) => {
+        if (!isAdmitted) this.#answer(done, this.#refusal(purpose));
+        else if (!this.#answerUnwritten(put)) this.#write(put);
+      });
     }
-    const known = index.find(key, name);
+  }
+
+  /** Answers a put whose chunk is here already, or cannot be written now; false: neither. */
+  #answerUnwritten({ name, chunk, purpose, done }: Put): boolean {
+    const { log, logQueueBytesMax, gauge, index, stamps } = this.#deps;
+    if (this.#pending.has(name)) {
+      this.#pending.join(name, (isThere) => done(isThere ? deduplicated : this.#refusal(purpose)));
+      this.#countDedup(chunk.lengthBytes);
+      return true;
+    }
+    const known = index.find(chunk.key, name);
     if (known !== null && !known.damaged) {
       stamps.stamp(known);
-      this.#countDedup(lengthBytes);
-      this.#answer(done, { ok: true, deduplicated: true });
-      return;
+      stamps.noteShared(known);
+      this.#countDedup(chunk.lengthBytes);
+      this.#answer(done, deduplicated);
+      return true;
     }
-    if (segments.isWaitingForSpace) {
-      this.#answer(done, { ok: false, fault: { code: "no_space" } });
-      return;
-    }
-    if (log.queuedBytes > this.#deps.logQueueBytesMax) {
-      this.#answer(done, { ok: false, fault: { code: "busy" } });
-      return;
-    }
+    if (!gauge.refuses(purpose) && log.queuedBytes <= logQueueBytesMax) return false;
+    this.#answer(done, this.#refusal(purpose));
+    return true;
+  }
+
+  #write({ chunk, parts, purpose, isRead, isBackground, done }: Put): void {
+    const { lengthBytes } = chunk;
     let written: ChunkWritten | null = null;
     this.#deps.cachePolicy.addLarge(lengthBytes);
-    const chunk: RecordChunk = { key, offsetBytes: 0, lengthBytes, origin };
     const record = { type: recordType.chunk, parts, bodyBytes: lengthBytes, chunk } as const;
     this.appendRecord({ ...record, claim: "ordinary", stream: 0, isBackground }, (location) => {
       written?.(location);
-      if (location !== null) done({ ok: true, deduplicated: false });
-      else done({ ok: false, fault: { code: "no_space" } });
+      done(location === null ? this.#refusal(purpose) : { ok: true, deduplicated: false });
     });
     // After the append, so that the log begins to write first.
     if (isRead) written = this.#deps.earlyOutboards.begin(parts, lengthBytes);
+  }
+
+  /** A brick that lacks space only until garbage is reclaimed is busy, not full. */
+  #refusal(purpose: PutPurpose): PutResult {
+    const isFull = this.#deps.gauge.refuses(purpose);
+    return { ok: false, fault: { code: isFull ? "no_space" : "busy" } };
   }
 
   /**
@@ -132,12 +175,27 @@ export class ChunkStore {
     return this.#protectAt(this.#deps.index.find(key));
   }
 
-  async protectMany(keys: readonly Buffer[]): Promise<boolean[]> {
+  /** The same for marks of garbage collection. */
+  async protectMany({ gcEpoch, source, keys }: ChunkMarks): Promise<boolean[]> {
+    const { index, stamps } = this.#deps;
+    stamps.advanceTo(gcEpoch);
     const has: boolean[] = [];
-    await this.#deps.index.findMany(keys, (at, entry) => {
+    await index.findMany(keys, (at, entry) => {
+      if (entry !== null && source === "present") stamps.noteNamed(entry);
+      if (entry !== null && source === "copy") stamps.noteShared(entry);
       has[at] = this.#protectAt(entry);
     });
     return has;
+  }
+
+  /** Whether more than one grain has named each chunk lately; see ChunkStamps. */
+  async areShared(keys: readonly Buffer[]): Promise<boolean[]> {
+    const { index, stamps } = this.#deps;
+    const areShared: boolean[] = [];
+    await index.findMany(keys, (at, entry) => {
+      areShared[at] = entry !== null && stamps.isShared(entry);
+    });
+    return areShared;
   }
 
   #protectAt(entry: ChunkEntry | null): boolean {

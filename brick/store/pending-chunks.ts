@@ -1,13 +1,12 @@
 import type { RecordChunk } from "../log/batch-format.ts";
 import { type Keyed, KeyTable } from "../memory/key-table.ts";
-import type { PutDone } from "./store-options.ts";
 
 export interface PendingChunk extends Keyed<PendingChunk> {
   /** The record's body, which contains the chunk. */
   readonly parts: readonly Buffer[];
   readonly chunk: RecordChunk;
   /** Further puts of the same chunk, answered together with the first. */
-  readonly waiters: PutDone[];
+  readonly waiters: ((isThere: boolean) => void)[];
 }
 
 /** Chunks whose records are not durable yet. */
@@ -25,11 +24,9 @@ export class PendingChunks {
     return added;
   }
 
-  /** Lets `done` wait for the pending chunk; returns false if there is none. */
-  join(name: string, done: PutDone): boolean {
-    const pending = this.#table.get(name);
-    pending?.waiters.push(done);
-    return pending !== undefined;
+  /** Lets `done` wait for the chunk, which must be pending. */
+  join(name: string, done: (isThere: boolean) => void): void {
+    this.#table.get(name)!.waiters.push(done);
   }
 
   /** A copy, because the parts are released once durable. null if the chunk is not pending. */
@@ -43,9 +40,6 @@ export class PendingChunks {
   /** The record is durable, or was refused for lack of space. */
   settle(pending: PendingChunk, isThere: boolean): void {
     this.#table.remove(pending);
-    for (const done of pending.waiters) {
-      if (isThere) done({ ok: true, deduplicated: true });
-      else done({ ok: false, fault: { code: "no_space" } });
-    }
+    for (const done of pending.waiters) done(isThere);
   }
 }

@@ -40,7 +40,7 @@ export type PutFault =
   | { code: "no_space" }
   /** Chunks cannot have this length. */
   | { code: "bad_size"; lengthBytes: number }
-  /** Too many bytes are queued for the log: store the chunk elsewhere, or later. */
+  /** Too many bytes wait for the log or for space: store the chunk elsewhere, or later. */
   | { code: "busy" };
 export type PutResult = { ok: true; deduplicated: boolean } | { ok: false; fault: PutFault };
 export type PutDone = (result: PutResult) => void;

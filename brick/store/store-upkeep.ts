@@ -5,6 +5,7 @@ import type { Checkpoints } from "./checkpoints.ts";
 import type { ChunkIndex } from "./index/chunk-index.ts";
 import { recycleSegments } from "./recycle.ts";
 import type { IndexSpace } from "./space/index-space.ts";
+import { packedBytesOf } from "./space/space.ts";
 import type { StoreCounters } from "./store-counters.ts";
 import type { Superblock, SuperblockCopies } from "./superblock.ts";
 import type { Scrub, ScrubStep } from "./upkeep/scrub.ts";
@@ -50,11 +51,30 @@ export class StoreUpkeep {
     return step;
   }
 
-  /** Copies live chunks out of a segment that is mostly dead; see SegmentCleaner. */
-  async cleanStep(...work: Parameters<SegmentCleaner["step"]>): Promise<CleaningStep> {
-    const step = await this.#deps.cleaner.step(...work);
+  /**
+   * Copies live chunks out of a segment of which at most `liveShareMax` is live; see
+   * SegmentCleaner.
+   */
+  async cleanStep(
+    budgetBytes: number,
+    liveShareMax: number,
+    sweptBefore: number | null = null,
+  ): Promise<CleaningStep> {
+    const { segments, cleaner } = this.#deps;
+    const worthBytes = liveShareMax * packedBytesOf(segments.table.segmentBytes);
+    // On a full disk, copies that fill the log before their segment is empty would be in vain.
+    const liveBytesMax = Math.min(worthBytes, segments.claimableBytes("cleaning"));
+    const step = await cleaner.step(budgetBytes, liveBytesMax, sweptBefore);
     this.#deps.counters.cleanerCopiedBytes += step.copiedBytes;
     return step;
+  }
+
+  /** Whether a checkpoint and `recycle` would free a segment. */
+  hasEmptySegment(): boolean {
+    for (const { state, liveBytes } of this.#deps.segments.table.byNumber.values()) {
+      if (state === "closed" && liveBytes === 0) return true;
+    }
+    return false;
   }
 
   /** Frees segments that hold nothing needed; returns how many. */

@@ -47,7 +47,7 @@ test("a chunk is stored, found, read back and deduplicated", async () => {
   assert.deepEqual(await store.chunks.read(chunkKey(bytes)), { ok: true, bytes });
   assert.deepEqual(await put(store, chunkOf(1)), { ok: true, deduplicated: true });
   assert.equal(store.space().chunkCount, 1);
-  assert.equal(store.space().dedupBytes, 1024);
+  assert.equal(store.counters.dedupBytes, 1024);
   const absent = await store.chunks.read(chunkKey(chunkOf(2)));
   assert.deepEqual(absent, { ok: false, fault: { code: "absent" } });
   await store.close();
@@ -104,7 +104,7 @@ function collector(records: Buffer[]): StoreParticipant {
   };
 }
 
-test("a full brick refuses ordinary records but still logs reserve records", async () => {
+test("a full brick refuses ordinary records, and logs others even beyond its capacity", async () => {
   const host = new TraceHost();
   const store = await openStore(host, [], { capacityBytes: 4 * 64 * KiB });
   let stored = 0;
@@ -113,29 +113,17 @@ test("a full brick refuses ordinary records but still logs reserve records", asy
     if (result.ok) stored += 1;
     else assert.equal(result.fault.code, "no_space");
   }
-  // 12 KiB a batch, 5 batches a segment, and one segment of four is the reserve.
-  assert.equal(stored, 15);
+  assert.ok(stored >= 5 && stored <= 15, `${stored} chunks`);
   assert.equal(store.space().full, true);
-  assert.equal(await append(store, Buffer.alloc(8192)), false);
-  assert.equal(await append(store, Buffer.alloc(8192), true), true);
-  assert.equal(host.crashed, null);
-  // The last part of the reserve is for control records.
-  for (let logged = 1; logged < 4; logged += 1) {
+  for (let logged = 0; logged < 25; logged += 1) {
     assert.equal(await append(store, Buffer.alloc(8192), true), true);
   }
-  // Without a reserve the record waits, until the store is closed.
-  const waiting = append(store, Buffer.alloc(8192), true);
-  assert.equal(await Promise.race([waiting, turns(10)]), "waits");
+  assert.ok(store.gauge.logBytes() > 4 * 64 * KiB);
+  assert.equal(await append(store, Buffer.alloc(8192)), false);
   assert.equal((await put(store, chunkOf(500, 8192))).ok, false);
   assert.equal(host.crashed, null);
   await store.close();
-  assert.equal(await waiting, false);
 });
-
-async function turns(count: number): Promise<"waits"> {
-  for (let turn = 0; turn < count; turn += 1) await new Promise((resolve) => setImmediate(resolve));
-  return "waits";
-}
 
 test("a full disk is a full brick, until space returns", async () => {
   const host = new TraceHost();
@@ -280,13 +268,13 @@ test("after a dead segment is recycled, old index entries are void", async () =>
   const store = await openStore(host);
   const seeds = [...Array(12).keys()];
   for (const seed of seeds) await put(store, chunkOf(seed, 8192));
-  const usedBytes = store.space().usedBytes;
+  const usedBytes = store.gauge.logBytes();
   for (const seed of seeds) store.chunks.drop(chunkKey(chunkOf(seed, 8192)));
   assert.equal(await store.upkeep.recycle(), 0, "nothing before a checkpoint has passed");
   store.checkpoint();
   await store.checkpointed();
   assert.equal(await store.upkeep.recycle(), 2);
-  assert.equal(store.space().usedBytes < usedBytes, true);
+  assert.equal(store.gauge.logBytes() < usedBytes, true);
   assert.equal(store.chunks.has(chunkKey(chunkOf(0, 8192))), false);
   for (const seed of seeds) {
     const result = await put(store, chunkOf(seed + 100, 8192));

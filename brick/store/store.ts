@@ -20,9 +20,11 @@ import { OutboardFile } from "./reads/outboard-file.ts";
 import { SliceReads } from "./reads/slice-reads.ts";
 import { replaySinks } from "./replay-sinks.ts";
 import { IndexSpace, indexFloors } from "./space/index-space.ts";
-import { type StoreSpace, segmentBytesFor, spaceOf, withoutFree } from "./space/space.ts";
+import { type StoreSpace, segmentBytesFor } from "./space/space.ts";
+import { SpaceGauge } from "./space/space-gauge.ts";
 import { SpaceWatch } from "./space/space-watch.ts";
 import { StartupReserve } from "./space/startup-reserve.ts";
+import { Throttle } from "./space/throttle.ts";
 import { StoreCounters } from "./store-counters.ts";
 import {
   beginBoot,
@@ -36,9 +38,10 @@ import {
 import { diskFloorBytesDefault, type StoreOptions } from "./store-options.ts";
 import { StoreUpkeep } from "./store-upkeep.ts";
 import type { Superblock, SuperblockCopies } from "./superblock.ts";
+import { ChunkStamps } from "./upkeep/chunk-stamps.ts";
 import { Scrub } from "./upkeep/scrub.ts";
 import { SegmentCleaner } from "./upkeep/segment-cleaner.ts";
-import { Stamps, slotBytesFor } from "./upkeep/stamps.ts";
+import { slotBytesFor } from "./upkeep/stamps.ts";
 
 /** Damaged chunks remembered from a start. The scrub finds any others. */
 const damagedAtOpenMax = 4096;
@@ -65,21 +68,21 @@ export class Store {
   readonly chunks: ChunkStore;
   readonly journal: Journal;
   readonly upkeep: StoreUpkeep;
+  readonly gauge: SpaceGauge;
+  readonly throttle: Throttle;
   /** When each chunk was last protected from garbage collection. */
-  readonly stamps: Stamps;
+  readonly stamps: ChunkStamps;
   /** Damaged ranges between whole batches that the replay found. */
   readonly damage: readonly DamagedRange[];
   /** Chunks whose bytes the replay found damaged, up to a limit. */
   readonly damagedAtOpen: readonly Buffer[];
   readonly counters = new StoreCounters();
   readonly #host: Host;
-  readonly #capacityBytes: number;
   readonly #diskFloorBytes: number;
   readonly #copies: SuperblockCopies;
   readonly #segments: Segments;
   readonly #files: SegmentFiles;
   readonly #log: Log;
-  readonly #index: ChunkIndex;
   readonly #indexSpace: IndexSpace;
   readonly #startupReserve: StartupReserve;
   readonly #checkpoints: Checkpoints;
@@ -152,7 +155,6 @@ export class Store {
     const { segmentBytes } = superblock;
     const identity = logIdentity(superblock);
     this.#host = host;
-    this.#capacityBytes = capacityBytes;
     this.#diskFloorBytes = options.diskFloorBytes ?? diskFloorBytesDefault;
     this.superblock = superblock;
     this.kv = kv;
@@ -162,7 +164,6 @@ export class Store {
     this.#copies = copies;
     this.#files = files;
     this.#segments = segments;
-    this.#index = index;
     this.#log = log;
     this.#startupReserve = opened.startupReserve;
     this.#indexSpace = new IndexSpace(host, kv, indexFloors(this.#diskFloorBytes), () => {
@@ -176,7 +177,22 @@ export class Store {
       { ...logParts, indexSpace, participants, scrub, memory, counters },
       opened.lastCheckpoint,
     );
-    const stamps = new Stamps(segmentBytes, slotBytesFor(capacityBytes, memory.stampBytes));
+    const queuedBytes = () => log.queuedBytes;
+    const gauge = new SpaceGauge({
+      clock,
+      capacityBytes,
+      segments,
+      index,
+      indexSpace,
+      queuedBytes,
+    });
+    this.gauge = gauge;
+    this.throttle = new Throttle({
+      clock,
+      waitingBytesMax: memory.logQueueBytes,
+      bytesPerSecond: (isUpkeep) => gauge.bytesPerSecond(isUpkeep),
+    });
+    const stamps = new ChunkStamps(segmentBytes, slotBytesFor(capacityBytes, memory.stampBytes));
     this.stamps = stamps;
     const outboardFile = new OutboardFile(host.disk, segmentBytes, () => !this.isFileSystemFull);
     const shared = { log, segments, index, stamps, counters };
@@ -185,6 +201,8 @@ export class Store {
     this.chunks = new ChunkStore({
       ...shared,
       clock,
+      gauge,
+      throttle: this.throttle,
       reads,
       cachePolicy,
       logQueueBytesMax: memory.logQueueBytes,
@@ -248,13 +266,12 @@ export class Store {
   }
 
   space(): StoreSpace {
-    const space = spaceOf(this.#capacityBytes, this.#segments, this.#index, this.counters);
-    return this.#indexSpace.isOutOfSpace ? withoutFree(space) : space;
+    return this.gauge.space();
   }
 
   /** The file system has no space for the log or the index, whatever the brick's capacity. */
   get isFileSystemFull(): boolean {
-    return this.#segments.isDiskFull || this.#indexSpace.isOutOfSpace;
+    return this.gauge.isFileSystemFull();
   }
 
   /** Checkpoints are postponed for lack of space, so work that needs one must wait. */
@@ -262,7 +279,7 @@ export class Store {
     return this.#indexSpace.isOutOfSpace;
   }
 
-  /** Watches the file system's free space. Calls `changed` when `space().full` changes. */
+  /** Watches the file system's free space. Calls `changed` when other bricks must know. */
   watchSpace(changed: () => void): void {
     this.#spaceWatch = new SpaceWatch({
       host: this.#host,
@@ -271,7 +288,7 @@ export class Store {
       indexSpace: this.#indexSpace,
       startupReserve: this.#startupReserve,
       diskFloorBytes: this.#diskFloorBytes,
-      isFull: () => this.space().full,
+      gauge: this.gauge,
       isClosed: () => this.#closed,
       changed,
     });
@@ -290,6 +307,7 @@ export class Store {
 
   /** Ends the log with a seal, which tells the next start that nothing is missing. */
   async close(): Promise<void> {
+    this.throttle.close();
     this.#segments.endWaiting();
     this.#indexSpace.stop();
     await this.#log.idle();
@@ -322,5 +340,6 @@ export class Store {
     this.counters.logBytesWritten = this.#log.counters.writtenBytes;
     this.counters.noSpace = this.#log.counters.refused;
     this.#checkpoints.checkDueSoon();
+    this.#spaceWatch?.checkGauge();
   }
 }

@@ -1,5 +1,6 @@
 import { setTimeout as sleep } from "node:timers/promises";
-import type { ChapRecord, RebalanceMode } from "../../brick/cluster/cluster-state.ts";
+import type { RebalanceMode } from "../../brick/cluster/cluster-state.ts";
+import type { ChapRecord } from "../../brick/cluster/initiator-records.ts";
 import type { KeepRule } from "../../brick/cluster/keep-rule.ts";
 import type {
   AdminFaultCode,

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { connect, createServer, type Socket } from "node:net";
 import { test } from "node:test";
-import type { ChapRecord } from "../../brick/cluster/cluster-state.ts";
+import type { ChapRecord } from "../../brick/cluster/initiator-records.ts";
 import { volumesMax } from "../state/volume-commands.ts";
 import type {
   AdminReply,

@@ -1,4 +1,5 @@
-import type { ChapAlgorithm, RebalanceMode } from "../../brick/cluster/cluster-state.ts";
+import type { RebalanceMode } from "../../brick/cluster/cluster-state.ts";
+import type { ChapAlgorithm } from "../../brick/cluster/initiator-records.ts";
 import type { Progress } from "../../brick/metrics/progress.ts";
 import type { Severity } from "../state/events.ts";
 import { volumeName, wrongCopies, wrongText, wrongVolumeSize } from "../state/values.ts";
@@ -170,10 +171,12 @@ export interface ClusterStatus {
   /** capacity = used + free + reserve. */
   reserveBytes: number;
   chunkCount: number;
-  /** used = chunks + overhead + reclaimable. */
+  /** All chunks, garbage included, and their headers. */
   chunkBytes: number;
   overheadBytes: number;
+  /** Garbage, which counts as free; and its part in chunks that are partly overwritten. */
   reclaimableBytes: number;
+  hiddenBytes: number;
   /** Mapped by all volumes, before copies and deduplication. */
   writtenBytes: number;
   /** Garbage collection: the present epoch, and the last one that every shard has marked. */

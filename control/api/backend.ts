@@ -1,4 +1,5 @@
-import type { ChapRecord, RebalanceMode } from "../../brick/cluster/cluster-state.ts";
+import type { RebalanceMode } from "../../brick/cluster/cluster-state.ts";
+import type { ChapRecord } from "../../brick/cluster/initiator-records.ts";
 import type {
   AdminReply,
   BrickDetail,

@@ -1,4 +1,4 @@
-import type { ChapAlgorithm, ChapRecord } from "../../brick/cluster/cluster-state.ts";
+import type { ChapAlgorithm, ChapRecord } from "../../brick/cluster/initiator-records.ts";
 import { type SecretOwner, sealIvBytes, sealSecret } from "./secret-seal.ts";
 
 /** CHAP credentials as people give them: what a secret may be, and how it is sealed. */

@@ -1,6 +1,6 @@
 import { createCipheriv, createDecipheriv, createHmac, hkdfSync } from "node:crypto";
 import type { CertificateRecord } from "../../brick/cluster/accounts.ts";
-import type { SealedSecret } from "../../brick/cluster/cluster-state.ts";
+import type { SealedSecret } from "../../brick/cluster/initiator-records.ts";
 
 /**
  * Secrets as the cluster keeps them: sealed with AES-256-GCM under a key derived from the

@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { brickHealth } from "../state/commands.ts";
+import { brickHealth, spacePressure } from "../state/commands.ts";
 import { journalsMax } from "../state/snapshot-schema.ts";
 import type { PeerPlace } from "./peers.ts";
 
@@ -49,6 +49,7 @@ const keepalive = z.object({
   capacityBytes: counter,
   usedBytes: counter,
   full: z.boolean(),
+  pressure: spacePressure.optional(),
   /** The end of its log was torn and cut at the start. */
   cut: z.boolean(),
   /** It counted as lost, and has discarded its map replicas since. */

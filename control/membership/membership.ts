@@ -21,6 +21,7 @@ import { mayHaveLostPower } from "../state/unit-commands.ts";
 import { looksComplete, looksDrained } from "./drained.ts";
 import type { Keepalive, ShardStatus } from "./keepalive.ts";
 import { nextQuiescence, type Quiescence } from "./quiescence.ts";
+import { isSpaceWorthNoting, notedSpace } from "./space-reports.ts";
 
 export interface MembershipTiming {
   readonly keepaliveEveryMs: number;
@@ -58,8 +59,6 @@ export const defaultTiming: MembershipTiming = {
   gcUrgentEveryMs: 500,
 };
 
-/** Space is noted in the cluster state in steps of this share of the capacity. */
-const spaceSteps = 64;
 /** The progress of repair is noted in steps of this share of the shards. */
 const repairSteps = 8;
 /** While something depends on it, the committed cluster time lags by at most this. */
@@ -528,19 +527,13 @@ function isHeardNow(tracker: BrickTracker, heard: HeardBrick, nowMs: number): bo
 }
 
 function spaceCommands(state: ClusterState, heard: HeardBrick): Command[] {
-  const { capacityBytes, usedBytes, full, health } = heard.keepalive;
-  const brick = Object.values(state.bricks).find((record) => record.uuid === heard.keepalive.uuid);
+  const { keepalive } = heard;
+  const brick = Object.values(state.bricks).find((record) => record.uuid === keepalive.uuid);
   if (brick === undefined) return [];
-  const stepBytes = Math.max(1, Math.floor(capacityBytes / spaceSteps));
-  const near = Math.abs(brick.usedBytes - usedBytes) < stepBytes;
-  const known = near && brick.full === full && brick.capacityBytes === capacityBytes;
-  const worse = isHealthWorthNoting(state, brick, health);
-  if (known && !worse) return [];
-  const { number } = brick;
-  const coarseBytes = Math.floor(usedBytes / stepBytes) * stepBytes;
-  const noted = worse ? health : brick.health;
-  const space = { capacityBytes, usedBytes: coarseBytes, full, health: noted };
-  return [{ type: "brickSpace", number, ...space }];
+  const worse = isHealthWorthNoting(state, brick, keepalive.health);
+  if (!worse && !isSpaceWorthNoting(brick, keepalive)) return [];
+  const health = worse ? keepalive.health : brick.health;
+  return [{ type: "brickSpace", number: brick.number, ...notedSpace(keepalive), health }];
 }
 
 /** Progress of repair is noted when it begins, when it ends, and in steps in between. */

@@ -4,6 +4,8 @@ import {
   snapshotById,
   volumeByUuid,
 } from "../../brick/cluster/cluster-state.ts";
+import { runReading } from "../state/archive-snapshots.ts";
+import { earlyFreeShareMin, isShortOfRoom } from "../state/free-space.ts";
 import { archivePrefix } from "../state/values.ts";
 import { nameAt } from "./schedule-planner.ts";
 
@@ -70,4 +72,17 @@ function freeName({ snapshots }: ClusterState, wanted: string): string {
   let name = wanted;
   for (let count = 2; taken.has(name); count += 1) name = `${wanted}-${count}`;
   return name;
+}
+
+/**
+ * The snapshots of finished archives, while space is short. They only spare the next run from
+ * reading the whole volume, and they hold everything that hosts have overwritten or trimmed since.
+ */
+export function archiveSnapshotsGivenUp(state: ClusterState): string[] {
+  if (state.archived.length === 0 || !isShortOfRoom(state, earlyFreeShareMin)) return [];
+  const kept = new Set(state.archived.map(({ snapshot }) => snapshot));
+  return state.snapshots
+    .filter(({ id, lockedUntilMs }) => kept.has(id) && lockedUntilMs <= state.clusterTimeMs)
+    .filter(({ id, name }) => name.startsWith(archivePrefix) && !runReading(state, id))
+    .map(({ id }) => id);
 }

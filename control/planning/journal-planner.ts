@@ -5,15 +5,13 @@ import {
 } from "../../brick/cluster/cluster-state.ts";
 import { decodeMoments, newestMoment } from "../../brick/cluster/moments.ts";
 import type { CommandOf } from "../state/commands.ts";
-import { freeShareMin, isRoomComing, isShortOfRoom } from "../state/free-space.ts";
+import { earlyFreeShareMin, isRoomComing, isShortOfRoom } from "../state/free-space.ts";
 import { thinned } from "../state/journal-commands.ts";
 import { cutObstacle } from "../state/snapshot-commands.ts";
 
 /** When journals take moments, and when they give way. */
 
-/** Journals are shortened before deleted volumes are destroyed, and long before writes fail. */
-const journalFreeShareMin = 1.5 * freeShareMin;
-/** By how much of the time that they reach back, unless writes are about to fail. */
+/** Journals lose this share of the time that they reach back, unless writes are about to fail. */
 const shortenedShare = 1 / 4;
 
 /**
@@ -50,7 +48,7 @@ export function journalsShortened(
   state: ClusterState,
   nowMs: number,
 ): CommandOf<"trimJournals"> | null {
-  if (!isShortOfRoom(state, journalFreeShareMin)) return null;
+  if (!isShortOfRoom(state, earlyFreeShareMin)) return null;
   const isUrgent = isShortOfRoom(state);
   if (!isUrgent && isRoomComing(state.journalRoomMade, nowMs)) return null;
   // A journal's oldest moment can go from the time of its second one on.

@@ -274,6 +274,8 @@ test("whatever happens to the bricks, no op is lost and every shard is whole in 
         for (const next of events) happen(cluster, next);
         for (const brick of Object.values(cluster.state.bricks)) {
           if (!brick.reachable) cluster.up(brick.number);
+          // The other brick of two goes on alone, so its shards stay short.
+          if (brickCount === 2 && brick.full) cluster.setFull(brick.number, false);
         }
         cluster.nowMs += transferAfterMs;
         cluster.settle();

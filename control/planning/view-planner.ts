@@ -8,7 +8,7 @@ import {
   type ShardRecord,
 } from "../../brick/cluster/cluster-state.ts";
 import { spreadOverDomains } from "../../brick/cluster/failure-domain.ts";
-import { leavingForRoom } from "../../brick/cluster/full-bricks.ts";
+import { isOutOfSpace, leavingForRoom } from "../../brick/cluster/full-bricks.ts";
 import { homesWithRoom } from "../../brick/cluster/homes.ts";
 import { isLasting } from "../../brick/cluster/placement.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
@@ -79,7 +79,7 @@ interface Planning {
   /** Computed on first use, because most plans move no backups. */
   spread(): BackupSpread;
   readonly leadCounts: LeadCounts;
-  /** Full bricks that are replaced in their views, as if they were down. */
+  /** Bricks that are out of space, and replaced in their views, as if they were down. */
   readonly leaving: ReadonlySet<BrickNumber>;
   growthLeft: number;
   handoversLeft: number;
@@ -142,9 +142,10 @@ function beginPlanning(state: ClusterState, input: PlanInput): Planning {
   const wantedOf = replicasNow(state);
   const holders = Object.values(state.bricks)
     .filter(isLasting)
-    .map(({ number, capacityBytes, domain, full }) => {
-      // A full brick cannot log writes: shards belong where there is room.
-      return { number, weight: full ? 1 : Math.max(1, capacityBytes), domain };
+    .map((brick) => {
+      const { number, capacityBytes, domain } = brick;
+      // A brick that is only full keeps its shards: it may be full one moment and not the next.
+      return { number, weight: isOutOfSpace(brick) ? 1 : Math.max(1, capacityBytes), domain };
     });
   let growing = 0;
   for (const [number, shard] of state.shards.entries()) {
@@ -329,7 +330,7 @@ function chooseCandidates(
   // view may lack replicas only if the state says that bricks are gone. Until such a brick is
   // heard, or known to be down, nothing commits.
   const heard = order.filter((brick) => mayJoin(planning, brick));
-  const roomy = heard.filter((brick) => !brickOf(state, brick)!.full);
+  const roomy = heard.filter((brick) => !isOutOfSpace(brickOf(state, brick)));
   for (const brick of [...roomy, ...heard, ...order]) {
     if (staying.length + chosen.length >= wanted) break;
     if (fits(brick)) chosen.push(brick);
@@ -350,7 +351,7 @@ function addReplica(
     (brick) =>
       !desired.members.includes(brick) &&
       mayJoin(planning, brick) &&
-      !brickOf(planning.state, brick)!.full,
+      !isOutOfSpace(brickOf(planning.state, brick)),
   );
   if (missing === undefined) return;
   if (!report.empty) {

@@ -1,10 +1,9 @@
 import {
-  type ChapRecord,
   type ClusterState,
-  type InitiatorRecord,
   type VolumeRecord,
   volumeCalled,
 } from "../../brick/cluster/cluster-state.ts";
+import type { ChapRecord, InitiatorRecord } from "../../brick/cluster/initiator-records.ts";
 import { type Applied, done, refuse } from "./command-result.ts";
 import type { CommandOf } from "./commands.ts";
 import { unknownVolume, withVolume } from "./volume-commands.ts";

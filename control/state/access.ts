@@ -1,8 +1,5 @@
-import type {
-  ClusterState,
-  InitiatorRecord,
-  VolumeRecord,
-} from "../../brick/cluster/cluster-state.ts";
+import type { ClusterState, VolumeRecord } from "../../brick/cluster/cluster-state.ts";
+import type { InitiatorRecord } from "../../brick/cluster/initiator-records.ts";
 import { portalAddressOf } from "../../brick/cluster/portal-address.ts";
 
 /**

@@ -365,17 +365,18 @@ export const spaceThresholds = [80, 90] as const;
 const spaceHysteresis = 10;
 
 export function brickSpace(state: ClusterState, command: CommandOf<"brickSpace">): Applied {
-  const { number, capacityBytes, usedBytes, full, health } = command;
+  const { number, capacityBytes, usedBytes, full, pressure, health } = command;
   const brick = brickOf(state, number);
   if (brick === undefined) return unknownBrick(state, "note the space of", number);
   const same =
     brick.capacityBytes === capacityBytes &&
     brick.usedBytes === usedBytes &&
     brick.full === full &&
+    (pressure === undefined || isDeepStrictEqual(brick.pressure, pressure)) &&
     isDeepStrictEqual(brick.health, health);
   if (same) return refuse(state, "no_change", `brick ${number}: the same space is noted already`);
   const { warnedPercent: before = 0, ...rest } = brick;
-  const noted = { ...rest, capacityBytes, usedBytes, full, health };
+  const noted = { ...rest, capacityBytes, usedBytes, full, ...(pressure && { pressure }), health };
   const percent = 100 * usedShareOf([noted]);
   const warnedPercent = spaceThresholds.findLast(
     (threshold) => percent >= (threshold <= before ? threshold - spaceHysteresis : threshold),

@@ -68,6 +68,17 @@ const brickFacts = {
   capacityBytes: counter,
 };
 
+export const spacePressure = z.object({
+  reserveBytes: counter,
+  storedBytes: counter,
+  releasedBytes: counter,
+  hiddenBytes: counter,
+  short: z.boolean(),
+  throttled: z.boolean(),
+  reclaiming: z.boolean(),
+  outOfSpace: z.boolean(),
+});
+
 /** A brick's health since its start. */
 export const brickHealth = z.object({
   /** Chunks that it found damaged. */
@@ -159,6 +170,7 @@ const command = z.discriminatedUnion("type", [
     capacityBytes: counter,
     usedBytes: counter,
     full: z.boolean(),
+    pressure: spacePressure.optional(),
     health: brickHealth,
   }),
   /** View expect + 1 of a shard, if its view is `expect`. */
@@ -275,8 +287,8 @@ const command = z.discriminatedUnion("type", [
   z.object({
     type: z.literal("deleteSnapshots"),
     ids: z.array(id128).min(1).max(snapshotIdsMax).readonly(),
-    /** Whether a person asked for it, or the schedule has newer ones in their place. */
-    why: z.enum(["asked", "expired"]),
+    /** Whether a person asked for it, the schedule has newer ones, or space is short. */
+    why: z.enum(["asked", "expired", "space"]),
   }),
   /** Nobody can delete it before that time of the leader's wall clock, in ms since 1970. */
   z.object({ type: z.literal("lockSnapshot"), id: id128, untilMs: counter }),

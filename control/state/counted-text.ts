@@ -16,3 +16,11 @@ export function isAre(count: number): string {
 export function capital(text: string): string {
   return text.slice(0, 1).toUpperCase() + text.slice(1);
 }
+
+const namedMax = 5;
+
+/** "a, b, c and 7 more". */
+export function listText(names: readonly string[]): string {
+  const more = names.length - namedMax;
+  return `${names.slice(0, namedMax).join(", ")}${more > 0 ? ` and ${more} more` : ""}`;
+}

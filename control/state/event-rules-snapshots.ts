@@ -7,13 +7,12 @@ import {
 import { keepText } from "../../brick/cluster/keep-rule.ts";
 import { durationText, exactDurationText } from "../../brick/metrics/duration-text.ts";
 import type { Command } from "./commands.ts";
-import { counted } from "./counted-text.ts";
+import { counted, listText } from "./counted-text.ts";
 import type { EventKind } from "./event-kinds.ts";
 import type { EventDraft, Severity } from "./events.ts";
 import { archivePrefix } from "./values.ts";
 
-/** An event names at most so many volumes or snapshots. */
-const namedMax = 5;
+const spaceReason = "; the bricks are nearly full, so the next archive reads the whole volume";
 
 /**
  * Events about snapshots, schedules and journals. What schedules and journals do all the time makes
@@ -35,7 +34,8 @@ export function snapshotEvents(
     case "deleteSnapshots": {
       if (command.why === "expired") return [];
       const names = command.ids.map((id) => snapshotById(before, id)!.name);
-      const text = `${counted(names.length, "snapshot")} deleted: ${listText(names)}`;
+      const why = command.why === "space" ? spaceReason : "";
+      const text = `${counted(names.length, "snapshot")} deleted: ${listText(names)}${why}`;
       return [event("snapshots_deleted", "cluster", text)];
     }
     case "lockSnapshot": {
@@ -82,11 +82,6 @@ export function volumesText(state: ClusterState, uuids: readonly string[]): stri
   const nameOf = (uuid: string) => keptVolume(state, uuid)?.name ?? uuid;
   const names = uuids.map(nameOf).sort();
   return `${names.length === 1 ? "volume" : "volumes"} ${listText(names)}`;
-}
-
-function listText(names: readonly string[]): string {
-  const more = names.length - namedMax;
-  return `${names.slice(0, namedMax).join(", ")}${more > 0 ? ` and ${more} more` : ""}`;
 }
 
 function event(

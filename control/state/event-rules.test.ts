@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { ChapRecord } from "../../brick/cluster/cluster-state.ts";
+import type { ChapRecord } from "../../brick/cluster/initiator-records.ts";
 import type { UnitChange } from "../../brick/logical-unit/unit-changes.ts";
 import { noHealth } from "./brick-commands.ts";
 import type { Command, CommandOf, Envelope } from "./commands.ts";

@@ -5,11 +5,14 @@ import {
   replicasWanted,
 } from "../../brick/cluster/cluster-state.ts";
 import { isLasting } from "../../brick/cluster/placement.ts";
+import { freeBytesOf } from "../../brick/cluster/space-pressure.ts";
 
 /** When deleted volumes and old moments have to give way to what hosts write. */
 
 /** A brick with a smaller free share has no room to keep deleted volumes. */
 export const freeShareMin = 1 / 10;
+/** Journals and the snapshots of finished archives give way earlier, long before writes fail. */
+export const earlyFreeShareMin = 1.5 * freeShareMin;
 /** Bricks get at least this long to free space once garbage collection has marked its epochs. */
 const sweepMsMin = 30_000;
 /** Longest pause between two volumes destroyed for space, also if garbage collection is stuck. */
@@ -23,8 +26,7 @@ const roomMadeWaitMsMax = 3_600_000;
 export function isShortOfRoom(state: ClusterState, freeShare = freeShareMin): boolean {
   const bricks = Object.values(state.bricks).filter((brick) => isLasting(brick));
   const withoutRoom = bricks.filter(
-    ({ full, usedBytes, capacityBytes }) =>
-      full || capacityBytes - usedBytes < freeShare * capacityBytes,
+    (brick) => freeBytesOf(brick) < freeShare * brick.capacityBytes,
   );
   const withRoom = bricks.length - withoutRoom.length;
   const isShort = withRoom < Math.min(bricks.length, replicasWanted(state));

@@ -134,7 +134,8 @@ export function deleteSnapshots(
     if (snapshot === undefined) {
       return refuse(state, "unknown", `cannot delete snapshot ${id}: there is none`);
     }
-    const isTheirs = why === "expired" && !snapshot.scheduled;
+    const isOwn = why === "space" ? snapshot.name.startsWith(archivePrefix) : snapshot.scheduled;
+    const isTheirs = why !== "asked" && !isOwn;
     const isRead = runReading(state, id) !== undefined;
     const inUse = isRead ? "it is being archived" : lockText(state, snapshot);
     const kept = isTheirs ? "a person took it" : inUse;

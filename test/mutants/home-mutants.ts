@@ -78,9 +78,9 @@ export const homeMutants: readonly Mutant[] = [
   ...inFile("test/sim/defrag.test.ts", [
     {
       name: "grains are rewritten without the home",
-      file: "brick/upkeep/defrag/defrag-io.ts",
-      text: "return homes.every(({ brick }) => brick === openHome(state, volume));",
-      instead: "return homes.length < 9 || openHome(state, volume) !== null;",
+      file: "brick/upkeep/rewrite/grain-rewriter-io.ts",
+      text: "const homes = [...new Set(all.map(({ brick }) => brick))];",
+      instead: "const homes = all.slice(0, 0).map(({ brick }) => brick);",
       scenario:
         "grains stay as they are while the volume's home is away: it has only the old chunks",
     },

@@ -198,8 +198,8 @@ export const moduleMutants: readonly Mutant[] = [
     {
       name: "one copy is always enough",
       file: "brick/volume/chunks/chunk-context.ts",
-      text: "return Math.max(1, Math.min(volume.copies, reachableCount(state)));",
-      instead: "return Math.min(1, reachableCount(state));",
+      text: "return Math.max(1, Math.min(volume.copies, writingCount(state)));",
+      instead: "return Math.min(1, writingCount(state));",
       scenario: "fewer copies only when the cluster state says so and the volume allows it",
     },
     {
@@ -482,11 +482,11 @@ export const moduleMutants: readonly Mutant[] = [
       scenario: "the space of a destroyed volume does not wait for epochs asked for later",
     },
     {
-      name: "epochs are requested endlessly while space is short",
+      name: "epochs are requested endlessly although no host waits",
       file: "brick/upkeep/gc/epoch-demand.ts",
-      text: "? short && released > comingShare * freeBytes",
-      instead: "? short && released > 0 * comingShare",
-      scenario: "a brick asks for no more epochs before its sweep, unless it is short of space",
+      text: "? isShort && isAny",
+      instead: "? isAny",
+      scenario: "a brick asks for no more epochs before its sweep, unless hosts wait",
     },
   ]),
   ...inFile("brick/log/segment-files.test.ts", [

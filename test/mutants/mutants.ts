@@ -87,9 +87,8 @@ export const mutants: readonly Mutant[] = [
   {
     name: "a repeated put is answered before the chunk is flushed",
     file: "brick/store/chunk-store.ts",
-    text: "    if (this.#pending.join(name, done)) {\n",
-    instead:
-      "    if (this.#pending.has(name)) {\n      this.#answer(done, { ok: true, deduplicated: true });\n",
+    text: "this.#pending.join(name, (isThere) => done(isThere ? deduplicated : this.#refusal(purpose)));",
+    instead: "this.#answer(done, deduplicated);",
     caughtBy: [...storeTests, ...crashTests],
   },
   {

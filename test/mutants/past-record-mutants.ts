@@ -98,10 +98,10 @@ const dropping = inFile("brick/upkeep/gc/unread-records.test.ts", [
 const rewriting = inFile("test/sim/defrag.test.ts", [
   {
     name: "a grain is stored twice because a snapshot needs its old chunks",
-    file: "brick/upkeep/defrag/defrag-io.ts",
-    text: "if (!sharesWithPast(replica, entry)) tasks.push",
-    instead: "tasks.push",
-    scenario: "a grain is not defragmented while a snapshot needs its old chunks",
+    file: "brick/upkeep/rewrite/grain-rewriter-io.ts",
+    text: "records: movedRecords(at, chunks) };",
+    instead: "records: movedRecords(at, chunks).slice(0, 1) };",
+    scenario: "a grain is defragmented under a snapshot, and nothing is stored twice",
   },
 ]);
 
@@ -164,7 +164,7 @@ const byChance: Mutant[] = [
   {
     name: "a clone that covers a part of a record lets all of it go",
     file: "brick/map/replica/needed-records.ts",
-    text: "return value.extents.some((extent) => !isCovered(extent, above));",
+    text: "return withoutSectorsOf(entry.value.extents, above).length > 0;",
     instead: "return above.length === 0;",
     caughtBy: ["brick/map/map-fuzz.test.ts"],
   },

@@ -13,8 +13,8 @@ export const protectionMutants: readonly Mutant[] = [
     {
       name: "surplus copies wait for the next garbage",
       file: "brick/upkeep/gc/gc-io.ts",
-      text: "this.#demand.noteRelease(state.gcEpoch + (isSurplus ? 1 : 0));",
-      instead: "this.#demand.noteRelease(state.gcEpoch);",
+      text: 'this.#reclaim(state.gcEpoch + (release === "surplus" ? 1 : 0));',
+      instead: "this.#reclaim(state.gcEpoch);",
       scenario: "a volume gives surplus copies back at once, and never too many",
     },
   ]),

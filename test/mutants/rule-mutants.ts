@@ -263,8 +263,8 @@ const collecting = inFile("test/sim/rules/garbage.test.ts", [
   {
     name: "a PUT does not protect an existing chunk",
     file: "brick/store/chunk-store.ts",
-    text: "stamps.stamp(known);\n      this.#countDedup",
-    instead: "this.#countDedup",
+    text: "stamps.stamp(known);\n      stamps.noteShared(known);",
+    instead: "stamps.noteShared(known);",
     scenario: "an old garbage chunk that a PUT reuses is not swept",
   },
   {
@@ -353,16 +353,16 @@ const copying = inFile("test/sim/rules/copies.test.ts", [
 const defragmenting = inFile("test/sim/defrag.test.ts", [
   {
     name: "a grain is rewritten over newer writes",
-    file: "brick/map/replica/upkeep-changes.ts",
-    text: '  if (!isUnchanged(replica, rewrite)) return "changed";\n',
-    instead: "",
+    file: "brick/upkeep/rewrite/rewrite-plan.ts",
+    text: "if (sectorCount <= 0 || !isFrom(extent, part.source)) continue;",
+    instead: "if (sectorCount <= 0) continue;",
     scenario: "a write to a grain that is being defragmented is kept",
   },
   {
     name: "a grain is rewritten over uncommitted entries",
     file: "brick/map/replica/upkeep-changes.ts",
-    text: "if (findPendingChange(replica, key) !== undefined) return false;",
-    instead: "",
+    text: "records.length === 0 || isGrainChanging(replica, branch, grain)",
+    instead: "records.length === 0",
     scenario: "defragmentation never maps a chunk that was stored two epochs ago",
   },
   {
@@ -374,24 +374,23 @@ const defragmenting = inFile("test/sim/defrag.test.ts", [
   },
   {
     name: "a rewritten chunk counts as protected when it is mapped, not when it was stored",
-    file: "brick/upkeep/defrag/defrag-io.ts",
-    text: "this.#nameChunk(replica, rewrite, gcEpoch)",
-    instead: "this.#nameChunk(replica, rewrite, Math.max(gcEpoch, this.#deps.state().gcEpoch))",
+    file: "brick/upkeep/rewrite/grain-rewriter-io.ts",
+    text: "this.#name(task.at, stored, gcEpoch)",
+    instead: "this.#name(task.at, stored, Math.max(gcEpoch, this.#deps.state().gcEpoch))",
     scenario: "a defragmented chunk that took two epochs to store is stored again",
   },
   {
     name: "defragmentation maps what was unmapped in a grain",
-    file: "brick/upkeep/defrag/rewrite-plan.ts",
-    text: "if (run !== undefined && run.firstSector + run.sectorCount === firstSector) {\n      run.sectorCount += sectorCount;",
-    instead:
-      "if (run !== undefined) {\n      run.sectorCount = firstSector + sectorCount - run.firstSector;",
+    file: "brick/upkeep/rewrite/rewrite-plan.ts",
+    text: "const sectorCount = Math.min(endOf(part), endOf(extent)) - firstSector;",
+    instead: "const sectorCount = endOf(chunk) - firstSector;",
     scenario: "unmapped sectors of a defragmented grain stay unmapped",
   },
   {
     name: "a rewritten chunk is on one brick",
-    file: "brick/upkeep/defrag/defrag-io.ts",
-    text: "const wanted = { ...volume, degradedWrites: false };",
-    instead: "const wanted = { ...volume, copies: 1, degradedWrites: false };",
+    file: "brick/upkeep/rewrite/grain-rewriter-io.ts",
+    text: "const wanted = { copies, degradedWrites: false };",
+    instead: "const wanted = { copies: 1, degradedWrites: false };",
     scenario: "defragmented chunks are on as many bricks as the volume wants",
   },
   {
@@ -403,13 +402,13 @@ const defragmenting = inFile("test/sim/defrag.test.ts", [
   },
 ]);
 
-const ciphertext = inFile("brick/upkeep/defrag/rewrite-plan.test.ts", [
+const ciphertext = inFile("brick/upkeep/rewrite/rewrite-plan.test.ts", [
   {
     name: "sectors that were encrypted alone become part of a unit",
-    file: "brick/upkeep/defrag/rewrite-plan.ts",
-    text: "!extents.every((extent) => keepsUnits(extent, span))",
-    instead: "extents.length < 0",
-    scenario: "a rewritten grain decrypts to the same data, or is not rewritten",
+    file: "brick/upkeep/rewrite/rewrite-plan.ts",
+    text: "!present.every((extent) => keepsUnits(extent, span))",
+    instead: "present.length < 0",
+    scenario: "rewrites keep what every record holds, encrypted or not, and free the old chunks",
   },
 ]);
 
@@ -528,9 +527,8 @@ const filling = inFile("test/sim/rules/space.test.ts", [
   {
     name: "control records have no reserved space",
     file: "brick/log/space-claims.ts",
-    text: 'if (claim === "control") return false;',
-    instead:
-      'if (claim === "control") return isKeptFrom({ table, isDiskFull } as LogSpace, bytes, "reserve");',
+    text: 'if (claim === "control") return preparedBytes;',
+    instead: 'if (claim === "control") return preparedBytes - controlBytes(table);',
     scenario: "a replica with a full log can still promise a view, and lead with what it has",
   },
   {
@@ -543,14 +541,14 @@ const filling = inFile("test/sim/rules/space.test.ts", [
   {
     name: "a full brick stays in its views",
     file: "brick/cluster/full-bricks.ts",
-    text: "return new Set(bricks.filter(isFull).map(({ number }) => number));",
+    text: "return new Set(bricks.filter(isOut).map(({ number }) => number));",
     instead: "return new Set();",
     scenario: "a brick keeps running on a full file system and takes data again once it can",
   },
   {
     name: "full bricks leave their views even if no brick can replace them",
     file: "brick/cluster/full-bricks.ts",
-    text: "if (bricks.filter(hasRoom).length < replicasWanted(state)) return new Set();",
+    text: "if (writing.length < (lasting.length > 2 ? 2 : 1)) return new Set();",
     instead: "",
     scenario: "when all file systems are full, writes are refused and reads continue",
   },

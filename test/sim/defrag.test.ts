@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { Prng } from "../../brick/host/prng.ts";
 import { proposeRewrite } from "../../brick/map/replica/upkeep-changes.ts";
 import { messageType } from "../../brick/rpc/message-types.ts";
-import { grainBytes, KiB, MiB, sectorBytes } from "../../brick/sizes.ts";
+import { grainBytes, KiB, MiB } from "../../brick/sizes.ts";
 import { NodeBackend } from "../../tools/endisk/brick/admin-backend.ts";
 import { lackAtHome, shortOfCopies } from "./copies.ts";
 import { SimCluster, type SimClusterOptions, volumeName } from "./sim-cluster.ts";
@@ -202,20 +202,27 @@ test("a gateway whose cached chunks were swept asks the map again", async () => 
   assert.equal(gateway.volumes.stats.faults, faults);
 });
 
-test("a grain is not defragmented while a snapshot needs its old chunks", async () => {
+test("a grain is defragmented under a snapshot, and nothing is stored twice", async () => {
   const scene = new AgedScene(8);
   const { cluster } = scene;
   await cluster.create();
   await scene.age(2);
+  const old = scene.record(0).extents;
   const random = (bytes: number) => Buffer.alloc(bytes, 7);
   const { snapshots } = new NodeBackend(cluster.anyNode()!, random);
   const taken = snapshots.create("7".repeat(32), "before", [volumeName]);
   assert.ok((await cluster.world.complete(taken, answerMsMax)).ok);
   // From here on, 15 of 16 chunks of grain 0 are in its past and in its present.
   await scene.write(0, 7);
-  await scene.defragmented(1);
-  assert.equal(scene.chunksOf(0), piecesPerGrain);
+  await scene.defragmented(0, 1);
+  await scene.swept(old[0]!.key);
+  await scene.check(1);
   await cluster.world.runFor(61_000);
+  const stored = [...cluster.nodes.values()].map(({ store }) => store.space().chunkBytes);
+  assert.equal(
+    stored.reduce((sum, bytes) => sum + bytes),
+    2 * (2 * grainBytes + pieceBytes),
+  );
   const listed = await cluster.world.complete(snapshots.list(""), answerMsMax);
   assert.ok(listed.ok);
   assert.deepEqual(
@@ -226,12 +233,11 @@ test("a grain is not defragmented while a snapshot needs its old chunks", async 
   assert.ok((await cluster.world.complete(deleted, answerMsMax)).ok);
   await cluster.world.runFor(5000);
   await scene.write(0, 8);
-  await scene.defragmented(0);
   await scene.check(1);
 });
 
 test("a write to a grain that is being defragmented is kept", async () => {
-  // No epoch ends meanwhile, so only the record shows that the chunk is too old.
+  // No epoch ends meanwhile, so the new chunk does not become too old.
   const scene = new AgedScene(4, { gcEveryMs: 600_000 });
   const { world } = scene.cluster;
   await scene.cluster.create();
@@ -247,9 +253,8 @@ test("a write to a grain that is being defragmented is kept", async () => {
   await world.runUntil(() => isHeld, answerMsMax);
   await scene.write(0, 7);
   world.network.filter = null;
-  await world.runUntil(() => scene.sum("refused") > 0, answerMsMax);
-  await scene.check(1);
-  await scene.defragmented(0);
+  await world.runUntil(() => scene.sum("grains") > 0, answerMsMax);
+  assert.equal(scene.chunksOf(0), 2);
   await scene.check(1);
 });
 
@@ -304,16 +309,11 @@ test("defragmentation never maps a chunk that was stored two epochs ago", async 
   await scene.cluster.create();
   await scene.age(1);
   await scene.cluster.world.runUntil(() => scene.leader.control.state().gcEpoch > 3, 600_000);
-  const { branch, generation, grain, bytes: record, extents } = scene.record(0);
-  const [{ key, holders, chunkSectors }] = [extents[0]!];
-  const run = { firstSector: 0, sectorCount: chunkSectors };
-  const of = { branch, generation, grain, record, key, holders, keyDomain: undefined };
-  const say = (gcEpoch: number, as = {}) =>
-    proposeRewrite(scene.replica, { ...of, ...run, runs: [run], ...as }, gcEpoch, () => {});
+  const { branch, generation, grain, bytes: record } = scene.record(0);
+  const rewrite = { branch, grain, records: [{ generation, record }] };
+  const say = (gcEpoch: number) => proposeRewrite(scene.replica, rewrite, gcEpoch, () => {});
   const { gcEpoch } = scene.leader.control.state();
   assert.equal(say(gcEpoch - 2), "stale");
-  assert.equal(say(gcEpoch, { record: record.subarray(1) }), "changed");
   assert.equal(say(gcEpoch - 1), "proposed");
   assert.equal(say(gcEpoch), "changed", "one is under way");
-  assert.equal(chunkSectors * sectorBytes, pieceBytes);
 });

@@ -165,8 +165,8 @@ export class GcWatch {
     }
     const isBack = () =>
       [...nodes.values()].every(({ store }) => {
-        const { chunkCount, usedBytes, capacityBytes } = store.space();
-        return chunkCount === 0 && usedBytes <= capacityBytes / 100;
+        const { chunkCount, capacityBytes } = store.space();
+        return chunkCount === 0 && store.gauge.logBytes() <= capacityBytes / 100;
       });
     try {
       await world.runUntil(isBack, leakLimitMs);

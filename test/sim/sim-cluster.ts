@@ -5,9 +5,9 @@ import { type MemoryParts, memoryPartsDefault } from "../../brick/memory/memory-
 import type { FeatureLevels } from "../../brick/rpc/feature-level.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 import { GiB, KiB, MiB } from "../../brick/sizes.ts";
-import type { DefragOptions } from "../../brick/upkeep/defrag/defrag-options.ts";
 import type { CopyRates } from "../../brick/upkeep/repair/copy-budget.ts";
 import type { HealOptions } from "../../brick/upkeep/repair/heal-options.ts";
+import type { DefragOptions } from "../../brick/upkeep/rewrite/defrag-options.ts";
 import type { ArchiveSource } from "../../brick/volume/restore/volume-restore.ts";
 import type { Volume } from "../../brick/volume/volume.ts";
 import type { Bootstrap } from "../../control/control-io.ts";
@@ -40,6 +40,8 @@ export interface SimClusterOptions {
   readonly defragOptions?: Partial<DefragOptions>;
   /** The volume is encrypted. */
   readonly encrypt?: boolean;
+  /** The capacity of each brick; its segments are small then. */
+  readonly capacityBytes?: number;
   /** The capacities of the first bricks, if they differ. */
   readonly capacitiesBytes?: readonly number[];
   /** The failure domains of the first bricks; the others have one each. */
@@ -249,9 +251,10 @@ export class SimCluster {
   }
 
   #bytesOf(brick: BrickNumber) {
-    const usual = this.options.gcEveryMs === undefined ? largeBytes : smallBytes;
-    const capacityBytes = this.options.capacitiesBytes?.[brick - 1] ?? usual.capacityBytes;
-    return { ...usual, capacityBytes };
+    const { gcEveryMs, capacityBytes, capacitiesBytes } = this.options;
+    const usual = (gcEveryMs ?? capacityBytes) === undefined ? largeBytes : smallBytes;
+    const givenBytes = capacitiesBytes?.[brick - 1] ?? capacityBytes;
+    return { ...usual, capacityBytes: givenBytes ?? usual.capacityBytes };
   }
 
   #bootstrap(): Bootstrap {

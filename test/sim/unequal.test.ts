@@ -43,7 +43,7 @@ test("bricks of 1:2:4:8 take at least 95 % of what is possible, and nothing move
     copies,
   );
   await fill(cluster, new Prng(1));
-  // Counted with all that the log holds beside the chunks.
+  // Counted with the chunks' headers.
   const filled = (usedBytes() - usedBefore) / copies / possibleBytes;
   assert.ok(filled >= 0.95, `${filled} of what is possible`);
   const corrections = () => [...cluster.nodes.values()].map(({ gc }) => gc.counters.corrections);

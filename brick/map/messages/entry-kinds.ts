@@ -5,6 +5,7 @@
  * `retire` removes the window of a branch that is not written any more.
  * `preserve` only keeps past records, for a later entry that changes many grains.
  * `drop` removes records that nobody reads any more.
+ * `rewrite` replaces records of one grain by others with the same content in other chunks.
  */
 export type EntryKind =
   | "write"
@@ -17,7 +18,8 @@ export type EntryKind =
   | "group"
   | "retire"
   | "preserve"
-  | "drop";
+  | "drop"
+  | "rewrite";
 
 /** Kinds by their numbers in the format. */
 export const entryKinds: readonly EntryKind[] = [
@@ -32,4 +34,5 @@ export const entryKinds: readonly EntryKind[] = [
   "retire",
   "preserve",
   "drop",
+  "rewrite",
 ];

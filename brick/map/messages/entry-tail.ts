@@ -1,7 +1,7 @@
 import { assert } from "../../assert.ts";
 import { KiB } from "../../sizes.ts";
 import { decodeGrain, grainRecordBytesMax } from "../table/grain.ts";
-import type { GrainKey } from "../table/map-table-keys.ts";
+import { type GrainKey, uint32Max } from "../table/map-table-keys.ts";
 import type { EntryKind } from "./entry-kinds.ts";
 import {
   type GroupPart,
@@ -13,7 +13,7 @@ import {
 
 /**
  * What follows the head of an entry: the parts of a group, the keys of a drop or the bits of an
- * unmap; then the preserved records. The inline chunk comes last (entry.ts).
+ * unmap; then the preserved or rewritten records. The inline chunk comes last (entry.ts).
  */
 export interface EntryTail {
   readonly parts: readonly GroupPart[];
@@ -23,6 +23,8 @@ export interface EntryTail {
   readonly hidden: Buffer | null;
   /** Records that a change sets aside before it takes effect. */
   readonly preserved: readonly PreservedRecord[];
+  /** For a rewrite: whole records of the entry's grain. */
+  readonly rewritten: readonly RewrittenRecord[];
 }
 
 export type DroppedKey = Pick<GrainKey, "grain" | "generation">;
@@ -36,6 +38,12 @@ export interface PreservedRecord {
   readonly record: Buffer;
 }
 
+export interface RewrittenRecord {
+  /** The generation in the key of a past record; 0: it is the present one. */
+  readonly generation: number;
+  readonly record: Buffer;
+}
+
 export const droppedKeysMax = 1024;
 /** A key of a drop: grain[6], generation[4]. */
 const droppedKeyBytes = 10;
@@ -45,7 +53,7 @@ const partBytes: Partial<Record<EntryKind, number>> = {
   drop: droppedKeyBytes,
   unmap: 1,
 };
-/** A preserved record: grain[6], length[2], record. */
+/** A preserved record: grain[6], length[2], record. A rewritten one has generation[6] first. */
 const preservedHeadBytes = 8;
 export const preservedBytesMax = 256 * KiB;
 // A group preserves the records of all its grains, or none.
@@ -53,20 +61,27 @@ assert(groupPartsMax * (preservedHeadBytes + grainRecordBytesMax) <= preservedBy
 export const tailBytesMax = droppedKeysMax * droppedKeyBytes + preservedBytesMax;
 assert(groupPartsMax * groupPartBytes <= droppedKeysMax * droppedKeyBytes);
 
-export const emptyTail: EntryTail = { parts: [], dropped: [], hidden: null, preserved: [] };
+export const emptyTail: EntryTail = {
+  parts: [],
+  dropped: [],
+  hidden: null,
+  preserved: [],
+  rewritten: [],
+};
 
 export function partCountOf({ parts, dropped, hidden }: EntryTail): number {
   return parts.length + dropped.length + (hidden?.length ?? 0);
 }
 
 /** The bytes of a record in the tail. */
-export function preservedBytesOf({ record }: PreservedRecord): number {
+export function preservedBytesOf({ record }: { readonly record: Buffer }): number {
   return preservedHeadBytes + record.length;
 }
 
-export function preservedBytesIn({ preserved }: EntryTail): number {
+export function recordBytesIn({ preserved, rewritten }: EntryTail): number {
   let bytes = 0;
   for (const record of preserved) bytes += preservedBytesOf(record);
+  for (const record of rewritten) bytes += preservedBytesOf(record);
   return bytes;
 }
 
@@ -77,19 +92,21 @@ export function partsBytesOf(kind: EntryKind, partCount: number): number {
 
 /** Returns the offset behind the last byte that it writes. */
 export function writeTail(out: Buffer, tail: EntryTail, from: number): number {
-  const { parts, dropped, hidden, preserved } = tail;
+  const { parts, dropped, hidden, preserved, rewritten } = tail;
   let at = parts.length > 0 ? writeGroupParts(out, parts, from) : from;
   for (const { grain, generation } of dropped) {
     at = out.writeUIntBE(grain, at, 6);
     at = out.writeUInt32BE(generation, at);
   }
   if (hidden !== null) at += hidden.copy(out, at);
-  for (const { grain, record } of preserved) {
-    at = out.writeUIntBE(grain, at, 6);
-    at = out.writeUInt16BE(record.length, at);
-    at += record.copy(out, at);
-  }
+  for (const { grain, record } of preserved) at = writeRecord(out, grain, record, at);
+  for (const { generation, record } of rewritten) at = writeRecord(out, generation, record, at);
   return at;
+}
+
+function writeRecord(out: Buffer, number: number, record: Buffer, from: number): number {
+  const at = out.writeUInt16BE(record.length, out.writeUIntBE(number, from, 6));
+  return at + record.copy(out, at);
 }
 
 /** The tail that begins at `from`, copied; null: malformed, or incomplete. */
@@ -107,10 +124,15 @@ export function readTail(
   const parts = kind === "group" ? readGroupParts(bytes, from, partCount) : [];
   const preserved = readPreserved(bytes.subarray(preservedAt, end));
   if (parts === null || preserved === null) return null;
+  if (kind === "rewrite") {
+    const rewritten = preserved.map(({ grain: generation, record }) => ({ generation, record }));
+    const isInRange = rewritten.every(({ generation }) => generation <= uint32Max);
+    return isInRange ? { ...emptyTail, rewritten } : null;
+  }
   const dropped = kind === "drop" ? readDropped(bytes.subarray(from, preservedAt)) : [];
   const isHiding = kind === "unmap" && partCount > 0;
   const hidden = isHiding ? Buffer.from(bytes.subarray(from, preservedAt)) : null;
-  return { parts, dropped, hidden, preserved };
+  return { parts, dropped, hidden, preserved, rewritten: emptyTail.rewritten };
 }
 
 function readDropped(bytes: Buffer): DroppedKey[] {

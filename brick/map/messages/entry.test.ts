@@ -60,7 +60,7 @@ test("a reference that leaves its chunk or has one inside is malformed", () => {
     ["of no sectors", 77, 0],
     ["of whole grains", 75, 1],
     ["with inline bytes", 2, 1],
-    ["of an unknown kind", 1, 11],
+    ["of an unknown kind", 1, 12],
     ["with parts", 149, 2],
   ];
   for (const [what, at, value] of wrong) {
@@ -90,14 +90,21 @@ const drop: Entry = {
     { grain: 0x0608, generation: 2 ** 32 - 1 },
   ],
 };
+const rewrite: Entry = {
+  ...drop,
+  kind: "rewrite",
+  dropped: [],
+  rewritten: [{ generation: 4, record }],
+};
 
 test("what follows the head of an entry is what was encoded", () => {
   const tailOf = (entry: Entry) => encodeEntryHead({ ...entry }, 6, false).toString("hex", 152);
   const recordHex = record.toString("hex");
   assert.equal(tailOf(preserving), `0000000006070048${recordHex}`);
+  assert.equal(tailOf(rewrite), `0000000000040048${recordHex}`);
   assert.equal(tailOf(hiding), "8080");
   assert.equal(tailOf(drop), "00000000060700000004000000000608ffffffff");
-  for (const entry of [preserving, unmap, hiding, drop, { ...drop, preserved: [] }]) {
+  for (const entry of [preserving, unmap, hiding, drop, rewrite]) {
     const bytes = encodeEntryHead({ ...entry }, 6, false);
     const decoded = decodeEntry(Buffer.concat([Buffer.alloc(3), bytes, Buffer.alloc(9)]), 3);
     assert.deepEqual(decoded, { entry, commitOp: 6, endBytes: 3 + bytes.length });

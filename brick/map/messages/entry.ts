@@ -7,8 +7,8 @@ import {
   type EntryTail,
   partCountOf,
   partsBytesOf,
-  preservedBytesIn,
   readTail,
+  recordBytesIn,
   tailBytesMax,
   writeTail,
 } from "./entry-tail.ts";
@@ -74,6 +74,7 @@ export function changesOf(entry: Entry): readonly MapChange[] {
     case "retire":
     case "preserve":
     case "drop":
+    case "rewrite":
       return [];
   }
 }
@@ -86,14 +87,17 @@ interface NamedChunk {
 /** Every chunk that the entry names, with its holders; those of preserved records as well. */
 export function chunksOf(entry: Entry): readonly NamedChunk[] {
   const chunks = newChunksOf(entry);
-  if (entry.preserved.length === 0) return chunks;
-  const records = entry.preserved.map(({ record }) => decodeGrain(record)!);
-  return [...chunks, ...records.flatMap(({ extents }) => extents.filter(hasChunk))];
+  return entry.preserved.length === 0 ? chunks : [...chunks, ...chunksIn(entry.preserved)];
+}
+
+function chunksIn(records: readonly { readonly record: Buffer }[]): NamedChunk[] {
+  return records.flatMap(({ record }) => decodeGrain(record)!.extents.filter(hasChunk));
 }
 
 /** The same without preserved records, which name what the map named before. */
 export function newChunksOf(entry: Entry): readonly NamedChunk[] {
-  const { key, holders, parts } = entry;
+  const { key, holders, parts, rewritten } = entry;
+  if (rewritten.length > 0) return chunksIn(rewritten);
   const chunks = key === null ? [] : [{ key, holders }];
   for (const part of parts) {
     if (part.key !== null) chunks.push({ key: part.key, holders: part.holders });
@@ -123,7 +127,7 @@ export const grainsPerUnmapMax = 1024;
  *     40 zero[2] epoch[6]   48 zero[2] sequence[6]   56 zero[2] lowWater[6]   64 zero[2] grain[6]
  *     72 grainCount[4] firstSector[1] sectorCount[1] chunkSector[1] chunkSectors[1]
  *     80 zero[2] clusterTime[6]
- *     88 gcEpoch[4] preservedBytes[4]   96 holders[8 x 2]   112 key[32]
+ *     88 gcEpoch[4] recordBytes[4]   96 holders[8 x 2]   112 key[32]
  *     144 inlineBytes[4] partCount[2] keyDomain[2]
  *
  * flags: 1 the inline chunk follows the head; 2 it is left out, being in the chunk store.
@@ -141,8 +145,8 @@ export function encodeEntryHead(entry: Entry, commitOp: number, withInline: bool
 
 function writeEntryHead(entry: Entry, commitOp: number, withInline: boolean): Buffer {
   const partCount = partCountOf(entry);
-  const preservedBytes = preservedBytesIn(entry);
-  const tailBytes = partsBytesOf(entry.kind, partCount) + preservedBytes;
+  const recordBytes = recordBytesIn(entry);
+  const tailBytes = partsBytesOf(entry.kind, partCount) + recordBytes;
   const head = pooledZeros(entryHeadBytes + tailBytes);
   head[0] = entryVersion;
   head[1] = entryKinds.indexOf(entry.kind);
@@ -167,7 +171,7 @@ function writeEntryHead(entry: Entry, commitOp: number, withInline: boolean): Bu
   }
   head.writeUIntBE(entry.clusterTimeMs, 82, 6);
   head.writeUInt32BE(entry.gcEpoch, 88);
-  head.writeUInt32BE(preservedBytes, 92);
+  head.writeUInt32BE(recordBytes, 92);
   assert(entry.holders.length <= holdersMax);
   for (let at = 0; at < entry.holders.length; at += 1) {
     head.writeUInt16BE(entry.holders[at]!, 96 + 2 * at);
@@ -207,10 +211,10 @@ export function decodeEntry(bytes: Buffer, at: number): DecodedEntry | null {
   const isOfParts = kind === "group";
   const mustHaveParts = isOfParts || kind === "drop";
   if (partCount === 0 ? mustHaveParts : !mustHaveParts && kind !== "unmap") return null;
-  const preservedBytes = head.readUInt32BE(92);
-  const tail = readTail(bytes, at + entryHeadBytes, kind, partCount, preservedBytes);
+  const recordBytes = head.readUInt32BE(92);
+  const tail = readTail(bytes, at + entryHeadBytes, kind, partCount, recordBytes);
   if (tail === null) return null;
-  const inlineAt = at + entryHeadBytes + partsBytesOf(kind, partCount) + preservedBytes;
+  const inlineAt = at + entryHeadBytes + partsBytesOf(kind, partCount) + recordBytes;
   const follows = flags === flagInlineFollows ? inlineBytes : 0;
   const endBytes = inlineAt + follows;
   if (endBytes > bytes.length) return null;

@@ -3,7 +3,6 @@ import { handoffBranch, isPastBranch, pastBranch } from "../../cluster/branch-nu
 import { isReturnAwaited } from "../../cluster/cluster-state.ts";
 import { sectorBytes, sectorsPerGrain } from "../../sizes.ts";
 import { changesOf, type Entry } from "../messages/entry.ts";
-import type { PreservedRecord } from "../messages/entry-tail.ts";
 import { hidesOrigin, type MapChange } from "../messages/group.ts";
 import {
   asWhole,
@@ -18,7 +17,7 @@ import {
   type Unmapped,
   unmapSectors,
 } from "../table/grain.ts";
-import { mappedInRecord, overwriteRecord, withOp } from "../table/grain-splice.ts";
+import { hiddenInRecord, mappedInRecord, overwriteRecord, withOp } from "../table/grain-splice.ts";
 import type { GrainKey, TableKind } from "../table/map-table-keys.ts";
 import type { Replica } from "./replica-state.ts";
 
@@ -32,21 +31,22 @@ interface Place {
   readonly branch: number;
   readonly generation: number;
   readonly lastChange: LastChange;
-  /** Whether the chunks that are no longer named there are garbage: they were not set aside. */
-  readonly isReleasing: boolean;
 }
 
-function placeOf({ branch, generation, op, preserved }: Entry): Place {
-  const isReleasing = preserved.length === 0;
+function placeOf({ branch, generation, op }: Entry): Place {
   return isPastBranch(branch)
-    ? { branch, generation, lastChange: { op, generation: 0 }, isReleasing }
-    : { branch, generation: 0, lastChange: { op, generation }, isReleasing };
+    ? { branch, generation, lastChange: { op, generation: 0 } }
+    : { branch, generation: 0, lastChange: { op, generation } };
 }
 
 /** Applies an entry to a table and to the windows. */
 export function applyEntry(replica: Replica, entry: Entry, kind: TableKind): void {
   const { windows } = replica.facts;
-  for (const preserved of entry.preserved) applyPreserved(replica, entry, kind, preserved);
+  for (const { grain, record } of entry.preserved) {
+    // It becomes the past record of the generation that changes the grain.
+    const key = { branch: pastBranch(entry.branch), grain, generation: entry.generation };
+    putWhole(replica, entry, kind, key, record);
+  }
   const place = placeOf(entry);
   const changes = changesOf(entry);
   for (const change of changes) {
@@ -79,21 +79,27 @@ export function applyEntry(replica: Replica, entry: Entry, kind: TableKind): voi
         unmapGrain(replica, { ...place, generation, lastChange }, kind, grain, wholeGrain, false);
       }
       return;
+    case "rewrite":
+      for (const { generation, record } of entry.rewritten) {
+        const branch = generation === 0 ? entry.branch : pastBranch(entry.branch);
+        putWhole(replica, entry, kind, { branch, grain: entry.grain, generation }, record);
+      }
+      return;
     case "preserve":
     case "noop":
       return;
   }
 }
 
-/** Puts a record aside, as the past record of the generation that changes the grain. */
-function applyPreserved(
+/** Replaces a whole record, unless it has the effect of the entry already. */
+function putWhole(
   replica: Replica,
-  { branch, generation, op }: Entry,
+  { op }: Entry,
   kind: TableKind,
-  { grain, record }: PreservedRecord,
+  key: GrainKey,
+  record: Buffer,
 ): void {
   const { table, shard } = replica;
-  const key = { branch: pastBranch(branch), grain, generation };
   const incarnation = incarnationOf(replica, kind);
   const old = table.getRecord(kind, shard, incarnation, key);
   if (old !== undefined && recordOp(old) >= op) return;
@@ -107,7 +113,7 @@ function applyPreserved(
 
 function applyWrite(
   replica: Replica,
-  { branch, generation, lastChange, isReleasing }: Place,
+  { branch, generation, lastChange }: Place,
   kind: TableKind,
   change: MapChange,
 ): void {
@@ -125,7 +131,11 @@ function applyWrite(
   if (kind === "overlay") return;
   const more = mappedInRecord(made) - mappedInRecord(old);
   noteMapped(replica, branch, more);
-  if (isReleasing) effects.counters.releasedBytes += (sectorCount - more) * sectorBytes;
+  // Where a clone has no data of its own, it may cover some of its origin that nobody else reads.
+  const isCovering = more > 0 && (effects.originsOf(branch)?.length ?? 0) > 0;
+  const covered = isCovering ? more : 0;
+  const moreHidden = hiddenInRecord(made) - hiddenInRecord(old) + (covered % sectorsPerGrain);
+  noteGarbage(replica, branch, sectorCount - more + covered, moreHidden);
 }
 
 function applyUnmap(replica: Replica, place: Place, kind: TableKind, change: MapChange): void {
@@ -160,6 +170,9 @@ function unmapGrain(
   const as: Unmapped = isHiding ? "nothing" : kind === "overlay" ? "zeros" : "gap";
   updateGrain(replica, place, kind, grain, (old) => {
     if (old === undefined && as === "gap") return null;
+    if (old === undefined && isHiding) {
+      noteGarbage(replica, place.branch, sectorCount, sectorCount % sectorsPerGrain);
+    }
     return unmapSectors(old, place.lastChange, firstSector, sectorCount, as);
   });
 }
@@ -175,7 +188,7 @@ function applyRehint(replica: Replica, entry: Entry, place: Place, kind: TableKi
 /** Changes one grain, unless its record has the effect of the entry already. */
 function updateGrain(
   replica: Replica,
-  { branch, generation, lastChange, isReleasing }: Place,
+  { branch, generation, lastChange }: Place,
   kind: TableKind,
   grain: number,
   make: (old: Grain | undefined) => Grain | null | undefined,
@@ -187,10 +200,27 @@ function updateGrain(
   if (old !== undefined && old.op >= lastChange.op) return;
   const made = make(old);
   if (made === null || made === undefined) return;
-  if (kind === "base") {
-    const more = putBase(replica, key, made, old);
-    if (isReleasing) replica.effects.counters.releasedBytes -= more * sectorBytes;
-  } else table.put(kind, shard, incarnation, key, made);
+  if (kind === "overlay") {
+    table.put(kind, shard, incarnation, key, made);
+    return;
+  }
+  const hidden = () => hiddenInRecord(table.getRecord(kind, shard, incarnation, key));
+  const hiddenBefore = hidden();
+  const replaced = -putBase(replica, key, made, old);
+  noteGarbage(replica, branch, replaced, hidden() - hiddenBefore);
+}
+
+/**
+ * Counts sectors that may have become garbage: as hidden while other sectors of their chunk are
+ * named, and then as released. If a snapshot keeps them, the next walk or sweep finds that out. A
+ * past record mostly names chunks that newer ones name too, so its removal is not counted.
+ */
+function noteGarbage(replica: Replica, branch: number, replaced: number, moreHidden: number): void {
+  if (isPastBranch(branch)) return;
+  // A copy may name a part of a chunk, and hides nothing by that.
+  const hidden = Math.min(replaced, moreHidden);
+  replica.hiddenBytes += hidden * sectorBytes;
+  replica.effects.counters.releasedBytes += (replaced - hidden) * sectorBytes;
 }
 
 function incarnationOf({ facts }: Replica, kind: TableKind): number {

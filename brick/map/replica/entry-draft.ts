@@ -1,7 +1,12 @@
 import type { BrickNumber } from "../../sizes.ts";
 import type { Entry } from "../messages/entry.ts";
 import type { EntryKind } from "../messages/entry-kinds.ts";
-import { type DroppedKey, emptyTail, type PreservedRecord } from "../messages/entry-tail.ts";
+import {
+  type DroppedKey,
+  emptyTail,
+  type PreservedRecord,
+  type RewrittenRecord,
+} from "../messages/entry-tail.ts";
 import type { GroupPart } from "../messages/group.ts";
 import { type ChunkPart, withKeyDomain } from "../table/grain.ts";
 import type { Replica } from "./replica-state.ts";
@@ -25,6 +30,7 @@ export interface EntryDraft {
   parts?: readonly GroupPart[];
   hidden?: Buffer | null;
   preserved?: readonly PreservedRecord[];
+  rewritten?: readonly RewrittenRecord[];
   dropped?: readonly DroppedKey[];
   inline?: Buffer | null;
 }
@@ -53,6 +59,7 @@ export function nextEntry(replica: Replica, draft: EntryDraft): Entry {
     parts: draft.parts ?? emptyTail.parts,
     hidden: draft.hidden ?? null,
     preserved: draft.preserved ?? emptyTail.preserved,
+    rewritten: draft.rewritten ?? emptyTail.rewritten,
     dropped: draft.dropped ?? emptyTail.dropped,
     clusterTimeMs: effects.clusterTimeMs(),
     gcEpoch: effects.gcEpoch(),

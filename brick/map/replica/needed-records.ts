@@ -7,7 +7,7 @@ import {
 } from "../../cluster/branches.ts";
 import type { ClusterState, Point } from "../../cluster/cluster-state.ts";
 import type { TableEntry } from "../table/cached-records.ts";
-import { type Extent, layOver } from "../table/grain.ts";
+import { type Extent, type Grain, layOver, withoutSectorsOf } from "../table/grain.ts";
 import { readPoint } from "./read-points.ts";
 import type { Replica } from "./replica-state.ts";
 
@@ -39,7 +39,7 @@ export function readersOfRecord(
 export function homesOfRecord(
   branches: Branches,
   state: ClusterState,
-  { branch, generation, value }: TableEntry,
+  { branch, generation, value }: Omit<TableEntry, "bytes">,
 ): HomeCopy[] {
   const upTo = isPastBranch(branch) ? generation : liveGeneration;
   return branches.homesBetween(state, ownBranch(branch), value.generation, upTo);
@@ -53,9 +53,41 @@ export function reaches(
   replica: Replica,
   branches: Branches,
   state: ClusterState,
-  { points }: Reader,
-  { branch, grain, value }: TableEntry,
+  reader: Reader,
+  entry: TableEntry,
 ): boolean {
+  const above = coverOf(replica, branches, state, reader, entry);
+  return withoutSectorsOf(entry.value.extents, above).length > 0;
+}
+
+/** The record without the sectors that all its readers have covered; null: nobody reads it. */
+export function readPartOf(
+  replica: Replica,
+  branches: Branches,
+  state: ClusterState,
+  entry: TableEntry,
+): Grain | null {
+  const { value } = entry;
+  const readers = readersOfRecord(branches, state, entry);
+  if (typeof readers === "boolean") return readers ? value : null;
+  let unread = value.extents;
+  for (const reader of readers) {
+    const above = coverOf(replica, branches, state, reader, entry);
+    unread = withoutSectorsOf(unread, withoutSectorsOf(unread, above));
+    if (unread.length === 0) break;
+  }
+  const extents = withoutSectorsOf(value.extents, unread);
+  return extents.length === 0 ? null : { ...value, extents };
+}
+
+/** What the reader finds in the record's grain before it looks into the record's branch. */
+function coverOf(
+  replica: Replica,
+  branches: Branches,
+  state: ClusterState,
+  { points }: Reader,
+  { branch, grain }: TableEntry,
+): readonly Extent[] {
   let above: readonly Extent[] = [];
   for (const point of points) {
     if (point.branch === ownBranch(branch)) break;
@@ -64,7 +96,7 @@ export function reaches(
     if (mayHaveOlderReaders(branches, state, point, found.value.generation)) continue;
     above = layOver(found.value.extents, above);
   }
-  return value.extents.some((extent) => !isCovered(extent, above));
+  return above;
 }
 
 /**
@@ -79,14 +111,4 @@ function mayHaveOlderReaders(
 ): boolean {
   if (point.generation !== liveGeneration) return false;
   return changedIn > branches.generationOf(state, point.branch);
-}
-
-function isCovered({ firstSector, sectorCount }: Extent, above: readonly Extent[]): boolean {
-  let sector = firstSector;
-  const end = firstSector + sectorCount;
-  for (const extent of above) {
-    if (extent.firstSector > sector) break;
-    sector = Math.max(sector, extent.firstSector + extent.sectorCount);
-  }
-  return sector >= end;
 }

@@ -1,4 +1,9 @@
-import { handoffBranch, isPastBranch, ownBranch } from "../../cluster/branch-numbers.ts";
+import {
+  handoffBranch,
+  isPastBranch,
+  ownBranch,
+  pastBranch,
+} from "../../cluster/branch-numbers.ts";
 import { changesOf, type Entry } from "../messages/entry.ts";
 import type { GrainKey } from "../table/map-table-keys.ts";
 import type { Replica } from "./replica-state.ts";
@@ -19,7 +24,21 @@ export function findPendingChange(
   return undefined;
 }
 
+/** Whether an entry in flight will change any record of the grain, present or past. */
+export function isGrainChanging(replica: Replica, branch: number, grain: number): boolean {
+  const isPreserving = (entry: Entry) =>
+    entry.branch === branch && entry.preserved.some((record) => record.grain === grain);
+  const records = [branch, pastBranch(branch)].map((own) => ({
+    branch: own,
+    grain,
+    generation: 0,
+  }));
+  if (records.some((key) => findPendingChange(replica, key) !== undefined)) return true;
+  return [...replica.pending.values()].some(isPreserving);
+}
+
 function changesRecord(entry: Entry, { branch, grain, generation }: GrainKey): boolean {
+  if (entry.kind === "rewrite") return entry.branch === ownBranch(branch) && entry.grain === grain;
   if (entry.branch === branch) {
     if (entry.kind === "rehint" && entry.grain === grain) return true;
     if (entry.dropped.some((key) => key.grain === grain)) return true;
@@ -35,6 +54,6 @@ function changesRecord(entry: Entry, { branch, grain, generation }: GrainKey): b
 }
 
 /** Whether the entry is the shard's own, and leaves the content of its grain as it is. */
-export function isOwnChange({ kind, epoch }: Entry): boolean {
-  return kind === "rehint" || (kind === "reference" && epoch === 0);
+export function isOwnChange({ kind }: Entry): boolean {
+  return kind === "rehint" || kind === "rewrite";
 }

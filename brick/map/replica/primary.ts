@@ -4,7 +4,7 @@ import { NumberMap } from "../../memory/number-map.ts";
 import { stage } from "../../metrics/stage-times.ts";
 import type { BrickNumber } from "../../sizes.ts";
 import { type Entry, encodeEntryHead } from "../messages/entry.ts";
-import { preservedBytesIn } from "../messages/entry-tail.ts";
+import { recordBytesIn } from "../messages/entry-tail.ts";
 import { type EntryDraft, nextEntry } from "./entry-draft.ts";
 import { newHints } from "./new-hints.ts";
 import { isOwnChange } from "./pending-changes.ts";
@@ -166,7 +166,7 @@ function untrackEntry(role: Primary, entry: Entry): void {
 }
 
 function bytesOf(entry: Entry): number {
-  return entry.inlineBytes + preservedBytesIn(entry);
+  return entry.inlineBytes + recordBytesIn(entry);
 }
 
 /** The entry in flight that a gateway's request made; undefined: there is none. */

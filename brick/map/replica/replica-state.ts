@@ -20,7 +20,7 @@ export interface MapCounters {
   /** Small chunks that were not logged again, because the brick had them already. */
   inlineDedupHits: number;
   inlineDedupBytes: number;
-  /** Mapped bytes that were overwritten or unmapped, on complete replicas. */
+  /** Bytes of chunks that overwrites and unmaps have left unnamed, on complete replicas. */
   releasedBytes: number;
 }
 
@@ -238,4 +238,6 @@ export interface Replica {
   broken: boolean;
   /** Mapped sectors by branch, of the base table. */
   readonly mapped: Map<number, number>;
+  /** By how much hosts have changed its hidden bytes since the brick's start; may be negative. */
+  hiddenBytes: number;
 }

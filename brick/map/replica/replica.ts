@@ -7,6 +7,7 @@ import { type Entry, encodeEntryHead } from "../messages/entry.ts";
 import { holdersMax } from "../table/grain.ts";
 import type { MapTable } from "../table/map-table.ts";
 import { applyEntry } from "./apply-entry.ts";
+import { isOwnChange } from "./pending-changes.ts";
 import {
   emptyFacts,
   encodeFacts,
@@ -44,6 +45,7 @@ export function newReplica(
     role: { is: "idle" },
     broken: false,
     mapped: new Map(),
+    hiddenBytes: 0,
   };
 }
 
@@ -121,7 +123,7 @@ export function journalEntry(
   const parts = withInline ? [entryTag, head, entry.inline!] : [entryTag, head];
   // Without room for a fence, no other gateway could take over the volume.
   const control = entry.kind === "fence";
-  const isBackground = entry.kind === "rehint";
+  const isBackground = isOwnChange(entry);
   effects.journal(replica.shard, { parts, inline, control, isBackground }, done);
 }
 

@@ -128,7 +128,10 @@ function leadingForNew(
   return null;
 }
 
-/** Whether every brick of the view has room for another chunk; answers the request when not. */
+/**
+ * Whether every brick of the view can log further writes; answers the request when not. Unmaps do
+ * not ask: they are the way out, and may use the last reserve.
+ */
 function hasSpace(replica: Replica, answer: Answer): boolean {
   const space = replica.effects.spaceIn(replicasOf(replica.view!));
   if (space !== "room") answerStatus(replica, answer, space === "soon" ? "not_now" : "no_space");
@@ -193,7 +196,6 @@ function takeTerms(
     return null;
   }
   const { generation, preserved, isPartial } = terms;
-  if (preserved.length > 0 && !hasSpace(replica, answer)) return null;
   if (!isPartial) return { ...terms, origins };
   const draft: EntryDraft = { kind: "preserve", branch, generation, preserved };
   const entry = propose(replica, role, draft, () => {});

@@ -1,16 +1,20 @@
 import { replicasOf } from "../../cluster/cluster-state.ts";
 import { isTooOld } from "../../cluster/epochs.ts";
 import type { BrickNumber } from "../../sizes.ts";
-import type { DroppedKey } from "../messages/entry-tail.ts";
-import type { EntryDraft } from "./entry-draft.ts";
+import {
+  type DroppedKey,
+  preservedBytesMax,
+  preservedBytesOf,
+  type RewrittenRecord,
+} from "../messages/entry-tail.ts";
 import { isUpToDate } from "./look-up.ts";
-import { findPendingChange } from "./pending-changes.ts";
+import { isGrainChanging } from "./pending-changes.ts";
 import { hasRoom, propose } from "./primary.ts";
 import type { Replica } from "./replica-state.ts";
 import { leadingRole } from "./requests.ts";
 
 /**
- * Changes that the shard's own brick proposes, for garbage collection and defragmentation. They
+ * Changes that the shard's own brick proposes, for garbage collection and rewrites. They
  * need no sequence: each may land twice, or not at all.
  */
 
@@ -66,61 +70,36 @@ export function proposeHolders(
   return true;
 }
 
-/** A grain whose many chunks were copied into one, which begins at the grain's `firstSector`. */
-export interface GrainRewrite {
-  readonly branch: number;
-  readonly generation: number;
-  readonly grain: number;
-  /** The grain's record when its chunks were read. */
-  readonly record: Buffer;
-  readonly key: Buffer;
-  readonly holders: readonly BrickNumber[];
-  readonly keyDomain: number | undefined;
-  readonly firstSector: number;
-  /** The length of the new chunk. */
-  readonly sectorCount: number;
-  /** The mapped sectors among them. */
-  readonly runs: readonly { readonly firstSector: number; readonly sectorCount: number }[];
-}
-
 /**
- * Names the new chunk in the grain's record, by a reference for each mapped run. Nothing happens if
- * the record has changed, or an entry in flight will change it. Each reference leaves the content
- * as it is, so any of them may land without the others. `committed` is called when all have landed.
+ * Replaces records of a grain by others with the same content, whose new chunks were stored in
+ * `gcEpoch`. The records must be made from the table in this very turn. Each may land without the
+ * others. `committed` is called when all have landed.
  */
 export function proposeRewrite(
   replica: Replica,
-  rewrite: GrainRewrite,
+  { branch, grain, records }: { branch: number; grain: number; records: RewrittenRecord[] },
   gcEpoch: number,
   committed: () => void,
 ): "proposed" | "changed" | "not_now" | "stale" {
   const role = leadingRole(replica);
   if (role === null || !hasRoom(replica, role)) return "not_now";
   if (replica.effects.spaceIn(replicasOf(replica.view!)) !== "room") return "not_now";
-  if (!isUnchanged(replica, rewrite)) return "changed";
+  // The records would undo what an entry in flight does.
+  if (records.length === 0 || isGrainChanging(replica, branch, grain)) return "changed";
   if (isTooOld(gcEpoch, replica.effects.gcEpoch())) return "stale";
-  const { branch, generation, grain, keyDomain, holders } = rewrite;
-  const key = Buffer.from(rewrite.key);
-  let left = rewrite.runs.length;
-  for (const { firstSector, sectorCount } of rewrite.runs) {
-    const chunkSector = firstSector - rewrite.firstSector;
-    const part = { chunkSector, chunkSectors: rewrite.sectorCount };
-    const place = { branch, generation, grain, firstSector, sectorCount, part };
-    const draft: EntryDraft = { ...place, kind: "reference", key, holders, keyDomain };
-    propose(replica, role, draft, () => {
-      left -= 1;
-      if (left === 0) committed();
-    });
+  const entries: RewrittenRecord[][] = [[]];
+  let bytes = 0;
+  for (const record of records) {
+    bytes += preservedBytesOf(record);
+    if (bytes <= preservedBytesMax) entries.at(-1)!.push(record);
+    else {
+      entries.push([record]);
+      bytes = preservedBytesOf(record);
+    }
+  }
+  for (const rewritten of entries) {
+    const done = rewritten === entries.at(-1) ? committed : () => {};
+    propose(replica, role, { kind: "rewrite", branch, grain, rewritten }, done);
   }
   return "proposed";
-}
-
-function isUnchanged(
-  replica: Replica,
-  { branch, generation, grain, record }: GrainRewrite,
-): boolean {
-  const { table, shard, facts } = replica;
-  const key = { branch, grain, generation };
-  if (findPendingChange(replica, key) !== undefined) return false;
-  return table.getRecord("base", shard, facts.incarnation, key)?.equals(record) === true;
 }

@@ -26,6 +26,22 @@ export function mappedInRecord(record: Buffer | undefined): number {
   return sectors;
 }
 
+/** The sectors of the record's chunks that it does not name. Each chunk counts once. */
+export function hiddenInRecord(record: Buffer | undefined): number {
+  let sectors = 0;
+  if (record === undefined) return sectors;
+  /** Four bytes of a key tell the few chunks of a grain apart well enough for a count. */
+  const seen: number[] = [];
+  for (let at = recordHeaderBytes; at < record.length; at += extentBytes) {
+    const [sectorCount, chunkSectors] = [record[at + 1]!, record[at + 3]!];
+    if (sectorCount === chunkSectors || !hasChunkAt(record, at)) continue;
+    const chunk = record.readInt32BE(at + extentBytes - 4);
+    sectors += (seen.includes(chunk) ? 0 : chunkSectors) - sectorCount;
+    seen.push(chunk);
+  }
+  return Math.max(0, sectors);
+}
+
 /** The record with the extent put in. It shares no memory with the arguments. */
 export function overwriteRecord(
   record: Buffer | undefined,

@@ -104,6 +104,18 @@ export function layOver(below: readonly Extent[], above: readonly Extent[]): rea
   return extents;
 }
 
+/** Extents with gaps in place of the sectors that the others have. */
+export function withoutSectorsOf(
+  all: readonly Extent[],
+  others: readonly Extent[],
+): readonly Extent[] {
+  let extents = all;
+  for (const { firstSector, sectorCount } of others) {
+    extents = splice(extents, firstSector, sectorCount, null);
+  }
+  return extents;
+}
+
 /** The base record with the overlay's changes, which a newer base record has already. */
 export function overlayOver(base: Grain | undefined, overlay: Grain): Grain {
   if (base !== undefined && base.op >= overlay.op) return base;

@@ -2,7 +2,7 @@ import type { SimHost } from "../../../test/sim/host/sim-host.ts";
 import { pauseFor } from "../../host/pause.ts";
 import type { Prng } from "../../host/prng.ts";
 import type { UnreadRecords } from "../../upkeep/gc/unread-records.ts";
-import { changesOf, chunksOf, type Entry } from "../messages/entry.ts";
+import { changesOf, chunksOf, type Entry, newChunksOf } from "../messages/entry.ts";
 import type { Replica } from "../replica/replica-state.ts";
 import { isLeadConfirmed } from "../replica/upkeep-changes.ts";
 import { type Extent, hasChunk } from "../table/grain.ts";
@@ -20,11 +20,19 @@ export class ChunkFates {
   /** By chunk, the newest committed entry for which it was stored or protected. */
   readonly #namedBy = new Map<string, number>();
   readonly #swept = new Set<string>();
+  readonly #stored = new Set<string>();
   walks = 0;
 
+  /** A rewrite has stored the chunk, and is going to name it. */
+  noteStored(key: Buffer): void {
+    this.#stored.add(key.toString("hex"));
+  }
+
   noteNamed(entry: Entry): void {
-    // What is set aside is not protected anew.
-    for (const { key } of changesOf(entry)) {
+    // What is set aside is not protected anew, and neither is what a rewrite leaves in place.
+    const rewritten = newChunksOf(entry).filter(({ key }) => this.#stored.has(key.toString("hex")));
+    for (const { key } of rewritten) this.#stored.delete(key.toString("hex"));
+    for (const { key } of [...changesOf(entry), ...rewritten]) {
       if (key === null) continue;
       this.#namedBy.set(key.toString("hex"), entry.op);
       this.#swept.delete(key.toString("hex"));

@@ -7,7 +7,6 @@ import type { Prng } from "../../host/prng.ts";
 import { Calls } from "../../rpc/calls.ts";
 import { type BrickNumber, MiB } from "../../sizes.ts";
 import { Store } from "../../store/store.ts";
-import { UnreadRecords } from "../../upkeep/gc/unread-records.ts";
 import { MapService } from "../map-service-io.ts";
 import type { Entry } from "../messages/entry.ts";
 import type { Replica } from "../replica/replica-state.ts";
@@ -47,7 +46,6 @@ export async function openBrick(
   for (const replica of map.replicas()) {
     check.ok(!replica.broken, `brick ${brick} cannot follow its log`);
   }
-  const unread = new UnreadRecords(host.clock, () => opened.state);
   const opened: FuzzBrick = {
     brick,
     host,
@@ -56,7 +54,7 @@ export async function openBrick(
     // A batch torn by a power cut looks like one that was damaged later.
     cut: store.cut && prng.chance(0.5),
     state: emptyClusterState,
-    upkeep: new FuzzUpkeep(unread, host, prng.fork()),
+    upkeep: new FuzzUpkeep(() => opened.state, host, prng.fork()),
   };
   return opened;
 }

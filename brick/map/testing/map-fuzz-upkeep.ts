@@ -2,9 +2,13 @@ import { strict as check } from "node:assert";
 import type { SimHost } from "../../../test/sim/host/sim-host.ts";
 import { chunkKey } from "../../chunk/key.ts";
 import { isPastBranch, ownBranch } from "../../cluster/branch-numbers.ts";
-import type { Point } from "../../cluster/cluster-state.ts";
+import { Branches } from "../../cluster/branches.ts";
+import type { ClusterState, Point } from "../../cluster/cluster-state.ts";
+import { pauseFor } from "../../host/pause.ts";
 import type { Prng } from "../../host/prng.ts";
-import type { UnreadRecords } from "../../upkeep/gc/unread-records.ts";
+import { UnreadRecords } from "../../upkeep/gc/unread-records.ts";
+import { planPack, planSplit, sourcesOf } from "../../upkeep/rewrite/rewrite-plan.ts";
+import { movedRecords, readRecords } from "../../upkeep/rewrite/rewrite-records.ts";
 import { readThrough } from "../replica/read-points.ts";
 import type { Replica } from "../replica/replica-state.ts";
 import { isLeadConfirmed, proposeRewrite } from "../replica/upkeep-changes.ts";
@@ -19,15 +23,18 @@ function recordsOf({ table, shard, facts }: Replica): TableEntry[] {
   return table.scan("base", shard, facts.incarnation, null, allRecords).entries;
 }
 
-/** What garbage collection and defragmentation do to one shard, at a brick that leads it. */
+/** What garbage collection and rewrites do to one shard, at a brick that leads it. */
 export class FuzzUpkeep {
   readonly #unread: UnreadRecords;
+  readonly #state: () => ClusterState;
+  readonly #branches = new Branches();
   readonly #host: SimHost;
   readonly #prng: Prng;
   readonly #walking = new Set<number>();
 
-  constructor(unread: UnreadRecords, host: SimHost, prng: Prng) {
-    this.#unread = unread;
+  constructor(state: () => ClusterState, host: SimHost, prng: Prng) {
+    this.#state = state;
+    this.#unread = new UnreadRecords(host.clock, state);
     this.#host = host;
     this.#prng = prng;
   }
@@ -43,29 +50,33 @@ export class FuzzUpkeep {
     this.#walking.delete(replica.shard);
   }
 
-  /** Puts everything that one record names into one new chunk. Returns its grain; null: none. */
-  rewrite(
+  /**
+   * Packs a grain, or splits its chunks. Storing the new chunks takes a while, in which anything
+   * may happen to the grain. `proposed` is called when its records are being replaced.
+   */
+  async rewrite(
     replica: Replica,
     history: ShardHistory,
-    written: readonly number[],
     tag: number,
-  ): number | null {
-    if (!isLeadConfirmed(replica)) return null;
-    const entries = recordsOf(replica).filter(({ branch, value }) => {
-      const isContent = isPastBranch(branch) || written.includes(branch);
-      return isContent && value.extents.some(hasChunk);
+    proposed: (grain: number) => void,
+  ): Promise<void> {
+    const entries = recordsOf(replica);
+    if (!isLeadConfirmed(replica) || entries.length === 0) return;
+    const { branch, grain } = this.#prng.pick(entries);
+    const readers = { branches: this.#branches, state: this.#state };
+    const at = { replica, ...readers, branch: ownBranch(branch), grain };
+    const records = readRecords(at).map(({ value }) => value.extents);
+    const sources = sourcesOf(records);
+    const eagerly = { chunksMin: 2, wasteSectorsMin: 0 };
+    const packed = this.#prng.chance(0.5) ? planPack(records[0] ?? [], sources, eagerly) : null;
+    const chunks = (packed ?? [...sources.values()].flatMap(planSplit)).map((chunk, nth) => {
+      return { ...chunk, key: chunkKey(Buffer.from(`rewritten ${tag} ${nth}`)), holders: [1] };
     });
-    if (entries.length === 0) return null;
-    const { branch, grain, generation, value, bytes } = this.#prng.pick(entries);
-    const runs = value.extents.filter(hasChunk);
-    const { firstSector } = runs[0]!;
-    const last = runs.at(-1)!;
-    const sectorCount = last.firstSector + last.sectorCount - firstSector;
-    const key = chunkKey(Buffer.from(`rewritten ${tag}`));
-    history.noteRewrite(key, firstSector, runs);
-    const place = { branch, generation, grain, record: bytes, firstSector, sectorCount, runs };
-    proposeRewrite(replica, { ...place, key, holders: [1], keyDomain: undefined }, 0, () => {});
-    return grain;
+    for (const chunk of chunks) history.noteRewrite(chunk);
+    await pauseFor(this.#host.clock, this.#prng.pick([0, 2, 30]));
+    if (!isLeadConfirmed(replica)) return;
+    const rewrite = { branch: at.branch, grain, records: movedRecords(at, chunks) };
+    if (proposeRewrite(replica, rewrite, 0, () => {}) === "proposed") proposed(grain);
   }
 }
 

@@ -325,10 +325,8 @@ export class MapFuzz implements FuzzWorld {
   #rewrite(shard: number): void {
     this.#atPrimary(shard, (node, replica) => {
       this.tag.next += 1;
-      const written = node.state.volumes;
-      const branches = Object.values(written).map(({ branch }) => branch);
-      const grain = node.upkeep.rewrite(replica, this.histories[shard]!, branches, this.tag.next);
-      if (grain !== null) this.#gateways.race(shard, grain);
+      const race = (grain: number) => this.#gateways.race(shard, grain);
+      node.upkeep.rewrite(replica, this.histories[shard]!, this.tag.next, race);
     });
   }
 

@@ -5,6 +5,7 @@ import { liveGeneration } from "../../cluster/branches.ts";
 import type { Point } from "../../cluster/cluster-state.ts";
 import type { BrickNumber } from "../../sizes.ts";
 import { sectorsPerGrain } from "../../sizes.ts";
+import type { StoredChunk } from "../../upkeep/rewrite/rewrite-plan.ts";
 import { changesOf, type Entry } from "../messages/entry.ts";
 import type { MapChange } from "../messages/group.ts";
 import { readThrough } from "../replica/read-points.ts";
@@ -164,12 +165,13 @@ export class ShardHistory {
     return this.#sameAs.get(name) ?? name;
   }
 
-  /** The shard is about to rewrite a record: sectors of a new chunk will hold what it has now. */
-  noteRewrite(key: Buffer, firstSector: number, extents: readonly Extent[]): void {
-    for (const extent of extents.filter(hasChunk)) {
-      for (let at = 0; at < extent.sectorCount; at += 1) {
-        const old = this.#content(extent.key.toString("hex"), extent.chunkSector + at);
-        this.#sameAs.set(`${key.toString("hex")}+${extent.firstSector + at - firstSector}`, old);
+  /** The shard has stored a new chunk, whose sectors hold what those of older chunks do. */
+  noteRewrite({ key, firstSector, parts }: StoredChunk): void {
+    this.fates.noteStored(key);
+    for (const { source, ...part } of parts) {
+      for (let at = part.firstSector; at < part.firstSector + part.sectorCount; at += 1) {
+        const old = this.#content(source.key.toString("hex"), at - source.firstSector);
+        this.#sameAs.set(`${key.toString("hex")}+${at - firstSector}`, old);
       }
     }
   }
@@ -372,7 +374,8 @@ function fingerprint(entry: Entry): string {
   });
   const aside = preserved.map(({ grain, record }) => `${grain} was ${record.toString("hex")}`);
   const gone = dropped.map((key) => `${key.grain} before ${key.generation}`);
-  return [kind, op, epoch, sequence, generation, ...changes, ...aside, ...gone].join(" ");
+  const moved = entry.rewritten.map((now) => `${now.generation} is ${now.record.toString("hex")}`);
+  return [kind, op, epoch, sequence, generation, ...changes, ...aside, ...gone, ...moved].join(" ");
 }
 
 /** Unmapped and unwritten sectors read the same. */

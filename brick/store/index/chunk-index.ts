@@ -2,6 +2,7 @@ import { chunkKeyBytes } from "../../chunk/key.ts";
 import type { Kv, KvChange } from "../../host/host.ts";
 import { visitPairs } from "../../host/kv-batch.ts";
 import { keyAfter } from "../../host/kv-key.ts";
+import { recordBytesInBatch } from "../../log/batch-format.ts";
 import type { SegmentTable } from "../../log/segment-table.ts";
 import { type MemoryParts, memoryPartsDefault } from "../../memory/memory-budget.ts";
 import { ChangedPlaces } from "./changed-places.ts";
@@ -169,7 +170,7 @@ export class ChunkIndex {
     this.#changed.set(name, entry);
     this.count += 1;
     this.bytes += entry.lengthBytes;
-    this.#segments.addLive(entry.segment, entry.epoch, entry.lengthBytes);
+    this.#segments.addLive(entry.segment, entry.epoch, recordBytesInBatch(entry.lengthBytes));
   }
 
   /** Removes a chunk, durably with the next checkpoint. `entry` is the result of `find`. */
@@ -190,7 +191,7 @@ export class ChunkIndex {
     if (entry === null) return;
     this.count -= 1;
     this.bytes -= entry.lengthBytes;
-    this.#segments.addLive(entry.segment, entry.epoch, -entry.lengthBytes);
+    this.#segments.addLive(entry.segment, entry.epoch, -recordBytesInBatch(entry.lengthBytes));
   }
 
   get needsLearning(): boolean {

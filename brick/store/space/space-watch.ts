@@ -1,10 +1,13 @@
 import type { Host, Kv } from "../../host/host.ts";
 import type { Segments } from "../../log/segments.ts";
 import type { IndexSpace } from "./index-space.ts";
+import type { SpaceGauge } from "./space-gauge.ts";
 import type { StartupReserve } from "./startup-reserve.ts";
 
 /** How often the free space is checked. */
 const lookEveryMs = 500;
+/** Gateways learn at once when a brick has grown by this share, or they would overfill it. */
+const grownShare = 1 / 64;
 /** Pause between steps of refilling the startup reserve. */
 const pieceRestMs = 20;
 
@@ -15,9 +18,9 @@ interface WatchDeps {
   readonly startupReserve: StartupReserve;
   readonly kv: Kv;
   readonly diskFloorBytes: number;
-  isFull(): boolean;
+  readonly gauge: SpaceGauge;
   isClosed(): boolean;
-  /** Called when the brick becomes full, or is no longer full. */
+  /** Called when the brick becomes full or short of space, is that no longer, or has grown. */
   changed(): void;
 }
 
@@ -25,6 +28,8 @@ interface WatchDeps {
 export class SpaceWatch {
   readonly #deps: WatchDeps;
   #wasFull = false;
+  #wasShort = false;
+  #toldBytes = 0;
   #checking: Promise<void> = Promise.resolve();
 
   constructor(deps: WatchDeps) {
@@ -44,15 +49,25 @@ export class SpaceWatch {
     return this.#checking;
   }
 
+  checkGauge(): void {
+    const { gauge, changed } = this.#deps;
+    const isFull = gauge.isFull();
+    const isShort = gauge.isShort();
+    const storedBytes = gauge.storedBytes();
+    const hasGrown = storedBytes - this.#toldBytes >= grownShare * gauge.limits().newBytes;
+    if (hasGrown || storedBytes < this.#toldBytes) this.#toldBytes = storedBytes;
+    if (hasGrown || isFull !== this.#wasFull || isShort !== this.#wasShort) changed();
+    this.#wasFull = isFull;
+    this.#wasShort = isShort;
+  }
+
   async #check(): Promise<void> {
-    const { host, segments, indexSpace, startupReserve, isFull, isClosed, changed } = this.#deps;
+    const { host, segments, indexSpace, startupReserve, isClosed } = this.#deps;
     const freeBytes = await host.disk.freeBytes();
     if (isClosed()) return;
     segments.noteFreeSpace(freeBytes);
     indexSpace.noteFreeSpace(freeBytes);
-    const full = isFull();
-    if (full !== this.#wasFull) changed();
-    this.#wasFull = full;
+    this.checkGauge();
     const { kv, diskFloorBytes } = this.#deps;
     const goesOn = await startupReserve.refill(freeBytes, kv.unflushedBytes(), diskFloorBytes);
     if (!isClosed()) this.start(goesOn ? pieceRestMs : lookEveryMs);

@@ -1,81 +1,77 @@
 import { chunkBytesMax } from "../../chunk/key.ts";
-import { recordHeaderBytes } from "../../log/batch-format.ts";
-import { type Segments, segmentBytesDefault } from "../../log/segments.ts";
+import { batchAlignBytes } from "../../log/batch-format.ts";
+import { segmentBytesDefault } from "../../log/segments.ts";
 import { MiB } from "../../sizes.ts";
-import type { ChunkIndex } from "../index/chunk-index.ts";
 
 /**
- * The space of one brick. The parts add up:
+ * A brick never overwrites in place, so it needs free space to get free space back. Its capacity
+ * therefore has a reserve, in four equal steps (docs/space.md):
  *
- *     capacity = used + free + reserve,    used = stored + overhead + reclaimable
+ *     0                          newBytes    hostBytes   upkeepBytes               capacity
+ *     ├── data that can be read ────┼───────────┼───────────┼───────────┴───────────┤
+ *                                    overwrites  splitting   the segment cleaner and
+ *                                                and healing the address map
  */
+
+/** The space of one brick as operators see it: capacity = used + free + reserve. */
 export interface StoreSpace {
   capacityBytes: number;
-  /** Segments in use. */
+  /** Data that somebody can read, with their headers. An estimate while there is garbage. */
   usedBytes: number;
-  /** What ordinary records may still use. */
+  /** What new data may still take. Garbage counts as free, since it makes way. */
   freeBytes: number;
-  /** Kept for the segment cleaner and for records that must be logged; and what rounding leaves. */
   reserveBytes: number;
+  /** The part of the log that is not used: garbage, old map entries and padding. */
+  reclaimableBytes: number;
+  /** The part of that in chunks of which other parts are still read. */
+  hiddenBytes: number;
   /** Indexed chunks, each counted once. Some may be garbage that has not been swept yet. */
   chunkCount: number;
   chunkBytes: number;
   /** The chunks' record headers. */
   overheadBytes: number;
-  /** The rest of the used space: dropped chunks, map records, padding. The cleaner frees it. */
-  reclaimableBytes: number;
-  /** There is hardly room for another chunk of the largest size. */
+  /** The brick takes no new data. */
   full: boolean;
-  dedupHits: number;
-  dedupBytes: number;
 }
 
-/** A brick with a smaller share of free space counts as short of space. */
-export const shortFreeShare = 1 / 4;
-
-/**
- * The bytes that placement goes by: used space without what the segment cleaner will free. Moving
- * data away for that would be pointless, unless the brick is already short of space.
- */
-export function heldBytes(space: StoreSpace): number {
-  const isShort = space.freeBytes < shortFreeShare * space.capacityBytes;
-  return isShort ? space.usedBytes : space.usedBytes - space.reclaimableBytes;
+/** How many bytes of chunks, with their headers, a log may hold. */
+export interface SpaceLimits {
+  /** One of the four steps of the reserve. */
+  readonly stepBytes: number;
+  /** With this much that can be read, the brick is full. */
+  readonly newBytes: number;
+  /** With this much stored, garbage included, hosts wait. */
+  readonly hostBytes: number;
+  /** With this much stored, upkeep waits too. */
+  readonly upkeepBytes: number;
 }
 
-export function spaceOf(
-  capacityBytes: number,
-  segments: Segments,
-  index: ChunkIndex,
-  { dedupHits, dedupBytes }: { dedupHits: number; dedupBytes: number },
-): StoreSpace {
-  const usedBytes = segments.table.usedBytes();
-  const freeBytes = segments.freeBytes();
-  const { count: chunkCount, bytes: chunkBytes } = index;
-  const overheadBytes = chunkCount * recordHeaderBytes;
+/** A step is a hundredth of the log. Two steps must hold the two segments that stay free. */
+const stepShare = 1 / 100;
+const stepSegmentsMin = 1.5;
+/** Bounds the reserve of a log with very few segments. */
+const stepShareMax = 1 / 16;
+
+export function limitsOf(logBytes: number, segmentBytes: number): SpaceLimits {
+  const wantedBytes = Math.max(stepShare * logBytes, stepSegmentsMin * segmentBytes);
+  const stepBytes = Math.floor(Math.min(stepShareMax * logBytes, wantedBytes));
+  const packedBytes = Math.floor((logBytes * packedBytesOf(segmentBytes)) / segmentBytes);
   return {
-    capacityBytes,
-    usedBytes,
-    freeBytes,
-    reserveBytes: capacityBytes - usedBytes - freeBytes,
-    chunkCount,
-    chunkBytes,
-    overheadBytes,
-    reclaimableBytes: usedBytes - chunkBytes - overheadBytes,
-    full: freeBytes < 2 * chunkBytesMax,
-    dedupHits,
-    dedupBytes,
+    stepBytes,
+    newBytes: packedBytes - 4 * stepBytes,
+    hostBytes: packedBytes - 3 * stepBytes,
+    upkeepBytes: packedBytes - 2 * stepBytes,
   };
 }
 
-/** The space as reported while the brick cannot take any data. */
-export function withoutFree(space: StoreSpace): StoreSpace {
-  const { freeBytes, reserveBytes } = space;
-  return { ...space, freeBytes: 0, reserveBytes: reserveBytes + freeBytes, full: true };
+/** What a segment is sure to hold. Its end stays empty if the next chunk does not fit there. */
+export function packedBytesOf(segmentBytes: number): number {
+  return segmentBytes - Math.min(segmentBytes / 8, chunkBytesMax + batchAlignBytes);
 }
 
-/** Small bricks get small segments, so that one reserved segment is a small part of them. */
+/** Small bricks get small segments, because the reserve is several of them. */
 export function segmentBytesFor(capacityBytes: number): number {
   let segmentBytes = segmentBytesDefault;
-  while (segmentBytes > 4 * MiB && capacityBytes < 16 * segmentBytes) segmentBytes /= 2;
+  while (segmentBytes > 2 * MiB && capacityBytes < 128 * segmentBytes) segmentBytes /= 2;
   return segmentBytes;
 }

@@ -68,7 +68,7 @@ async function workForEver(dataFolder: string, seed: number): Promise<never> {
     }
     await Promise.all(waiting);
     if (prng.chance(0.2)) store.checkpoint();
-    if (live.length < 200 && store.space().freeBytes > 2 * MiB) continue;
+    if (live.length < 200 && store.gauge.unwrittenBytes() > 2 * MiB) continue;
     for (const chunkSeed of live.splice(0, live.length - 20)) {
       say(`drop ${chunkSeed}`);
       store.chunks.drop(chunkKey(killChunk(chunkSeed)));

@@ -183,7 +183,7 @@ export class StoreStory implements Story {
     // The totals match what was found, so there is nothing else.
     const space = store.space();
     assert.deepEqual([space.chunkCount, space.chunkBytes], [chunkCount, chunkBytes], what);
-    assert.ok(space.reclaimableBytes >= 0, `${what}: ${space.reclaimableBytes} reclaimable`);
+    assert.ok(store.gauge.storedBytes() <= store.gauge.logBytes(), `${what}: more than the log`);
   }
 
   /** After a restart, unanswered writes count as done if they are found. */
@@ -244,7 +244,7 @@ export class StoreWork {
 
   /** Frees space, because no record may be refused: they are numbered. */
   async makeRoom(): Promise<void> {
-    while (this.#opened.store.space().freeBytes < spareBytes) await this.#collectGarbage();
+    while (this.#opened.store.gauge.unwrittenBytes() < spareBytes) await this.#collectGarbage();
   }
 
   put(chunk = chunkOf(this.#prng.uint32(), 512 * this.#prng.between(1, 6))): void {
@@ -278,7 +278,7 @@ export class StoreWork {
     const parts = known === null ? [head] : [head, known.bytes];
     const place = { offsetBytes: head.length, lengthBytes: known?.bytes.length ?? 0, origin };
     const chunk = known === null ? null : { key: known.key, ...place };
-    const claim = store.space().freeBytes < spareBytes ? "reserve" : "ordinary";
+    const claim = store.gauge.unwrittenBytes() < spareBytes ? "reserve" : "ordinary";
     const done = new Promise<void>((resolve) => {
       const answer = (ok: boolean) => {
         assert.equal(ok, true);

@@ -1,20 +1,20 @@
 import { chunkKey, keyEquals } from "../../chunk/key.ts";
 import { type Clock, DiskError, type DiskFile } from "../../host/host.ts";
 import { ShortTurns } from "../../host/short-turns.ts";
-import { decodeBatch, type FoundRecord } from "../../log/batch.ts";
+import { decodeBatch } from "../../log/batch.ts";
 import {
   alignUp,
+  type BatchHeader,
   batchAlignBytes,
   decodeBatchHeader,
   type RecordChunk,
   recordType,
 } from "../../log/batch-format.ts";
-import type { Log, LogIdentity } from "../../log/log.ts";
+import type { Log, LogIdentity, RecordLocation } from "../../log/log.ts";
 import type { Segment } from "../../log/segment.ts";
 import type { SegmentFiles } from "../../log/segment-files.ts";
 import { SegmentReader } from "../../log/segment-reader.ts";
 import type { SegmentTable } from "../../log/segment-table.ts";
-import { giveBack, lend } from "../../memory/lent-memory.ts";
 import { type ChunkIndex, keyName } from "../index/chunk-index.ts";
 import { type ChunkEntry, chunkEntry } from "../index/store-keys.ts";
 import type { ChunkReads } from "../reads/chunk-reads.ts";
@@ -41,39 +41,32 @@ export interface CleaningStep {
   isIdle: boolean;
 }
 
-/** A live chunk, with its index entry as of `version` (see `ChunkIndex.storedVersion`). */
-interface FoundChunk {
+/** A chunk in the part of a segment that a step has read. */
+interface ReadChunk {
   readonly chunk: RecordChunk;
   readonly offsetBytes: number;
-  readonly entry: ChunkEntry;
-  readonly version: number;
+  readonly body: Buffer;
 }
 
-interface CopyingStep {
-  readonly step: CleaningStep;
-  readonly copies: Promise<boolean>[];
-  readonly budgetBytes: number;
-  /** Chunks last protected before this epoch count as dead without a look-up; null: look up all. */
-  readonly deadBefore: number | null;
+/** A live chunk, with its index entry as of `version` (see `ChunkIndex.storedVersion`). */
+interface LiveChunk extends ReadChunk {
+  readonly entry: ChunkEntry;
+  readonly version: number;
 }
 
 /** Segments that could not be emptied, by number. They are retried once their contents change. */
 type UncleanableSegments = Map<number, { epoch: number; liveBytes: number }>;
 
-/**
- * The closed segment with the least live bytes, if these are at most `shareMax` of it. Up to 0.8,
- * copying frees space even for chunks of one sector, whose record header is a fifth of their size.
- */
-export function chooseSegmentToClean(
+/** The closed segment with the least live bytes, if it has some, and at most `liveBytesMax`. */
+function chooseSegmentToClean(
   segments: Iterable<Segment>,
-  segmentBytes: number,
-  shareMax: number,
+  liveBytesMax: number,
   uncleanable: UncleanableSegments,
 ): Segment | null {
   let best: Segment | null = null;
   for (const segment of segments) {
     if (segment.state !== "closed" || segment.liveBytes === 0) continue;
-    if (segment.liveBytes > shareMax * segmentBytes) continue;
+    if (segment.liveBytes > liveBytesMax) continue;
     const known = uncleanable.get(segment.number);
     if (known?.epoch === segment.epoch && known.liveBytes === segment.liveBytes) continue;
     if (best === null || segment.liveBytes < best.liveBytes) best = segment;
@@ -106,42 +99,41 @@ export class SegmentCleaner {
   }
 
   /**
-   * Reads about `budgetBytes`. Only one step at a time. With `sweptBefore`, chunks last protected
-   * before that epoch count as dead. If the segment still has live chunks afterwards, a second pass
-   * looks up each chunk.
+   * Reads about `budgetBytes`, and begins no segment with more than `liveBytesMax`. Only one step
+   * at a time. With `sweptBefore`, chunks last protected before that epoch count as dead. If the
+   * segment still has live chunks afterwards, a second pass looks up each chunk.
    */
   async step(
     budgetBytes: number,
-    shareMax: number,
+    liveBytesMax: number,
     sweptBefore: number | null = null,
   ): Promise<CleaningStep> {
-    const step: CleaningStep = {
-      readBytes: 0,
-      copiedBytes: 0,
-      isSegmentEmpty: false,
-      isIdle: false,
-    };
-    const segment = this.#currentSegment(shareMax);
+    const step = { readBytes: 0, copiedBytes: 0, isSegmentEmpty: false, isIdle: false };
+    const segment = this.#currentSegment(liveBytesMax);
     if (segment === null) return { ...step, isIdle: true };
-    const copies: Promise<boolean>[] = [];
     const deadBefore = this.#looksUpAll ? null : sweptBefore;
+    const fromBytes = this.#atBytes;
+    const copyLive = async (file: DiskFile) => {
+      const reader = new SegmentReader(file, segment.flushedBytes, { reuses: true });
+      const chunks = await this.#readChunks(segment, reader, budgetBytes, deadBefore);
+      const live = await this.#verified(segment, await this.#findLive(segment, chunks));
+      // Appended in one turn, the copies share a batch, and so its flush and its padding.
+      const copied = await Promise.all(live.map((found) => this.#copy(segment, found)));
+      for (const { chunk } of live) step.copiedBytes += chunk.lengthBytes;
+      reader.end();
+      return !copied.includes(false);
+    };
     try {
-      const copyLive = async (file: DiskFile) => {
-        const reader = new SegmentReader(file, segment.flushedBytes, { reuses: true });
-        await this.#copyLive(segment, reader, { step, copies, budgetBytes, deadBefore });
-        reader.end();
-      };
-      await this.#deps.files.with(segment.number, copyLive, { passing: true });
+      step.isIdle = !(await this.#deps.files.with(segment.number, copyLive, { passing: true }));
     } catch (error) {
       if (!(error instanceof DiskError)) throw error;
       this.#markUncleanable(segment);
       return step;
     }
-    if ((await Promise.all(copies)).includes(false)) {
-      // There was no space for a copy. A later step starts the segment again.
-      this.#segment = null;
-      step.isIdle = true;
-    } else if (this.#atBytes >= segment.flushedBytes) {
+    step.readBytes = this.#atBytes - fromBytes;
+    // After a copy found no space, a later step starts the segment again.
+    if (step.isIdle) this.#segment = null;
+    else if (this.#atBytes >= segment.flushedBytes) {
       this.#atBytes = 0;
       step.isSegmentEmpty = segment.liveBytes === 0;
       if (step.isSegmentEmpty) this.#segment = null;
@@ -151,12 +143,11 @@ export class SegmentCleaner {
     return step;
   }
 
-  #currentSegment(shareMax: number): Segment | null {
+  #currentSegment(liveBytesMax: number): Segment | null {
     const { segments } = this.#deps;
     const now = this.#segment;
     if (now !== null && now.epoch === this.#epoch && now.state === "closed") return now;
-    const all = segments.byNumber.values();
-    const next = chooseSegmentToClean(all, segments.segmentBytes, shareMax, this.#uncleanable);
+    const next = chooseSegmentToClean(segments.byNumber.values(), liveBytesMax, this.#uncleanable);
     this.#segment = next;
     this.#epoch = next?.epoch ?? 0;
     this.#atBytes = 0;
@@ -171,46 +162,52 @@ export class SegmentCleaner {
     this.#segment = null;
   }
 
-  async #copyLive(
+  /** The chunks of the next whole batches that may be live. They lie in the reader's memory. */
+  async #readChunks(
     segment: Segment,
     reader: SegmentReader,
-    { step, copies, budgetBytes, deadBefore }: CopyingStep,
-  ): Promise<void> {
+    budgetBytes: number,
+    deadBefore: number | null,
+  ): Promise<ReadChunk[]> {
     const { salt } = this.#identity;
-    while (this.#atBytes < reader.sizeBytes && step.readBytes < budgetBytes) {
-      if (segment.epoch !== this.#epoch) return;
-      const at = this.#atBytes;
-      const header = decodeBatchHeader(await reader.read(at, batchAlignBytes), 0, salt);
-      const right =
-        header !== null &&
-        header.segment === segment.number &&
-        header.epoch === segment.epoch &&
-        header.offsetBytes === at;
+    const fromBytes = this.#atBytes;
+    const first = this.#headerAt(segment, await reader.read(fromBytes, batchAlignBytes));
+    const window = await reader.read(fromBytes, Math.max(budgetBytes, first?.lengthBytes ?? 0));
+    const chunks: ReadChunk[] = [];
+    // A file that has lost its end has nothing more to copy.
+    if (window.length === 0) this.#atBytes = segment.flushedBytes;
+    while (this.#atBytes < fromBytes + window.length && segment.epoch === this.#epoch) {
+      const batchAt = this.#atBytes;
+      const bytes = window.subarray(batchAt - fromBytes);
+      const header = this.#headerAt(segment, bytes);
+      if (header !== null && header.lengthBytes > bytes.length && batchAt > fromBytes) break;
       // Chunks in damaged pages are not moved, so their segment stays in use.
-      const lengthBytes = right ? alignUp(header.lengthBytes, batchAlignBytes) : batchAlignBytes;
-      if (right && this.#mayLive(segment, at, lengthBytes, deadBefore)) {
-        const bytes = await reader.read(at, header.lengthBytes);
-        const { records } = decodeBatch(bytes, header, salt);
-        for (const found of await this.#findLive(segment, at, records, deadBefore)) {
-          // The segment may have been recycled meanwhile.
-          if (segment.epoch !== this.#epoch) return;
-          const { lengthBytes } = found.chunk;
-          const from = found.offsetBytes - at;
-          const copy = this.#copy(segment, found, bytes.subarray(from, from + lengthBytes));
-          if (copy !== null) {
-            copies.push(copy);
-            step.copiedBytes += lengthBytes;
-          }
-          if (this.#turns.spend(copy === null ? 0 : lengthBytes)) await this.#turns.next();
-        }
-        if (segment.epoch !== this.#epoch) return;
-      }
+      const lengthBytes = alignUp(header?.lengthBytes ?? 1, batchAlignBytes);
       this.#atBytes += lengthBytes;
-      step.readBytes += lengthBytes;
+      if (header === null || !this.#mayLive(segment, batchAt, lengthBytes, deadBefore)) continue;
+      for (const { header: record, bodyAt } of decodeBatch(bytes, header, salt).records) {
+        const { chunk } = record;
+        if (chunk === null) continue;
+        const chunkAt = bodyAt + chunk.offsetBytes;
+        const offsetBytes = batchAt + chunkAt;
+        // A look-up would be the most expensive part of handling a dead chunk.
+        if (!this.#mayLive(segment, offsetBytes, 1, deadBefore)) continue;
+        const body = bytes.subarray(chunkAt, chunkAt + chunk.lengthBytes);
+        chunks.push({ chunk, offsetBytes, body });
+      }
     }
+    return chunks;
   }
 
-  /** Whether the batch may hold live chunks. Most batches of an old segment are entirely dead. */
+  /** The header with which the bytes begin; null: it is damaged, or does not belong there. */
+  #headerAt({ number, epoch }: Segment, bytes: Buffer): BatchHeader | null {
+    const header = decodeBatchHeader(bytes, 0, this.#identity.salt);
+    const belongs =
+      header?.segment === number && header.epoch === epoch && header.offsetBytes === this.#atBytes;
+    return belongs ? header : null;
+  }
+
+  /** Whether a live chunk may begin in the range. Most batches of an old segment are all dead. */
   #mayLive(
     { number, epoch }: Segment,
     offsetBytes: number,
@@ -218,78 +215,78 @@ export class SegmentCleaner {
     deadBefore: number | null,
   ): boolean {
     if (deadBefore === null) return true;
+    const { stamps } = this.#deps;
     const from = { segment: number, epoch, offsetBytes };
-    const may = this.#deps.stamps.hasProtectedSince(deadBefore, from, lengthBytes);
+    const may =
+      lengthBytes === 1
+        ? stamps.isProtectedSince(deadBefore, from)
+        : stamps.hasProtectedSince(deadBefore, from, lengthBytes);
     if (!may) this.#hasSkipped = true;
     return may;
   }
 
-  /** The batch's chunks that the index points to. */
-  async #findLive(
-    segment: Segment,
-    batchAt: number,
-    records: readonly FoundRecord[],
-    deadBefore: number | null,
-  ): Promise<FoundChunk[]> {
-    const { index, stamps } = this.#deps;
-    const asked: { chunk: RecordChunk; offsetBytes: number }[] = [];
-    for (const { header, bodyAt } of records) {
-      if (header.chunk === null) continue;
-      const offsetBytes = batchAt + bodyAt + header.chunk.offsetBytes;
-      const place = { segment: segment.number, epoch: segment.epoch, offsetBytes };
-      // A look-up would be the most expensive part of handling a dead chunk.
-      if (deadBefore === null || stamps.isProtectedSince(deadBefore, place)) {
-        asked.push({ chunk: header.chunk, offsetBytes });
-      } else this.#hasSkipped = true;
-    }
-    const live: FoundChunk[] = [];
-    const keys = asked.map(({ chunk }) => chunk.key);
+  /** The chunks that the index points to, in the order of the log. */
+  async #findLive(segment: Segment, chunks: readonly ReadChunk[]): Promise<LiveChunk[]> {
+    const { index } = this.#deps;
+    const live: LiveChunk[] = [];
+    const keys = chunks.map(({ chunk }) => chunk.key);
     await index.findMany(keys, (nth, entry) => {
-      const { chunk, offsetBytes } = asked[nth]!;
+      const { chunk, offsetBytes, body } = chunks[nth]!;
       if (entry === null || entry.damaged || !isAt(entry, segment, offsetBytes)) return;
-      live.push({ chunk, offsetBytes, entry, version: index.storedVersion });
+      live.push({ chunk, offsetBytes, body, entry, version: index.storedVersion });
     });
-    return live;
+    return live.sort((a, b) => a.offsetBytes - b.offsetBytes);
   }
 
-  /** Copies a chunk. Resolves to false if there is no space; returns null if it is damaged. */
-  #copy(segment: Segment, found: FoundChunk, body: Buffer): Promise<boolean> | null {
-    const { index, log, reads, stamps, outboardFile } = this.#deps;
-    const { chunk, offsetBytes, entry: old, version } = found;
-    // Key and bytes are copied, because the reader's memory is reused.
-    const key = Buffer.from(chunk.key);
-    if (!keyEquals(chunkKey(body), key)) {
-      const now = index.findAgain(key, old, version);
-      if (now !== null && isAt(now, segment, offsetBytes)) reads.noteCorrupt(key, now);
-      return null;
+  /** The chunks whose bytes match their keys. The others are reported as damaged. */
+  async #verified(segment: Segment, live: readonly LiveChunk[]): Promise<LiveChunk[]> {
+    const whole: LiveChunk[] = [];
+    for (const found of live) {
+      const { chunk, body } = found;
+      if (keyEquals(chunkKey(body), chunk.key)) whole.push(found);
+      else {
+        const entry = this.#entryNow(segment, found);
+        if (entry !== null) this.#deps.reads.noteCorrupt(Buffer.from(chunk.key), entry);
+      }
+      if (this.#turns.spend(body.length)) await this.#turns.next();
     }
-    const copied = lend(body.length);
-    body.copy(copied);
-    const moved: RecordChunk = { ...chunk, key, offsetBytes: 0 };
+    return segment.epoch === this.#epoch ? whole : [];
+  }
+
+  /** Resolves to false if there is no space for the copy. */
+  #copy(segment: Segment, found: LiveChunk): Promise<boolean> {
+    const { index, log, stamps, outboardFile } = this.#deps;
+    // The key is copied, because the reader's memory is reused.
+    const key = Buffer.from(found.chunk.key);
+    const moved: RecordChunk = { ...found.chunk, key, offsetBytes: 0 };
+    const pointTo = (location: RecordLocation) => {
+      const now = this.#entryNow(segment, found);
+      if (now === null || now.damaged) return;
+      const entry = chunkEntry(moved, location);
+      stamps.copy(now, entry);
+      outboardFile.move(key, now, entry);
+      index.set(keyName(key), entry, now);
+    };
     return new Promise((resolve) => {
       log.append({
         type: recordType.chunk,
-        parts: [copied],
-        bodyBytes: chunk.lengthBytes,
+        parts: [found.body],
+        bodyBytes: moved.lengthBytes,
         chunk: moved,
         claim: "cleaning",
         stream: 0,
         done: (location) => {
-          giveBack(copied);
-          if (location !== null) {
-            // The chunk may have been dropped or found damaged meanwhile.
-            const now = index.findAgain(key, old, version);
-            const entry = chunkEntry(moved, location);
-            if (now !== null && !now.damaged && isAt(now, segment, offsetBytes)) {
-              stamps.copy(now, entry);
-              outboardFile.move(key, now, entry);
-              index.set(keyName(key), entry, now);
-            }
-          }
+          if (location !== null) pointTo(location);
           resolve(location !== null);
         },
       });
     });
+  }
+
+  /** The chunk's index entry; null: it was dropped, or stored elsewhere, since it was found. */
+  #entryNow(segment: Segment, found: LiveChunk): ChunkEntry | null {
+    const now = this.#deps.index.findAgain(found.chunk.key, found.entry, found.version);
+    return now !== null && isAt(now, segment, found.offsetBytes) ? now : null;
   }
 }
 

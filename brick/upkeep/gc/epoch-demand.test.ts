@@ -10,7 +10,8 @@ const rested: GarbageView = {
   maySweep: true,
   releasedBytes: 0,
   capacityBytes: 64_000,
-  freeBytes: 60_000,
+  headroomBytes: 60_000,
+  isShort: false,
 };
 
 /** The demand of a brick that has been up for a while and has swept once. */
@@ -42,31 +43,39 @@ test("a brick asks for epochs after much garbage, or after any garbage and a lon
   assert.equal(other.update({ ...later, releasedBytes: 1, nowMs })?.wantedEpoch, 11);
 });
 
-test("garbage is urgent when space is short, or would be soon", () => {
+test("any garbage is urgent while hosts wait for it", () => {
   const demand = settled();
-  assert.deepEqual(demand.update({ ...later, releasedBytes: 1, freeBytes: 15_999 }), {
-    wantedEpoch: 11,
-    urgent: true,
-  });
-  const other = settled();
-  const half = { ...later, freeBytes: 30_000 };
-  assert.equal(other.update({ ...half, releasedBytes: 30_000 })?.urgent, false);
-  assert.equal(other.update({ ...half, releasedBytes: 30_001 })?.urgent, true);
-  other.noteSwept(11);
-  const next = { ...half, gcEpoch: 11, marked: 11, releasedBytes: 31_600 };
-  assert.equal(other.update(next)?.urgent, false);
+  assert.equal(demand.update({ ...later, isShort: true }), undefined);
+  const short = { ...later, releasedBytes: 1, isShort: true };
+  assert.deepEqual(demand.update(short), { wantedEpoch: 11, urgent: true });
 });
 
-test("a brick asks for no more epochs before its sweep, unless it is short of space", () => {
+test("a nearly full brick asks for epochs after less garbage, but not for every write", () => {
   const demand = settled();
-  const short = { ...later, freeBytes: 9_600 };
-  assert.equal(demand.update({ ...short, releasedBytes: 10 })?.wantedEpoch, 11);
-  const next = { ...short, gcEpoch: 11, marked: 11 };
-  assert.equal(demand.update({ ...next, releasedBytes: 2410 }), undefined);
-  assert.equal(demand.update({ ...next, releasedBytes: 2411 })?.wantedEpoch, 13);
-  demand.noteSwept(13);
-  const swept = { ...next, gcEpoch: 13, marked: 13 };
-  assert.equal(demand.update({ ...swept, releasedBytes: 2412 })?.wantedEpoch, 15);
+  const tight = { ...later, headroomBytes: 800 };
+  assert.equal(demand.update({ ...tight, releasedBytes: 99 }), undefined);
+  assert.deepEqual(demand.update({ ...tight, releasedBytes: 100 }), {
+    wantedEpoch: 11,
+    urgent: false,
+  });
+});
+
+test("expired snapshots are collected soon when space is tight, and else within the hour", () => {
+  const demand = settled();
+  demand.noteExpiry();
+  assert.equal(demand.update(later), undefined);
+  assert.equal(demand.update({ ...later, headroomBytes: 15_000 })?.wantedEpoch, 11);
+  const other = settled();
+  other.noteExpiry();
+  assert.equal(other.update({ ...later, nowMs: gcOptionsDefault.idleMs })?.wantedEpoch, 11);
+});
+
+test("a brick asks for no more epochs before its sweep, unless hosts wait", () => {
+  const demand = settled();
+  assert.equal(demand.update({ ...later, releasedBytes: 1000 })?.wantedEpoch, 11);
+  const next = { ...later, gcEpoch: 11, marked: 11, releasedBytes: 9000 };
+  assert.equal(demand.update(next), undefined);
+  assert.equal(demand.update({ ...next, isShort: true })?.wantedEpoch, 13);
 });
 
 test("a brick joins in epochs of other bricks if it has enough garbage", () => {

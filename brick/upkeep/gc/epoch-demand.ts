@@ -6,12 +6,10 @@ import type { GcOptions } from "./gc-options.ts";
  */
 export const epochsToWait = 2;
 
-/**
- * While a sweep is still to come, a brick asks for further epochs only if it is short of space and
- * this share of the free space was released again. Marking without end would take the time that
- * sweeps need.
- */
-const comingShare = 1 / 4;
+/** A brick with little headroom asks for epochs when this share of it was released. */
+const headroomShare = 1 / 8;
+/** With a smaller share of the capacity as headroom, expired snapshots are collected soon. */
+const tightShare = 1 / 4;
 /** This share of the usual amount is enough to join in epochs that other bricks have asked for. */
 const joiningShare = 1 / 2;
 
@@ -24,7 +22,10 @@ export interface GarbageView {
   /** Mapped bytes overwritten and unmapped since the start. */
   readonly releasedBytes: number;
   readonly capacityBytes: number;
-  readonly freeBytes: number;
+  /** What hosts may still write here before a sweep has to return space. */
+  readonly headroomBytes: number;
+  /** Hosts wait for garbage collection, at this brick or another one, or soon will. */
+  readonly isShort: boolean;
 }
 
 /**
@@ -43,6 +44,8 @@ export class EpochDemand {
   /** The part of them that the next sweep will not find. */
   #afterSweepBytes = 0;
   #askedMs = 0;
+  /** Snapshots or moments have expired since epochs were last asked for. */
+  #hasExpired = false;
   /** Epochs up to this one are urgent, however much space is free. */
   #hurriedTo = 0;
   /** This brick has last swept by the marks of this epoch. */
@@ -60,6 +63,11 @@ export class EpochDemand {
     if (this.#wantedEpoch === null) return;
     this.#want(gcEpoch);
     this.#hurriedTo = this.#wantedEpoch;
+  }
+
+  /** Old snapshots or moments are gone. Only the next marking finds how much that has released. */
+  noteExpiry(): void {
+    this.#hasExpired = true;
   }
 
   /**
@@ -83,15 +91,18 @@ export class EpochDemand {
 
   /** The epoch to ask the leader for; undefined: there is not enough garbage. */
   update(view: GarbageView): { wantedEpoch: number; urgent: boolean } | undefined {
-    const { gcEpoch, marked, releasedBytes, nowMs, capacityBytes, freeBytes } = view;
+    const { gcEpoch, marked, releasedBytes, nowMs, capacityBytes, headroomBytes, isShort } = view;
     const released = releasedBytes - this.#releasedBytes;
-    const short = freeBytes < this.#options.urgentFreeShare * capacityBytes;
-    // Each collection marks and visits all live data, so much garbage at a time is cheaper. It
-    // becomes urgent when the same amount again would fill the brick before the sweep.
-    const urgent = short || this.#hurriedTo > gcEpoch || this.#waitingBytes + released > freeBytes;
+    const isAny = released > 0 || this.#hasExpired;
+    const urgent = isShort || this.#hurriedTo > gcEpoch;
     const waited = nowMs - this.#askedMs >= this.#options.idleMs;
-    const isWorthIt = (share: number) =>
-      released >= share * this.#options.releasedShare * capacityBytes;
+    // Each collection marks and visits all live data, so much garbage at a time is cheaper.
+    const worthBytes = Math.min(
+      this.#options.releasedShare * capacityBytes,
+      headroomShare * Math.max(1, headroomBytes),
+    );
+    const isWorthIt = (share: number) => released >= share * worthBytes;
+    const isTight = headroomBytes < tightShare * capacityBytes;
     // After a start, the amount released before is unknown.
     const isFirst = this.#wantedEpoch === null;
     // Garbage released before an epoch began is found by that epoch and the next. Joining in asks
@@ -102,16 +113,18 @@ export class EpochDemand {
     // waits for it.
     const isOthers = gcEpoch > (this.#wantedEpoch ?? 0);
     const joins = hasBegun && isWorthIt(joiningShare) && (isOthers || this.#waitingBytes === 0);
+    // Marking without end would take the time that sweeps need, so only waiting hosts get that.
     const more = this.#isComing()
-      ? short && released > comingShare * freeBytes
-      : isWorthIt(1) || (released > 0 && urgent);
-    if (isFirst || joins || more || (released > 0 && waited)) {
+      ? isShort && isAny
+      : isWorthIt(1) || (isAny && urgent) || (this.#hasExpired && isTight);
+    if (isFirst || joins || more || (isAny && waited)) {
       const isSweeping = this.#isComing() && marked >= this.#wantedEpoch!;
       this.#want(joins && !isFirst ? gcEpoch - 1 : gcEpoch);
       this.#waitingBytes += released;
       if (isSweeping) this.#afterSweepBytes += released;
       this.#releasedBytes = releasedBytes;
       this.#askedMs = nowMs;
+      this.#hasExpired = false;
     }
     // The other bricks may sweep now, but this one was away during one of the epochs.
     const missed = marked >= this.#wantedEpoch! && this.#isComing();

@@ -1,17 +1,20 @@
 import { encodeChunkHasReply } from "../../chunk/chunk-messages.ts";
 import { decodeChunkMark } from "../../chunk/mark-messages.ts";
-import { type ClusterState, keptVolumes } from "../../cluster/cluster-state.ts";
+import { type ClusterState, isReachable, type SpacePressure } from "../../cluster/cluster-state.ts";
+import { type GarbageBytes, garbageShares } from "../../cluster/space-pressure.ts";
 import type { Host, TimerHandle } from "../../host/host.ts";
 import type { MapService } from "../../map/map-service-io.ts";
 import type { Calls } from "../../rpc/calls.ts";
 import { messageType } from "../../rpc/message-types.ts";
 import type { BrickNumber } from "../../sizes.ts";
+import type { GarbageEstimate } from "../../store/space/space-gauge.ts";
 import type { Store } from "../../store/store.ts";
-import { EpochDemand } from "./epoch-demand.ts";
+import { EpochDemand, epochsToWait } from "./epoch-demand.ts";
+import { GarbageLedger, type GarbageTotals } from "./garbage-ledger.ts";
 import { type GcOptions, gcOptionsDefault } from "./gc-options.ts";
 import { type MarkCounters, MarkWalk } from "./mark-walk-io.ts";
-import { urgencyAt } from "./pace.ts";
 import { type PastCount, PastSpaceWalk } from "./past-space-io.ts";
+import { releaseBetween } from "./released-data.ts";
 import { Sweeper } from "./sweep-io.ts";
 import { VisibleSpace } from "./visible-space-io.ts";
 
@@ -20,6 +23,13 @@ import { VisibleSpace } from "./visible-space-io.ts";
  */
 const urgentIdleMs = 100;
 const idleMs = 1000;
+/** From this urgency on, epochs follow one another at once. */
+const shortUrgency = 1 / 2;
+/**
+ * Writes wait at most this long for a full brick to look for garbage. Initiators give a command up
+ * after some minutes, and an answer of "no space" tells them more.
+ */
+const reclaimingMsMax = 60_000;
 
 interface GcDeps {
   readonly host: Host;
@@ -32,6 +42,8 @@ interface GcDeps {
   nudge(): void;
   /** The map names this chunk, and no brick has it. */
   suspect(key: Buffer): void;
+  /** Hidden bytes in all copies, as counted in the shards led here. */
+  hiddenBytes(): number;
   readonly options?: Partial<GcOptions>;
 }
 
@@ -48,8 +60,11 @@ export class Gc {
   readonly #demand: EpochDemand;
   readonly #pastSpace: PastSpaceWalk;
   readonly #visibleSpace: VisibleSpace;
-  /** The volumes at the last state change. */
-  #seen: Pick<ClusterState, "volumes" | "deleted"> = { volumes: {}, deleted: {} };
+  readonly #ledger = new GarbageLedger();
+  #seen: ClusterState | null = null;
+  #wasFull = false;
+  /** Until this epoch is swept, or this time has come, there may be uncounted garbage. */
+  #reclaiming = { epoch: 0, untilMs: 0 };
   #closed = false;
   /** Steps that may still use the store. */
   readonly #running = new Set<Promise<unknown>>();
@@ -72,6 +87,7 @@ export class Gc {
     this.#pastSpace = new PastSpaceWalk(shared);
     this.#visibleSpace = new VisibleSpace(shared);
     deps.map.markedIn = (shard, view) => this.#marks.markedIn(shard, view);
+    deps.store.gauge.garbage = () => this.#estimate();
     this.#serve();
     this.onState(deps.state());
     this.#repeat(() => this.#mark());
@@ -107,34 +123,43 @@ export class Gc {
 
   onState(state: ClusterState): void {
     this.#deps.store.stamps.advanceTo(state.gcEpoch);
-    const before = this.#seen;
-    const { volumes, deleted } = state;
-    if (before.volumes === volumes && before.deleted === deleted) return;
-    this.#seen = { volumes, deleted };
-    const wanted = new Map(keptVolumes(state).map(({ uuid, copies }) => [uuid, copies]));
-    const released = keptVolumes(before).filter(({ uuid, copies }) => {
-      return (wanted.get(uuid) ?? 0) < copies;
-    });
-    if (released.length === 0) return;
+    this.#ledger.onState(state, this.#totals(), this.#nowMs());
+    const release = this.#seen && releaseBetween(this.#seen, state);
+    this.#seen = state;
+    if (release === "expired") this.#noteExpiry(state.gcEpoch);
     // Surplus copies are marked once more: by the walk that removes them from the map.
-    const isSurplus = released.some(({ uuid }) => wanted.has(uuid));
-    this.#demand.noteRelease(state.gcEpoch + (isSurplus ? 1 : 0));
+    else if (release !== null) this.#reclaim(state.gcEpoch + (release === "surplus" ? 1 : 0));
   }
 
   /** The epoch to ask the leader for, if any. */
   garbage(): { wantedEpoch: number; urgent: boolean } | undefined {
+    const { map, store } = this.#deps;
     const state = this.#deps.state();
     if (state.version === 0) return undefined;
-    const { capacityBytes, freeBytes } = this.#deps.store.space();
     return this.#demand.update({
-      nowMs: this.#deps.host.clock.nowMs(),
+      nowMs: this.#nowMs(),
       gcEpoch: state.gcEpoch,
       marked: state.gc.marked,
       maySweep: this.#sweeper.dropBefore() !== null,
-      releasedBytes: this.#deps.map.counters.releasedBytes,
-      capacityBytes,
-      freeBytes,
+      releasedBytes: map.counters.releasedBytes,
+      capacityBytes: store.space().capacityBytes,
+      headroomBytes: store.gauge.headroomBytes(),
+      isShort: this.#urgency() >= shortUrgency,
     });
+  }
+
+  /** What the other bricks must know of this one's space. */
+  pressure(): SpacePressure {
+    const { store } = this.#deps;
+    const { gauge } = store;
+    return {
+      ...this.#ownGarbage(),
+      reserveBytes: Math.max(0, store.space().capacityBytes - gauge.limits().newBytes),
+      short: gauge.isShort(),
+      throttled: store.throttle.isThrottling,
+      reclaiming: this.#isReclaiming(),
+      outOfSpace: gauge.isOutOfSpace(),
+    };
   }
 
   /** Resolves when it no longer uses the store. */
@@ -144,9 +169,69 @@ export class Gc {
     await Promise.all(this.#running);
   }
 
+  #nowMs(): number {
+    return this.#deps.host.clock.nowMs();
+  }
+
+  #totals(): GarbageTotals {
+    const { map, store } = this.#deps;
+    return { releasedBytes: map.counters.releasedBytes, sweptBytes: store.counters.sweptBytes };
+  }
+
+  #ownGarbage(): GarbageBytes {
+    return {
+      storedBytes: this.#deps.store.gauge.storedBytes(),
+      releasedBytes: this.#ledger.unsweptBytes(this.#totals()),
+      hiddenBytes: this.#deps.hiddenBytes(),
+    };
+  }
+
+  /** This brick's part of the cluster's garbage, if that is spread like the data. */
+  #estimate(): GarbageEstimate {
+    const own = this.#ownGarbage();
+    const { released, hidden } = garbageShares(this.#deps.state(), this.#deps.self, own);
+    return {
+      releasedBytes: Math.round(released * own.storedBytes),
+      hiddenBytes: Math.round(hidden * own.storedBytes),
+      roundMs: this.#ledger.roundMs(this.#nowMs()),
+    };
+  }
+
+  /** Collects at once whatever this epoch is the last one to mark. */
+  #reclaim(epoch: number): void {
+    this.#demand.noteRelease(epoch);
+    this.#reclaiming = { epoch: epoch + epochsToWait, untilMs: this.#nowMs() + reclaimingMsMax };
+    if (this.#wasFull) this.#deps.nudge();
+  }
+
+  /** Moments may expire every second, so they do not make hosts wait any longer than at first. */
+  #noteExpiry(epoch: number): void {
+    this.#demand.noteExpiry();
+    if (this.#nowMs() >= this.#reclaiming.untilMs || !this.#wasFull) return;
+    this.#demand.noteRelease(epoch);
+    this.#reclaiming.epoch = epoch + epochsToWait;
+  }
+
+  /** A brick that has become full looks for garbage once more, before hosts are refused. */
+  #isReclaiming(): boolean {
+    const { store } = this.#deps;
+    const state = this.#deps.state();
+    const isFull = store.gauge.isFull() && state.version > 0;
+    if (isFull && !this.#wasFull) this.#reclaim(state.gcEpoch);
+    this.#wasFull = isFull;
+    const { epoch, untilMs } = this.#reclaiming;
+    if (!isFull || store.postponesCheckpoints) return false;
+    return this.sweptEpoch < epoch && this.#nowMs() < untilMs;
+  }
+
+  /** How badly garbage collection is needed: 0 not at all, 1 hosts wait for it at some brick. */
   #urgency(): number {
-    const { capacityBytes, freeBytes } = this.#deps.store.space();
-    return urgencyAt(freeBytes / capacityBytes, this.#options.urgentFreeShare);
+    const { gauge } = this.#deps.store;
+    const isAwaited = Object.values(this.#deps.state().bricks).some(
+      (brick) => isReachable(brick) && (brick.pressure?.throttled || brick.pressure?.reclaiming),
+    );
+    if (isAwaited) return 1;
+    return Math.min(1, this.#estimate().releasedBytes / Math.max(1, gauge.headroomBytes()));
   }
 
   #serve(): void {
@@ -154,8 +239,7 @@ export class Gc {
     calls.serve(messageType.chunkMark, async (_from, body, reply) => {
       const marks = decodeChunkMark(body);
       if (marks === null || this.#closed) return;
-      store.stamps.advanceTo(marks.gcEpoch);
-      reply(encodeChunkHasReply(await this.#untilDone(store.chunks.protectMany(marks.keys))));
+      reply(encodeChunkHasReply(await this.#untilDone(store.chunks.protectMany(marks))));
     });
   }
 
@@ -167,13 +251,17 @@ export class Gc {
 
   async #sweep(): Promise<number> {
     const { marked } = this.#deps.state().gc;
-    const isDue = this.#demand.isSweepDue(marked, this.#urgency() === 1);
-    if (isDue && (await this.#sweeper.sweep())) this.#demand.noteSwept(this.#sweeper.sweptEpoch);
+    const isDue = this.#demand.isSweepDue(marked, this.#urgency() >= shortUrgency);
+    const begunMs = this.#nowMs();
+    if (isDue && (await this.#sweeper.sweep())) {
+      this.#demand.noteSwept(this.sweptEpoch);
+      this.#ledger.noteSwept(this.sweptEpoch, this.#totals(), this.#nowMs() - begunMs);
+    }
     return this.#lookAgainMs();
   }
 
   #lookAgainMs(): number {
-    return this.#urgency() > 0 ? urgentIdleMs : idleMs;
+    return this.#urgency() >= shortUrgency ? urgentIdleMs : idleMs;
   }
 
   /** Repeats the action for ever, each time after the pause that it returned. */

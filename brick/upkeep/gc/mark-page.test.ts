@@ -185,9 +185,10 @@ test("a chunk that no brick has keeps its holders in the map", () => {
 
 test("marks decode to what was encoded, and random bytes do not crash the decoder", () => {
   const keys = [key(1), key(2), key(3)];
-  const body = Buffer.concat(encodeChunkMark(2 ** 32 - 1, keys));
-  assert.deepEqual(decodeChunkMark(body), { gcEpoch: 2 ** 32 - 1, keys });
-  assert.equal(body.subarray(0, 8).toString("hex"), "01000003ffffffff");
+  const marks = { gcEpoch: 2 ** 32 - 1, source: "present", keys } as const;
+  const body = Buffer.concat(encodeChunkMark(marks));
+  assert.deepEqual(decodeChunkMark(body), marks);
+  assert.equal(body.subarray(0, 8).toString("hex"), "01010003ffffffff");
   assert.equal(decodeChunkMark(body.subarray(1)), null);
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => {

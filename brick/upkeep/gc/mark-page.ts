@@ -1,3 +1,4 @@
+import type { MarkSource } from "../../chunk/mark-messages.ts";
 import { brickOf, type ClusterState } from "../../cluster/cluster-state.ts";
 import { isSteady } from "../../cluster/epochs.ts";
 import { spreadOverDomains } from "../../cluster/failure-domain.ts";
@@ -16,6 +17,9 @@ interface Marked {
   readonly having: BrickNumber[];
   /** Holders in the map that do not have it. */
   readonly lacking: BrickNumber[];
+  /** The record that named it first, and whether another one of the page names it too. */
+  readonly namedBy: object | null;
+  isShared: boolean;
 }
 
 /** A chunk that is not where the map says, or has more copies than its volume wants. */
@@ -33,7 +37,12 @@ export interface Correction {
  * need not be asked.
  */
 export class MarkPage {
+  readonly source: MarkSource;
   readonly #marked = new Map<string, Marked>();
+
+  constructor(source: MarkSource = "other") {
+    this.source = source;
+  }
 
   get size(): number {
     return this.#marked.size;
@@ -44,22 +53,35 @@ export class MarkPage {
     holders: readonly BrickNumber[],
     copies: number,
     homes: readonly BrickNumber[] = [],
+    namedBy: object | null = null,
   ): void {
     const name = keyName(key);
     let marked = this.#marked.get(name);
     if (marked === undefined) {
-      marked = { key, holders: new Set(), copies, homes: new Set(), having: [], lacking: [] };
+      const found = { having: [], lacking: [] };
+      marked = {
+        key,
+        holders: new Set(),
+        copies,
+        homes: new Set(),
+        ...found,
+        namedBy,
+        isShared: false,
+      };
       this.#marked.set(name, marked);
     }
+    marked.isShared ||= namedBy !== marked.namedBy;
     marked.copies = Math.max(marked.copies, copies);
     for (const brick of holders) marked.holders.add(brick);
     for (const brick of homes) marked.homes.add(brick);
   }
 
   /** The keys that each holder must keep. Bricks that will not sweep are left out. */
-  byHolder(state: ClusterState): Map<BrickNumber, Buffer[]> {
+  byHolder(state: ClusterState, isMeant = (_: Marked) => true): Map<BrickNumber, Buffer[]> {
     const questions = new Map<BrickNumber, Buffer[]>();
-    for (const { key, holders } of this.#marked.values()) {
+    for (const marked of this.#marked.values()) {
+      if (!isMeant(marked)) continue;
+      const { key, holders } = marked;
       for (const brick of holders) if (isSteady(state, brick)) ask(questions, brick, key);
     }
     return questions;
@@ -77,6 +99,11 @@ export class MarkPage {
       for (const brick of steady) if (!holders.has(brick)) ask(questions, brick, key);
     }
     return questions;
+  }
+
+  /** The keys that several records of the page name, by holder. */
+  sharedByHolder(state: ClusterState): Map<BrickNumber, Buffer[]> {
+    return this.byHolder(state, ({ isShared }) => isShared);
   }
 
   /** Notes which of these keys the brick has. */

@@ -1,6 +1,7 @@
 import { decodeChunkHasReply } from "../../chunk/chunk-messages.ts";
 import { encodeChunkHeal, healKeysMax } from "../../chunk/heal-messages.ts";
-import { encodeChunkMark, markKeysMax } from "../../chunk/mark-messages.ts";
+import { type ChunkMarks, encodeChunkMark, markKeysMax } from "../../chunk/mark-messages.ts";
+import { ownBranch } from "../../cluster/branch-numbers.ts";
 import type { ClusterState } from "../../cluster/cluster-state.ts";
 import { isSteady } from "../../cluster/epochs.ts";
 import type { Host } from "../../host/host.ts";
@@ -15,6 +16,7 @@ import type { Calls } from "../../rpc/calls.ts";
 import { messageType } from "../../rpc/message-types.ts";
 import { type BrickNumber, sectorBytes } from "../../sizes.ts";
 import type { Store } from "../../store/store.ts";
+import { mayBeShared } from "../../store/upkeep/chunk-stamps.ts";
 import type { GcOptions } from "./gc-options.ts";
 import { MarkPage } from "./mark-page.ts";
 import { restMs, timeShareAt } from "./pace.ts";
@@ -52,7 +54,7 @@ interface MarkDeps {
   state(): ClusterState;
   isClosed(): boolean;
   suspect(key: Buffer): void;
-  /** How badly this brick needs space, from 0 to 1. */
+  /** How badly garbage collection is needed, from 0 to 1. */
   urgency(): number;
 }
 
@@ -124,15 +126,18 @@ export class MarkWalk {
       const limit = options.markPageRecords;
       const { entries, next } = table.scan("base", shard, incarnation, after, limit);
       after = next;
-      const page = new MarkPage();
+      const isPresent = entries.length > 0 && isPresentRecord(entries[0]!);
+      const page = new MarkPage(isPresent ? "present" : "other");
       const unread: TableEntry[] = [];
-      for (const entry of entries) {
+      for (const [at, entry] of entries.entries()) {
         const isRead = this.#unread.isRead(replica, entry);
         // Most answers are there at once, and a walk may look at millions of records.
         if (isRead === true || (isRead !== false && (await isRead))) this.#add(page, entry);
         else unread.push(entry);
-        if (page.size < markKeysMax || entry === entries.at(-1)) continue;
-        // These records have many small extents: the rest comes with the next page.
+        const following = entries[at + 1];
+        if (following === undefined) break;
+        if (page.size < markKeysMax && isPresentRecord(following) === isPresent) continue;
+        // These records have many small extents, or the past ones begin: the rest is another page.
         after = entry;
         break;
       }
@@ -158,7 +163,9 @@ export class MarkWalk {
     if (copies === null) return;
     const homes = this.#unread.homesOf(entry);
     for (const extent of entry.value.extents) {
-      if (hasChunk(extent)) page.add(extent.key, extent.holders, copies, homes);
+      if (!hasChunk(extent)) continue;
+      const namedBy = page.source === "present" && mayBeShared(extent.chunkSectors) ? entry : null;
+      page.add(extent.key, extent.holders, copies, homes, namedBy);
     }
   }
 
@@ -208,6 +215,7 @@ export class MarkWalk {
       if ((await Promise.all(asked)).includes(false)) return false;
     }
     this.#tellShortfalls(page);
+    this.#tellShared(page, walk.epoch);
     return this.#isCurrent(replica, walk);
   }
 
@@ -218,6 +226,17 @@ export class MarkWalk {
         const part = keys.slice(from, from + healKeysMax).map((key) => Buffer.from(key));
         this.#deps.calls.tell(brick, messageType.chunkHeal, encodeChunkHeal(part));
         this.counters.shortfalls += part.length;
+      }
+    }
+  }
+
+  /** A page marks each chunk once, so its holders would not notice that several grains name it. */
+  #tellShared(page: MarkPage, gcEpoch: number): void {
+    for (const [brick, all] of page.sharedByHolder(this.#deps.state())) {
+      for (let from = 0; from < all.length; from += markKeysMax) {
+        const keys = all.slice(from, from + markKeysMax);
+        const body = encodeChunkMark({ gcEpoch, source: "copy", keys });
+        this.#deps.calls.tell(brick, messageType.chunkMark, body);
       }
     }
   }
@@ -233,7 +252,7 @@ export class MarkWalk {
     for (;;) {
       if (!this.#isCurrent(replica, walk)) return false;
       if (!isSteady(this.#deps.state(), brick)) return true;
-      const has = await this.#sendMarks(brick, walk.epoch, keys);
+      const has = await this.#sendMarks(brick, { gcEpoch: walk.epoch, source: page.source, keys });
       if (has !== null) {
         page.noteAnswer(brick, keys, has);
         return true;
@@ -243,21 +262,14 @@ export class MarkWalk {
   }
 
   /** Which of the keys the brick has, and keeps; null: no answer. */
-  #sendMarks(
-    brick: BrickNumber,
-    epoch: number,
-    keys: readonly Buffer[],
-  ): Promise<boolean[] | null> {
+  #sendMarks(brick: BrickNumber, marks: ChunkMarks): Promise<boolean[] | null> {
     const { calls, self, store } = this.#deps;
-    if (brick === self) {
-      store.stamps.advanceTo(epoch);
-      return Promise.resolve(store.chunks.protectMany(keys));
-    }
-    const body = encodeChunkMark(epoch, keys);
+    if (brick === self) return store.chunks.protectMany(marks);
+    const body = encodeChunkMark(marks);
     return new Promise((resolve) => {
       calls.call(brick, messageType.chunkMark, body, markTimeoutMs, (reply) => {
         const has = reply.ok ? decodeChunkHasReply(reply.body) : null;
-        resolve(has !== null && has.length === keys.length ? has : null);
+        resolve(has !== null && has.length === marks.keys.length ? has : null);
       });
     });
   }
@@ -270,4 +282,8 @@ export class MarkWalk {
     }
     return replica.view?.view === view && isLeadConfirmed(replica);
   }
+}
+
+function isPresentRecord({ branch }: TableEntry): boolean {
+  return ownBranch(branch) === branch;
 }

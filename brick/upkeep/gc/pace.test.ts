@@ -2,11 +2,11 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import {
   cleaningBytesPerSecond,
+  cleaningUrgencyAt,
   liveShareMaxAt,
   restMs,
   restMsMax,
   timeShareAt,
-  urgencyAt,
 } from "./pace.ts";
 
 test("steps take their share of the time, and short ones have a pause", () => {
@@ -19,12 +19,17 @@ test("after a step that took a minute, the rest is still short", () => {
   assert.equal(restMs(60_000, 0.1, 2), restMsMax);
 });
 
-test("the less space is free the more time collecting garbage takes, up to half of it", () => {
-  const shares = [1, 0.75, 0.5, 0.25, 0].map((free) => timeShareAt(urgencyAt(free, 0.25)));
-  assert.deepEqual(
-    shares.map((share) => share.toFixed(2)),
-    ["0.10", "0.10", "0.20", "0.50", "0.50"],
-  );
+test("the more hosts depend on it, the more time collecting garbage takes", () => {
+  const shares = [0, 0.5, 1].map((urgency) => timeShareAt(urgency).toFixed(2));
+  assert.deepEqual(shares, ["0.10", "0.28", "0.80"]);
+});
+
+test("full segments are cleaned only when the log is nearly used up", () => {
+  const shareAt = (unwrittenBytes: number) => {
+    const urgency = cleaningUrgencyAt({ capacityBytes: 1000, unwrittenBytes, bandBytes: 20 });
+    return liveShareMaxAt(urgency, unwrittenBytes < 20).toFixed(2);
+  };
+  assert.deepEqual([900, 750, 30, 29, 19].map(shareAt), ["0.25", "0.25", "0.50", "0.90", "0.99"]);
 });
 
 test("segments are cleaned faster when space is short or much is written", () => {

@@ -1,24 +1,39 @@
-/** With this share of its space free, a brick is at ease: it needs no more. */
-const freeShareAtEase = 3 / 4;
-/** The share of its time that a brick spends on garbage: at ease, and when it is short of space. */
+/** With this share of its log unwritten, the segment cleaner is at ease. */
+const unwrittenShareAtEase = 3 / 4;
+/** The share of its time that a brick spends on garbage: at ease, and when hosts wait for it. */
 const timeShareAtEase = 0.1;
-const timeShareShort = 0.5;
+const timeShareShort = 0.8;
 /**
- * Segments are cleaned that have at most this share of live bytes: at ease, and when the brick is
- * short of space. Above 0.8, segments full of one-sector chunks would gain nothing.
+ * Segments are cleaned that have at most this share of live bytes. It rises from the first figure
+ * to the second as the log fills. Fuller segments are left as long as possible: more of them dies
+ * meanwhile, and less is copied.
  */
 const liveShareAtEase = 0.25;
-const liveShareShort = 0.8;
+const liveShareFilled = 0.5;
+/** Shortly before writers have to wait for the cleaner, and while they do. */
+const liveShareAhead = 0.9;
+const liveShareAwaited = 0.995;
 /** The longest rest: a step may seem to have taken a minute when the process was frozen. */
 export const restMsMax = 1000;
 
-/**
- * How badly a brick needs space: 0 at ease, 1 when it is short. The work on garbage grows with it,
- * because a brick that waited until it was short of space would slow its initiators more.
- */
-export function urgencyAt(freeShare: number, urgentFreeShare: number): number {
-  const urgency = (freeShareAtEase - freeShare) / (freeShareAtEase - urgentFreeShare);
-  return Math.min(1, Math.max(0, urgency));
+/** The state of a log, as the segment cleaner sees it; in bytes. */
+export interface LogFill {
+  readonly capacityBytes: number;
+  readonly unwrittenBytes: number;
+  /** With less unwritten than this, writers wait for the cleaner. */
+  readonly bandBytes: number;
+}
+
+/** The cleaner goes to full speed this many bands before the end. */
+const aheadBands = 1.5;
+
+/** How badly the log needs cleaning: 0 at ease, 1 when writers wait for it or soon will. */
+export function cleaningUrgencyAt({ capacityBytes, unwrittenBytes, bandBytes }: LogFill): number {
+  const aheadBytes = aheadBands * bandBytes;
+  if (unwrittenBytes < aheadBytes) return 1;
+  const atEaseBytes = unwrittenShareAtEase * capacityBytes;
+  if (unwrittenBytes >= atEaseBytes) return 0;
+  return (atEaseBytes - unwrittenBytes) / (atEaseBytes - aheadBytes + 1);
 }
 
 /** The share of its time that a brick spends on garbage. */
@@ -26,9 +41,10 @@ export function timeShareAt(urgency: number): number {
   return timeShareAtEase + (timeShareShort - timeShareAtEase) * urgency ** 2;
 }
 
-/** The largest live share of a segment to clean. With time more dies, and less is copied. */
-export function liveShareMaxAt(urgency: number): number {
-  return liveShareAtEase + (liveShareShort - liveShareAtEase) * urgency ** 2;
+/** The largest live share of a segment to clean. */
+export function liveShareMaxAt(urgency: number, isAwaited = false): number {
+  if (urgency === 1) return isAwaited ? liveShareAwaited : liveShareAhead;
+  return liveShareAtEase + (liveShareFilled - liveShareAtEase) * urgency ** 2;
 }
 
 /** Cleaning frees this many bytes for each byte written, until the brick is at ease. */

@@ -11,13 +11,21 @@ import { keyName } from "../../store/index/chunk-index.ts";
 import type { Store } from "../../store/store.ts";
 import type { SweepRules } from "../../store/upkeep/sweep.ts";
 import type { GcOptions } from "./gc-options.ts";
-import { cleaningBytesPerSecond, liveShareMaxAt, restMs, timeShareAt } from "./pace.ts";
+import {
+  cleaningBytesPerSecond,
+  cleaningUrgencyAt,
+  liveShareMaxAt,
+  restMs,
+  timeShareAt,
+} from "./pace.ts";
 
 const cleaningStepBytes = 1 * MiB;
 /** While the log is busy, the cleaning waits this long. */
 const busyMs = 50;
 /** While no segment is worth cleaning, the cleaning waits this long. */
 const idleMs = 500;
+/** The same while the log is nearly used up, and being written. */
+const urgentIdleMs = 100;
 /** The write rate is measured over about this time. */
 const burstMs = 1500;
 
@@ -29,7 +37,7 @@ interface SweepDeps {
   replicas(): Iterable<Replica>;
   state(): ClusterState;
   isClosed(): boolean;
-  /** How badly this brick needs space, from 0 to 1. */
+  /** How badly garbage collection is needed, from 0 to 1. */
   urgency(): number;
 }
 
@@ -40,6 +48,8 @@ export class Sweeper {
   /** The last sweep dropped chunks last protected before this epoch, except pinned ones. */
   #sweptBefore: number | null = null;
   #isSweeping = false;
+  /** The cleaner is in the middle of a segment. */
+  #isCleaning = false;
   /** What is written into the log, except by the cleaning; the total when last measured. */
   readonly #written = new Throughput(burstMs);
   #writtenBytes = 0;
@@ -132,22 +142,34 @@ export class Sweeper {
   /** One step of cleaning segments. Returns how long to wait after it. */
   async cleanSegments(): Promise<number> {
     const { store, options } = this.#deps;
-    const urgency = this.#deps.urgency();
+    const { gauge, upkeep } = store;
+    const unwrittenBytes = gauge.unwrittenBytes();
+    const bandBytes = gauge.cleaningBandBytes();
+    const { capacityBytes } = store.space();
+    const urgency = cleaningUrgencyAt({ capacityBytes, unwrittenBytes, bandBytes });
+    const isAwaited = unwrittenBytes < bandBytes;
     const writtenPerSecond = this.#writtenPerSecond();
+    if (!isAwaited) gauge.mayClean = true;
     if (urgency === 0 && store.queuedBytes > 0) return busyMs;
     // The sweep may soon drop what would be copied now.
     if (urgency < 1 && this.#isSweeping) return busyMs;
+    // Segments that have died by themselves cost only a checkpoint.
+    if (urgency === 1 && !this.#isCleaning && upkeep.hasEmptySegment()) {
+      store.checkpoint();
+      if ((await upkeep.recycle()) > 0) return 0;
+      if (this.#deps.isClosed()) return 0;
+    }
     // A brick that has missed marks cannot tell by the stamps which chunks are alive.
     const sweptBefore = this.dropBefore() === null ? null : this.#sweptBefore;
-    const step = await store.upkeep.cleanStep(
-      cleaningStepBytes,
-      liveShareMaxAt(urgency),
-      sweptBefore,
-    );
+    const liveShareMax = liveShareMaxAt(urgency, isAwaited);
+    const step = await upkeep.cleanStep(cleaningStepBytes, liveShareMax, sweptBefore);
     if (this.#deps.isClosed()) return 0;
+    this.#isCleaning = !step.isIdle && !step.isSegmentEmpty;
+    gauge.mayClean = !isAwaited || !step.isIdle;
     if (step.isSegmentEmpty) store.checkpoint();
-    if (step.isSegmentEmpty || step.isIdle) await store.upkeep.recycle();
-    if (step.isIdle) return idleMs;
+    if (!this.#isCleaning) await upkeep.recycle();
+    if (step.isIdle) return urgency === 1 && writtenPerSecond > 0 ? urgentIdleMs : idleMs;
+    if (isAwaited) return 0;
     const { cleaningBytesPerSecond: atEase, cleaningUrgentBytesPerSecond: short } = options;
     const bytesPerSecond = cleaningBytesPerSecond({ atEase, short }, urgency, writtenPerSecond);
     return Math.max(options.pauseMs, (step.readBytes / bytesPerSecond) * 1000);

@@ -68,7 +68,9 @@ export class Balance {
     const mode = state().rebalance;
     if (this.#closed || mode === "off") return false;
     if (growingBricks(state()) === "" || !isInOrder()) return false;
-    return mode === "on" || host.clock.nowMs() - busyMs() >= quietAfterMs;
+    // Hosts would not fall quiet: they wait for the space that the moves free.
+    const isAwaited = Object.values(state().bricks).some(({ full }) => full);
+    return mode === "on" || isAwaited || host.clock.nowMs() - busyMs() >= quietAfterMs;
   }
 
   async #step(): Promise<boolean> {

@@ -92,7 +92,7 @@ export class ChunkMover {
   }
 
   #ask(brick: BrickNumber, key: Buffer, gcEpoch: number): Promise<boolean | null> {
-    const body = encodeChunkMark(gcEpoch, [key]);
+    const body = encodeChunkMark({ gcEpoch, source: "other", keys: [key] });
     return new Promise((resolve) => {
       this.#deps.calls.call(brick, messageType.chunkMark, body, askTimeoutMs, (reply) => {
         resolve(reply.ok ? (decodeChunkHasReply(reply.body)?.[0] ?? null) : null);

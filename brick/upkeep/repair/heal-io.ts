@@ -135,7 +135,7 @@ export class Heal {
     const { store } = this.#deps;
     const origin = { branch: 0, grain: 0, firstSector: 0, sequence: 0 };
     const kept = await new Promise<boolean>((resolve) => {
-      store.chunks.put(key, bytes, origin, (result) => resolve(result.ok));
+      store.chunks.put(key, bytes, origin, (result) => resolve(result.ok), { purpose: "upkeep" });
     });
     if (!kept) return "later";
     this.counters.healBytes += bytes.length;
@@ -146,7 +146,7 @@ export class Heal {
   async #scrub(): Promise<number> {
     const { store } = this.#deps;
     const host: Host = this.#deps.host;
-    const bytesPerSecond = scrubBytesPerSecond(store.space().usedBytes, this.#options);
+    const bytesPerSecond = scrubBytesPerSecond(store.gauge.logBytes(), this.#options);
     try {
       await store.upkeep.scrubStep(bytesPerSecond / scrubStepsPerSecond);
     } catch (error) {

@@ -1,5 +1,6 @@
 import { type ClusterState, isReachable, type VolumeRecord } from "../../cluster/cluster-state.ts";
 import { writableBytes } from "../../cluster/fill-weights.ts";
+import { freeBytesOf } from "../../cluster/space-pressure.ts";
 import type { Host } from "../../host/host.ts";
 import { pauseFor } from "../../host/pause.ts";
 import type { BrickNumber } from "../../sizes.ts";
@@ -20,7 +21,7 @@ export function spaceOf(
     poolBytes += brick.capacityBytes;
     poolUsedBytes += brick.usedBytes;
     if (brick.status !== "up" || !isReachable(brick) || brick.full) continue;
-    free.push(Math.max(0, brick.capacityBytes - brick.usedBytes));
+    free.push(freeBytesOf(brick));
   }
   return { usedBytes, freeBytes: writableBytes(free, copies), poolUsedBytes, poolBytes };
 }

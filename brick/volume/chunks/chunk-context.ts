@@ -1,4 +1,5 @@
 import { type ClusterState, isReachable } from "../../cluster/cluster-state.ts";
+import { leavingForRoom } from "../../cluster/full-bricks.ts";
 import type { Host } from "../../host/host.ts";
 import type { Calls } from "../../rpc/calls.ts";
 import type { BrickNumber } from "../../sizes.ts";
@@ -19,27 +20,29 @@ export interface ChunkContext {
 }
 
 /** Cached by the immutable `bricks` of a state, because every write asks. */
-const reachableCounts = new WeakMap<ClusterState["bricks"], number>();
+const writingCounts = new WeakMap<ClusterState["bricks"], number>();
 
-export function reachableCount({ bricks }: ClusterState): number {
-  const known = reachableCounts.get(bricks);
+/** The bricks that are reachable, and do not count as down because of a full file system. */
+export function writingCount(state: ClusterState): number {
+  const known = writingCounts.get(state.bricks);
   if (known !== undefined) return known;
+  const leaving = leavingForRoom(state);
   let count = 0;
-  for (const brick of Object.values(bricks)) {
-    if (isReachable(brick) && !brick.spare) count += 1;
+  for (const brick of Object.values(state.bricks)) {
+    if (isReachable(brick) && !brick.spare && !leaving.has(brick.number)) count += 1;
   }
-  reachableCounts.set(bricks, count);
+  writingCounts.set(state.bricks, count);
   return count;
 }
 
 /**
  * How many copies a write must make now: as many as the volume asks for or, with degraded writes,
- * no more than the committed cluster state has reachable bricks.
+ * no more than the committed cluster state has bricks that can write.
  */
 export function copiesNeeded(
   state: ClusterState,
   volume: { copies: number; degradedWrites: boolean },
 ): number {
   if (!volume.degradedWrites) return volume.copies;
-  return Math.max(1, Math.min(volume.copies, reachableCount(state)));
+  return Math.max(1, Math.min(volume.copies, writingCount(state)));
 }

@@ -35,7 +35,7 @@ export function guardChunk(
   missed: () => boolean = () => false,
 ): { abandon(): void } {
   const { gcEpoch } = context.state();
-  const body = encodeChunkMark(gcEpoch, [key]);
+  const body = encodeChunkMark({ gcEpoch, source: "copy", keys: [key] });
   const answers = new Map<BrickNumber, boolean>();
   /** Asked, or waiting to be asked again. */
   const inFlight = new Set<BrickNumber>();

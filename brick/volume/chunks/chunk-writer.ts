@@ -4,23 +4,29 @@ import {
   type PutStatus,
   putStatus,
 } from "../../chunk/chunk-messages.ts";
-import type { ChunkOrigin } from "../../chunk/key.ts";
+import type { ChunkOrigin, PutPurpose } from "../../chunk/key.ts";
 import {
   decodeChunkPutsReply,
   encodeChunkPuts,
   putsBytesMax,
   putsMax,
 } from "../../chunk/puts-messages.ts";
-import { type ClusterState, isReachable } from "../../cluster/cluster-state.ts";
+import { brickOf, type ClusterState, isReachable } from "../../cluster/cluster-state.ts";
 import { openHome } from "../../cluster/homes.ts";
-import { localCopyPlacement, writePlacement } from "../../cluster/placement.ts";
+import {
+  localCopyPlacement,
+  type Placement,
+  replacingOrder,
+  reservePlacement,
+  writePlacement,
+} from "../../cluster/placement.ts";
 import type { TimerHandle } from "../../host/host.ts";
 import type { LentMemory } from "../../memory/lent-memory.ts";
 import type { CallReply } from "../../rpc/calls.ts";
 import { messageType } from "../../rpc/message-types.ts";
 import type { BrickNumber } from "../../sizes.ts";
 import { ByBrick } from "./by-brick.ts";
-import { type ChunkContext, copiesNeeded, reachableCount } from "./chunk-context.ts";
+import { type ChunkContext, copiesNeeded, writingCount } from "./chunk-context.ts";
 import { type Guarded, guardChunk } from "./chunk-guard.ts";
 import { LocalCopyPolicy } from "./local-copy-policy.ts";
 
@@ -65,6 +71,12 @@ export interface ChunkToStore {
   readonly lengthBytes: number;
   /** Reused once no holder is left. The caller holds it until the chunk is stored or abandoned. */
   readonly memory: LentMemory | null;
+  /** Absent: it is new data. */
+  readonly purpose?: PutPurpose;
+  /** The bricks that have the data which it replaces: they get that space back. */
+  readonly holders?: readonly BrickNumber[];
+  /** With `holders`: bricks that are asked before all others, even if full. */
+  readonly pinned?: readonly BrickNumber[];
 }
 
 /** A chunk that is being stored. */
@@ -75,6 +87,9 @@ class Storing {
   readonly lengthBytes: number;
   /** Backs `data`; each message that carries them holds it. */
   readonly memory: LentMemory | null;
+  readonly purpose: PutPurpose;
+  readonly holders: readonly BrickNumber[] | undefined;
+  readonly pinned: readonly BrickNumber[];
   readonly gcEpoch: number;
   readonly volume: () => Copies;
   /** This brick should take a copy, wherever the key belongs. */
@@ -88,7 +103,7 @@ class Storing {
   activeAt = -1;
 
   constructor(
-    { key, origin, data, lengthBytes, memory }: ChunkToStore,
+    { key, origin, data, lengthBytes, memory, purpose = "new", holders, pinned = [] }: ChunkToStore,
     { gcEpoch, withLocalCopy }: { gcEpoch: number; withLocalCopy: boolean },
     volume: () => Copies,
     done: (outcome: StoreOutcome) => void,
@@ -98,6 +113,9 @@ class Storing {
     this.data = data;
     this.lengthBytes = lengthBytes;
     this.memory = memory;
+    this.purpose = purpose;
+    this.holders = holders;
+    this.pinned = pinned;
     this.gcEpoch = gcEpoch;
     this.volume = volume;
     this.withLocalCopy = withLocalCopy;
@@ -213,7 +231,9 @@ export class ChunkWriter {
         expected += 1;
       }
     }
-    while (expected < needed) {
+    // A copy on the last brick with space would be garbage, if the others cannot be made.
+    const isHopeless = storing.asked.length === 0 && this.#placementOf(storing).size < needed;
+    while (expected < needed && !isHopeless) {
       const next = this.#nextBrick(storing);
       if (next === null) break;
       this.#ask(storing, next);
@@ -237,16 +257,31 @@ export class ChunkWriter {
     storing.retryAtMs ||= this.#context.host.clock.nowMs() + retryEveryMs;
   }
 
-  #nextBrick(storing: Storing): BrickNumber | null {
-    const { health, host, self } = this.#context;
-    const nowMs = host.clock.nowMs();
+  /** Whether the brick is short of space, so that a late answer says nothing about its health. */
+  #mayHoldBack(brick: BrickNumber): boolean {
+    return brickOf(this.#context.state(), brick)?.pressure?.short === true;
+  }
+
+  #placementOf({ purpose, withLocalCopy, volume }: Storing): Placement {
     const state = this.#context.state();
-    const { copies } = storing.volume();
-    const placement = storing.withLocalCopy
-      ? localCopyPlacement(state, copies, self)
-      : writePlacement(state, copies);
+    const { copies } = volume();
+    if (purpose !== "new") return reservePlacement(state, copies);
+    if (!withLocalCopy) return writePlacement(state, copies);
+    return localCopyPlacement(state, copies, this.#context.self);
+  }
+
+  /** The bricks that may take the chunk, the best first. */
+  #orderOf(storing: Storing): readonly BrickNumber[] {
+    const order = this.#placementOf(storing).order(storing.key);
+    const { holders, pinned } = storing;
+    return holders ? replacingOrder(this.#context.state(), order, holders, pinned) : order;
+  }
+
+  #nextBrick(storing: Storing): BrickNumber | null {
+    const { health, host } = this.#context;
+    const nowMs = host.clock.nowMs();
     let slow: BrickNumber | null = null;
-    for (const brick of placement.order(storing.key)) {
+    for (const brick of this.#orderOf(storing)) {
       if (storing.stored.includes(brick)) continue;
       if (storing.asked.some((asked) => asked.brick === brick)) continue;
       if (!health.isSlow(brick, nowMs)) return brick;
@@ -262,7 +297,7 @@ export class ChunkWriter {
       this.#askAgainSoon(storing);
       return;
     }
-    if (reachableCount(this.#context.state()) < needed) {
+    if (writingCount(this.#context.state()) < needed) {
       storing.forget("refused");
       this.#askAgainSoon(storing);
       return;
@@ -316,7 +351,7 @@ export class ChunkWriter {
     const body =
       alone === null
         ? encodeChunkPuts(chunks, gcEpoch)
-        : encodeChunkPut(alone.key, alone.origin, alone.data, gcEpoch);
+        : encodeChunkPut(alone.key, alone.origin, alone.data, gcEpoch, alone.purpose);
     if (alone !== null) puts[0]!.asked.alone = true;
     for (const { memory } of chunks) memory?.hold();
     const localBytes =
@@ -345,8 +380,8 @@ export class ChunkWriter {
   ): void {
     const { health, host } = this.#context;
     const nowMs = host.clock.nowMs();
-    if (inTime) health.answered(brick, nowMs - sinceMs);
-    else health.timedOut(brick, nowMs);
+    if (!inTime) health.timedOut(brick, nowMs);
+    else if (!this.#mayHoldBack(brick)) health.answered(brick, nowMs - sinceMs);
     const fit = statuses?.length === puts.length ? statuses : null;
     for (const [at, { storing, asked }] of puts.entries()) {
       if (storing.ended) continue;
@@ -401,6 +436,8 @@ export class ChunkWriter {
       for (const asked of storing.asked) {
         if (asked.state !== "waiting") continue;
         if (nowMs - asked.sinceMs < this.#context.health.writeHedgeAfterMs(asked.brick)) continue;
+        // A further copy would take space just when it is short.
+        if (this.#mayHoldBack(asked.brick)) continue;
         // No other brick can take the place of a home.
         if (asked.brick === this.#missingHome(storing)) continue;
         // Without another brick to ask, keep waiting for this one.

@@ -76,6 +76,13 @@ test("full bricks are skipped; when all are full the write fails and does not la
   assert.deepEqual(holdersOf(bench, large), [3, 4]);
   cluster.brick(3).full = true;
   const other = fillWith(78, 128);
+  const waited = await write(bench, 0, other);
+  assert.equal(
+    !waited.ok && waited.fault.code,
+    "unavailable",
+    "the state says that there is space",
+  );
+  for (const number of [1, 2, 3]) cluster.setBrick(number, { full: true });
   assert.deepEqual(await write(bench, 0, other), { ok: false, fault: { code: "no_space" } });
   assert.ok(bytesOf(await read(bench, 0, large.length)).equals(large));
   cluster.noSpaceOnWrite = true;

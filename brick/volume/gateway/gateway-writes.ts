@@ -249,7 +249,7 @@ class WriteOperation extends Operation implements PieceOwner {
 
   pieceStale(write: PieceWrite): void {
     this.#endPiece(write);
-    if (this.#isCancelled()) this.#finishIfSettled();
+    if (this.isCancelled()) this.#finishIfSettled();
     else this.#startPiece(write.piece);
   }
 
@@ -263,7 +263,7 @@ class WriteOperation extends Operation implements PieceOwner {
       // All begin at once: they are at most as many as the sectors of the piece they replace.
       this.#startedCount += pieces.length - 1;
       for (const piece of pieces) {
-        if (!this.#isCancelled()) this.#startPiece({ ...piece, renewals });
+        if (!this.isCancelled()) this.#startPiece({ ...piece, renewals });
       }
       this.#finishIfSettled();
     };
@@ -281,7 +281,7 @@ class WriteOperation extends Operation implements PieceOwner {
   /** Keeps further pieces from starting, and has the shards settle those in flight. */
   fail(fault: VolumeFault): void {
     this.#fault ??= fault;
-    if (this.#isCancelled() || this.#state === "settled") return;
+    if (this.isCancelled() || this.#state === "settled") return;
     this.#state = this.#haveAllBegun() ? "finishing" : "cancelling";
     this.#change.source.abandon();
     for (const write of [...this.#inFlight]) {
@@ -290,7 +290,7 @@ class WriteOperation extends Operation implements PieceOwner {
     this.#finishIfSettled();
   }
 
-  #isCancelled(): boolean {
+  isCancelled(): boolean {
     return this.#state === "finishing" || this.#state === "cancelling";
   }
 
@@ -301,8 +301,8 @@ class WriteOperation extends Operation implements PieceOwner {
 
   #finishIfSettled(): void {
     if (this.#inFlight.length > 0 || !this.holdsRange()) return;
-    if (!this.#isCancelled() && !this.#haveAllBegun()) return;
-    if (!this.#isCancelled() && this.#rewriteUnderReplicated()) return;
+    if (!this.isCancelled() && !this.#haveAllBegun()) return;
+    if (!this.isCancelled() && this.#rewriteUnderReplicated()) return;
     const landed = this.#state !== "cancelling" && this.#landedCount === this.#startedCount;
     this.#state = "settled";
     if (this.#listNode !== null) this.#unsettled.leave(this.#listNode);

@@ -1,6 +1,7 @@
 import { assert } from "../../assert.ts";
 import { chunkKey } from "../../chunk/key.ts";
 import { replicasOf, shardOf } from "../../cluster/cluster-state.ts";
+import { takeInlineChunks } from "../../cluster/full-bricks.ts";
 import { openHome } from "../../cluster/homes.ts";
 import type { GroupPart, MapChange } from "../../map/messages/group.ts";
 import type { MapLookupReply } from "../../map/messages/map-messages.ts";
@@ -15,6 +16,7 @@ import type { VolumeFault } from "../volume.ts";
 import type { AttachedVolume } from "./attached-volume.ts";
 import type { CrossShardWrites } from "./cross-shard-writes.ts";
 import { type StorePiece, storeGroup } from "./group-store.ts";
+import { isRefusalDue, PieceStore, spaceRetryMs } from "./piece-store.ts";
 import {
   type CommittedChunk,
   Lookup,
@@ -27,17 +29,20 @@ import {
 export interface PieceOwner {
   readonly attached: AttachedVolume;
   readonly crossShardWrites: CrossShardWrites;
+  readonly startMs: number;
   /** The memory its data lie in, while only chunk stores have seen them. */
   memory: LentMemory | null;
   /** Whether the command has begun and not settled. */
   holdsRange(): boolean;
+  /** Whether the command is being ended early. */
+  isCancelled(): boolean;
   /** Brings the whole command to its end. */
   fail(fault: VolumeFault): void;
   /** The piece has landed, in so many copies. */
   pieceLanded(write: PieceWrite, copies: number): void;
   /** The piece has not landed and never will, or the attachment has ended. */
   pieceFailed(write: PieceWrite, fault: VolumeFault): void;
-  /** Too much time has passed since the piece's chunk was stored: it has to be written again. */
+  /** The piece has not landed and has to be written again, as when its chunk is too old. */
   pieceStale(write: PieceWrite): void;
   /** The chunk that the piece refers to is gone; false: wait for it. */
   renewPiece(write: PieceWrite): boolean;
@@ -93,7 +98,7 @@ export class PieceWrite {
     const hashSinceMs = stats.stages.since(stage.writeHash);
     const key = chunkKey(piece.data);
     stats.stages.took(stage.writeHash, hashSinceMs);
-    if (piece.lengthBytes < options.inlineMaxBytes && this.#shardIsWide()) {
+    if (piece.lengthBytes < options.inlineMaxBytes && this.#mayInline()) {
       stats.piecesInline += 1;
       // Nothing tells when the message's bytes are needed no more.
       this.#owner.memory = null;
@@ -126,15 +131,16 @@ export class PieceWrite {
 
   /**
    * Whether an inline chunk gets as many copies as it needs now, and one at the volume's home:
-   * every replica of the shard keeps it.
+   * every replica of the shard keeps it. None of them may be short of space.
    */
-  #shardIsWide(): boolean {
+  #mayInline(): boolean {
     const { attached } = this.#owner;
     const state = attached.state();
     const view = state.shards[shardOf(state, attached.record.family, this.piece.grain)]!;
     const replicas = replicasOf(view);
     const home = openHome(state, attached.record);
     if (home !== null && !replicas.includes(home)) return false;
+    if (!takeInlineChunks(state, replicas)) return false;
     return replicas.length >= copiesNeeded(state, attached.record);
   }
 
@@ -179,16 +185,17 @@ export class PieceWrite {
   }
 
   #store(
-    { grain, firstSector, lengthBytes }: Piece,
+    piece: Piece,
     key: Buffer,
     data: Buffer[],
     done: (outcome: StoreOutcome) => void,
   ): StoreHandle {
     const { attached, memory } = this.#owner;
+    const { grain, firstSector, lengthBytes } = piece;
     const sequence = attached.nextOriginSequence();
     const origin = { branch: attached.branch, grain, firstSector, sequence };
     const chunk = { key, origin, data, lengthBytes, memory };
-    return attached.writer.store(chunk, () => attached.record, done);
+    return new PieceStore(attached, piece, chunk, done);
   }
 
   /** The chunk is there already, and has to stay until the map names it here as well. */
@@ -237,12 +244,26 @@ export class PieceWrite {
     const { attached } = owner;
     if (outcome.code === "stale") owner.pieceStale(this);
     else if (outcome.code === "ended") owner.pieceFailed(this, attached.endFault());
+    else if (outcome.code === "no_space") this.#waitForShard();
     else if (outcome.code !== "done") owner.pieceFailed(this, { code: outcome.code });
     else if (!this.#handOff(outcome)) {
       attached.stats.stages.took(stage.writeMap, this.#mapSinceMs);
       this.#cache(outcome.holders);
       owner.pieceLanded(this, this.#copiesOf(outcome.holders));
     }
+  }
+
+  /** A replica of the shard is out of space. The piece begins again while that may change. */
+  #waitForShard(): void {
+    const { attached, startMs } = this.#owner;
+    this.#mapOperation = null;
+    if (this.#owner.isCancelled() || isRefusalDue(attached, startMs)) {
+      this.#owner.pieceFailed(this, { code: "no_space" });
+      return;
+    }
+    attached.host.clock.after(spaceRetryMs, () => {
+      if (!this.#ended) this.#owner.pieceStale(this);
+    });
   }
 
   /** Brings the parts that are another shard's there, before the piece counts as landed. */

@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { type ChapRecord, chapAlgorithms } from "../../../brick/cluster/cluster-state.ts";
+import { type ChapRecord, chapAlgorithms } from "../../../brick/cluster/initiator-records.ts";
 import { canonicalName } from "../../../brick/logical-unit/iscsi-name.ts";
 import { initiatorName } from "../../state/access-schema.ts";
 import { chapUser } from "../../state/values.ts";

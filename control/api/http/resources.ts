@@ -1,6 +1,7 @@
 import { z } from "zod";
 import { roles } from "../../../brick/cluster/accounts.ts";
-import { chapAlgorithms, rebalanceModes } from "../../../brick/cluster/cluster-state.ts";
+import { rebalanceModes } from "../../../brick/cluster/cluster-state.ts";
+import { chapAlgorithms } from "../../../brick/cluster/initiator-records.ts";
 import { severities } from "../../state/events.ts";
 
 /**
@@ -114,7 +115,7 @@ export const overview = z
       freeBytes: bytes,
       roomBytes: about(bytes, "what can still be written, with the usual number of copies"),
       copies: about(count, "the usual number of copies"),
-      reclaimableBytes: about(bytes, "used by deleted data; becomes free by itself"),
+      reclaimableBytes: about(bytes, "garbage; it counts as free, and makes way for new data"),
     }),
     traffic,
     failuresMax: about(count, "how many bricks may be away at a time before the cluster stops"),

@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import fc from "fast-check";
 import { type ShardRecord, shardsOfFamily } from "../../../brick/cluster/cluster-state.ts";
 import { homesWithRoom } from "../../../brick/cluster/homes.ts";
+import { noPressure } from "../../../brick/cluster/space-pressure.ts";
 import { nextQuiescence, type Quiescence } from "../../membership/quiescence.ts";
 import { noHealth } from "../../state/brick-commands.ts";
 import { chainBricks, chainViewsMax, replicasNow } from "../../state/shard-commands.ts";
@@ -205,16 +206,18 @@ export class Model extends TestCluster {
     this.ok({ type: "attach", uuid: id, brick, boot, expectEpoch, by: asked });
   }
 
+  /** The brick's file system fills up, or has space again. */
   setFull(number: number, full: boolean): void {
     const { capacityBytes, usedBytes } = this.state.bricks[number]!;
-    this.ok({ type: "brickSpace", number, capacityBytes, usedBytes, full, health: noHealth });
+    const space = { capacityBytes, usedBytes, full, pressure: { ...noPressure, outOfSpace: full } };
+    this.ok({ type: "brickSpace", number, ...space, health: noHealth });
   }
 
   /** The brick reports this share of its capacity as used. */
   fill(number: number, share: number): void {
     const { capacityBytes } = this.state.bricks[number]!;
     const space = { capacityBytes, usedBytes: Math.floor(capacityBytes * share), full: false };
-    this.run({ type: "brickSpace", number, ...space, health: noHealth });
+    this.run({ type: "brickSpace", number, ...space, pressure: noPressure, health: noHealth });
   }
 
   /** The shards of a volume. */

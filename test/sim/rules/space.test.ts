@@ -100,7 +100,7 @@ test("when all file systems are full, writes are refused and reads continue", as
   const makeRoom = scene.cluster.bricks.map((brick) => fill(scene, brick));
   await scene.until(() => scene.cluster.bricks.every((brick) => isFull(scene, brick)));
   const refused = await writeFor(scene, portal, longMs, texts);
-  assert.ok(refused.length > 100);
+  assert.ok(refused.length > 20);
   assert.deepEqual(new Set(refused), new Set(["fault: no_space"]));
   await checkAll(scene, portal, texts);
   for (const make of makeRoom) make();

@@ -1,8 +1,5 @@
-import {
-  type ChapRecord,
-  isReachable,
-  widenedVolumes,
-} from "../../../brick/cluster/cluster-state.ts";
+import { isReachable, widenedVolumes } from "../../../brick/cluster/cluster-state.ts";
+import type { ChapRecord } from "../../../brick/cluster/initiator-records.ts";
 import type { FeatureLevels } from "../../../brick/rpc/feature-level.ts";
 import { type BrickNumber, MiB } from "../../../brick/sizes.ts";
 import type { AdminBackend } from "../../../control/api/backend.ts";

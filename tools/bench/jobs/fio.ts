@@ -10,7 +10,7 @@ interface FioSide {
   io_bytes: number;
   total_ios: number;
   bw_bytes: number;
-  clat_ns: { percentile?: Record<string, number> };
+  clat_ns: { max: number; percentile?: Record<string, number> };
 }
 
 /** A preparing job ends after a number of bytes, others after a time. */
@@ -76,7 +76,8 @@ export function fioArguments(options: {
     "--scramble_buffers=1",
   ];
   if (job.alignBytes !== undefined) args.push(`--blockalign=${job.alignBytes}`);
-  if (options.warmsUp === true) args.push("--randrepeat=0");
+  if (job.isUnique === true) args.push("--refill_buffers=1");
+  if (options.warmsUp === true || job.isUnique === true) args.push("--randrepeat=0");
   if (job.flush === true) args.push("--fsync=1");
   if (job.prepares === undefined) args.push("--time_based", `--runtime=${seconds}`);
   else args.push(`--io_size=${spanBytes * job.prepares}`);
@@ -103,6 +104,7 @@ function resultOf(job: Job, text: string): JobResult {
     p50Us: worstUs("50.000000"),
     p99Us: worstUs("99.000000"),
     p999Us: worstUs("99.900000"),
+    maxUs: Math.max(...sides.map((side) => side.clat_ns.max)) / 1000,
     writtenBytes: sides[1]!.io_bytes,
     writeCount: sides[1]!.total_ios,
     clientCpuPercent: report.usr_cpu + report.sys_cpu,

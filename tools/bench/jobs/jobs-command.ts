@@ -61,7 +61,8 @@ export function addJobs(bench: Command): void {
     .option("--from <FILE>", "measure nothing; show the results that --json wrote to FILE")
     .option("--compare <FILE>", "show each job's speed relative to the results in FILE")
     .option("--profile <DIR>", "write a CPU profile of each brick to DIR")
-    .action(async (given: Given) => {
+    .action(async (options: Given, command: Command) => {
+      const given = options.set === "steady" ? withSteadyDefaults(options, command) : options;
       const plot = given.plot === true ? picturesDefault : (given.plot ?? null);
       if (given.from !== undefined) {
         const result = readResult(given.from);
@@ -76,6 +77,17 @@ export function addJobs(bench: Command): void {
       }
       if (plot !== null) draw(plot, result);
     });
+}
+
+/** Three bricks that one volume fills by two thirds. */
+const steadyDefaults = { bricks: "3", capacity: "2GiB", span: "2GiB", warmUp: "5", seconds: "10" };
+
+function withSteadyDefaults(given: Given, command: Command): Given {
+  const isDefault = (name: string) => command.getOptionValueSource(name) === "default";
+  const unfit = ["against", "ceph", "json", "plot", "compare"].find((name) => name in given);
+  if (unfit !== undefined) throw new UsageError(`--${unfit} cannot be used with --set steady`);
+  const defaults = Object.entries(steadyDefaults).filter(([name]) => isDefault(name));
+  return Object.assign({}, given, Object.fromEntries(defaults));
 }
 
 function planOf(given: Given): JobsPlan {
@@ -98,6 +110,7 @@ function planOf(given: Given): JobsPlan {
     bricks,
     sessions,
     volumes,
+    set,
     jobs: jobsOf(set, new RegExp(given.only!)),
     seconds: count("--seconds", given.seconds, 9999),
     warmUpSeconds: count("--warm-up", given.warmUp, 9999),

@@ -13,6 +13,7 @@ test("all jobs of all sets differ in name or depth", () => {
     const measured = jobSets[set].filter(({ prepares }) => prepares === undefined);
     const names = measured.map(({ name, depth }) => `${name}/${depth}`);
     assert.equal(new Set(names).size, names.length, set);
+    if (set === "steady") continue;
     assert.ok(jobSets[set][0]!.prepares !== undefined, `${set} begins with an empty volume`);
   }
 });

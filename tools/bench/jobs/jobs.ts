@@ -17,6 +17,8 @@ export interface Job {
   alignBytes?: number;
   /** Gap after each block. */
   skipBytes?: number;
+  /** Every block is new random data, and each run goes to other places. */
+  isUnique?: boolean;
   /** Also measure the same blocks on the disk alone. */
   rawDisk?: boolean;
   /**
@@ -148,6 +150,8 @@ export const jobSets = {
   aging: agingJobs,
   cache: cacheJobs,
   map: [...mapJobs(1), ...mapJobs(10), ...mapJobs(100)],
+  // Its passes are measured in another way (steady.ts).
+  steady: [],
 } as const satisfies Record<string, readonly Job[]>;
 export type JobSet = keyof typeof jobSets;
 

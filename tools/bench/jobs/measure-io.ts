@@ -36,7 +36,7 @@ export async function runJob(
   const spent = cpuSeconds(pids) - before.cpu;
   const written = diskBytes() - before.disk;
   const scrapesAfter = await subject.scrape();
-  const { writtenBytes, writeCount, ...figures } = result;
+  const { writtenBytes, writeCount, maxUs, ...figures } = result;
   return {
     target: subject.name,
     job: job.name,

@@ -22,17 +22,19 @@ import {
 } from "../targets/cluster-target.ts";
 import { type Peer, startCeph, startTgtd } from "../targets/peers.ts";
 import type { Target } from "../targets/target.ts";
-import type { Job } from "./jobs.ts";
+import type { Job, JobSet } from "./jobs.ts";
 import { runJob } from "./measure-io.ts";
 import { pairHeads, pairRows } from "./paired-run.ts";
 import { runPaired } from "./paired-run-io.ts";
 import { waitForQuietDisk } from "./quiet-disk-io.ts";
 import { measureRawDisk } from "./raw-disk-io.ts";
+import { runSteady } from "./steady.ts";
 
 const fioFolder = fileURLToPath(new URL("../../../.cache/fio", import.meta.url));
 const buildScript = fileURLToPath(new URL("build-fio.sh", import.meta.url));
 
 export interface JobsPlan extends ClusterPlan {
+  set: JobSet;
   jobs: readonly Job[];
   seconds: number;
   warmUpSeconds: number;
@@ -53,7 +55,7 @@ type Say = (line: string) => void;
 /**
  * Runs the same jobs on END, tgtd and Ceph in turn, and shows the results. END and Ceph make two
  * durable copies before they answer; tgtd answers from the page cache. Returns null after a
- * comparison of two builds, which has no results of its own.
+ * comparison of two builds, and after the set `steady`, which print tables of their own.
  */
 export async function runJobs(plan: JobsPlan, say: Say): Promise<BenchResult | null> {
   const fio = await buildFio(say);
@@ -78,6 +80,12 @@ export async function runJobs(plan: JobsPlan, say: Say): Promise<BenchResult | n
   try {
     await cluster.start();
     const { bricks, volumes, capacityBytes } = plan;
+    if (plan.set === "steady") {
+      const copies = copiesOf(bricks);
+      const fullShare = (volumes * plan.spanBytes * copies) / (bricks * capacityBytes);
+      await runSteady({ ...plan, fio, copies, fullShare }, clusterTarget(cluster, plan), say);
+      return null;
+    }
     const peerPlan = {
       volumes,
       volumeBytes: Math.max(...plan.jobs.map((job) => job.spanBytes ?? plan.spanBytes)),

@@ -1,7 +1,7 @@
 import type { StageBudget } from "./stages.ts";
 
 /** One job on one target, in one round or as the median of several. */
-export interface Measured extends Omit<JobResult, "writtenBytes" | "writeCount"> {
+export interface Measured extends Omit<JobResult, "writtenBytes" | "writeCount" | "maxUs"> {
   target: string;
   job: string;
   depth: number;
@@ -146,6 +146,8 @@ export interface JobResult {
   p99Us: number;
   p999Us: number;
   /** Bytes written by the client. */
+  /** The longest command. */
+  maxUs: number;
   writtenBytes: number;
   writeCount: number;
   clientCpuPercent: number;

@@ -1,5 +1,6 @@
 import { randomBytes } from "node:crypto";
 import type { KvChange } from "../../../brick/host/host.ts";
+import { recordBytesInBatch } from "../../../brick/log/batch-format.ts";
 import { newSegment } from "../../../brick/log/segment.ts";
 import { logFolder, segmentOfName, segmentPath } from "../../../brick/log/segment-files.ts";
 import { segmentBytesDefault } from "../../../brick/log/segments.ts";
@@ -48,7 +49,7 @@ export async function fillStore(storeFolder: string, bytes: number): Promise<num
       changes.push({ key: chunkKvKey(randomBytes(32)), value });
     }
     made += inThis;
-    const liveBytes = inThis * chunkBytes;
+    const liveBytes = inThis * recordBytesInBatch(chunkBytes);
     const of = { lastPosition: 1, liveBytes, writtenBytes: segmentBytesDefault };
     const row = encodeSegmentRow({ ...newSegment(segment), ...of, state: "closed" });
     changes.push({ key: segmentKvKey(segment), value: row });

@@ -1,7 +1,6 @@
 import { randomBytes } from "node:crypto";
 import {
   brickOf,
-  type ChapRecord,
   isReachable,
   type RebalanceMode,
   type VolumeRecord,
@@ -9,6 +8,7 @@ import {
   volumeCalled,
   volumeNamed,
 } from "../../../brick/cluster/cluster-state.ts";
+import type { ChapRecord } from "../../../brick/cluster/initiator-records.ts";
 import type {
   AdminFault,
   AdminReply,

@@ -1,12 +1,14 @@
 import {
-  type ChapAlgorithm,
-  type ChapRecord,
   type ClusterState,
-  chapAlgorithms,
-  type SealedSecret,
   type VolumeRecord,
   volumeNamed,
 } from "../../../brick/cluster/cluster-state.ts";
+import {
+  type ChapAlgorithm,
+  type ChapRecord,
+  chapAlgorithms,
+  type SealedSecret,
+} from "../../../brick/cluster/initiator-records.ts";
 import { canonicalName } from "../../../brick/logical-unit/iscsi-name.ts";
 import type { BrickNumber } from "../../../brick/sizes.ts";
 import { openSecret, type SecretOwner } from "../../../control/api/secret-seal.ts";

@@ -2,11 +2,11 @@ import {
   type BrickRecord,
   brickOf,
   type ClusterState,
-  type InitiatorRecord,
   isReachable,
   type VolumeRecord,
 } from "../../../brick/cluster/cluster-state.ts";
 import { writableBytes } from "../../../brick/cluster/fill-weights.ts";
+import type { InitiatorRecord } from "../../../brick/cluster/initiator-records.ts";
 import { portalAddressOf } from "../../../brick/cluster/portal-address.ts";
 import type {
   AccessSummary,
@@ -78,6 +78,7 @@ export function clusterStatus(node: BrickNode, stats: AllStats): ClusterStatus {
     reserveBytes: total((one) => one.reserveBytes),
     overheadBytes: total((one) => one.overheadBytes),
     reclaimableBytes: total((one) => one.reclaimableBytes),
+    hiddenBytes: total((one) => one.hiddenBytes),
     gcEpoch: state.gcEpoch,
     gcMarked: state.gc.marked,
     level: state.level,

@@ -1,7 +1,7 @@
 import { randomBytes } from "node:crypto";
 import type { Command } from "commander";
 import { z } from "zod";
-import { type ChapRecord, chapAlgorithms } from "../../../brick/cluster/cluster-state.ts";
+import { type ChapRecord, chapAlgorithms } from "../../../brick/cluster/initiator-records.ts";
 import {
   makeChapSecret,
   sealedChap,

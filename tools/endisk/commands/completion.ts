@@ -1,7 +1,8 @@
 import type { Command } from "commander";
 import { z } from "zod";
 import { roles } from "../../../brick/cluster/accounts.ts";
-import { chapAlgorithms, rebalanceModes } from "../../../brick/cluster/cluster-state.ts";
+import { rebalanceModes } from "../../../brick/cluster/cluster-state.ts";
+import { chapAlgorithms } from "../../../brick/cluster/initiator-records.ts";
 import { sizeText } from "../../../brick/metrics/size-text.ts";
 import type { AdminReply } from "../../../control/api/api.ts";
 import { ApiClient } from "../../../control/api/api-client-io.ts";

@@ -64,6 +64,7 @@ export function statusText(status: ClusterStatus, wallMs: number, all: boolean):
     ...jobLines(status),
     "",
     `space   ${used}, ${sizeText(status.freeBytes)} free, ${sizeText(status.reserveBytes)} in reserve`,
+    ...reclaimableLine(status),
     `written ${sizeText(status.writtenBytes)} by volumes, before copies and deduplication`,
     ...deletedLine(status.deleted),
     ...(all ? internalLines(status) : []),
@@ -72,6 +73,18 @@ export function statusText(status: ClusterStatus, wallMs: number, all: boolean):
     "",
     volumesText(status.volumes),
   ].join("\n");
+}
+
+/** Every log has some padding and old map entries, which are not worth a line. */
+function reclaimableLine({
+  reclaimableBytes,
+  hiddenBytes,
+  capacityBytes,
+}: ClusterStatus): string[] {
+  if (reclaimableBytes < capacityBytes / 100) return [];
+  const hidden =
+    hiddenBytes === 0 ? "" : `, ${sizeText(hiddenBytes)} of it in partly overwritten chunks`;
+  return [`        ${sizeText(reclaimableBytes)} reclaimable, counted as free${hidden}`];
 }
 
 /** Jobs that no problem tells of. */
@@ -93,7 +106,7 @@ function internalLines(status: ClusterStatus): string[] {
   const away = shards.unavailable === 0 ? "" : `, ${shards.unavailable} UNAVAILABLE`;
   const overhead = `${sizeText(status.overheadBytes)} in headers`;
   return [
-    `used    ${sizeText(status.chunkBytes)} in chunks, ${overhead}, ${sizeText(status.reclaimableBytes)} reclaimable`,
+    `stored  ${sizeText(status.chunkBytes)} in chunks, ${overhead}`,
     `cluster ${status.clusterId}, led by brick ${status.leader || "(none)"}`,
     `garbage epoch ${gcEpoch}${gcMarked < gcEpoch ? ", marking" : ""}`,
     `balance ${status.rebalance}`,

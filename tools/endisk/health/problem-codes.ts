@@ -34,6 +34,7 @@ export const problemSeverity = {
   garbage_stuck: "warning",
   space_low: "warning",
   space_exhausted: "critical",
+  writes_throttled: "info",
   volume_nearly_full: "info",
   snapshot_late: "warning",
   journals_short: "warning",

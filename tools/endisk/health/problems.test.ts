@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { generateKeyPairSync } from "node:crypto";
 import { test } from "node:test";
+import { noPressure } from "../../../brick/cluster/space-pressure.ts";
 import { selfSignedCertificate } from "../../../control/api/self-signed.ts";
 import { emptyEventLog, withEvents } from "../../../control/state/events.ts";
 import { uuid } from "../../../control/state/testing/test-cluster.ts";
@@ -275,7 +276,7 @@ const cases: readonly Case[] = [
     broken: (well) => noted(withBrick(well, 2, { full: true }), "brick_full", "brick 2", 7000),
     agoMs: 7000,
     what: /^brick 2 is full: 10B used/,
-    doing: /4B of its space is being reclaimed/,
+    doing: /^new data go to other bricks$/,
     advice: /add a brick/,
   },
   {
@@ -284,7 +285,7 @@ const cases: readonly Case[] = [
       noted(withStats(well, 2, { fileSystemFull: true }), "brick_full", "brick 2", 7000),
     agoMs: 7000,
     what: /^the file system of brick 2 is full/,
-    doing: /it still serves what it stores/,
+    doing: /within the space that it has/,
     advice: /takes new data again$/,
   },
   {
@@ -457,18 +458,26 @@ const cases: readonly Case[] = [
       [1, 2, 3].reduce((f, n) => withStats(f, n, { usedBytes: 85, freeBytes: 15 }), well),
     healed: (broken) => withStats(broken, 3, { usedBytes: 0, freeBytes: 100 }),
     what: /^the cluster is 85 % full: 45B free$/,
-    doing: /^12B of deleted data is being reclaimed$/,
+    doing: /slows sustained writes$/,
     advice: /add a brick/,
   },
   {
     code: "space_exhausted",
     severity: "critical",
-    broken: (well) =>
-      [1, 2, 3].reduce((f, n) => withStats(f, n, { usedBytes: 90, freeBytes: 0 }), well),
-    healed: (broken) => withStats(broken, 3, { freeBytes: 1 }),
-    what: /^the cluster is full: writes are refused$/,
-    doing: /deleted data/,
+    // The third brick has space, but no partner for the second copy.
+    broken: (well) => [1, 2].reduce((f, n) => withBrick(f, n, { full: true }), well),
+    healed: (broken) => withBrick(broken, 2, { full: false }),
+    what: /^the cluster is full: writes of new data are refused$/,
+    doing: /^reads and trims go on/,
     advice: /add a brick/,
+  },
+  {
+    code: "writes_throttled",
+    severity: "info",
+    broken: (well) => withBrick(well, 2, { pressure: { ...noPressure, throttled: true } }),
+    what: /^writes are slowed on brick 2: /,
+    doing: /12B are reclaimable$/,
+    advice: /more free space/,
   },
   {
     code: "volume_nearly_full",

@@ -1,9 +1,13 @@
-import type { BrickRecord } from "../../../brick/cluster/cluster-state.ts";
+import { type BrickRecord, isReachable } from "../../../brick/cluster/cluster-state.ts";
+import { isOutOfSpace, isSpaceExhausted } from "../../../brick/cluster/full-bricks.ts";
+import { isLasting, writePlacement } from "../../../brick/cluster/placement.ts";
 import { sizeText } from "../../../brick/metrics/size-text.ts";
+import { copiesNeeded } from "../../../brick/volume/chunks/chunk-context.ts";
 import { spaceThresholds } from "../../../control/state/brick-commands.ts";
-import { counted } from "../../../control/state/counted-text.ts";
+import { bricksText, listText } from "../../../control/state/counted-text.ts";
 import { isMappedKnown, mappedBytes } from "../node/brick-stats.ts";
 import { type Finding, type HealthFacts, notedAt } from "./facts.ts";
+import { type SpaceHolders, spaceHolders } from "./space-holders.ts";
 
 /** A volume is reported when this share of its size is written. */
 export const volumePercentMax = 90;
@@ -11,74 +15,84 @@ export const volumePercentMax = 90;
 /** Space of the whole cluster, of single bricks, and of volumes. */
 export function spaceProblems(facts: HealthFacts): Finding[] {
   const mapped = mappedBytes(facts.stats);
-  const inDeleted = deletedSpace(facts, mapped);
+  const holders = spaceHolders(facts, mapped);
   return [
-    ...clusterSpace(facts, inDeleted),
-    ...Object.values(facts.state.bricks).flatMap((brick) => fullBrick(facts, brick, inDeleted)),
+    ...(stoppedWrites(facts, holders) ?? lowSpace(facts, holders)),
+    ...Object.values(facts.state.bricks).flatMap((brick) => fullBrick(facts, brick, holders)),
+    ...throttledWrites(facts),
     ...volumeSpace(facts, mapped),
   ];
 }
 
-/** Space that deleted volumes still take, as texts; both are "" if there is none. */
-interface DeletedSpace {
-  readonly what: string;
-  readonly advice: string;
-}
-
-function deletedSpace({ state }: HealthFacts, mapped: ReadonlyMap<number, number>): DeletedSpace {
-  const sizes = Object.values(state.deleted).map(({ branch }) => mapped.get(branch) ?? 0);
-  const bytes = sizes.reduce((sum, size) => sum + size, 0);
-  if (bytes === 0) return { what: "", advice: "" };
-  return {
-    what: `; ${counted(sizes.length, "deleted volume")} can still be restored, with ${sizeText(bytes)}`,
-    advice:
-      "; `endisk volume list --deleted` shows deleted volumes, and `endisk volume delete UUID --now` frees their space",
-  };
-}
-
-function clusterSpace({ stats }: HealthFacts, inDeleted: DeletedSpace): Finding[] {
-  let used = 0;
-  let free = 0;
-  let reclaimable = 0;
-  for (const one of stats.values()) {
-    used += one.usedBytes;
-    free += one.freeBytes;
-    reclaimable += one.reclaimableBytes;
-  }
-  if (used + free === 0) return [];
-  const percent = Math.floor((used / (used + free)) * 100);
-  const [low] = spaceThresholds;
-  if (percent < low) return [];
-  const full = free === 0;
+/** Volumes that cannot be given new data, by the rules that their gateways go by; null: none. */
+function stoppedWrites(facts: HealthFacts, holders: SpaceHolders): Finding[] | null {
+  const { state } = facts;
+  const bricks = Object.values(state.bricks).filter(isLasting);
+  if (!bricks.some(({ full }) => full)) return null;
+  const volumes = Object.values(state.volumes).filter(({ readOnly }) => !readOnly);
+  const stopped = volumes.filter(
+    (volume) => writePlacement(state, volume.copies).size < copiesNeeded(state, volume),
+  );
+  if (stopped.length === 0) return null;
+  const copies = Math.min(...stopped.map((volume) => volume.copies));
+  const isRefused = stopped.some((volume) => isSpaceExhausted(state, volume.copies));
+  const fate = isRefused ? "are refused" : "wait";
+  const names = listText(stopped.map(({ name }) => name));
+  const away = bricks.filter((brick) => !isReachable(brick) && !brick.full);
+  const start =
+    away.length > 0 && !isRefused
+      ? `start ${bricksText(away.map(({ number }) => number))}, or `
+      : "";
+  const isExternal = bricks.every((brick) => !brick.full || isOutOfSpace(brick));
   return [
     {
-      code: full ? "space_exhausted" : "space_low",
+      code: "space_exhausted",
       subject: "cluster",
-      what: full
-        ? "the cluster is full: writes are refused"
-        : `the cluster is ${percent} % full: ${sizeText(free)} free`,
-      sinceMs: 0,
-      doing: `${sizeText(Math.max(0, reclaimable))} of deleted data is being reclaimed${inDeleted.what}`,
-      advice: `add a brick, or delete or trim data that you do not need${inDeleted.advice}`,
+      what:
+        stopped.length === volumes.length
+          ? `the cluster is full: writes of new data ${fate}`
+          : `too few bricks have space for ${copies} copies: writes of new data to ${names} ${fate}`,
+      sinceMs: Math.max(...bricks.map(({ number }) => notedFull(facts, number))),
+      doing: isExternal
+        ? "reads go on; writes go on by themselves once there is space"
+        : `reads and trims go on, and overwrites while the reserve lasts${holders.what}`,
+      advice: start + (isExternal ? "free some space in the full file systems" : holders.advice),
       isCause: ["space"],
     },
   ];
 }
 
-function fullBrick(
-  facts: HealthFacts,
-  { number, full, status }: BrickRecord,
-  inDeleted: DeletedSpace,
-): Finding[] {
+function lowSpace({ stats }: HealthFacts, holders: SpaceHolders): Finding[] {
+  const all = [...stats.values()];
+  const used = all.reduce((sum, { usedBytes }) => sum + usedBytes, 0);
+  const free = all.reduce((sum, { freeBytes }) => sum + freeBytes, 0);
+  if (used + free === 0) return [];
+  const percent = Math.floor((used / (used + free)) * 100);
+  const [low] = spaceThresholds;
+  if (percent < low) return [];
+  return [
+    {
+      code: "space_low",
+      subject: "cluster",
+      what: `the cluster is ${percent} % full: ${sizeText(free)} free`,
+      sinceMs: 0,
+      doing: `it collects garbage more often, which slows sustained writes${holders.what}`,
+      advice: holders.advice,
+      isCause: ["space"],
+    },
+  ];
+}
+
+function fullBrick(facts: HealthFacts, brick: BrickRecord, holders: SpaceHolders): Finding[] {
+  const { number, full, status } = brick;
   const stats = facts.stats.get(number);
   if (stats === undefined || status === "removed") return [];
-  const { fileSystemFull, usedBytes, reclaimableBytes } = stats;
+  const { fileSystemFull, usedBytes } = stats;
   if (!fileSystemFull && !full) return [];
-  const subject = `brick ${number}`;
   const common = {
     code: "brick_full",
-    subject,
-    sinceMs: notedAt(facts, "brick_full", subject),
+    subject: `brick ${number}`,
+    sinceMs: notedFull(facts, number),
     isCause: ["full brick"],
   } as const;
   if (fileSystemFull) {
@@ -86,7 +100,9 @@ function fullBrick(
       {
         ...common,
         what: `the file system of brick ${number} is full`,
-        doing: "new data and its map shards go to other bricks; it still serves what it stores",
+        doing: full
+          ? "writes go on without it, as if it were down; it still serves what it stores"
+          : "it goes on within the space that it has already",
         advice: "free some space in that file system; the brick then takes new data again",
       },
     ];
@@ -95,11 +111,33 @@ function fullBrick(
     {
       ...common,
       what: `brick ${number} is full: ${sizeText(usedBytes)} used`,
-      doing: `new data goes to other bricks; ${sizeText(reclaimableBytes)} of its space is being reclaimed${inDeleted.what}`,
-      advice: `add a brick, or delete or trim data that you do not need${inDeleted.advice}`,
+      doing: `new data go to other bricks${holders.what}`,
+      advice: holders.advice,
       because: ["space"],
     },
   ];
+}
+
+function throttledWrites({ state, stats }: HealthFacts): Finding[] {
+  const throttled = Object.values(state.bricks)
+    .filter((brick) => isReachable(brick) && brick.pressure?.throttled === true)
+    .map(({ number }) => number);
+  if (throttled.length === 0) return [];
+  const bytes = [...stats.values()].reduce((sum, next) => sum + next.reclaimableBytes, 0);
+  return [
+    {
+      code: "writes_throttled",
+      subject: "cluster",
+      what: `writes are slowed on ${bricksText(throttled)}: hosts make garbage faster than it is collected`,
+      sinceMs: 0,
+      doing: `it admits writes as fast as space returns; ${sizeText(bytes)} are reclaimable`,
+      advice: "nothing, unless it is too slow; with more free space, sustained writes are faster",
+    },
+  ];
+}
+
+function notedFull(facts: HealthFacts, number: number): number {
+  return notedAt(facts, "brick_full", `brick ${number}`);
 }
 
 function volumeSpace(

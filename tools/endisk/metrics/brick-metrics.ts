@@ -49,7 +49,7 @@ export function brickMetrics(parts: {
   latencies: ReadonlyMap<string, LatencyHistogram>;
 }): MetricSources {
   const { node, wire, commands, latencies } = parts;
-  const { store, map, volumes, repair, heal, control, gc, defrag } = node;
+  const { store, map, volumes, repair, heal, control, gc, defrag, splitter } = node;
   return {
     // The type asks for every metric of the table.
     values: (): Record<MetricName, number> => {
@@ -69,8 +69,8 @@ export function brickMetrics(parts: {
         endisk_map_transfer_bytes_total: counters.transferBytes,
         endisk_chunk_written_bytes_total: store.counters.chunkBytesWritten,
         endisk_chunk_corrupt_total: store.counters.corruptChunks,
-        endisk_dedup_hits_total: space.dedupHits + counters.inlineDedupHits,
-        endisk_dedup_bytes_total: space.dedupBytes + counters.inlineDedupBytes,
+        endisk_dedup_hits_total: store.counters.dedupHits + counters.inlineDedupHits,
+        endisk_dedup_bytes_total: store.counters.dedupBytes + counters.inlineDedupBytes,
         endisk_log_written_bytes_total: store.counters.logBytesWritten,
         endisk_flushes_total: store.counters.flushes,
         endisk_checkpoints_total: store.counters.checkpoints,
@@ -99,6 +99,8 @@ export function brickMetrics(parts: {
         endisk_chunk_bytes: space.chunkBytes,
         endisk_free_bytes: space.freeBytes,
         endisk_reclaimable_bytes: space.reclaimableBytes,
+        endisk_hidden_bytes: space.hiddenBytes,
+        endisk_throttle_wait_seconds_total: store.throttle.waitedMs / 1000,
         endisk_gc_epoch: control.state().gcEpoch,
         endisk_gc_swept_epoch: gc.sweptEpoch,
         endisk_gc_marks_total: gc.counters.marks,
@@ -107,9 +109,11 @@ export function brickMetrics(parts: {
         endisk_gc_trims_total: gc.counters.trims,
         endisk_defrag_grains_total: defrag.counters.grains,
         endisk_defrag_bytes_total: defrag.counters.bytes,
-        endisk_defrag_chunks_replaced_total: defrag.counters.chunksReplaced,
         endisk_defrag_refused_total: defrag.counters.refused,
         endisk_defrag_failed_total: defrag.counters.failed,
+        endisk_split_grains_total: splitter.counters.grains,
+        endisk_split_bytes_total: splitter.counters.bytes,
+        endisk_split_failed_total: splitter.counters.failed + splitter.counters.refused,
         endisk_gc_dropped_runs_total: gc.counters.droppedRuns,
         endisk_gc_dropped_records_total: gc.counters.droppedRecords,
         endisk_gc_swept_chunks_total: store.counters.sweptChunks,

@@ -16,11 +16,8 @@ import { type FeatureLevels, ownLevels } from "../../../brick/rpc/feature-level.
 import { Relay } from "../../../brick/rpc/relay.ts";
 import type { BrickNumber } from "../../../brick/sizes.ts";
 import { serveChunks } from "../../../brick/store/chunk-service.ts";
-import { heldBytes } from "../../../brick/store/space/space.ts";
 import { Store } from "../../../brick/store/store.ts";
 import type { StoreOptions } from "../../../brick/store/store-options.ts";
-import { Defrag } from "../../../brick/upkeep/defrag/defrag-io.ts";
-import type { DefragOptions } from "../../../brick/upkeep/defrag/defrag-options.ts";
 import { Gc } from "../../../brick/upkeep/gc/gc-io.ts";
 import type { GcOptions } from "../../../brick/upkeep/gc/gc-options.ts";
 import { HomeCopies } from "../../../brick/upkeep/home/home-copies-io.ts";
@@ -29,6 +26,9 @@ import type { CopyRates } from "../../../brick/upkeep/repair/copy-budget.ts";
 import { Heal } from "../../../brick/upkeep/repair/heal-io.ts";
 import type { HealOptions } from "../../../brick/upkeep/repair/heal-options.ts";
 import { Repair } from "../../../brick/upkeep/repair/repair-io.ts";
+import { Defrag } from "../../../brick/upkeep/rewrite/defrag-io.ts";
+import type { DefragOptions } from "../../../brick/upkeep/rewrite/defrag-options.ts";
+import { Splitter } from "../../../brick/upkeep/rewrite/split-io.ts";
 import type { VolumeOptions } from "../../../brick/volume/options.ts";
 import { Volumes } from "../../../brick/volume/portal/volumes.ts";
 import type { ArchiveSource } from "../../../brick/volume/restore/volume-restore.ts";
@@ -161,6 +161,7 @@ export class BrickNode {
   readonly audit: Audit;
   readonly gc: Gc;
   readonly defrag: Defrag;
+  readonly splitter: Splitter;
   readonly keys: KeyService;
   readonly archives: Archives;
   readonly levels: FeatureLevels;
@@ -220,10 +221,7 @@ export class BrickNode {
       cut,
       map,
       levels,
-      space: () => {
-        const space = store.space();
-        return { ...space, usedBytes: heldBytes(space) };
-      },
+      space: () => ({ ...store.space(), pressure: parts.gc?.pressure() }),
       garbage: () => parts.gc?.garbage(),
       health: () => healthOf({ store, relay, loopDelay }, parts),
       changedVolumes: () => map.changedVolumes(),
@@ -305,7 +303,9 @@ export class BrickNode {
     const nudge = () => control.nudge();
     store.watchSpace(nudge);
     const { gcOptions } = options;
-    const gcParts = { host, calls, self, map, store, state, nudge, suspect };
+    const splitter = new Splitter(repairParts);
+    const hiddenBytes = () => splitter.hiddenBytes;
+    const gcParts = { host, calls, self, map, store, state, nudge, suspect, hiddenBytes };
     const gc = new Gc({ ...gcParts, ...(gcOptions !== undefined && { options: gcOptions }) });
     parts.gc = gc;
     const { defragOptions } = options;
@@ -328,7 +328,8 @@ export class BrickNode {
     parts.archives = archives;
     archives.onState(state());
     const data = { store, map, volumes, repair, homes, heal, gc, defrag, keys, archives, levels };
-    const node = new BrickNode({ host, memory, relay, loopDelay, calls, control, audit, ...data });
+    const common = { host, memory, relay, loopDelay, calls, control };
+    const node = new BrickNode({ ...common, audit, splitter, ...data });
     serveStats(node);
     serveForceQuorum(node);
     serveVolumeUsers(calls, (uuid) => node.usersOf(uuid));
@@ -351,6 +352,7 @@ export class BrickNode {
     audit: Audit;
     gc: Gc;
     defrag: Defrag;
+    splitter: Splitter;
     keys: KeyService;
     archives: Archives;
     levels: FeatureLevels;
@@ -370,6 +372,7 @@ export class BrickNode {
     this.audit = parts.audit;
     this.gc = parts.gc;
     this.defrag = parts.defrag;
+    this.splitter = parts.splitter;
     this.keys = parts.keys;
     this.archives = parts.archives;
     this.levels = parts.levels;
@@ -386,6 +389,7 @@ export class BrickNode {
     this.homes.close();
     this.audit.close();
     this.defrag.close();
+    this.splitter.close();
     this.volumes.close();
     this.keys.close();
     await this.control.close();

@@ -29,7 +29,8 @@ const statsSchema = z.object({
   freeBytes: count,
   reserveBytes: z.number(),
   overheadBytes: count,
-  reclaimableBytes: z.number(),
+  reclaimableBytes: count,
+  hiddenBytes: count,
   chunkCount: count,
   chunkBytes: count,
   dedupHits: count,
@@ -147,7 +148,8 @@ interface StatsSources {
 }
 
 export function brickStats(node: StatsSources): BrickStats {
-  const { full: _full, dedupHits, dedupBytes, ...space } = node.store.space();
+  const { full: _full, ...space } = node.store.space();
+  const { dedupHits, dedupBytes } = node.store.counters;
   const { inlineDedupHits, inlineDedupBytes } = node.map.counters;
   const repair = node.repair.progress();
   const self = node.number;

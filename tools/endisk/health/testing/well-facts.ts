@@ -23,6 +23,7 @@ export const stats: BrickStats = {
   reserveBytes: 10,
   overheadBytes: 0,
   reclaimableBytes: 4,
+  hiddenBytes: 0,
   chunkCount: 1,
   chunkBytes: 6,
   dedupHits: 0,

@@ -1,0 +1,24 @@
+import { pastBranch } from "../../cluster/branch-numbers.ts";
+import { liveGeneration } from "../../cluster/branches.ts";
+import type { TableEntry } from "../table/cached-records.ts";
+import type { GrainKey } from "../table/map-table-keys.ts";
+import type { Replica } from "./replica-state.ts";
+
+const pageRecords = 64;
+
+/** All records of a grain: the present one if there is any, then the past ones, oldest first. */
+export function recordsOfGrain(replica: Replica, branch: number, grain: number): TableEntry[] {
+  const { table, shard, facts } = replica;
+  const present = table.lookup(shard, facts.incarnation, branch, grain, 1);
+  const records: TableEntry[] = present.map((found) => ({ ...found, branch, generation: 0 }));
+  if (!replica.mapped.has(pastBranch(branch))) return records;
+  const key = { branch: pastBranch(branch), grain };
+  const last = { ...key, generation: liveGeneration };
+  let after: GrainKey | null = { ...key, generation: 0 };
+  while (after !== null) {
+    const page = table.scan("base", shard, facts.incarnation, after, pageRecords, last);
+    records.push(...page.entries);
+    after = page.next;
+  }
+  return records;
+}

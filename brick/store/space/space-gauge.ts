@@ -1,0 +1,195 @@
+import { chunkBytesMax, type PutPurpose } from "../../chunk/key.ts";
+import type { Clock } from "../../host/host.ts";
+import { recordHeaderBytes } from "../../log/batch-format.ts";
+import type { Segments } from "../../log/segments.ts";
+import { GiB } from "../../sizes.ts";
+import type { ChunkIndex } from "../index/chunk-index.ts";
+import type { IndexSpace } from "./index-space.ts";
+import { limitsOf, type SpaceLimits, type StoreSpace } from "./space.ts";
+
+/**
+ * Hosts can make garbage faster than a brick reclaims it. The brick must then slow them down, and
+ * refuse data only when what can be read does not fit (docs/space.md). This gauge says which is the
+ * case, and how fast chunks may come.
+ *
+ * Space returns in two stages, and each has its own limit on the rate. A sweep drops garbage from
+ * the index, once in each round of garbage collection. The segment cleaner then frees the segments
+ * that it lay in, all the time. Both limits are in proportion to the space that is left, so writers
+ * slow down gradually and never reach its end.
+ */
+
+/** The garbage among a brick's chunks, as garbage collection estimates it. */
+export interface GarbageEstimate {
+  /** Overwritten or unmapped, and not swept yet. */
+  readonly releasedBytes: number;
+  /** Overwritten parts of chunks that are still needed for their other parts. */
+  readonly hiddenBytes: number;
+  /** How long a round of garbage collection takes. */
+  readonly roundMs: number;
+}
+
+/** The space that is left has to last for so many rounds: garbage waits about that long. */
+const roundsToLast = 2;
+/** The unwritten space has to last this long, in which the cleaner frees several segments. */
+const cleaningMs = 1000;
+/** With less headroom than this many segments, a brick could fill before the others learn of it. */
+const shortSegments = 8;
+/** A brick counts as short of space for this long after it last was. */
+const shortForMs = 10_000;
+/** A full brick takes new data again with this much free, so that its state does not flap. */
+const roomAgainSteps = 1 / 4;
+const roomAgainBytesMax = 1 * GiB;
+
+interface GaugeDeps {
+  readonly clock: Clock;
+  readonly capacityBytes: number;
+  readonly segments: Segments;
+  readonly index: ChunkIndex;
+  readonly indexSpace: IndexSpace;
+  /** Bytes that wait for the log. */
+  queuedBytes(): number;
+}
+
+export class SpaceGauge {
+  garbage: () => GarbageEstimate = () => ({ releasedBytes: 0, hiddenBytes: 0, roundMs: 0 });
+  /** False until the segment cleaner runs, and while it finds nothing that it could free. */
+  mayClean = false;
+  readonly #deps: GaugeDeps;
+  #isFull = false;
+  #shortUntilMs = Number.NEGATIVE_INFINITY;
+
+  constructor(deps: GaugeDeps) {
+    this.#deps = deps;
+  }
+
+  space(): StoreSpace {
+    const { capacityBytes, index } = this.#deps;
+    const full = this.isFull();
+    const usedBytes = this.#usedBytes();
+    const freeBytes = full ? 0 : this.limits().newBytes - usedBytes;
+    return {
+      capacityBytes,
+      usedBytes,
+      freeBytes,
+      reserveBytes: Math.max(0, capacityBytes - usedBytes - freeBytes),
+      reclaimableBytes: Math.max(0, this.logBytes() - usedBytes),
+      hiddenBytes: this.garbage().hiddenBytes,
+      chunkCount: index.count,
+      chunkBytes: index.bytes,
+      overheadBytes: index.count * recordHeaderBytes,
+      full,
+    };
+  }
+
+  limits(): SpaceLimits {
+    const { segments } = this.#deps;
+    return limitsOf(segments.sizeBytes(), segments.table.segmentBytes);
+  }
+
+  /** All indexed chunks with their headers, garbage included. */
+  storedBytes(): number {
+    const { index } = this.#deps;
+    return index.bytes + index.count * recordHeaderBytes;
+  }
+
+  /** Segments in use. */
+  logBytes(): number {
+    return this.#deps.segments.table.usedBytes();
+  }
+
+  /** What hosts may still write before a sweep has to return space. */
+  headroomBytes(): number {
+    return this.limits().hostBytes - this.storedBytes();
+  }
+
+  /** What the log can take before the cleaner has to return space. */
+  unwrittenBytes(): number {
+    return this.#deps.segments.claimableBytes("ordinary");
+  }
+
+  /** With less unwritten space than this, writers wait for the cleaner. */
+  cleaningBandBytes(): number {
+    return Math.max(this.limits().stepBytes, 2 * this.#deps.segments.table.segmentBytes);
+  }
+
+  /** Whether the brick takes no new data, and waiting would not change that. */
+  isFull(): boolean {
+    const { newBytes, stepBytes } = this.limits();
+    const roomBytes = this.#isFull ? Math.min(roomAgainBytesMax, roomAgainSteps * stepBytes) : 0;
+    this.#isFull = this.#usedBytes() >= newBytes - roomBytes || this.#isLogStuck(stepBytes);
+    return this.#isFull;
+  }
+
+  /** The file system has no space for the log or the index, whatever the brick's capacity. */
+  isFileSystemFull(): boolean {
+    return this.#deps.segments.isDiskFull || this.#deps.indexSpace.isOutOfSpace;
+  }
+
+  /** Whether the brick is full and cannot even go on logging map entries for long. */
+  isOutOfSpace(): boolean {
+    return this.isFileSystemFull() && this.isFull();
+  }
+
+  /** Whether chunks must not come inside map entries, which a brick cannot hold back. */
+  isShort(): boolean {
+    const shortBytes = shortSegments * this.#deps.segments.table.segmentBytes;
+    const isUsedUp = this.headroomBytes() < Math.max(shortBytes, this.garbage().releasedBytes);
+    const nowMs = this.#deps.clock.nowMs();
+    const isShort = isUsedUp || this.unwrittenBytes() < this.cleaningBandBytes();
+    if (isShort) this.#shortUntilMs = nowMs + shortForMs;
+    return nowMs < this.#shortUntilMs;
+  }
+
+  /** Whether a chunk is refused for lack of space, and not only delayed. */
+  refuses(purpose: PutPurpose): boolean {
+    if (!this.isFull()) return false;
+    const { newBytes, stepBytes } = this.limits();
+    if (purpose === "new" || this.#isLogStuck(stepBytes)) return true;
+    // An overwrite takes space for good if a snapshot keeps the old data.
+    return purpose === "overwrite" && this.#usedBytes() >= newBytes + stepBytes / 2;
+  }
+
+  /** How fast chunks may come now; infinite while there is nothing to wait for. */
+  bytesPerSecond(isUpkeep: boolean): number {
+    const { releasedBytes, hiddenBytes, roundMs } = this.garbage();
+    const { hostBytes, upkeepBytes, stepBytes } = this.limits();
+    const queuedBytes = this.#deps.queuedBytes();
+    const takenBytes = this.storedBytes() + queuedBytes;
+    // What upkeep has released in its own step is no reason to stop hosts.
+    const endBytes = isUpkeep ? upkeepBytes : hostBytes + Math.min(releasedBytes, stepBytes / 2);
+    const leftBytes = endBytes - takenBytes;
+    // Hidden bytes come back only through splits, which need space to work in.
+    const bySweeps = rateToLast(leftBytes, releasedBytes + hiddenBytes, roundsToLast * roundMs);
+    if (!this.mayClean) return bySweeps;
+    const unwrittenBytes = this.unwrittenBytes() - queuedBytes;
+    return Math.min(bySweeps, rateToLast(unwrittenBytes, this.cleaningBandBytes(), cleaningMs));
+  }
+
+  #usedBytes(): number {
+    const { releasedBytes, hiddenBytes } = this.garbage();
+    return Math.max(0, this.storedBytes() - releasedBytes - hiddenBytes);
+  }
+
+  /** The log has no space for chunks, and none is about to return. */
+  #isLogStuck(stepBytes: number): boolean {
+    const { segments, indexSpace } = this.#deps;
+    if (indexSpace.isOutOfSpace) return true;
+    const unwrittenBytes = this.unwrittenBytes();
+    if (unwrittenBytes >= 2 * chunkBytesMax) return false;
+    if (segments.isWaitingForSpace) return true;
+    // The cleaner borrows up to a segment. On a full disk it cannot go on with less than that left.
+    const borrowedBytes = this.#isFull ? 0 : segments.table.segmentBytes;
+    if (segments.isDiskFull && unwrittenBytes < -borrowedBytes) return true;
+    return !this.mayClean && this.garbage().releasedBytes < stepBytes / 2;
+  }
+}
+
+/**
+ * The rate in bytes a second at which `leftBytes` last for `spanMs`. It rises to infinity as they
+ * approach `ampleBytes`, so that the limit begins without a jump.
+ */
+function rateToLast(leftBytes: number, ampleBytes: number, spanMs: number): number {
+  if (leftBytes <= 0) return 0;
+  if (leftBytes >= ampleBytes) return Number.POSITIVE_INFINITY;
+  return ((leftBytes / spanMs) * 1000) / (1 - leftBytes / ampleBytes);
+}

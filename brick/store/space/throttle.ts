@@ -1,0 +1,150 @@
+import type { Clock } from "../../host/host.ts";
+
+/**
+ * Back-pressure: holds chunks back while they come faster than space returns. Hosts and upkeep each
+ * have a queue with a token bucket, so that every chunk waits about as long as the others.
+ */
+
+/** Chunks that are let through together share a flush of the log, and its padding. */
+const tickMs = 10;
+/** Unused tokens are kept for this long. */
+const burstMs = 100;
+/** A chunk that has waited this long is turned away, before its sender's call times out. */
+export const waitMsMax = 2000;
+/** After a chunk had to wait, its queue counts as throttled for this long. */
+const throttledForMs = 3000;
+/**
+ * The share of upkeep's rate that hosts get while upkeep is at work. To free one hidden block of a
+ * chunk, upkeep may have to rewrite fifteen others.
+ */
+const hostShareBesideUpkeep = 1 / 16;
+/** Upkeep counts as at work for this long after its last chunk. */
+const upkeepLastsMs = 300;
+
+interface Waiting {
+  readonly lengthBytes: number;
+  readonly sinceMs: number;
+  readonly done: (isAdmitted: boolean) => void;
+}
+
+interface Queue {
+  readonly isUpkeep: boolean;
+  readonly waiting: Waiting[];
+  /** Negative after a chunk that was longer than what had been saved up. */
+  tokenBytes: number;
+  filledMs: number;
+  /** When a chunk last had to wait. */
+  heldMs: number;
+}
+
+interface ThrottleDeps {
+  readonly clock: Clock;
+  /** The most that may wait. */
+  readonly waitingBytesMax: number;
+  bytesPerSecond(isUpkeep: boolean): number;
+}
+
+export class Throttle {
+  /** The time that chunks of hosts have waited, added up. */
+  waitedMs = 0;
+  readonly #deps: ThrottleDeps;
+  readonly #hosts = newQueue(false);
+  readonly #upkeep = newQueue(true);
+  #waitingBytes = 0;
+  #upkeepUntilMs = Number.NEGATIVE_INFINITY;
+  #isTicking = false;
+  #isClosed = false;
+
+  constructor(deps: ThrottleDeps) {
+    this.#deps = deps;
+  }
+
+  /** Whether chunks had to wait in the last seconds. */
+  get isThrottling(): boolean {
+    return this.#wasHeld(this.#hosts) || this.#wasHeld(this.#upkeep);
+  }
+
+  /** Lets a chunk through if it need not wait. */
+  admitNow(lengthBytes: number, isUpkeep: boolean): boolean {
+    const queue = isUpkeep ? this.#upkeep : this.#hosts;
+    if (queue.waiting.length > 0) return false;
+    this.#fill(queue);
+    return this.#take(queue, lengthBytes);
+  }
+
+  /** Calls `done` when it is the chunk's turn, or with false if that takes too long. */
+  wait(lengthBytes: number, isUpkeep: boolean, done: Waiting["done"]): void {
+    if (this.#isClosed || this.#waitingBytes > this.#deps.waitingBytesMax) {
+      done(false);
+      return;
+    }
+    const queue = isUpkeep ? this.#upkeep : this.#hosts;
+    queue.heldMs = this.#deps.clock.nowMs();
+    queue.waiting.push({ lengthBytes, sinceMs: queue.heldMs, done });
+    this.#waitingBytes += lengthBytes;
+    this.#tickSoon();
+  }
+
+  /** Turns all waiting chunks away. */
+  close(): void {
+    this.#isClosed = true;
+    for (const { waiting } of [this.#hosts, this.#upkeep]) {
+      for (const { done } of waiting.splice(0)) done(false);
+    }
+  }
+
+  #tickSoon(): void {
+    if (this.#isTicking) return;
+    this.#isTicking = true;
+    this.#deps.clock.after(tickMs, () => {
+      this.#isTicking = false;
+      this.#release(this.#upkeep);
+      this.#release(this.#hosts);
+      if (this.#upkeep.waiting.length + this.#hosts.waiting.length > 0) this.#tickSoon();
+    });
+  }
+
+  #release(queue: Queue): void {
+    const nowMs = this.#deps.clock.nowMs();
+    for (let next = queue.waiting[0]; next !== undefined; next = queue.waiting[0]) {
+      this.#fill(queue);
+      const isAdmitted = this.#take(queue, next.lengthBytes);
+      if (!isAdmitted && nowMs - next.sinceMs < waitMsMax) return;
+      queue.waiting.shift();
+      this.#waitingBytes -= next.lengthBytes;
+      if (!queue.isUpkeep) this.waitedMs += nowMs - next.sinceMs;
+      next.done(isAdmitted);
+    }
+  }
+
+  #fill(queue: Queue): void {
+    const nowMs = this.#deps.clock.nowMs();
+    let bytesPerMs = this.#deps.bytesPerSecond(queue.isUpkeep) / 1000;
+    if (queue.isUpkeep) this.#upkeepUntilMs = nowMs + upkeepLastsMs;
+    else if (nowMs < this.#upkeepUntilMs) {
+      const upkeepBytesPerMs = this.#deps.bytesPerSecond(true) / 1000;
+      bytesPerMs = Math.min(bytesPerMs, hostShareBesideUpkeep * upkeepBytesPerMs);
+    }
+    if (bytesPerMs === Number.POSITIVE_INFINITY) {
+      queue.tokenBytes = bytesPerMs;
+      return;
+    }
+    const tokenBytes = queue.tokenBytes + bytesPerMs * (nowMs - queue.filledMs);
+    queue.tokenBytes = Math.min(tokenBytes, bytesPerMs * burstMs);
+    queue.filledMs = nowMs;
+  }
+
+  #take(queue: Queue, lengthBytes: number): boolean {
+    if (queue.tokenBytes <= 0) return false;
+    queue.tokenBytes -= lengthBytes;
+    return true;
+  }
+
+  #wasHeld({ heldMs }: Queue): boolean {
+    return this.#deps.clock.nowMs() - heldMs < throttledForMs;
+  }
+}
+
+function newQueue(isUpkeep: boolean): Queue {
+  return { isUpkeep, waiting: [], tokenBytes: 0, filledMs: 0, heldMs: Number.NEGATIVE_INFINITY };
+}

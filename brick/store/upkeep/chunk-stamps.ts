@@ -1,0 +1,73 @@
+import { KiB, sectorBytes } from "../../sizes.ts";
+import { type StampPlace, Stamps } from "./stamps.ts";
+
+/**
+ * Splitting a chunk frees nothing while another grain names it, as after a copy between volumes or
+ * a write of equal data. It even costs space. No map record tells of such sharing, but the chunk's
+ * holder sees it: a second grain marks the chunk in the same epoch. So beside the stamps that
+ * protect chunks, it keeps stamps of when they were last found shared. These are only a hint.
+ *
+ * A chunk is also stamped twice in the epoch in which it is written, or in which its shard changes
+ * its primary. So it counts as shared only when that has happened in two epochs in a row.
+ */
+
+/** Coarse, so that this takes 32 MiB for each TiB. Neighbours in a slot count as shared too. */
+const sharedSlotBytes = 16 * KiB;
+/** Sharing is not tracked for chunks up to this length, which are hardly ever split. */
+const untrackedBytesMax = 4 * KiB;
+
+export function mayBeShared(chunkSectors: number): boolean {
+  return chunkSectors * sectorBytes > untrackedBytesMax;
+}
+
+type StampedChunk = StampPlace & { readonly lengthBytes: number };
+
+export class ChunkStamps extends Stamps {
+  /** When each chunk was last stamped twice in one epoch. */
+  readonly #twice: Stamps;
+  readonly #shared: Stamps;
+
+  constructor(segmentBytes: number, slotBytes: number) {
+    super(segmentBytes, slotBytes);
+    this.#twice = new Stamps(segmentBytes, sharedSlotBytes);
+    this.#shared = new Stamps(segmentBytes, sharedSlotBytes);
+  }
+
+  /** A present record names the chunk. Call this before the chunk is stamped for it. */
+  noteNamed(chunk: StampedChunk): void {
+    if (chunk.lengthBytes <= untrackedBytesMax || this.epochOf(chunk) !== this.newestEpoch) return;
+    if (this.#twice.epochOf(chunk) === this.newestEpoch - 1) this.#shared.stamp(chunk);
+    this.#twice.stamp(chunk);
+  }
+
+  noteShared(chunk: StampedChunk): void {
+    if (chunk.lengthBytes > untrackedBytesMax) this.#shared.stamp(chunk);
+  }
+
+  isShared(chunk: StampedChunk): boolean {
+    return chunk.lengthBytes > untrackedBytesMax && this.#shared.epochOf(chunk) !== null;
+  }
+
+  override get memoryBytes(): number {
+    return super.memoryBytes + this.#twice.memoryBytes + this.#shared.memoryBytes;
+  }
+
+  override advanceTo(epoch: number): void {
+    super.advanceTo(epoch);
+    this.#twice.advanceTo(epoch);
+    this.#shared.advanceTo(epoch);
+  }
+
+  override copy(from: StampedChunk, to: StampPlace): void {
+    super.copy(from, to);
+    if (from.lengthBytes <= untrackedBytesMax) return;
+    this.#twice.copy(from, to);
+    this.#shared.copy(from, to);
+  }
+
+  override forget(segment: number): void {
+    super.forget(segment);
+    this.#twice.forget(segment);
+    this.#shared.forget(segment);
+  }
+}

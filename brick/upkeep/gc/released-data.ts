@@ -1,0 +1,47 @@
+import { type ClusterState, keptVolumes } from "../../cluster/cluster-state.ts";
+
+/**
+ * How a change of the cluster state has released data, which no entry of the map tells:
+ *
+ * - `expired`: a schedule or a journal has dropped old points, as it does all the time;
+ * - `deleted`: an operator, or the lack of space, has removed something, and its space is awaited;
+ * - `surplus`: a volume wants fewer copies.
+ */
+export type Release = "expired" | "deleted" | "surplus";
+
+/** null: the change has released nothing. */
+export function releaseBetween(before: ClusterState, after: ClusterState): Release | null {
+  return (
+    releaseOfVolumes(before, after) ??
+    releaseOfSnapshots(before, after) ??
+    releaseOfJournals(before, after)
+  );
+}
+
+function releaseOfVolumes(before: ClusterState, after: ClusterState): Release | null {
+  if (before.volumes === after.volumes && before.deleted === after.deleted) return null;
+  const kept = new Map(keptVolumes(after).map((volume) => [volume.uuid, volume]));
+  let release: Release | null = null;
+  for (const { uuid, copies, branch } of keptVolumes(before)) {
+    const volume = kept.get(uuid);
+    if (volume !== undefined && volume.copies < copies) return "surplus";
+    // A volume that was rolled back has another branch.
+    if (volume?.branch !== branch) release = "deleted";
+  }
+  return release;
+}
+
+function releaseOfSnapshots(before: ClusterState, after: ClusterState): Release | null {
+  if (before.snapshots === after.snapshots) return null;
+  const kept = new Set(after.snapshots.map(({ id }) => id));
+  const gone = before.snapshots.filter(({ id }) => !kept.has(id));
+  if (gone.length === 0) return null;
+  return gone.every(({ scheduled }) => scheduled) ? "expired" : "deleted";
+}
+
+function releaseOfJournals(before: ClusterState, after: ClusterState): Release | null {
+  if (before.journals === after.journals) return null;
+  const isEnded = Object.keys(before.journals).some((uuid) => !(uuid in after.journals));
+  const isShortened = before.journalRoomMade?.atMs !== after.journalRoomMade?.atMs;
+  return isEnded || isShortened ? "deleted" : "expired";
+}

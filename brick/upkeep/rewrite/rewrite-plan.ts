@@ -1,0 +1,234 @@
+import { keepsUnits } from "../../crypt/unit-cut.ts";
+import { unitSectors } from "../../crypt/xts.ts";
+import { recordBytesInBatch } from "../../log/batch-format.ts";
+import { type Extent, hasChunk, layOver, withKeyDomain } from "../../map/table/grain.ts";
+import { lend } from "../../memory/lent-memory.ts";
+import { type BrickNumber, sectorBytes } from "../../sizes.ts";
+import { keyName } from "../../store/index/chunk-index.ts";
+import type { DefragOptions } from "./defrag-options.ts";
+
+/**
+ * Small writes leave a grain in two bad shapes. A large chunk stays as long as one of its sectors
+ * is read, and its overwritten, *hidden* sectors waste space. And a grain in many small chunks is
+ * slow to read. A rewrite mends either by copying sectors into new chunks:
+ *
+ * - a *split* keeps what is still read of a chunk, in pieces, and frees the rest;
+ * - a *pack* puts what the volume has now into one chunk.
+ *
+ * Every sector keeps its place in the grain, and all records of the grain, present and past, move
+ * to the new chunks together. So snapshots store nothing twice, and ciphertext stays valid.
+ */
+
+export interface SectorRun {
+  readonly firstSector: number;
+  readonly sectorCount: number;
+}
+
+/** A chunk at its place in a grain, which is the run. It may reach beyond the grain's ends. */
+export interface Source extends SectorRun {
+  readonly key: Buffer;
+  readonly holders: readonly BrickNumber[];
+  readonly keyDomain: number | undefined;
+  /** For each sector of the chunk, 1 if some record of the grain reads it. */
+  readonly isRead: Uint8Array;
+}
+
+/** A chunk to be made. Sectors that none of its parts covers are zeros that no record names. */
+export interface NewChunk extends SectorRun {
+  readonly keyDomain: number | undefined;
+  readonly parts: readonly (SectorRun & { readonly source: Source })[];
+}
+
+export interface StoredChunk extends NewChunk {
+  readonly key: Buffer;
+  readonly holders: readonly BrickNumber[];
+}
+
+/** The chunks that these records of one grain name, by `sourceName`. */
+export function sourcesOf(records: readonly (readonly Extent[])[]): Map<string, Source> {
+  const sources = new Map<string, Source>();
+  for (const extent of records.flat().filter(hasChunk)) {
+    const { key, holders, keyDomain, chunkSector, chunkSectors: sectorCount } = extent;
+    const firstSector = extent.firstSector - chunkSector;
+    const name = sourceName(key, firstSector);
+    let source = sources.get(name);
+    if (source === undefined) {
+      const isRead = new Uint8Array(sectorCount);
+      source = { firstSector, sectorCount, key, holders, keyDomain, isRead };
+      sources.set(name, source);
+    }
+    source.isRead.fill(1, chunkSector, chunkSector + extent.sectorCount);
+  }
+  return sources;
+}
+
+/** A grain may have the same chunk at several places. Each of them is a source of its own. */
+function sourceName(key: Buffer, firstSector: number): string {
+  return `${keyName(key)}${firstSector}`;
+}
+
+function sourceNameOf({ key, firstSector, chunkSector }: Extent): string {
+  return sourceName(key, firstSector - chunkSector);
+}
+
+/** What the log takes for these chunks, one copy of each. */
+export function logBytesOf(chunks: readonly SectorRun[]): number {
+  return chunks.reduce((sum, run) => sum + recordBytesInBatch(run.sectorCount * sectorBytes), 0);
+}
+
+/**
+ * The pieces that keep what is read of the source. They are as long as the writes that have hidden
+ * the rest seem to be, and at least 4 KiB. The next such write then replaces a whole piece, so no
+ * byte is split twice.
+ */
+export function planSplit(source: Source): NewChunk[] {
+  const runs = runsOf(source.keyDomain === undefined ? source : inWholeUnits(source));
+  // The borders between read and hidden sectors are all multiples of the writes' length.
+  const borders = runs
+    .flatMap((run) => [run.firstSector, endOf(run)])
+    .filter((sector) => sector > source.firstSector && sector < endOf(source))
+    .reduce((bits, sector) => bits | sector, 0);
+  const pieceSectors = Math.max(unitSectors, borders & -borders);
+  return runs.flatMap((run) => {
+    const pieces: NewChunk[] = [];
+    for (let firstSector = run.firstSector; firstSector < endOf(run); ) {
+      const end = Math.min(endOf(run), firstSector - (firstSector % pieceSectors) + pieceSectors);
+      const piece = { firstSector, sectorCount: end - firstSector };
+      pieces.push({ ...piece, keyDomain: source.keyDomain, parts: [{ ...piece, source }] });
+      firstSector = end;
+    }
+    return pieces;
+  });
+}
+
+/** An encryption unit that lies wholly in the chunk can only be decrypted as a whole (xts.ts). */
+function inWholeUnits(source: Source): Source {
+  const isRead = source.isRead.slice();
+  const firstUnit = Math.ceil(source.firstSector / unitSectors) * unitSectors - source.firstSector;
+  for (let at = firstUnit; at + unitSectors <= isRead.length; at += unitSectors) {
+    const unit = isRead.subarray(at, at + unitSectors);
+    if (unit.includes(1)) unit.fill(1);
+  }
+  return { ...source, isRead };
+}
+
+/** The sectors of the grain at which the source is read. */
+function runsOf({ firstSector, isRead }: Source): SectorRun[] {
+  const runs: SectorRun[] = [];
+  for (let from = isRead.indexOf(1); from >= 0; ) {
+    const found = isRead.indexOf(0, from);
+    const to = found < 0 ? isRead.length : found;
+    runs.push({ firstSector: firstSector + from, sectorCount: to - from });
+    from = isRead.indexOf(1, to);
+  }
+  return runs;
+}
+
+/** At most one in this many sectors of a packed chunk may be unmapped. */
+const holeShare = 4;
+
+/**
+ * Plans to put the present record's data into one chunk, from its first mapped sector to its last;
+ * null: it stays as it is. `sources` are those of all the grain's records. What only past records
+ * read of the old chunks is split off, so that none of these is needed afterwards.
+ */
+export function planPack(
+  present: readonly Extent[],
+  sources: ReadonlyMap<string, Source>,
+  options: Pick<DefragOptions, "chunksMin" | "wasteSectorsMin">,
+): NewChunk[] | null {
+  const [first] = present;
+  if (first === undefined) return null;
+  const { firstSector, keyDomain } = first;
+  if (present.some((extent) => !hasChunk(extent) || extent.keyDomain !== keyDomain)) return null;
+  const span = { firstSector, sectorCount: endOf(present.at(-1)!) - firstSector };
+  const parts = present.map((extent) => {
+    const source = sources.get(sourceNameOf(extent))!;
+    return { firstSector: extent.firstSector, sectorCount: extent.sectorCount, source };
+  });
+  const old = new Map(parts.map(({ source }) => [keyName(source.key), source]));
+  if (old.size < 2 || (span.sectorCount - sectorsIn(parts)) * holeShare > span.sectorCount) {
+    return null;
+  }
+  const rests = [...new Set(parts.map(({ source }) => source))].flatMap((source) => {
+    const isRead = source.isRead.slice();
+    for (const part of parts) {
+      const from = part.firstSector - source.firstSector;
+      if (part.source === source) isRead.fill(0, from, from + part.sectorCount);
+    }
+    return planSplit({ ...source, isRead });
+  });
+  const freedSectors = sectorsIn([...old.values()]) - sectorsIn([span, ...rests]);
+  if (old.size < options.chunksMin && freedSectors < options.wasteSectorsMin) return null;
+  // The ciphertext is copied as it is, so every sector must stay in the same encryption unit.
+  if (keyDomain !== undefined && !present.every((extent) => keepsUnits(extent, span))) return null;
+  return [...rests, { ...span, keyDomain, parts }];
+}
+
+/**
+ * The bytes of the planned chunk; null: an old chunk has another length than the map says. The
+ * caller must give the memory back.
+ */
+export function contentOf(chunk: NewChunk, bytesOf: (key: Buffer) => Buffer): Buffer | null {
+  const isFitting = ({ source }: NewChunk["parts"][number]) =>
+    bytesOf(source.key).length === source.sectorCount * sectorBytes;
+  if (!chunk.parts.every(isFitting)) return null;
+  const content = lend(chunk.sectorCount * sectorBytes);
+  if (sectorsIn(chunk.parts) < chunk.sectorCount) content.fill(0);
+  for (const { firstSector, sectorCount, source } of chunk.parts) {
+    const from = (firstSector - source.firstSector) * sectorBytes;
+    const to = (firstSector - chunk.firstSector) * sectorBytes;
+    bytesOf(source.key).copy(content, to, from, from + sectorCount * sectorBytes);
+  }
+  return content;
+}
+
+/**
+ * The extents with every sector that was copied at its new place; null: none was. Chunks never
+ * change, so this is right for any record of the grain, also one written since the plan was made.
+ * A sector that is in two new chunks moves to the later one.
+ */
+export function repointed(
+  extents: readonly Extent[],
+  chunks: readonly StoredChunk[],
+): readonly Extent[] | null {
+  const moved: Extent[] = [];
+  for (const chunk of chunks) {
+    const { key, holders, sectorCount: chunkSectors } = chunk;
+    for (const part of chunk.parts) {
+      for (const extent of extents) {
+        const firstSector = Math.max(part.firstSector, extent.firstSector);
+        const sectorCount = Math.min(endOf(part), endOf(extent)) - firstSector;
+        if (sectorCount <= 0 || !isFrom(extent, part.source)) continue;
+        const chunkSector = firstSector - chunk.firstSector;
+        const place = { firstSector, sectorCount, chunkSector, chunkSectors, key, holders };
+        addJoined(moved, withKeyDomain(place, chunk.keyDomain));
+      }
+    }
+  }
+  return moved.length === 0 ? null : layOver(extents, moved);
+}
+
+function isFrom(extent: Extent, source: Source): boolean {
+  const isThere = extent.firstSector - extent.chunkSector === source.firstSector;
+  return isThere && extent.keyDomain === source.keyDomain && extent.key.equals(source.key);
+}
+
+/** Adds the extent, or extends the last one if it goes on in the same chunk. */
+function addJoined(extents: Extent[], next: Extent): void {
+  const last = extents.at(-1);
+  const goesOn =
+    last?.key === next.key &&
+    endOf(last) === next.firstSector &&
+    last.chunkSector + last.sectorCount === next.chunkSector;
+  if (!goesOn) extents.push(next);
+  else extents[extents.length - 1] = { ...last, sectorCount: last.sectorCount + next.sectorCount };
+}
+
+function endOf({ firstSector, sectorCount }: SectorRun): number {
+  return firstSector + sectorCount;
+}
+
+function sectorsIn(runs: readonly SectorRun[]): number {
+  return runs.reduce((sum, { sectorCount }) => sum + sectorCount, 0);
+}

@@ -1,0 +1,57 @@
+import type { Branches } from "../../cluster/branches.ts";
+import type { ClusterState } from "../../cluster/cluster-state.ts";
+import type { RewrittenRecord } from "../../map/messages/entry-tail.ts";
+import { recordsOfGrain } from "../../map/replica/grain-records.ts";
+import { readPartOf } from "../../map/replica/needed-records.ts";
+import type { Replica } from "../../map/replica/replica-state.ts";
+import type { TableEntry } from "../../map/table/cached-records.ts";
+import { type Extent, encodeGrain, hasChunk } from "../../map/table/grain.ts";
+import { logBytesOf, repointed, type Source, type StoredChunk, sourcesOf } from "./rewrite-plan.ts";
+
+/** A grain of a branch in a shard that is led here, and what tells who reads it. */
+export interface GrainInShard {
+  readonly replica: Replica;
+  readonly branches: Branches;
+  state(): ClusterState;
+  readonly branch: number;
+  readonly grain: number;
+}
+
+/** A record with only the extents that somebody reads. */
+export interface ReadRecord extends Omit<TableEntry, "bytes"> {
+  /** Its other extents whose chunks nobody reads through it: clones have covered them. */
+  readonly covered: readonly Extent[];
+}
+
+/** The records of the grain that somebody reads. */
+export function readRecords(
+  { replica, branches, state, branch, grain }: GrainInShard,
+  records: readonly TableEntry[] = recordsOfGrain(replica, branch, grain),
+): ReadRecord[] {
+  return records.flatMap((entry) => {
+    const value = readPartOf(replica, branches, state(), entry);
+    if (value === null) return [];
+    const isCovered = (extent: Extent) =>
+      hasChunk(extent) && !value.extents.some(({ key }) => key.equals(extent.key));
+    const covered = value === entry.value ? [] : entry.value.extents.filter(isCovered);
+    return [{ ...entry, value, covered }];
+  });
+}
+
+/** The grain's records as they are now, moved to the new chunks. Unchanged ones are left out. */
+export function movedRecords(at: GrainInShard, chunks: readonly StoredChunk[]): RewrittenRecord[] {
+  return readRecords(at).flatMap(({ generation, value, covered }) => {
+    const extents = repointed(value.extents, chunks) ?? (covered.length > 0 ? value.extents : null);
+    return extents === null ? [] : [{ generation, record: encodeGrain({ ...value, extents }) }];
+  });
+}
+
+/** The bytes of the chunks that only covered extents name, in all copies. */
+export function coveredBytesOf(records: readonly ReadRecord[]): number {
+  const covered = sourcesOf(records.map((record) => record.covered));
+  if (covered.size === 0) return 0;
+  for (const name of sourcesOf(records.map(({ value }) => value.extents)).keys())
+    covered.delete(name);
+  const bytesOf = (source: Source) => source.holders.length * logBytesOf([source]);
+  return [...covered.values()].reduce((sum, source) => sum + bytesOf(source), 0);
+}

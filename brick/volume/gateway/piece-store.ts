@@ -1,0 +1,97 @@
+import { isSpaceExhausted } from "../../cluster/full-bricks.ts";
+import type { TimerHandle } from "../../host/host.ts";
+import { type Extent, hasChunk } from "../../map/table/grain.ts";
+import type { BrickNumber } from "../../sizes.ts";
+import type { ChunkToStore, StoreHandle, StoreOutcome } from "../chunks/chunk-writer.ts";
+import type { Piece } from "../piece.ts";
+import type { AttachedVolume } from "./attached-volume.ts";
+import { Lookup } from "./shard-link.ts";
+
+/**
+ * Hosts take "no space" for a write error, and do not repeat the write. So a gateway gives that
+ * answer only when nothing else helps. When bricks refuse a piece's chunk, it first tries again as
+ * an overwrite, which may use their reserve. Then it waits for as long as space may return.
+ */
+
+export const spaceRetryMs = 200;
+/** The time in which bricks report that space was freed, for instance by a trim. */
+const refusalDelayMs = 1000;
+
+/** Whether a write that has found no space since `sinceMs` is to be refused now. */
+export function isRefusalDue(attached: AttachedVolume, sinceMs: number): boolean {
+  if (attached.nowMs() - sinceMs < refusalDelayMs) return false;
+  return isSpaceExhausted(attached.state(), attached.record.copies);
+}
+
+/** Stores the chunk of one piece. `done` is called once, unless the store is abandoned. */
+export class PieceStore implements StoreHandle {
+  readonly #attached: AttachedVolume;
+  readonly #piece: Piece;
+  readonly #chunk: ChunkToStore;
+  readonly #done: (outcome: StoreOutcome) => void;
+  #storing: StoreHandle | null = null;
+  #retry: TimerHandle | null = null;
+  #refusedMs: number | null = null;
+  #isAbandoned = false;
+
+  constructor(
+    attached: AttachedVolume,
+    piece: Piece,
+    chunk: ChunkToStore,
+    done: (outcome: StoreOutcome) => void,
+  ) {
+    this.#attached = attached;
+    this.#piece = piece;
+    this.#chunk = chunk;
+    this.#done = done;
+    this.#store(chunk, () => this.#tryAsOverwrite());
+  }
+
+  abandon(): void {
+    this.#isAbandoned = true;
+    this.#storing?.abandon();
+    this.#retry?.cancel();
+  }
+
+  #store(chunk: ChunkToStore, refused: () => void): void {
+    const attached = this.#attached;
+    const stored = (outcome: StoreOutcome) => (outcome.ok ? this.#done(outcome) : refused());
+    const storing = attached.writer.store(chunk, () => attached.record, stored);
+    // A refusal within the call only begins a look-up or a timer, so this is still the newest.
+    this.#storing = storing;
+  }
+
+  #tryAsOverwrite(): void {
+    const { grain } = this.#piece;
+    this.#refusedMs ??= this.#attached.nowMs();
+    const wanted = () => !this.#isAbandoned;
+    const lookup = new Lookup(grain, 1, wanted, (reply) => {
+      if (this.#isAbandoned) return;
+      const holders = holdersOfReplaced(this.#piece, reply?.grains.get(grain) ?? []);
+      if (holders === null) this.#wait();
+      else this.#store({ ...this.#chunk, purpose: "overwrite", holders }, () => this.#wait());
+    });
+    this.#attached.linkOf(grain).lookup(lookup);
+  }
+
+  #wait(): void {
+    this.#retry = this.#attached.host.clock.after(spaceRetryMs, () => {
+      const isDue = isRefusalDue(this.#attached, this.#refusedMs!);
+      if (isDue) this.#done({ ok: false, fault: "no_space" });
+      else this.#store(this.#chunk, () => this.#tryAsOverwrite());
+    });
+  }
+}
+
+/** The bricks that have the data which the piece replaces; null: some sectors have none. */
+function holdersOfReplaced(
+  { firstSector, sectorCount }: Piece,
+  extents: readonly Extent[],
+): readonly BrickNumber[] | null {
+  const overlapOf = (extent: Extent) =>
+    Math.min(firstSector + sectorCount, extent.firstSector + extent.sectorCount) -
+    Math.max(firstSector, extent.firstSector);
+  const replaced = extents.filter((extent) => hasChunk(extent) && overlapOf(extent) > 0);
+  const sectors = replaced.reduce((sum, extent) => sum + overlapOf(extent), 0);
+  return sectors === sectorCount ? replaced[0]!.holders : null;
+}

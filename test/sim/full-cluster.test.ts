@@ -1,0 +1,89 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { volumeName } from "./sim-cluster.ts";
+import { SpaceScene } from "./testing/space-scene.ts";
+
+/** A cluster whose data really do not fit, and the ways out of it. */
+
+async function fullCluster(): Promise<SpaceScene> {
+  const space = await SpaceScene.begin();
+  await space.overfill();
+  assert.ok(space.filledCount >= space.blocksFor(0.8), `refused at ${space.filledCount} blocks`);
+  return space;
+}
+
+async function problemOf(space: SpaceScene, code: string) {
+  const { problems } = await space.ask((backend) => backend.status());
+  return problems.find((problem) => problem.code === code);
+}
+
+/** Unmaps the last tenth of the data, in pieces that end inside grains. */
+async function trim(space: SpaceScene): Promise<number> {
+  const count = 100;
+  const pieceCount = Math.floor(space.filledCount / 10 / count);
+  for (let piece = 0; piece < pieceCount; piece += 1) {
+    space.filledCount -= count;
+    const outcome = await space.complete(space.volume.unmap({ first: space.filledCount, count }));
+    assert.equal(outcome, "good");
+  }
+  return pieceCount * count;
+}
+
+test("a full cluster is trimmed, and takes new data at once", async () => {
+  const space = await fullCluster();
+  assert.equal((await problemOf(space, "space_exhausted"))?.severity, "critical");
+  await space.fill((await trim(space)) / 2);
+  assert.equal(await problemOf(space, "space_exhausted"), undefined);
+  await space.check();
+});
+
+test("a full cluster is trimmed under a snapshot, which status names as holding the space", async () => {
+  const space = await fullCluster();
+  await space.snapshot("nightly");
+  const trimmedCount = await trim(space);
+  await space.scene.run(120_000);
+  const problem = await problemOf(space, "space_exhausted");
+  assert.match(JSON.stringify(problem), /snapshots hold data of disk0 \(nightly: \d/);
+  await space.ask(({ snapshots }) => snapshots.delete({ name: "nightly", volume: "" }));
+  await space.fill(trimmedCount / 2);
+  await space.check();
+});
+
+test("a full cluster takes overwrites and COMPARE AND WRITE", async () => {
+  const space = await fullCluster();
+  assert.equal(await space.complete(space.volume.compareAndWrite(7)), "good");
+  await space.overwrite(space.filledCount / 20, 16);
+  await space.check();
+});
+
+test("a full cluster takes new data once a brick is added", async () => {
+  const space = await fullCluster();
+  await space.scene.cluster.join();
+  await space.fill(space.blocksFor(0.15));
+  await space.check();
+});
+
+test("a full cluster takes new data once a volume is deleted", async () => {
+  const space = await fullCluster();
+  const { cluster } = space.scene;
+  const { uuid } = space.scene.state.volumes[volumeName]!;
+  await cluster.submit({ type: "deleteVolume", uuid, keepMs: 86_400_000, sessions: [] });
+  await cluster.addVolume(volumeName, "0d".repeat(16));
+  space.filledCount = 0;
+  await space.fill(space.blocksFor(0.5));
+});
+
+test("data that would fit on a brick that is down wait for it, and are not refused", async () => {
+  const space = await SpaceScene.begin();
+  const { scene, volume } = space;
+  await space.fill(space.blocksFor(0.6));
+  scene.crash(3);
+  const count = space.blocksFor(0.19);
+  const filled = volume.fill({ first: space.filledCount, count });
+  await scene.run(150_000);
+  assert.ok(volume.outcomes.has("unavailable"), "the two others have taken it all");
+  assert.match(JSON.stringify(await problemOf(space, "space_exhausted")), /wait.*start brick 3/);
+  await scene.start(3);
+  assert.equal(await space.complete(filled), count);
+  await space.check();
+});

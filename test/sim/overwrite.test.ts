@@ -1,0 +1,110 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { MiB } from "../../brick/sizes.ts";
+import { blockBytes } from "./ballast.ts";
+import { volumeName } from "./sim-cluster.ts";
+import { SpaceScene } from "./testing/space-scene.ts";
+
+/**
+ * What fits is never refused, however long a nearly full cluster is overwritten. These bricks are
+ * so small that their reserve is 16 %: at 76 % they have less space left than real ones at 85 %.
+ */
+
+const commandMsMax = 5000;
+
+test("a nearly full cluster is overwritten in small blocks, without a long wait", async () => {
+  const space = await SpaceScene.begin();
+  await space.fill(space.blocksFor(0.76));
+  await space.overwrite(space.filledCount / 2);
+  assert.ok(space.volume.slowestMs < commandMsMax, `${space.volume.slowestMs} ms`);
+  await space.check();
+});
+
+test("so is an encrypted volume, in blocks of mixed sizes", async () => {
+  const space = await SpaceScene.begin({ encrypt: true });
+  await space.fill(space.blocksFor(0.76));
+  await space.overwrite(space.filledCount, 12);
+  assert.ok(space.volume.slowestMs < commandMsMax, `${space.volume.slowestMs} ms`);
+  await space.check();
+});
+
+test("so is a volume of which a snapshot exists at all times", async () => {
+  const space = await SpaceScene.begin();
+  await space.fill(space.blocksFor(0.68));
+  let content = space.volume.content();
+  await space.snapshot("s0");
+  for (let round = 1; round <= 8; round += 1) {
+    await space.overwrite(space.filledCount / 10, 4);
+    if (round === 8) break;
+    content = space.volume.content();
+    await space.snapshot(`s${round}`);
+    await space.ask(({ snapshots }) => snapshots.delete({ name: `s${round - 1}`, volume: "" }));
+  }
+  const from = { snapshot: "s7", atMs: 0 };
+  await space.ask(({ snapshots }) => snapshots.clone(volumeName, "before", from, true));
+  await space.check("before", content);
+  await space.check();
+});
+
+test("so is a volume whose journal would need more space than there is", async () => {
+  const space = await SpaceScene.begin();
+  await space.fill(space.blocksFor(0.68));
+  const rule = { windowMs: 3_600_000, everyMs: 1000 };
+  await space.ask(({ snapshots }) => snapshots.journal(volumeName, rule));
+  await space.overwrite(space.filledCount, 8);
+  await space.check();
+});
+
+test("so is a volume that was rolled back, once its snapshots are deleted", async () => {
+  const space = await SpaceScene.begin();
+  await space.fill(space.blocksFor(0.72));
+  await space.snapshot("before");
+  const to = { snapshot: "before", atMs: 0 };
+  const { undo } = await space.ask(({ snapshots }) => snapshots.rollback(volumeName, to, true));
+  for (const name of ["before", undo]) {
+    await space.ask(({ snapshots }) => snapshots.delete({ name, volume: "" }));
+  }
+  await space.overwrite(space.filledCount * 0.8, 4);
+  await space.check();
+});
+
+test("with plenty of space, hidden bytes are counted as reclaimable and left alone", async () => {
+  const never = { chunksMin: 1000, wasteSectorsMin: 1000 };
+  const space = await SpaceScene.begin({ defragOptions: never });
+  await space.fill(space.blocksFor(0.25));
+  const grainCount = space.filledCount / 16;
+  for (let grain = 0; grain < grainCount; grain += 1) {
+    await space.complete(space.volume.write({ first: 16 * grain, count: 8 }));
+  }
+  await space.scene.run(700_000);
+  const { hiddenBytes, reclaimableBytes, usedBytes } = await space.ask((api) => api.status());
+  const writtenBytes = 2 * space.filledCount * blockBytes;
+  assert.ok(Math.abs(hiddenBytes - writtenBytes / 2) < MiB, `${hiddenBytes} hidden`);
+  assert.ok(reclaimableBytes >= hiddenBytes);
+  assert.ok(Math.abs(usedBytes - writtenBytes) < MiB, `${usedBytes} used`);
+  assert.equal(
+    space.sum(({ splitter }) => splitter.counters.grains),
+    0,
+  );
+});
+
+test("chunks that a copy shares are not split: that would cost space", async () => {
+  const space = await SpaceScene.begin();
+  const { cluster } = space.scene;
+  await space.fill(space.blocksFor(0.68));
+  const content = space.volume.content();
+  await cluster.addVolume("copy", "c0".repeat(16));
+  await space.scene.until(() => cluster.volumeAt(1, "copy") !== undefined);
+  const { uuid } = space.scene.state.volumes[volumeName]!;
+  for (let offsetBytes = 0; offsetBytes < space.filledCount * blockBytes; offsetBytes += MiB) {
+    const copied = cluster.volumeAt(1, "copy")!.copyFrom({ uuid, offsetBytes }, offsetBytes, MiB);
+    assert.ok((await space.complete(copied)).ok);
+  }
+  await space.overwrite(space.filledCount / 8);
+  await space.scene.run(60_000);
+  assert.equal(
+    space.sum(({ splitter }) => splitter.counters.grains),
+    0,
+  );
+  await space.check("copy", content);
+});

@@ -1,0 +1,90 @@
+import assert from "node:assert/strict";
+import { Prng } from "../../../brick/host/prng.ts";
+import { MiB } from "../../../brick/sizes.ts";
+import type { AdminReply } from "../../../control/api/api.ts";
+import type { NodeBackend } from "../../../tools/endisk/brick/admin-backend.ts";
+import { Ballast, blockBytes } from "../ballast.ts";
+import { ClusterScene } from "../rules/testing/cluster-scene.ts";
+import { type SimClusterOptions, volumeName } from "../sim-cluster.ts";
+import { must } from "./status-scene.ts";
+
+const capacityBytes = 64 * MiB;
+const volumeBytes = 192 * MiB;
+const queueDepth = 16;
+const limitMs = 3_600_000;
+
+/** A small cluster with one volume that is larger than its bricks can hold. */
+export class SpaceScene {
+  readonly scene: ClusterScene;
+  readonly volume: Ballast;
+  /** So many blocks at the volume's beginning have data. */
+  filledCount = 0;
+  readonly #prng = new Prng(1);
+
+  private constructor(scene: ClusterScene) {
+    this.scene = scene;
+    this.volume = new Ballast(scene.cluster, volumeName, volumeBytes);
+  }
+
+  static async begin(options: Partial<SimClusterOptions> = {}): Promise<SpaceScene> {
+    const sizes = { capacityBytes, volumeBytes, shardCount: 4 };
+    return new SpaceScene(await ClusterScene.begin({ ...sizes, ...options }));
+  }
+
+  /** Runs the simulated time that the work takes. */
+  complete<T>(work: Promise<T>): Promise<T> {
+    return this.scene.cluster.world.complete(work, limitMs);
+  }
+
+  ask<T>(act: (backend: NodeBackend) => Promise<AdminReply<T>>): Promise<T> {
+    return must(this.scene, this.scene.cluster.anyNode()!.number, act);
+  }
+
+  snapshot(name: string) {
+    const id = this.#prng.fill(Buffer.alloc(16)).toString("hex");
+    return this.ask(({ snapshots }) => snapshots.create(id, name, [volumeName]));
+  }
+
+  /** The blocks whose copies take this share of all bricks' capacity. */
+  blocksFor(share: number): number {
+    const { bricks, copies } = this.scene.cluster.options;
+    return Math.floor((share * bricks * capacityBytes) / copies / blockBytes);
+  }
+
+  /** Writes so many more blocks, in large commands. */
+  async fill(count: number): Promise<void> {
+    assert.equal(await this.complete(this.volume.fill({ first: this.filledCount, count })), count);
+    this.filledCount += count;
+  }
+
+  /** Writes new data until they are refused. */
+  async overfill(): Promise<void> {
+    const rest = { first: this.filledCount, count: this.volume.blockCount - this.filledCount };
+    this.filledCount += await this.complete(this.volume.fill(rest));
+    assert.equal(this.volume.outcomes.get("no_space"), 1);
+    this.volume.outcomes.clear();
+    this.volume.slowestMs = 0;
+  }
+
+  /** Overwrites so many blocks at random, in commands of at most `countMax` blocks. */
+  async overwrite(count: number, countMax = 1): Promise<void> {
+    let leftCount = count;
+    const host = async () => {
+      while (leftCount > 0) {
+        const run = this.volume.chooseRun(this.#prng, this.filledCount, countMax);
+        leftCount -= run.count;
+        assert.equal(await this.volume.write(run), "good", `with ${leftCount} blocks left`);
+      }
+    };
+    await this.complete(Promise.all(Array.from({ length: queueDepth }, host)));
+  }
+
+  async check(name?: string, content?: Uint32Array): Promise<void> {
+    assert.equal(await this.complete(this.volume.check(name, content)), null);
+  }
+
+  /** Adds up a figure of all running bricks. */
+  sum(figureOf: (node: ReturnType<ClusterScene["node"]>) => number): number {
+    return [...this.scene.cluster.nodes.values()].reduce((sum, node) => sum + figureOf(node), 0);
+  }
+}
