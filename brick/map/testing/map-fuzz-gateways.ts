@@ -1,9 +1,9 @@
 import type { SimHost, SimWorld } from "../../../test/sim/host/sim-host.ts";
-import type { VolumeRecord } from "../../cluster/cluster-state.ts";
+import { grainsPerShardRun, type VolumeRecord } from "../../cluster/cluster-state.ts";
 import type { Prng } from "../../host/prng.ts";
 import { Calls } from "../../rpc/calls.ts";
 import type { BrickNumber } from "../../sizes.ts";
-import { FuzzGateway, type FuzzWorld } from "./map-fuzz-gateway.ts";
+import { FuzzGateway, type FuzzWorld, fuzzGrains } from "./map-fuzz-gateway.ts";
 import { FuzzPastReader } from "./map-fuzz-past.ts";
 import { pointsOf } from "./map-fuzz-volumes.ts";
 
@@ -38,6 +38,8 @@ export class FuzzGateways {
    * millisecond, so random changes would hardly ever meet it.
    */
   race(shard: number, grain: number): void {
+    // An unmap of a whole run of grains leaves tombstones beyond those that are in use.
+    if (grain % grainsPerShardRun >= fuzzGrains) return;
     if (!this.#prng.chance(this.#fuzz.dials.raceChance)) return;
     for (const gateway of this.#gateways) gateway.change(shard, grain);
   }

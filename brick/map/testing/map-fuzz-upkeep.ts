@@ -98,13 +98,10 @@ export function checkNoneUnread(
     const before = seen();
     const key = { branch, grain, generation };
     const mark = Buffer.alloc(keyBytes, 1);
-    const marked = value.extents.map((extent) =>
-      hasChunk(extent) ? extent : { ...extent, key: mark },
-    );
-    const isRead = [null, encodeGrain({ ...value, extents: marked })].some((other) => {
-      table.putRecord("base", shard, facts.incarnation, key, other);
-      return seen() !== before;
-    });
+    // Removing it would not tell: a farther origin may have the same chunk there.
+    const extents = value.extents.map((extent) => ({ ...extent, key: mark }));
+    table.putRecord("base", shard, facts.incarnation, key, encodeGrain({ ...value, extents }));
+    const isRead = seen() !== before;
     table.putRecord("base", shard, facts.incarnation, key, bytes);
     check.ok(isRead, `shard ${shard} keeps a record that nobody reads: ${JSON.stringify(key)}`);
   }
