@@ -200,7 +200,9 @@ function startResponseTimer({ session, reads, writes, expectedBytes }: ScsiTask)
 
 function finishTask(task: ScsiTask, result: ScsiResult): void {
   startResponseTimer(task);
-  if (task.cleared && result.status === scsiStatus.taskAborted) task.aborted = true;
+  if (result.status === scsiStatus.taskAborted) {
+    task.aborted ||= task.cleared || task.session.connection.isClosedByHost();
+  }
   sendResult(task, result, new ResultSender(task, result, removeTask));
 }
 
