@@ -308,8 +308,10 @@ export interface VolumeRecord {
   readonly name: string;
   /** The name that it had before it was last renamed; absent: it never was. */
   readonly formerName?: string;
-  /** 32 hex digits; the volume's identity towards initiators. */
+  /** 32 hex digits, which the caller may choose. */
   readonly uuid: string;
+  /** 32 hex digits; the volume's identity towards initiators (wwn.ts). */
+  readonly wwn: string;
   readonly sizeBytes: number;
   /** How many bricks are to have a copy of its data. */
   readonly copies: number;

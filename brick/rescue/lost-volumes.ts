@@ -1,4 +1,5 @@
 import { runOf, type VolumeRecord } from "../cluster/cluster-state.ts";
+import { newWwn } from "../cluster/wwn.ts";
 import { hasChunk } from "../map/table/grain.ts";
 import { grainBytes } from "../sizes.ts";
 import type { MergedShard } from "./merged-shard.ts";
@@ -54,6 +55,7 @@ function lostVolume(branch: number, { endGrain, keyDomain, shardByRun }: FoundBr
   const record: VolumeRecord = {
     name: `branch-${branch}`,
     uuid: branch.toString(16).padStart(32, "0"),
+    wwn: newWwn("", "", branch),
     sizeBytes: endGrain * grainBytes,
     copies: 1,
     degradedWrites: false,

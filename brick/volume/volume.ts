@@ -102,8 +102,10 @@ export interface VolumeSpace {
 /** Facts of a volume that its SCSI identity is made of. */
 export interface VolumeInfo {
   readonly name: string;
-  /** 16 random bytes, hex; stable over the volume's life, different for a clone. */
+  /** 32 hex digits; stable over the volume's life, different for a clone. */
   readonly uuid: string;
+  /** 32 hex digits; no other volume has it, in any cluster or at any time. */
+  readonly wwn: string;
   /** Its data are encrypted; absent: they are not. */
   readonly keyDomain?: number;
   /** Nobody may write to it; absent: hosts may. */

@@ -74,7 +74,11 @@ export function joinBrick(state: ClusterState, command: CommandOf<"joinBrick">):
   }
   const known = Object.values(state.bricks).find((brick) => brick.uuid === uuid);
   if (token.usedBy !== undefined) {
-    if (token.usedBy === uuid && known !== undefined) return done(state, known.number);
+    if (token.usedBy === uuid && known !== undefined) {
+      if (known.spare === command.spare) return done(state, known.number);
+      const message = `brick ${uuid} has joined already, as brick ${known.number}; repeat the command ${known.spare ? "with" : "without"} --spare`;
+      return refuse(state, "taken", message);
+    }
     const message = `brick ${uuid} cannot join with token ${tokenId}: another brick has used it; make a new one`;
     return refuse(state, "token_refused", message);
   }

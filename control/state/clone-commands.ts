@@ -12,7 +12,7 @@ import type { CommandOf } from "./commands.ts";
 import { restoreObstacle } from "./restore-commands.ts";
 import { cutObstacle, snapshotsOf, withoutCutsOf } from "./snapshot-commands.ts";
 import { rolledBackUnit } from "./unit-commands.ts";
-import { newVolumeFault, withVolume } from "./volume-commands.ts";
+import { newVolumeFault, nextWwn, withVolume } from "./volume-commands.ts";
 
 /**
  * Clones, and volumes that were rolled back, begin in a new branch. What they have not written
@@ -50,6 +50,7 @@ export function cloneVolume(state: ClusterState, command: CommandOf<"cloneVolume
     ...same,
     name,
     uuid,
+    wwn: nextWwn(state, uuid),
     sizeBytes,
     branch,
     generation: 1,

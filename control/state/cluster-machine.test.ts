@@ -92,6 +92,7 @@ test("a token gives one brick its number; the same brick may ask again", () => {
   assert.equal(cluster.refused(joining(1)), "taken");
   assert.equal(cluster.ok(joining(2)), 2);
   assert.equal(cluster.ok(joining(2)), 2);
+  assert.equal(cluster.refused(joining(2, { spare: true })), "taken");
   assert.equal(cluster.refused(joining(3)), "token_refused");
   assert.equal(cluster.state.bricks[2]?.status, "joining");
 });

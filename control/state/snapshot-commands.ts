@@ -45,8 +45,14 @@ export function beginSnapshot(state: ClusterState, command: CommandOf<"beginSnap
     refuse(state, code, `cannot take ${what}: ${why}`);
   const known = snapshotById(state, id) ?? state.cuts[id];
   if (known !== undefined) {
-    const isSame = known.name === name && uuids.every((uuid) => known.volumes[uuid] !== undefined);
-    if (!isSame) return refused("taken", `${id} is another snapshot`);
+    const hasAll = uuids.every((uuid) => known.volumes[uuid] !== undefined);
+    const hasMore = Object.keys(known.volumes).length > new Set(uuids).size;
+    if (known.name !== name || !hasAll || hasMore) {
+      return refused(
+        "taken",
+        `${id} is another snapshot, of another name or other volumes; choose another id`,
+      );
+    }
     if (!("by" in known)) return done(state, Object.values(known.volumes)[0]!.generation);
     if (known.by.brick !== by.brick || known.by.boot !== by.boot) {
       return refused("not_now", `brick ${known.by.brick} is taking it`);

@@ -12,6 +12,7 @@ import {
   volumeNamed,
 } from "../../brick/cluster/cluster-state.ts";
 import { archivedPoint } from "../../brick/cluster/restore.ts";
+import { newWwn } from "../../brick/cluster/wwn.ts";
 import { commonName } from "./access.ts";
 import { type Applied, type CommandFault, done, refuse } from "./command-result.ts";
 import type { CommandOf } from "./commands.ts";
@@ -45,6 +46,7 @@ export function createVolume(state: ClusterState, command: CommandOf<"createVolu
   const volume: VolumeRecord = {
     name,
     uuid,
+    wwn: nextWwn(state, uuid),
     sizeBytes,
     copies,
     degradedWrites: command.degradedWrites,
@@ -207,12 +209,29 @@ export function newVolumeFault(
   const action = `cannot create volume ${name}`;
   const taken = takenName(state, name);
   if (taken !== null) return { code: "taken", message: `${action}: ${taken}` };
-  if (keptVolumes(state).some((volume) => volume.uuid === uuid)) {
-    return { code: "taken", message: `${action}: uuid ${uuid} is another volume's` };
+  const wwn = nextWwn(state, uuid);
+  const twin = keptVolumes(state).find((volume) => volume.uuid === uuid || volume.wwn === wwn);
+  if (twin !== undefined) {
+    const what = twin.uuid === uuid ? `uuid ${uuid}` : `the WWN for uuid ${uuid}`;
+    return {
+      code: "taken",
+      message: `${action}: ${what} is that of volume ${twin.name}; choose another uuid`,
+    };
+  }
+  // These hosts are let in wherever they find the uuid, with the old file system still mounted.
+  const orphan = state.orphans.find((session) => session.uuid === uuid);
+  if (orphan !== undefined) {
+    const why = `uuid ${uuid} was that of volume ${orphan.volume}, which ${orphan.initiatorPort} still looks for`;
+    return { code: "taken", message: `${action}: ${why}; choose another uuid` };
   }
   if (Object.keys(state.volumes).length < volumesMax) return null;
   const message = `${action}: there are ${volumesMax} volumes, which is the most`;
   return { code: "limit", message };
+}
+
+/** The WWN of the volume that is made next. */
+export function nextWwn({ clusterId, branchNext }: ClusterState, uuid: string): string {
+  return newWwn(clusterId, uuid, branchNext);
 }
 
 export function withVolume(state: ClusterState, volume: VolumeRecord): ClusterState {

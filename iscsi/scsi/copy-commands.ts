@@ -14,7 +14,6 @@ import {
 } from "./command.ts";
 import { operatingParameters } from "./copy-capabilities.ts";
 import { type CopyList, type CopySegment, decodeCopyList } from "./copy-list.ts";
-import { naaIdentifier } from "./identification.ts";
 import {
   type AttachedUnit,
   type CopyProgress,
@@ -98,7 +97,7 @@ async function copySegments(
 }
 
 function findUnit({ attachedUnits: peers }: ScsiCommand, naa: Buffer): AttachedUnit | undefined {
-  return peers.find(({ unit }) => naaIdentifier(unit.volume.info.uuid).equals(naa));
+  return peers.find(({ unit }) => unit.volume.info.wwn === naa.toString("hex"));
 }
 
 /**

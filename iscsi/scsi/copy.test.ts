@@ -1,8 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { read10, TestInitiator, testPortalGroup, write10 } from "../testing/initiator.ts";
-import { MemoryVolume, memoryDirectory } from "../testing/memory-volume.ts";
-import { naaIdentifier } from "./identification.ts";
+import { MemoryVolume, memoryDirectory, wwnOf } from "../testing/memory-volume.ts";
 import {
   blocks,
   expectGood,
@@ -37,7 +36,7 @@ async function attachBoth() {
 }
 
 function identification(uuid: string, flags = 0): Buffer {
-  const naa = naaIdentifier(uuid).toString("hex");
+  const naa = wwnOf(uuid);
   const out = hex(`e4 00 0000 01 03 00 10 ${naa} 00000000 00 000200`);
   out[1] = flags;
   return out;

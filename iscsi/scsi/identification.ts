@@ -3,8 +3,6 @@ import type { LogicalUnit } from "./logical-unit.ts";
 /** Names of a unit, its target and its ports: VPD pages 83 and 88 (SPC-4 §7.8.5, §7.8.12). */
 
 export const vendor = "ENDISK  ";
-/** Not assigned by IEEE: END has no company id. */
-const companyId = 0x02454e;
 
 const association = { unit: 0x00, port: 0x10, device: 0x20 } as const;
 const codeSet = { binary: 1, ascii: 2, utf8: 3 } as const;
@@ -18,17 +16,17 @@ function designator(codes: number, kind: number, content: Buffer): Buffer {
 }
 
 export function deviceIdentification(unit: LogicalUnit): Buffer {
-  const { uuid } = unit.volume.info;
+  const { wwn } = unit.volume.info;
   const number = Buffer.alloc(4);
   number.writeUInt16BE(unit.portalGroupTag, 2);
   const portBinary = protocolIscsi | codeSet.binary;
   const port = association.port | hasProtocol;
   return Buffer.concat([
-    designator(codeSet.binary, association.unit | designatorType.naa, naaIdentifier(uuid)),
+    designator(codeSet.binary, association.unit | designatorType.naa, Buffer.from(wwn, "hex")),
     designator(
       codeSet.ascii,
       association.unit | designatorType.t10,
-      Buffer.from(`${vendor}${uuid}`, "latin1"),
+      Buffer.from(`${vendor}${wwn}`, "latin1"),
     ),
     designator(portBinary, port | designatorType.relativePort, number),
     designator(portBinary, port | designatorType.portGroup, number),
@@ -52,12 +50,6 @@ function portName(unit: LogicalUnit, targetPort: number): Buffer {
 function scsiName(text: string): Buffer {
   const bytes = Buffer.from(text, "utf8");
   return Buffer.concat([bytes, Buffer.alloc(4 - (bytes.length % 4))]);
-}
-
-/** NAA 6, registered extended: 6 | company[24] | the first 100 bits of the uuid. */
-export function naaIdentifier(uuid: string): Buffer {
-  const company = companyId.toString(16).padStart(6, "0");
-  return Buffer.from(`6${company}${uuid.slice(0, 25)}`, "hex");
 }
 
 /** zero[2] number[2] zero[2] initiator-id-length[2]=0 zero[2] designators-length[2] designators */

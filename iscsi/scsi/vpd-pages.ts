@@ -20,7 +20,7 @@ const granularityBlocks = 8;
 /** In order of page code: page 00 lists them in this order. */
 export const vpdPages: ReadonlyMap<number, (unit: LogicalUnit) => Buffer> = new Map([
   [0x00, () => Buffer.from([...vpdPages.keys()])],
-  [0x80, (unit: LogicalUnit) => Buffer.from(unit.volume.info.uuid, "latin1")],
+  [0x80, (unit: LogicalUnit) => Buffer.from(unit.volume.info.wwn, "latin1")],
   [0x83, deviceIdentification],
   [0x86, extendedInquiry],
   [0x87, modePagePolicy],

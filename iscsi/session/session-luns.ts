@@ -54,7 +54,7 @@ export function isOrphanOf(
 export function attachLuns(session: Session, volumes: ReadonlyMap<number, Volume>): void {
   for (const [lun, volume] of volumes) {
     session.luns.set(lun, attach(session, volume));
-    session.places.set(lun, volume.info.uuid);
+    session.places.set(lun, volume.info.wwn);
   }
   session.lunList = [...session.luns.keys()].sort((a, b) => a - b);
   session.attachedUnits = session.lunList.map((lun) => session.luns.get(lun)!);
@@ -156,7 +156,7 @@ export function refreshLuns(session: Session): boolean {
   const { portalGroup, identity, places } = session;
   const volumes = volumesOf(portalGroup, identity);
   for (const [lun, { info }] of volumes) {
-    if ((places.get(lun) ?? info.uuid) !== info.uuid) volumes.delete(lun);
+    if ((places.get(lun) ?? info.wwn) !== info.wwn) volumes.delete(lun);
   }
   const kept: AttachedUnit[] = [];
   const added = new Map(volumes);

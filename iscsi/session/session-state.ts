@@ -135,7 +135,7 @@ export interface Session {
   /** Its logical units by LUN; none in a discovery session. */
   readonly luns: Map<number, AttachedUnit>;
   /**
-   * The volume that each LUN has been, by uuid. A host that has mounted it goes on writing, so
+   * The volume that each LUN has been, by WWN. A host that has mounted it goes on writing, so
    * within a session the number never becomes another volume.
    */
   readonly places: Map<number, string>;

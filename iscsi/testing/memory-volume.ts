@@ -1,3 +1,4 @@
+import { newWwn } from "../../brick/cluster/wwn.ts";
 import { mayAccess } from "../../brick/logical-unit/conflicts.ts";
 import { changeUnit, type UnitChange } from "../../brick/logical-unit/unit-changes.ts";
 import { newUnit, type UnitRecord } from "../../brick/logical-unit/unit-record.ts";
@@ -16,6 +17,8 @@ import type {
   VolumeSpace,
   VolumeTask,
 } from "../../brick/volume/volume.ts";
+
+export const wwnOf = (uuid: string) => newWwn("", uuid, 1);
 
 /**
  * A thin volume in memory, for tests alone: grains are made when they are written and dropped when
@@ -42,7 +45,7 @@ export class MemoryVolume implements Volume {
   readonly #grains = new Map<number, { bytes: Buffer; written: Uint8Array }>();
 
   constructor(name: string, sizeBytes: number, uuid = "00112233445566778899aabbccddeeff") {
-    this.info = { name, uuid, sizeBytes };
+    this.info = { name, uuid, wwn: wwnOf(uuid), sizeBytes };
   }
 
   grow(sizeBytes: number): void {

@@ -1,6 +1,5 @@
 import type { Prng } from "../../brick/host/prng.ts";
 import { blockBytes } from "../../iscsi/scsi/cdb.ts";
-import { naaIdentifier } from "../../iscsi/scsi/identification.ts";
 import type { LogicalUnit } from "../../iscsi/scsi/logical-unit.ts";
 import { encodeTransportId } from "../../iscsi/scsi/transport-id.ts";
 
@@ -129,7 +128,7 @@ function copyList(prng: Prng, unit: LogicalUnit): Buffer {
   list.writeUInt32BE(28, 8);
   list[16] = 0xe4;
   Buffer.from([1, 3, 0, 16]).copy(list, 20);
-  naaIdentifier(unit.volume.info.uuid).copy(list, 24);
+  list.write(unit.volume.info.wwn, 24, "hex");
   list.writeUIntBE(blockBytes, 45, 3);
   list[48] = 0x02;
   list.writeUInt16BE(24, 50);

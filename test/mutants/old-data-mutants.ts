@@ -58,4 +58,46 @@ const abandoned = [
   ]),
 ];
 
-export const oldDataMutants: readonly Mutant[] = [...abandoned];
+const identities = inFile("test/sim/repeated-creates.test.ts", [
+  {
+    name: "a repeated uuid gives a repeated WWN",
+    file: "control/state/volume-commands.ts",
+    text: "newWwn(clusterId, uuid, branchNext)",
+    instead: "newWwn(clusterId, uuid, 0)",
+    scenario: "no two volumes have the same WWN, whatever uuids the caller chooses",
+  },
+  {
+    name: "a repeated create answers with another volume than was asked for",
+    file: "tools/endisk/brick/admin-backend.ts",
+    text: "if (differences.length === 0) return there;",
+    instead: "return there;",
+    scenario: "a repeated create succeeds only if it asks for the same volume",
+  },
+  {
+    name: "a repeated uuid leads hosts of a destroyed volume to the new one",
+    file: "control/state/volume-commands.ts",
+    text: "if (orphan !== undefined) {",
+    instead: "if (false) {",
+    scenario: "the uuid of a destroyed volume is refused while a host still looks for it",
+  },
+  {
+    name: "a repeated snapshot answers with one of more volumes",
+    file: "control/state/snapshot-commands.ts",
+    text: " || hasMore",
+    instead: "",
+    scenario: "a repeated snapshot succeeds only if it names the same volumes",
+  },
+]);
+
+export const oldDataMutants: readonly Mutant[] = [
+  ...abandoned,
+  ...identities,
+  {
+    name: "a repeated create of a repository ignores that encryption was asked for",
+    file: "tools/endisk/brick/archive-admin.ts",
+    text: "asked.encrypt && !known.isEncrypted",
+    instead: "false",
+    caughtBy: ["test/sim/archives.test.ts"],
+    scenario: "a repeated create does not answer with an unencrypted repository",
+  },
+];

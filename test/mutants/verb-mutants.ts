@@ -23,8 +23,8 @@ export const verbMutants: readonly Mutant[] = [
     {
       name: "a join token is used up by a lost answer",
       file: "control/state/brick-commands.ts",
-      text: "    if (token.usedBy === uuid && known !== undefined) return done(state, known.number);\n",
-      instead: "",
+      text: "token.usedBy === uuid && known !== undefined",
+      instead: "false",
       scenario: "a joining brick gets one number, even if the answer is lost",
     },
   ]),

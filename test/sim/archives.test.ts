@@ -285,6 +285,18 @@ test("a repository gets new credentials only with its recovery key", async () =>
   assert.equal(cluster.state.repositories.offsite!.rateBytes, 2 ** 20);
 });
 
+test("a repeated create does not answer with an unencrypted repository", async () => {
+  const cluster = new ArchiveCluster(13);
+  await cluster.create();
+  const s3 = { endpoint: "", region: "", accessKeyId: "", secretAccessKey: "" };
+  const asked = { name: "usb", address, ...s3, identity: "", rateBytes: 0, brick: 0 };
+  await cluster.ask(({ archives }) => archives.repositoryCreate({ ...asked, encrypt: false }));
+  const told = await cluster.asked(({ archives }) =>
+    archives.repositoryCreate({ ...asked, encrypt: true }),
+  );
+  assert.match(told.ok ? "" : told.fault.message, /already, and it is not encrypted/);
+});
+
 test("long work is done whichever brick dies, and long answers arrive whole", async () => {
   const cluster = new ArchiveCluster(11);
   await cluster.create();

@@ -499,6 +499,7 @@ function makeState(
     };
   });
   const record: VolumeRecord = {
+    wwn: "6".repeat(32),
     name: "disk",
     uuid: "d".repeat(32),
     sizeBytes: GiB,

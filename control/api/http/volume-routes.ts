@@ -45,7 +45,7 @@ export const volumeRoutes = [
         .meta({ description: `bricks that keep a copy, 1 to ${copiesMax}` }),
       encrypt: z.boolean().default(false).meta({ description: "this cannot be changed later" }),
       uuid: clientId.optional().meta({
-        description: "the same one is the same volume, so a call without answer can be repeated",
+        description: "lets a call without answer be repeated; 409 if another field differs",
       }),
     }),
     reply: volume,
@@ -54,12 +54,7 @@ export const volumeRoutes = [
       if (wrong !== null) return { ok: false, fault: wrong };
       const { backend } = context;
       const { name, sizeBytes, copies, encrypt, uuid } = asked;
-      const made = await backend.volumeCreate(name, sizeBytes, copies, encrypt, uuid);
-      if (!made.ok && made.fault.code === "exists" && uuid !== undefined) {
-        const there = await backend.volumeShow(name);
-        if (there.ok && there.value.uuid === uuid) return shown(context, there);
-      }
-      return shown(context, made);
+      return shown(context, await backend.volumeCreate(name, sizeBytes, copies, encrypt, uuid));
     },
   }),
   route({

@@ -157,8 +157,20 @@ export class NodeBackend implements AdminBackend {
     copies: number,
     encrypt: boolean,
     uuid = this.#random(16).toString("hex"),
-  ) {
-    return this.#createVolume({ name, uuid, sizeBytes, copies }, encrypt);
+  ): Promise<AdminReply<VolumeSummary>> {
+    const made = await this.#createVolume({ name, uuid, sizeBytes, copies }, encrypt);
+    if (made.ok || made.fault.code !== "exists") return made;
+    // The call may be a repetition, whose first answer was lost.
+    const there = await this.volumeShow(name);
+    if (!there.ok) return there.fault.code === "not_found" ? made : there;
+    if (there.value.uuid !== uuid) return made;
+    const asked = { sizeBytes, copies, encrypted: encrypt };
+    const differences = (["sizeBytes", "copies", "encrypted"] as const)
+      .filter((field) => there.value[field] !== asked[field])
+      .map((field) => `${field} is ${there.value[field]}, not ${asked[field]}`);
+    if (differences.length === 0) return there;
+    const message = `cannot create volume ${name}: it exists with uuid ${uuid}, but ${differences.join(", and ")}; choose another name and uuid`;
+    return { ok: false, fault: { code: "exists", message } };
   }
 
   async #createVolume(

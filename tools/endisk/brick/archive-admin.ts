@@ -114,6 +114,10 @@ export class ArchiveAdmin implements ArchiveBackend {
       const message = `there is a repository ${name} already; to change its credentials, give the same address and its recovery card`;
       return faultReply("exists", message);
     }
+    if (asked.encrypt && !known.isEncrypted) {
+      const message = `there is a repository ${name} already, and it is not encrypted; choose another name and address, or say --no-encrypt to change its credentials`;
+      return faultReply("exists", message);
+    }
     const { endpoint, region, rateBytes, brick } = asked;
     const sealed = archives.keys.seal(known, asked);
     if (sealed === null) return this.#lacksKey(name);

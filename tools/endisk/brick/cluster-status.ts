@@ -22,7 +22,6 @@ import { commonName } from "../../../control/state/access.ts";
 import { isInternal } from "../../../control/state/event-kinds.ts";
 import { type EventLog, eventsSince, eventText } from "../../../control/state/events.ts";
 import { replicasNow } from "../../../control/state/shard-commands.ts";
-import { naaIdentifier } from "../../../iscsi/scsi/identification.ts";
 import { targetNameOf } from "../../../iscsi/wire/target-name.ts";
 import type { HealthFacts } from "../health/facts.ts";
 import { homeCopyOf } from "../health/home-copy.ts";
@@ -160,7 +159,7 @@ export function volumeSummary(
     ...(formerName !== undefined && { formerName }),
     uuid,
     target: targetNameOf(name),
-    wwn: `0x${naaIdentifier(uuid).toString("hex")}`,
+    wwn: `0x${volume.wwn}`,
     sizeBytes,
     copies,
     copiesMade: copiesMade(state, volume),

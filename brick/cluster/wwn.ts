@@ -1,0 +1,15 @@
+import { chunkKey } from "../chunk/key.ts";
+
+/** NAA 6, "registered extended", and a company id that IEEE has not assigned: END has none. */
+const prefix = "602454e";
+
+/**
+ * The worldwide name of a new volume, as 32 hex digits (SPC-4 §7.8.6.6.5). Hosts join disks with
+ * equal names into one multipath device. Callers choose the uuid, and may choose the same one in
+ * another cluster, or again after a volume was destroyed. So the name is a hash of the uuid, the
+ * cluster and the volume's first branch, whose number is never used again.
+ */
+export function newWwn(clusterId: string, uuid: string, branch: number): string {
+  const hash = chunkKey(Buffer.from(`endisk wwn 1 ${clusterId} ${uuid} ${branch}`));
+  return (prefix + hash.toString("hex")).slice(0, 32);
+}
