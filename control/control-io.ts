@@ -6,6 +6,7 @@ import type { Calls } from "../brick/rpc/calls.ts";
 import { type FeatureLevels, levelRefusal, ownLevels } from "../brick/rpc/feature-level.ts";
 import { messageType } from "../brick/rpc/message-types.ts";
 import type { BrickNumber } from "../brick/sizes.ts";
+import type { Lineage } from "../brick/store/lineage.ts";
 import { Leadership } from "./leader-io.ts";
 import { Expulsion } from "./membership/expulsion-io.ts";
 import {
@@ -19,7 +20,7 @@ import { isLeaseValid, noLease, reachVersion, takeGrant } from "./membership/lea
 import type { MapControl } from "./membership/map-control.ts";
 import { defaultTiming, type MembershipTiming } from "./membership/membership.ts";
 import { type PeerPlace, peersOf } from "./membership/peers.ts";
-import { readPeers, writePeers } from "./membership/peers-io.ts";
+import { placesFile, readPeers, writePeers } from "./membership/peers-io.ts";
 import { Proposals } from "./membership/proposals-io.ts";
 import { Recoveries, serveRecovery } from "./membership/recovery-io.ts";
 import { Submitter } from "./membership/submit-io.ts";
@@ -45,6 +46,7 @@ interface ControlOptions {
     readonly brick: BrickNumber;
     readonly uuid: string;
     readonly boot: number;
+    readonly lineage: Lineage;
   };
   readonly addresses: { readonly peer: string; readonly portal: string; readonly api: string };
   readonly domain?: string;
@@ -103,7 +105,6 @@ function addressesOf(peers: ReadonlyMap<BrickNumber, PeerPlace>): Map<BrickNumbe
 export class Control {
   readonly #options: ControlOptions;
   readonly timing: MembershipTiming;
-  readonly #incarnation: string;
   readonly #lease = noLease();
   readonly #proposals: Proposals;
   readonly #submitter: Submitter;
@@ -142,7 +143,6 @@ export class Control {
     this.#changes = new ChangeWaits(host.clock);
     this.#levels = options.levels ?? ownLevels;
     this.timing = { ...defaultTiming, ...options.timing };
-    this.#incarnation = host.prng.fill(Buffer.alloc(16)).toString("hex");
     const raft = () => this.#raft;
     const self = { brick: superblock.brick, boot: superblock.boot };
     const timeMs = () => this.#leadership?.timeMs() ?? 0;
@@ -242,6 +242,10 @@ export class Control {
     this.#expulsion.follow(this.#expelled());
   }
 
+  term(): number {
+    return this.#raft.term();
+  }
+
   leaseValid(nowMs: number): boolean {
     return !this.#closed && isLeaseValid(this.#lease, nowMs);
   }
@@ -304,7 +308,7 @@ export class Control {
 
   async #start(): Promise<void> {
     const { host, calls, map, seeds, bootstrap, openRaft } = this.#options;
-    this.#peers = await readPeers(host);
+    this.#peers = await readPeers(host, placesFile);
     for (const [number, address] of seeds ?? []) {
       if (!this.#peers.has(number)) this.#peers.set(number, { address, boot: 0 });
     }
@@ -441,7 +445,7 @@ export class Control {
     this.#peers = peers;
     host.network.setPeers(addressesOf(peers));
     this.#peersWrite = this.#peersWrite
-      .then(() => writePeers(host, peers))
+      .then(() => writePeers(host, placesFile, peers))
       .catch((error) => host.log(`peers could not be noted: ${error}`));
   }
 
@@ -468,7 +472,7 @@ export class Control {
     return {
       uuid: superblock.uuid,
       boot: superblock.boot,
-      incarnation: this.#incarnation,
+      incarnation: superblock.lineage.starts.at(-1)!.id,
       peerAddress: addresses.peer,
       portalAddress: addresses.portal,
       apiAddress: addresses.api,
@@ -481,6 +485,7 @@ export class Control {
     const { superblock, cut, map, space } = this.#options;
     const { usedBytes, full, pressure } = space();
     const { oldest, newest } = this.#levels;
+    const { setBackBoot } = superblock.lineage;
     const garbage = this.#options.garbage?.();
     const changed = this.#options.changedVolumes?.() ?? [];
     return {
@@ -490,6 +495,7 @@ export class Control {
       full,
       ...(pressure !== undefined && { pressure }),
       cut,
+      ...(setBackBoot > 0 && { setBackBoot }),
       discarded: this.#discarded,
       levels: { oldest, newest },
       shards: map.shardStatus(),

@@ -167,6 +167,8 @@ export interface BrickRecord {
    * a power cut of the whole cluster.
    */
   readonly unwitnessed: boolean;
+  /** Its last start from an older copy of its folder. It may lack chunks until it is refilled. */
+  readonly setBack?: { readonly boot: number; readonly isRefilled: boolean };
 }
 
 /** What a brick reports about its garbage and how short of space it is. Sizes are in bytes. */

@@ -181,6 +181,23 @@ export interface Network {
   setPeers(peers: ReadonlyMap<BrickNumber, string>): void;
 }
 
+/**
+ * One question to another brick, on a connection of its own. The network knows a brick by its
+ * number alone, so a second copy of a brick that used it would take over the connections of the
+ * first.
+ */
+export interface Inquiries {
+  /** The answer of that brick at that address; null: there is none within `timeoutMs`. */
+  ask(
+    to: BrickNumber,
+    address: string,
+    question: Buffer,
+    timeoutMs: number,
+  ): Promise<Buffer | null>;
+  /** Set once. Questions that come before that get no answer. */
+  onQuestion(answer: (from: BrickNumber, question: Buffer) => Buffer): void;
+}
+
 export interface Message {
   /** One of messageType in rpc/message-types.ts. */
   type: number;

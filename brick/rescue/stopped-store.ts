@@ -10,6 +10,7 @@ import {
   decodeChunkEntry,
   encodeChunkEntry,
 } from "../store/index/store-keys.ts";
+import { noLineage } from "../store/lineage.ts";
 import {
   logIdentity,
   readCheckpoint,
@@ -210,7 +211,15 @@ async function readSuperblock(disk: Disk, identity: StoreIdentity | null): Promi
   }
   if (superblock !== null) return superblock;
   if (identity === null) throw new StoreOpenError({ code: "superblock_damaged" });
-  return { ...identity, boot: 0, segmentBytes: 0, cut: false, damaged: false, recycled: 0 };
+  return {
+    ...identity,
+    boot: 0,
+    segmentBytes: 0,
+    cut: false,
+    damaged: false,
+    recycled: 0,
+    lineage: noLineage,
+  };
 }
 
 /** The checkpoint from which the log can be read on; null: none that is new enough. */

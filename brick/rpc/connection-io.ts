@@ -57,6 +57,8 @@ export class Connection {
   readonly dialed: boolean;
   authenticated = false;
   encrypted = false;
+  /** It carries one question and its answer (`Inquiries` of host.ts). */
+  isInquiry = false;
   lastReceivedMs = performance.now();
   lastSentMs = performance.now();
   /** Noted at the start, because a socket that has closed no longer knows it. */
@@ -226,6 +228,7 @@ export class Connection {
       this.#noteClosed();
       return false;
     }
+    this.isInquiry = handshake.isInquiry;
     if (next.record !== null) this.#socket.write(next.record);
     if (next.type === "encrypt") this.#encrypt(next);
     if (next.type === "done") this.#begin(next);

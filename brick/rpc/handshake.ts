@@ -30,7 +30,8 @@ import type { BrickNumber } from "../sizes.ts";
  *          8      2  number of the brick it wants to reach; 0 in a hello: any
  *         10      1  reason of a refusal; else zero
  *         11      1  in hello and challenge 1 if the sender wants encryption; else zero
- *         12      2  zero
+ *         12      1  in a hello 1 if the connection is for one inquiry only; else zero
+ *         13      1  zero
  *         14      2  in hello and challenge the oldest and the newest frame version of the
  *                    sender; else zero
  *         16     16  first half of the SHA-256 of the cluster id; zero in a refusal
@@ -88,6 +89,8 @@ export interface HandshakeIdentity {
   secret: Buffer;
   /** Whether connections shall be encrypted. They also are if the peer wants it. */
   encrypt: boolean;
+  /** The dialer asks one question, and is not to be taken for the brick's connection. */
+  isInquiry?: boolean;
   /** For tests: other versions than this build's. */
   frames?: FrameVersions;
 }
@@ -144,6 +147,11 @@ export class Handshake {
   /** The other side's number: 0 until it has named it, and proven only after the handshake. */
   get peer(): BrickNumber {
     return this.#peer;
+  }
+
+  /** Whether the dialer asks one question only; proven only after the handshake. */
+  get isInquiry(): boolean {
+    return this.#hello?.[12] === 1;
   }
 
   /** The dialer's first record. */
@@ -218,7 +226,8 @@ export class Handshake {
     if (this.#dialed && record[5] === step.refusal) return reasonOf(record[10]!);
     if (record[5] !== this.#awaited) return "malformed";
     const isProof = this.#awaited === step.proof || this.#awaited === step.welcome;
-    if (record[10] !== 0 || record[11]! > 1 || record.readUInt16BE(12) !== 0) return "malformed";
+    if (record[10] !== 0 || record[11]! > 1 || record[13] !== 0) return "malformed";
+    if (record[12]! > (this.#awaited === step.hello ? 1 : 0)) return "malformed";
     if (isProof && (record[11] !== 0 || record.readUInt16BE(14) !== 0)) return "malformed";
     const zeros = isProof ? record.subarray(32, 64) : record.subarray(64, 96);
     if (zeros.some((byte) => byte !== 0)) return "malformed";
@@ -264,6 +273,7 @@ export class Handshake {
     at += proof === null ? 32 : proof.copy(record, at);
     if (proof === null) {
       record[11] = this.#identity.encrypt ? 1 : 0;
+      record[12] = which === step.hello && this.#identity.isInquiry === true ? 1 : 0;
       record[14] = this.#frames.oldest;
       record[15] = this.#frames.newest;
     }

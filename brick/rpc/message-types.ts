@@ -25,6 +25,8 @@ export const messageType = {
   /** control: force a quorum, for the survivor with the newest log; these bricks are expelled. */
   forceQuorum: 13,
   expelled: 14,
+  /** control/membership: how far the sender's store is, and what it last saw of the receiver's. */
+  lineage: 15,
 
   /** map: gateway to primary. */
   mapWrite: 16,

@@ -1,12 +1,13 @@
 import net from "node:net";
 import { assert } from "../assert.ts";
-import type { Message, Network } from "../host/host.ts";
+import type { Inquiries, Message, Network } from "../host/host.ts";
 import { sendQueueBytesMax } from "../memory/memory-budget.ts";
 import type { BrickNumber } from "../sizes.ts";
 import { parseAddress } from "./address.ts";
 import { type CloseReason, Connection } from "./connection-io.ts";
 import { frameBodyBytesMax, frameHeaderBytes, messageBodyBytes, messageTypeMax } from "./frame.ts";
 import { type HandshakeIdentity, refusalTexts } from "./handshake.ts";
+import { inquire, inquiryMessage } from "./inquiry-io.ts";
 
 /**
  * The network between bricks: one TCP connection for each pair, used in both directions.
@@ -70,7 +71,7 @@ export interface NetworkStats {
   encryptedConnections: number;
 }
 
-export interface RealNetwork extends Network {
+export interface RealNetwork extends Network, Inquiries {
   /** Where this brick listens, with the actual port. */
   readonly address: string;
   readonly stats: Readonly<NetworkStats>;
@@ -119,6 +120,7 @@ class TcpNetwork implements RealNetwork {
   readonly #server: net.Server;
   readonly #keepaliveTimer: NodeJS.Timeout;
   #receiver: ((from: BrickNumber, message: Message) => void) | null = null;
+  #answer: ((from: BrickNumber, question: Buffer) => Buffer) | null = null;
   /** Messages to this brick itself, not delivered yet. */
   #toSelf: Message[] = [];
   /** Peers with queued messages and a connection, to be flushed soon. */
@@ -203,6 +205,19 @@ class TcpNetwork implements RealNetwork {
   onMessage(receiver: (from: BrickNumber, message: Message) => void): void {
     assert(this.#receiver === null, "the receiver is set once");
     this.#receiver = receiver;
+  }
+
+  ask(
+    peer: BrickNumber,
+    address: string,
+    question: Buffer,
+    timeoutMs: number,
+  ): Promise<Buffer | null> {
+    return inquire(this.#options, { peer, address, timeoutMs }, question);
+  }
+
+  onQuestion(answer: (from: BrickNumber, question: Buffer) => Buffer): void {
+    this.#answer = answer;
   }
 
   setPeers(addresses: ReadonlyMap<BrickNumber, string>): void {
@@ -377,6 +392,7 @@ class TcpNetwork implements RealNetwork {
   readonly #events = {
     authenticated: (connection: Connection) => this.#noteAuthenticated(connection),
     message: (connection: Connection, message: Message) => {
+      if (connection.isInquiry) return this.#answerInquiry(connection, message);
       this.stats.receivedMessages += 1;
       this.stats.receivedBytes += frameHeaderBytes + message.body[0]!.length;
       this.#receiver?.(connection.peer, message);
@@ -384,7 +400,15 @@ class TcpNetwork implements RealNetwork {
     closed: (connection: Connection, why: CloseReason) => this.#noteClosed(connection, why),
   };
 
+  #answerInquiry(connection: Connection, { body }: Message): void {
+    const answer = this.#answer?.(connection.peer, Buffer.concat(body));
+    if (answer !== undefined && connection.usable) connection.send([inquiryMessage(answer)]);
+    connection.end();
+  }
+
   #noteAuthenticated(connection: Connection): void {
+    // It stays among the strangers, whose number is limited, until it is closed.
+    if (connection.isInquiry) return;
     this.#strangers.delete(connection);
     const peer = this.#findOrAddPeer(connection.peer);
     if (peer.dialing === connection) peer.dialing = null;
@@ -432,7 +456,7 @@ class TcpNetwork implements RealNetwork {
       this.#logRefusal(connection, why);
     }
     const peer = this.#peers.get(connection.peer);
-    if (peer === undefined) return;
+    if (peer === undefined || connection.isInquiry) return;
     if (peer.dialing === connection) {
       peer.dialing = null;
       // The peer cannot be reached. What was queued is lost; the senders retry.
@@ -470,6 +494,10 @@ class TcpNetwork implements RealNetwork {
     // If this process itself was stalled, keepalives wait to be read: judge next time.
     const stoodStill = nowMs - this.#checkedAtMs > 2 * keepaliveEveryMs;
     this.#checkedAtMs = nowMs;
+    for (const stranger of this.#strangers) {
+      if (nowMs - stranger.lastReceivedMs > silenceMsMax)
+        stranger.close({ code: "closed", detail: "silence" });
+    }
     for (const peer of this.#peers.values()) {
       for (const connection of [...peer.connections]) {
         if (nowMs - connection.lastReceivedMs > silenceMsMax && !stoodStill) {

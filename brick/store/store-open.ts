@@ -32,6 +32,7 @@ import {
   segmentRowsEnd,
   segmentRowsStart,
 } from "./index/store-keys.ts";
+import { noLineage, withStart } from "./lineage.ts";
 import { type Superblock, SuperblockCopies, superblockVersion } from "./superblock.ts";
 
 /** The steps of opening a store, in the order in which `Store.open` takes them. */
@@ -88,9 +89,18 @@ export async function beginBoot(
     // The log is created after the superblock, so a log without one means damage.
     if (names.length > 0) throw new StoreOpenError({ code: "superblock_damaged" });
     if (identity === undefined) throw new StoreOpenError({ code: "not_formatted" });
-    superblock = { ...identity, boot: 0, segmentBytes, cut: false, damaged: false, recycled: 0 };
+    superblock = {
+      ...identity,
+      boot: 0,
+      segmentBytes,
+      cut: false,
+      damaged: false,
+      recycled: 0,
+      lineage: noLineage,
+    };
   }
-  superblock = { ...superblock, boot: superblock.boot + 1 };
+  const lineage = withStart(superblock.lineage, host.prng.fill(Buffer.alloc(8)).toString("hex"));
+  superblock = { ...superblock, boot: superblock.boot + 1, lineage };
   await copies.write(superblock);
   return { superblock, copies };
 }

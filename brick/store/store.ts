@@ -249,10 +249,13 @@ export class Store {
   }
 
   /** Clears `cut` and `damaged`, once the participants have durably dealt with the loss. */
-  async settleLoss(): Promise<void> {
-    this.superblock.cut = false;
-    this.superblock.damaged = false;
-    await this.#copies.write(this.superblock);
+  settleLoss(): Promise<void> {
+    return this.changeSuperblock({ cut: false, damaged: false });
+  }
+
+  /** Resolves when the change is durable in both copies. Rejects with DiskError. */
+  changeSuperblock(change: Partial<Superblock>): Promise<void> {
+    return this.#copies.write(Object.assign(this.superblock, change));
   }
 
   /** Bytes waiting for the log. */

@@ -15,6 +15,12 @@ const superblock = {
   cut: true,
   damaged: false,
   recycled: 0x01_0203_0405,
+  lineage: {
+    progress: 9,
+    termFloor: 0x03e9,
+    setBackBoot: 2,
+    starts: [{ id: "a1a2a3a4a5a6a7a8", progress: 7 }],
+  },
 };
 
 test("golden bytes of the superblock", () => {
@@ -26,9 +32,13 @@ test("golden bytes of the superblock", () => {
       "00112233445566778899aabbccddeefff0e0d0c0b0a090807060504030201000",
   );
   assert.equal(bytes.toString("hex", 56, 64), "0000000102030405");
-  assert.ok(bytes.subarray(64, 508).equals(Buffer.alloc(444)));
+  assert.equal(
+    bytes.toString("hex", 64, 104),
+    "000000000000000900000000000003e90000000200000001a1a2a3a4a5a6a7a80000000000000007",
+  );
+  assert.ok(bytes.subarray(104, 508).equals(Buffer.alloc(404)));
   assert.ok(bytes.subarray(512).equals(Buffer.alloc(4096 - 512)));
-  assert.equal(bytes.toString("hex", 508, 512), "0fbcf966");
+  assert.equal(bytes.toString("hex", 508, 512), "8a5c5ad4");
   assert.deepEqual(decodeSuperblock(bytes), { superblock, writeCount: 0x11_2233_4455 });
 });
 

@@ -2,6 +2,7 @@ import { assert } from "../assert.ts";
 import { crc32 } from "../crc32.ts";
 import { type Disk, DiskError, type DiskFile } from "../host/host.ts";
 import { readUint64, writeUint64 } from "../memory/uint64.ts";
+import { type Lineage, lineageStartsMax } from "./lineage.ts";
 
 /**
  * A brick's identity and boot number. There are two copies, each in a file of one page. They are
@@ -20,7 +21,12 @@ import { readUint64, writeUint64 } from "../memory/uint64.ts";
  *   24  cluster id[16]
  *   40  brick uuid[16]
  *   56  recycled segments[8] so far; the index must know of at least as many
- *   64  zero[444]
+ *   64  progress[8]          this and the next four: lineage.ts
+ *   72  Raft term floor[8]
+ *   80  set-back boot[4]
+ *   84  number of starts[4]  at most 24
+ *   88  starts[384]          id[8] progress[8] each, then zeros
+ *  472  zero[36]
  *  508  CRC-32 of bytes 0 to 507[4]
  */
 export interface Superblock {
@@ -34,6 +40,7 @@ export interface Superblock {
   damaged: boolean;
   /** Segments recycled so far. An index that knows of fewer has lost its last checkpoints. */
   recycled: number;
+  lineage: Lineage;
 }
 
 export const superblockPaths = ["superblock-a", "superblock-b"] as const;
@@ -58,7 +65,15 @@ export function encodeSuperblock(superblock: Superblock, writeCount: number): Bu
   at += Buffer.from(superblock.clusterId, "hex").copy(out, at);
   at += Buffer.from(superblock.uuid, "hex").copy(out, at);
   assert(at === 56, "cluster id and uuid are 32 hex digits each");
-  writeUint64(out, superblock.recycled, at);
+  at = writeUint64(out, superblock.recycled, at);
+  const { progress, termFloor, setBackBoot, starts } = superblock.lineage;
+  at = writeUint64(out, progress, at);
+  at = writeUint64(out, termFloor, at);
+  at = out.writeUInt32BE(setBackBoot, at);
+  at = out.writeUInt32BE(starts.length, at);
+  for (const start of starts)
+    at = writeUint64(out, start.progress, at + out.write(start.id, at, "hex"));
+  assert(at === 88 + 16 * starts.length && starts.length <= lineageStartsMax);
   at = out.writeUInt32BE(crc32(out.subarray(0, 508)), 508);
   assert(at === superblockBytes);
   return out;
@@ -78,6 +93,18 @@ export function decodeSuperblock(
     cut: (flags & flagCut) !== 0,
     damaged: (flags & flagDamaged) !== 0,
     recycled: readUint64(bytes, 56),
+    lineage: {
+      progress: readUint64(bytes, 64),
+      termFloor: readUint64(bytes, 72),
+      setBackBoot: bytes.readUInt32BE(80),
+      starts: Array.from(
+        { length: Math.min(bytes.readUInt32BE(84), lineageStartsMax) },
+        (_, index) => {
+          const at = 88 + 16 * index;
+          return { id: bytes.toString("hex", at, at + 8), progress: readUint64(bytes, at + 8) };
+        },
+      ),
+    },
   };
   return { superblock, writeCount: readUint64(bytes, 16) };
 }

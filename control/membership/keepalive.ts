@@ -52,6 +52,8 @@ const keepalive = z.object({
   pressure: spacePressure.optional(),
   /** The end of its log was torn and cut at the start. */
   cut: z.boolean(),
+  /** See `setBackBoot` of Lineage; absent: it never was an older copy. */
+  setBackBoot: counter.optional(),
   /** It counted as lost, and has discarded its map replicas since. */
   discarded: z.boolean(),
   shards: z.array(shardStatus).max(shardStatusMax),
@@ -122,7 +124,7 @@ export function encodeKeepalive(value: Keepalive): Buffer {
 
 /** null when the bytes are no keepalive of this version. */
 export function decodeKeepalive(bytes: Buffer): Keepalive | null {
-  return decode(bytes, keepalive);
+  return decodeJson(bytes, keepalive);
 }
 
 export function encodeAnswer(value: KeepaliveAnswer): Buffer {
@@ -130,10 +132,11 @@ export function encodeAnswer(value: KeepaliveAnswer): Buffer {
 }
 
 export function decodeAnswer(bytes: Buffer): KeepaliveAnswer | null {
-  return decode(bytes, answer);
+  return decodeJson(bytes, answer);
 }
 
-function decode<Value>(bytes: Buffer, schema: z.ZodType<Value>): Value | null {
+/** null when the bytes are too long, no JSON, or not of that schema. */
+export function decodeJson<Value>(bytes: Buffer, schema: z.ZodType<Value>): Value | null {
   if (bytes.length > keepaliveBytesMax) return null;
   try {
     const checked = schema.safeParse(JSON.parse(bytes.toString("utf8")));

@@ -253,7 +253,7 @@ export function arrivalCommand(
     return { type: "brickUp", number, boot: brick.boot };
   }
   const { uuid, boot, incarnation, peerAddress, portalAddress, apiAddress } = keepalive;
-  const { domain, capacityBytes, cut, discarded } = keepalive;
+  const { domain, capacityBytes, cut, discarded, setBackBoot } = keepalive;
   return {
     type: "announceBrick",
     number,
@@ -267,6 +267,7 @@ export function arrivalCommand(
     capacityBytes,
     cut,
     discarded,
+    ...(setBackBoot !== undefined && { setBackBoot }),
     witnessed: hasWitness(tracker, state),
   };
 }

@@ -5,24 +5,34 @@ import type { BrickNumber } from "../../brick/sizes.ts";
 import type { PeerPlace } from "./peers.ts";
 
 const folder = "control";
-const path = `${folder}/peers.json`;
 const fileBytesMax = 1024 * 1024;
-const peersSchema = z.array(
-  z.tuple([z.int().positive(), z.object({ address: z.string(), boot: z.int().min(0) })]),
-);
 
 /**
- * Where the other bricks were last reached, so that a brick that restarts finds the cluster before
- * it has its state. Only a hint: a file that is absent or damaged counts as empty.
+ * What a brick notes of each other brick, so that it knows it again after a restart, before it has
+ * the cluster state. A file that is absent or damaged counts as empty.
  */
-export async function readPeers(host: Host): Promise<Map<BrickNumber, PeerPlace>> {
+export interface PeerFile<Note> {
+  readonly name: string;
+  readonly schema: z.ZodType<Note>;
+}
+
+/** Where the other bricks were last reached. */
+export const placesFile: PeerFile<PeerPlace> = {
+  name: "peers.json",
+  schema: z.object({ address: z.string(), boot: z.int().min(0) }),
+};
+
+export async function readPeers<Note>(
+  host: Host,
+  { name, schema }: PeerFile<Note>,
+): Promise<Map<BrickNumber, Note>> {
   try {
-    const file = await host.disk.open(path);
+    const file = await host.disk.open(`${folder}/${name}`);
     const bytes = await file.read(0, fileBytesMax);
     await file.close();
     const { checksum, body } = JSON.parse(bytes.toString("utf8"));
     if (typeof body !== "string" || crc32(body) !== checksum) return new Map();
-    const parsed = peersSchema.safeParse(JSON.parse(body));
+    const parsed = z.array(z.tuple([z.int().positive(), schema])).safeParse(JSON.parse(body));
     return new Map(parsed.success ? parsed.data : []);
   } catch (error) {
     if (error instanceof DiskError || error instanceof SyntaxError) return new Map();
@@ -30,11 +40,13 @@ export async function readPeers(host: Host): Promise<Map<BrickNumber, PeerPlace>
   }
 }
 
-export async function writePeers(
+export async function writePeers<Note>(
   host: Host,
-  peers: ReadonlyMap<BrickNumber, PeerPlace>,
+  { name }: PeerFile<Note>,
+  peers: ReadonlyMap<BrickNumber, Note>,
 ): Promise<void> {
   const body = JSON.stringify([...peers]);
+  const path = `${folder}/${name}`;
   const next = `${path}.next`;
   const file = await host.disk.open(next, { create: true });
   const bytes = Buffer.from(JSON.stringify({ checksum: crc32(body), body }));

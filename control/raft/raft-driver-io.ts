@@ -28,6 +28,8 @@ interface RaftNodeOptions {
   readonly messageType: number;
   /** Begins a cluster of these voters; ignored when there is a log already. */
   readonly bootstrap?: { readonly voters: readonly BrickNumber[] };
+  /** The store is an older copy, which may have forgotten votes and entries of terms below this. */
+  readonly termFloor?: number;
   /** Committed commands, in order, each once after the state last given to restore. */
   readonly apply: (entries: readonly { index: number; term: number; payload: Buffer }[]) => void;
   /** The state machine's state after everything that was applied. */
@@ -131,12 +133,22 @@ export class RaftNode {
     if (damaged > 0 || report.lostThroughIndex !== null) {
       host.log(`raft: ${damageText(report)}; the other bricks send what is missing`);
     }
-    if (options.bootstrap !== undefined && isNew(loaded)) {
-      loaded = bootstrapped(options.bootstrap.voters);
+    const persist = (work: Pick<Loaded, "hardState" | "entries">) => {
       const { promise, resolve } = Promise.withResolvers<void>();
       onPersisted = () => resolve();
-      store.persist(bootstrapWork(loaded));
-      await promise;
+      store.persist(openingWork(work));
+      return promise;
+    };
+    const { termFloor = 0 } = options;
+    if ((loaded.hardState?.term ?? 0) < termFloor) {
+      // It votes again once it has the log of a leader that the others have elected without it.
+      const healing = { throughIndex: Number.MAX_SAFE_INTEGER, term: termFloor };
+      loaded = { ...loaded, hardState: { term: termFloor, votedFor: 0, healing } };
+      await persist({ ...loaded, entries: [] });
+    }
+    if (options.bootstrap !== undefined && isNew(loaded)) {
+      loaded = bootstrapped(options.bootstrap.voters);
+      await persist(loaded);
     }
     const node = new RaftNode(options, store, loaded);
     onPersisted = (ticket) => node.#handleEvent({ type: "persisted", ticket });
@@ -430,7 +442,7 @@ function bootstrapped(voters: readonly BrickNumber[]): Loaded {
   };
 }
 
-function bootstrapWork({ hardState, entries }: Loaded): PersistEffect {
+function openingWork({ hardState, entries }: Pick<Loaded, "hardState" | "entries">): PersistEffect {
   return {
     type: "persist",
     ticket: 0,
@@ -457,16 +469,19 @@ function damageText({ damage, holes, lostThroughIndex, damagedSnapshots }: Store
 export function openRaft({
   host,
   self,
+  termFloor,
   timing,
 }: {
   host: Host;
   self: BrickNumber;
+  termFloor: number;
   timing?: Partial<RaftTiming>;
 }): OpenRaft {
   return async (bootstrap, callbacks) => {
     const node = await RaftNode.open({
       host,
       self,
+      termFloor,
       messageType: messageType.raft,
       ...(bootstrap && { bootstrap: { voters: [self] } }),
       apply: (entries) => callbacks.apply(entries.map((entry) => entry.payload)),

@@ -134,8 +134,11 @@ export function announceBrick(state: ClusterState, command: CommandOf<"announceB
     return refuse(state, "no_change", `brick ${number} has announced boot ${boot} already`);
   }
   const restarted = boot !== brick.boot;
+  const { setBackBoot } = command;
+  const isSetBack = setBackBoot !== undefined && setBackBoot !== brick.setBack?.boot;
   const announced: BrickRecord = {
     ...brick,
+    ...(isSetBack && { setBack: { boot: setBackBoot, isRefilled: false } }),
     status: brick.status === "draining" ? "draining" : "up",
     reachable: true,
     boot,
@@ -153,9 +156,20 @@ export function announceBrick(state: ClusterState, command: CommandOf<"announceB
   // Others have restored the copies of a brick that was given up, so it returns empty.
   const begun = command.discarded ? withGrowth(state, announced) : announced;
   const after = withoutPort(withBrick(state, begun), number);
-  const damaged = command.cut && restarted;
+  const damaged = (command.cut && restarted) || isSetBack;
   if (!damaged) return done(after);
   return done({ ...after, shards: after.shards.map((shard) => withDamaged(shard, number)) });
+}
+
+export function noteRefilled(state: ClusterState, command: CommandOf<"noteRefilled">): Applied {
+  const { number, boot } = command;
+  const brick = brickOf(state, number);
+  if (brick === undefined) return unknownBrick(state, "note the repair of", number);
+  if (boot !== brick.boot) return otherBoot(state, brick, boot);
+  if (brick.setBack?.isRefilled !== false) {
+    return refuse(state, "no_change", `brick ${number} is not being repaired`);
+  }
+  return done(withBrick(state, { ...brick, setBack: { ...brick.setBack, isRefilled: true } }));
 }
 
 export function removedForGood(number: BrickNumber): string {
@@ -165,7 +179,12 @@ export function removedForGood(number: BrickNumber): string {
 /** Why this start of this store may not take part; null when it may. */
 export function storeRefusal(
   brick: BrickRecord,
-  { uuid, boot, incarnation }: { uuid: string; boot: number; incarnation: string },
+  {
+    uuid,
+    boot,
+    incarnation,
+    peerAddress,
+  }: Pick<BrickRecord, "uuid" | "boot" | "incarnation" | "peerAddress">,
 ): string | null {
   const { number } = brick;
   if (uuid !== brick.uuid) {
@@ -180,6 +199,9 @@ export function storeRefusal(
   }
   if (boot === brick.boot && incarnation !== brick.incarnation) {
     return `brick ${number} is refused: boot ${boot} was announced by another start; only one copy of a store may run`;
+  }
+  if (isReachable(brick) && peerAddress !== brick.peerAddress) {
+    return `brick ${number} is up at ${brick.peerAddress}; it can move to ${peerAddress} once its lease there has ended`;
   }
   return null;
 }

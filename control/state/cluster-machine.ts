@@ -127,6 +127,8 @@ function dispatch(state: ClusterState, command: Exclude<Command, { type: "initCl
       return growth.setRebalance(state, command);
     case "announceBrick":
       return bricks.announceBrick(state, command);
+    case "noteRefilled":
+      return bricks.noteRefilled(state, command);
     case "witness":
       return units.witness(state);
     case "brickUp":
@@ -222,6 +224,7 @@ function dispatch(state: ClusterState, command: Exclude<Command, { type: "initCl
     case "expelBricks":
       return expelBricks(state, command);
     case "noteExpelled":
+    case "noteClone":
     case "noteSharedName":
       // Only a command that makes a new state has events.
       return done({ ...state });

@@ -142,11 +142,19 @@ const command = z.discriminatedUnion("type", [
     ...brickFacts,
     /** The brick's log lost its tail: its replicas may lack entries that they acknowledged. */
     cut: z.boolean(),
+    /** See `setBackBoot` of Lineage; absent: it never was an older copy. */
+    setBackBoot: counter.optional(),
     /** The brick was `failed`, and has durably dropped its replicas of the map. */
     discarded: z.boolean(),
     /** Another brick that ran before has been heard since. */
     witnessed: z.boolean(),
   }),
+  /** The brick was an older copy, and has every chunk again that the map expects there. */
+  z.object({ type: z.literal("noteRefilled"), number: brickNumber, boot: counter }),
+  /**
+   * A second copy of the brick was started at that address, and refused. It only makes an event.
+   */
+  z.object({ type: z.literal("noteClone"), number: brickNumber, address: reachableAddress }),
   /** A brick that ran before the unwitnessed ones started has been heard. */
   z.object({ type: z.literal("witness") }),
   z.object({ type: z.literal("brickUp"), number: brickNumber, boot: counter }),

@@ -18,6 +18,11 @@ export function brickEvents(
   after: ClusterState,
   command: Command,
 ): EventDraft[] {
+  if (command.type === "noteClone") {
+    const { number, address } = command;
+    const text = `a copy of brick ${number} was started at ${address} while the brick itself runs, and was refused`;
+    return [onBrick(number, "clone_refused", text, "warning")];
+  }
   if (before.bricks === after.bricks) return [];
   const events: EventDraft[] = [];
   if (command.type === "initCluster") {
@@ -32,7 +37,11 @@ export function brickEvents(
   }
   events.push(...linkEvents(before, after));
   if (command.type === "dataMoved") events.push(dataMoved(after.bricks[command.number]!));
-  if (command.type === "announceBrick" && command.cut && isNewBoot(before, after, command.number)) {
+  if (
+    command.type === "announceBrick" &&
+    command.cut &&
+    isOrdinaryStart(before, after, command.number)
+  ) {
     const text = `brick ${command.number} lost the end of its log: its map replicas count as damaged until another has vouched for them`;
     events.push(onBrick(command.number, "log_damaged", text, "warning"));
   }
@@ -103,6 +112,13 @@ function presenceEvents(old: BrickRecord, brick: BrickRecord, after: ClusterStat
   } else if (isReachable(brick) && old.boot !== brick.boot) {
     const text = `brick ${number} has started anew (boot ${brick.boot})`;
     events.push(onBrick(number, "brick_restarted", text));
+  }
+  if (old.setBack?.boot !== brick.setBack?.boot) {
+    const text = `brick ${number} was started from an older copy of its folder: what it lacks is copied from the other bricks`;
+    events.push(onBrick(number, "brick_set_back", text, "critical"));
+  } else if (old.setBack?.isRefilled !== brick.setBack?.isRefilled) {
+    const text = `brick ${number} has again all that its older copy lacked and other bricks have`;
+    events.push(onBrick(number, "brick_refilled", text));
   }
   if (old.spare && !brick.spare) {
     events.push(
@@ -184,6 +200,11 @@ function awayText({ downSinceMs }: BrickRecord, { clusterTimeMs }: ClusterState)
   return downSinceMs === 0
     ? ""
     : `, ${durationText(clusterTimeMs - downSinceMs)} after it went down`;
+}
+
+function isOrdinaryStart(before: ClusterState, after: ClusterState, number: number): boolean {
+  const isSetBack = before.bricks[number]?.setBack !== after.bricks[number]?.setBack;
+  return isNewBoot(before, after, number) && !isSetBack;
 }
 
 function isNewBoot(before: ClusterState, after: ClusterState, number: number): boolean {

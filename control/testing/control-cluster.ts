@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import type { ClusterState } from "../../brick/cluster/cluster-state.ts";
 import { Calls } from "../../brick/rpc/calls.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
+import { noLineage, withStart } from "../../brick/store/lineage.ts";
 import type { SnapshotRequest, SnapshotTaken } from "../../brick/volume/attach/snapshot-taker.ts";
 import { SimWorld } from "../../test/sim/host/sim-host.ts";
 import { Control } from "../control-io.ts";
@@ -269,7 +270,13 @@ export class ControlCluster {
         clock: { value: Object.create(clock, { wallMs: { value: wallMs } }) },
       }),
       calls: new Calls(host),
-      superblock: { clusterId, brick: number, uuid: uuid(number), boot },
+      superblock: {
+        clusterId,
+        brick: number,
+        uuid: uuid(number),
+        boot,
+        lineage: withStart(noLineage, host.prng.fill(Buffer.alloc(8)).toString("hex")),
+      },
       addresses,
       ...(number === 1 && boot === 1 ? { bootstrap: { shardCount: 8, shardSpan: 2 } } : {}),
       seeds,

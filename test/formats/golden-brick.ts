@@ -52,6 +52,9 @@ export async function openGolden(
     addresses: { peer: "127.0.0.1:1", portal: "127.0.0.1:2", api: "127.0.0.1:3" },
     bootstrap: { shardCount: 2, shardSpan: 2 },
     keys: { masterKey, clusterSecret: Buffer.alloc(32, 2), random: (bytes) => randomBytes(bytes) },
+    inquiries: { ask: () => Promise.resolve(null), onQuestion: () => {} },
+    restart: () => host.crash("it has no peers, so it cannot be an older copy"),
+    refuse: (why) => host.crash(why),
     onStoreOpen: (boot) => {
       network.boot = boot;
     },

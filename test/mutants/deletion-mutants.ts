@@ -63,8 +63,8 @@ export const deletionMutants: readonly Mutant[] = [
     {
       name: "a session continues with a new volume of the same name",
       file: "iscsi/session/session-luns.ts",
-      text: "if ((places.get(lun) ?? info.uuid) !== info.uuid) volumes.delete(lun);",
-      instead: "if ((places.get(lun) ?? info.uuid) === null) volumes.delete(lun);",
+      text: "if ((places.get(lun) ?? info.wwn) !== info.wwn) volumes.delete(lun);",
+      instead: "if ((places.get(lun) ?? info.wwn) === null) volumes.delete(lun);",
       scenario: "a session never writes to a volume that has the name of its own",
     },
     {

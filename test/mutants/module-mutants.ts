@@ -270,8 +270,8 @@ export const moduleMutants: readonly Mutant[] = [
     {
       name: "a brick that truncated its log stays a complete member",
       file: "control/state/brick-commands.ts",
-      text: "const damaged = command.cut && restarted;",
-      instead: "const damaged = command.cut && !restarted;",
+      text: "const damaged = (command.cut && restarted)",
+      instead: "const damaged = (command.cut && !restarted)",
       scenario: "a brick whose log was cut is no complete member until it has caught up",
     },
     {

@@ -89,9 +89,90 @@ const identities = inFile("test/sim/repeated-creates.test.ts", [
   },
 ]);
 
+const olderCopies = inFile("test/sim/rules/older-copy.test.ts", [
+  {
+    name: "an older copy from within the same boot is accepted",
+    file: "control/membership/sighting.ts",
+    text: "descendsFrom(own.lineage, seen)",
+    instead: "own.lineage.starts.some(({ id }) => id === seen.start)",
+    scenario: "a copy from within the same boot is named, and gets back what it lacks",
+  },
+  {
+    name: "an older copy counts as repaired after one epoch",
+    file: "brick/upkeep/repair/refill.ts",
+    text: " && heal.notedCount === round.notedCount",
+    instead: "",
+    scenario: "a copy from within the same boot is named, and gets back what it lacks",
+  },
+  {
+    name: "an older copy is accepted once it has counted far enough",
+    file: "brick/store/lineage.ts",
+    text: "start === undefined || start.id === mark.start",
+    instead: "true",
+    scenario: "an older copy does not become the original by being restarted",
+  },
+  {
+    name: "an older copy votes",
+    file: "control/raft/raft-driver-io.ts",
+    text: "{ term: termFloor, votedFor: 0, healing }",
+    instead: "{ term: termFloor, votedFor: 0, healing: null }",
+    scenario: "an older copy does not elect a leader that lacks what it had acknowledged",
+  },
+  {
+    name: "an older copy's replicas count as complete",
+    file: "control/membership/lineage-guard-io.ts",
+    text: "{ boot, damaged: true, lineage }",
+    instead: "{ boot, lineage: { ...lineage, setBackBoot: 0 } }",
+    scenario: "an older copy does not lead its shard while the other replica is down",
+  },
+  {
+    name: "what would reveal an older copy is forgotten in a power cut",
+    file: "control/membership/lineage-guard-io.ts",
+    text: "this.#sightings = await readPeers(host, sightingsFile);",
+    instead: "",
+    scenario: "after a power cut of all bricks, only a reverted one is an older copy",
+  },
+  {
+    name: "an older copy ignores the boots that the cluster state knows",
+    file: "tools/endisk/node/brick-node.ts",
+    text: "guard.onState(state);",
+    instead: "",
+    scenario: "the cluster state reveals an older copy when no brick remembers it",
+  },
+  {
+    name: "an older copy of a brick's memory goes on",
+    file: "control/membership/sighting.ts",
+    text: 'if (isThisStart && seen.beat > own.beat) return "older";',
+    instead: "",
+    scenario: "a brick that is resumed with its memory restarts as an older copy",
+  },
+  {
+    name: "an older copy may start beside the original",
+    file: "control/membership/sighting.ts",
+    text: "seen.address !== own.address &&",
+    instead: "false &&",
+    scenario: "a clone is refused and named, and the original goes on",
+  },
+  {
+    name: "an older copy at another address takes the number of a brick that is up",
+    file: "control/state/brick-commands.ts",
+    text: "isReachable(brick) && peerAddress !== brick.peerAddress",
+    instead: "false",
+    scenario: "another address takes a brick's number only after its lease has ended",
+  },
+  {
+    name: "a brick at rest writes its superblock to tell an older copy",
+    file: "control/membership/lineage-guard-io.ts",
+    text: "written === this.#counted.written || ",
+    instead: "",
+    scenario: "a brick at rest does not count progress on its disk",
+  },
+]);
+
 export const oldDataMutants: readonly Mutant[] = [
   ...abandoned,
   ...identities,
+  ...olderCopies,
   {
     name: "a repeated create of a repository ignores that encryption was asked for",
     file: "tools/endisk/brick/archive-admin.ts",

@@ -221,13 +221,6 @@ const viewing = inFile("test/sim/rules/views.test.ts", [
     scenario: "a stale backup never leads; the shard is unavailable, not empty",
   },
   {
-    name: "a store restored from an old copy takes part",
-    file: "control/state/brick-commands.ts",
-    text: "  if (boot < brick.boot) {\n",
-    instead: "  if (boot < 0) {\n",
-    scenario: "a store restored from an old copy takes no part, and is kept",
-  },
-  {
     name: "a view change restarts the transfer delay",
     file: "control/state/shard-commands.ts",
     text: "    shortSinceMs: shard.shortSinceMs,\n",
@@ -308,9 +301,9 @@ const logging = inFile("test/sim/rules/log.test.ts", [
   {
     name: "a boot number is used without being stored",
     file: "brick/store/store-open.ts",
-    text: "boot: superblock.boot + 1 };\n  await copies.write(superblock);\n",
+    text: "boot: superblock.boot + 1, lineage };\n  await copies.write(superblock);\n",
     instead:
-      "boot: superblock.boot + 1 };\n  if (superblock.boot === 1) await copies.write(superblock);\n",
+      "boot: superblock.boot + 1, lineage };\n  if (superblock.boot === 1) await copies.write(superblock);\n",
     scenario: "every start has a new boot number, after a kill or a power cut",
   },
   {

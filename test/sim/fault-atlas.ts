@@ -43,6 +43,10 @@ export class FaultAtlas {
     this.#inDoubt = brick;
   }
 
+  get isFree(): boolean {
+    return this.#inDoubt === null;
+  }
+
   release(): void {
     this.#inDoubt = null;
   }

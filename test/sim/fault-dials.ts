@@ -47,6 +47,8 @@ export interface MoreDials {
   /** Interval at which bricks are lost, drained and removed, or added. */
   readonly turnoverEveryMs: number;
   readonly growEveryMs: number;
+  /** Interval at which a brick's disk is copied, to be started as a clone and to be put back. */
+  readonly olderCopyEveryMs: number;
   /** Chance that no other fault follows a partition until the cluster is whole. */
   readonly calmChance: number;
 }
@@ -94,6 +96,7 @@ export function drawMoreDials(prng: Prng, groups: ReadonlySet<DialGroup>): MoreD
     growEveryMs: draw("turnover", 0.4, 20_000, 120_000),
     calmChance: prng.pick([0, 0.5, 1]),
     halfOpenChance: groups.has("network") ? prng.pick([0, 0.3, 1]) : 0,
+    olderCopyEveryMs: draw("damage", 0.5, 10_000, 60_000),
   };
 }
 

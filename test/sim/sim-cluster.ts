@@ -12,6 +12,7 @@ import type { ArchiveSource } from "../../brick/volume/restore/volume-restore.ts
 import type { Volume } from "../../brick/volume/volume.ts";
 import type { Bootstrap } from "../../control/control-io.ts";
 import type { MembershipTiming } from "../../control/membership/membership.ts";
+import { votersWanted } from "../../control/planning/voters.ts";
 import type { Command, CommandOf } from "../../control/state/commands.ts";
 import type { ArchiveWorker } from "../../tools/endisk/archive/archive-worker.ts";
 import { BrickNode, type MemoryUse } from "../../tools/endisk/node/brick-node.ts";
@@ -139,6 +140,9 @@ export class SimCluster {
     for (let brick = 2; brick <= this.options.bricks; brick += 1) await this.join();
     await this.addVolume(volumeName, "abcdef0123456789".repeat(2), this.options.encrypt);
     await this.settled();
+    const bricks = () => Object.values(this.anyNode()!.control.state().bricks);
+    const wanted = votersWanted(this.options.bricks);
+    await this.world.runUntil(() => bricks().filter(({ voter }) => voter).length >= wanted);
     this.#versionMade = this.anyNode()!.control.state().version;
   }
 
@@ -307,6 +311,12 @@ export class SimCluster {
       },
       seeds,
       keys: this.#keysOf(brick, bootCount),
+      inquiries: host.network,
+      restart: () => {
+        this.world.machine(brick).kill();
+        this.start(brick);
+      },
+      refuse: (why) => host.crash(new Error(why)),
       onStoreOpen: (boot) => {
         host.network.setBoot(boot);
         host.network.listen(addresses.peerAddress);

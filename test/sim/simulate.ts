@@ -21,6 +21,7 @@ import {
 import { type FaultCounts, Misfortune } from "./fault-plan.ts";
 import { type GcReport, GcWatch } from "./gc-watch.ts";
 import { Histories } from "./histories.ts";
+import { OlderCopies } from "./older-copies.ts";
 import type { PartitionKind } from "./partitions.ts";
 import { ReservationContest, type ReservationContestCounts } from "./reservation-contest.ts";
 import { Resets } from "./resets.ts";
@@ -63,7 +64,7 @@ export interface SimulationReport {
   readonly failovers: number;
   /** null: nobody took snapshots. */
   readonly snapshots: ChainCounts | null;
-  readonly faults: FaultCounts & DiskCounts & TurnoverCounts;
+  readonly faults: FaultCounts & DiskCounts & TurnoverCounts & OlderCopies["counts"];
   readonly partitions: Readonly<Record<PartitionKind, number>>;
   readonly partitionShapes: ReadonlySet<string>;
   readonly convergence: ConvergenceCounts;
@@ -183,6 +184,7 @@ class Run {
   readonly #chain: SnapshotChain | null;
   readonly #turnover: Turnover;
   readonly #disks: DiskTrouble;
+  readonly #olderCopies: OlderCopies;
   readonly #morePrng: Prng;
   readonly #sceneFaults: ClientCounts["faults"] = {};
   readonly #gc: GcWatch | null;
@@ -224,7 +226,8 @@ class Run {
       ...(options.damageEveryMs !== undefined && { damageEveryMs: options.damageEveryMs }),
     };
     this.#dials = quickened(drawn, options.hours * 3_600_000);
-    const isDisturbed = () => this.#turnover.isInFlight || this.#disks.isInFlight;
+    const isDisturbed = () =>
+      [this.#turnover, this.#disks, this.#olderCopies].some(({ isInFlight }) => isInFlight);
     this.#convergence = new Convergence(this.#cluster, isDisturbed, violated);
     const faults = this.#prng.fork();
     this.#misfortune = new Misfortune(this.#cluster, faults, this.#dials, this.#convergence);
@@ -242,6 +245,7 @@ class Run {
       : null;
     const atlas = new FaultAtlas(this.#cluster);
     this.#turnover = new Turnover(scene, this.#dials, atlas, volumeName);
+    this.#olderCopies = new OlderCopies(scene, this.#dials, atlas);
     this.#disks = new DiskTrouble(scene, this.#dials, atlas, (prng, brick) =>
       this.#turnover.giveUp(prng, brick),
     );
@@ -343,6 +347,7 @@ class Run {
         ...this.#misfortune.counts,
         ...this.#disks.counts,
         ...this.#turnover.counts,
+        ...this.#olderCopies.counts,
       },
       partitions: this.#misfortune.partitions.counts,
       partitionShapes: this.#misfortune.partitions.shapes,
@@ -395,6 +400,7 @@ class Run {
     const running = [
       ...this.#turnover.run(this.#morePrng.fork()),
       ...this.#disks.run(this.#morePrng.fork()),
+      this.#olderCopies.run(this.#morePrng.fork()),
     ];
     for (const trouble of running) {
       this.#active += 1;
@@ -481,7 +487,7 @@ class Run {
         if (node?.store.chunks.has(key)) holders += 1;
         // The content of a stopped brick is unknown, and a brick is not to blame for data that its
         // disk has lost.
-        else if (node === undefined || this.#disks.isHarmed(brick)) unknown += 1;
+        else if (node === undefined || this.#isHarmed(brick)) unknown += 1;
       }
       // Fewer only when committed cluster state says that fewer bricks are up.
       const reachable = Object.values(state.bricks).filter((brick) => isReachable(brick)).length;
@@ -495,6 +501,10 @@ class Run {
       }
       at += count;
     }
+  }
+
+  #isHarmed(brick: BrickNumber): boolean {
+    return this.#disks.isHarmed(brick) || this.#olderCopies.harmed.has(brick);
   }
 
   async #readEverything(): Promise<void> {
@@ -572,7 +582,8 @@ class Run {
   #checkCopied(): string | null {
     const { copiedBytes, everShort } = this.#cluster;
     const { lost, drained } = this.#turnover.counts;
-    if (lost + drained + damageCount(this.#disks.counts) > 0) return null;
+    if (lost + drained + this.#olderCopies.counts.setBacks + damageCount(this.#disks.counts) > 0)
+      return null;
     // Writes made while too few bricks were up are rightly copied later.
     return copiedBytes > 0 && !everShort ? `${copiedBytes} chunk bytes were copied` : null;
   }

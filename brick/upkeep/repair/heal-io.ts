@@ -39,6 +39,8 @@ const scrubStepsPerSecond = 1;
  */
 export class Heal {
   readonly counters: HealCounters = { healBytes: 0, healedChunks: 0 };
+  /** How often a chunk was found damaged or missing since the start. */
+  notedCount = 0;
   readonly #deps: HealDeps;
   readonly #options: HealOptions;
   /** Chunks to fetch, by name, and when to try. */
@@ -68,6 +70,7 @@ export class Heal {
 
   /** The chunk is damaged here, or lost. */
   noteDamaged(key: Buffer): void {
+    this.notedCount += 1;
     const name = keyName(key);
     if (this.#queue.has(name) || this.#queue.size >= this.#options.queueKeysMax) return;
     this.#queue.set(name, { key: Buffer.from(key), atMs: 0 });

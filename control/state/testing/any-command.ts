@@ -313,6 +313,8 @@ const examples: Examples = {
   denyVolume: [{ type: "denyVolume", name: exampleVolume.name, initiator: host }],
   openVolume: [{ type: "openVolume", name: exampleVolume.name, open: true }],
   allowLoopback: [{ type: "allowLoopback", name: exampleVolume.name }],
+  noteRefilled: [{ type: "noteRefilled", number: 2, boot: 1 }],
+  noteClone: [{ type: "noteClone", number: 2, address: "10.0.0.9:3270" }],
   noteSharedName: [
     { type: "noteSharedName", initiator: host, oldAddress: "10.0.0.8", newAddress: "10.0.0.9" },
   ],

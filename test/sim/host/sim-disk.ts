@@ -144,23 +144,25 @@ export class SimDiskStore {
     return used;
   }
 
-  /** For tests: copies the disk; the returned function restores the copy, like a backup. */
-  image(): () => void {
+  /**
+   * For tests: copies the disk; the returned function restores the copy, here or to another disk.
+   */
+  image(): (to?: SimDiskStore) => void {
     const files = [...this.#names].map(([path, file]) => ({
       path,
       bytes: file.read(0, file.sizeBytes),
     }));
     const kvs = [...this.#kvs].map(([folder, kv]) => ({ folder, copy: kv.copy() }));
-    return () => {
-      this.wipe();
+    return (to = this) => {
+      to.wipe();
       for (const { path, bytes } of files) {
         const file = new SimFile();
         file.write(0, [bytes]);
         file.endSync(file.beginSync());
-        this.#names.set(path, file);
+        to.#names.set(path, file);
       }
-      this.#durableNames = new Map(this.#names);
-      for (const { folder, copy } of kvs) this.#kvs.set(folder, copy);
+      to.#durableNames = new Map(to.#names);
+      for (const { folder, copy } of kvs) to.#kvs.set(folder, copy.copy());
     };
   }
 

@@ -1,6 +1,6 @@
 import { assert } from "../../../brick/assert.ts";
 import { crc32 } from "../../../brick/crc32.ts";
-import type { Message, Network } from "../../../brick/host/host.ts";
+import type { Inquiries, Message, Network } from "../../../brick/host/host.ts";
 import type { Prng } from "../../../brick/host/prng.ts";
 import { giveBack, lend } from "../../../brick/memory/lent-memory.ts";
 import { frameBodyBytesMax, messageBodyBytes } from "../../../brick/rpc/frame.ts";
@@ -68,6 +68,9 @@ interface Port {
   owner: EventOwner;
   boot: number;
   receiver: ((from: BrickNumber, message: Message) => void) | null;
+  answer: ((from: BrickNumber, question: Buffer) => Buffer) | null;
+  /** The brick that it claims to be in inquiries. Another one than its machine's, in a clone. */
+  self: BrickNumber;
   peers: ReadonlyMap<BrickNumber, string>;
   /** The address it listens on; null: reachable at any address. */
   address: string | null;
@@ -75,10 +78,12 @@ interface Port {
   callers: Map<BrickNumber, EventOwner>;
 }
 
-export interface SimPort extends Network {
+export interface SimPort extends Network, Inquiries {
   setBoot(boot: number): void;
   /** From now on only bricks that know this address, or that it has called, can reach it. */
   listen(address: string): void;
+  /** For a clone, on a machine of its own: it asks as that brick. */
+  actAs(brick: BrickNumber): void;
 }
 
 /** All wires of the world. Messages of one tick between two bricks arrive in one event. */
@@ -171,6 +176,8 @@ export class SimNetwork {
       owner,
       boot,
       receiver: null,
+      answer: null,
+      self: owner.brick,
       peers: new Map(),
       address: null,
       callers: new Map(),
@@ -193,7 +200,46 @@ export class SimNetwork {
       listen: (address) => {
         port.address = address;
       },
+      actAs: (brick) => {
+        port.self = brick;
+      },
+      ask: (to, address, question, timeoutMs) => this.#ask(port, to, address, question, timeoutMs),
+      onQuestion: (answer) => {
+        port.answer = answer;
+      },
     };
+  }
+
+  /** A connection of its own: it needs both directions, and a stopped brick refuses it at once. */
+  #ask(
+    asker: Port,
+    to: BrickNumber,
+    address: string,
+    question: Buffer,
+    timeoutMs: number,
+  ): Promise<Buffer | null> {
+    const { promise, resolve } = Promise.withResolvers<Buffer | null>();
+    const { owner } = asker;
+    const answerAfter = (delayMs: number, answer: Buffer | null) =>
+      this.#clock.schedule(delayMs, owner, eventKind.message, 0, () => resolve(answer));
+    answerAfter(timeoutMs, null);
+    const [there, back] = [this.#link(owner.brick, to), this.#link(to, owner.brick)];
+    const isBlocked = ({ dials }: Link) =>
+      dials.cut || dials.clogged || this.#prng.chance(dials.lossChance);
+    if (isBlocked(there) || isBlocked(back)) return promise;
+    this.#clock.schedule(this.#latencyMs(there.dials), there.wire, eventKind.message, 0, () => {
+      const port = this.#ports.get(to);
+      const isThere = port?.owner.alive === true && (port.address ?? address) === address;
+      try {
+        answerAfter(
+          this.#latencyMs(back.dials),
+          (isThere && port.answer?.(asker.self, question)) || null,
+        );
+      } catch (error) {
+        port!.owner.failed(error);
+      }
+    });
+    return promise;
   }
 
   #send(port: Port, to: BrickNumber, message: Message): void {

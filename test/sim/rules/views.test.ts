@@ -82,36 +82,6 @@ test("a primary that has promised a newer view steps down", async () => {
   assert.equal(await scene.read(portal, 1), "before");
 });
 
-test("a store restored from an old copy takes no part, and is kept", async () => {
-  const scene = await ClusterScene.begin();
-  const { primary } = scene.shard();
-  const brick = scene.otherThan(primary, scene.raftLeader);
-  const { disk } = scene.cluster.world.machine(brick);
-  await scene.write(primary, 1, "old");
-  scene.kill(brick);
-  const putBack = disk.image();
-  for (const text of ["newer", "new"]) {
-    await scene.start(brick);
-    await scene.back(brick);
-    await scene.write(primary, 1, text);
-    scene.kill(brick);
-  }
-  putBack();
-  const before = disk.paths();
-  // A new leader knows only the committed state, not what the old one heard.
-  const leader = scene.raftLeader;
-  scene.crash(leader);
-  await scene.start(leader, brick);
-  await scene.run(5000);
-  assert.ok(scene.isDown(brick));
-  assert.equal(scene.isLeased(brick), false);
-  assert.deepEqual(
-    before.filter((path) => !disk.paths().includes(path)),
-    [],
-  );
-  assert.equal(await scene.read(primary, 1), "new");
-});
-
 test("a recovery does not end the transfer delay early", async () => {
   const scene = await ClusterScene.begin({ bricks: 4 });
   const { primary, members } = scene.shard();

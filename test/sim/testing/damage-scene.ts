@@ -290,6 +290,8 @@ export class DamageScene {
         return all(/^raft\/tail$/).map(middle);
       case "list of peers":
         return all(/^control\/peers\.json$/).map(middle);
+      case "sightings of peers":
+        return all(/^control\/sightings\.json$/).map(middle);
       case "outboards":
         return [this.#firstOutboard(brick)];
       default:

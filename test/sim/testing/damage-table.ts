@@ -123,6 +123,7 @@ export const damageRows: readonly DamageRow[] = [
   { file: "Raft tail", damages: restDamages, when: "before a start", outcome: "goes on" },
   { file: "Raft snapshot", damages: restDamages, when: "before a start", outcome: "asks peers" },
   { file: "list of peers", damages: restDamages, when: "before a start", outcome: "goes on" },
+  { file: "sightings of peers", damages: restDamages, when: "before a start", outcome: "goes on" },
   { file: "outboards", damages: restDamages, when: "before a start", outcome: "goes on" },
   { file: "outboards", damages: callDamages, when: "running", outcome: "goes on" },
 ];

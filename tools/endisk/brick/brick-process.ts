@@ -23,6 +23,7 @@ import {
   encryptsTraffic,
   type RunningBrick,
 } from "../command-line/brick-options.ts";
+import { exitCode } from "../command-line/exit-codes.ts";
 import {
   type BrickIdentity,
   establishIdentity,
@@ -38,6 +39,7 @@ import { LateNetwork } from "../node/late-network-io.ts";
 import { TrafficMeter, tickMs } from "../node/traffic.ts";
 import { hostsReturnMs } from "../node/volume-users.ts";
 import { settleCompiler } from "../runtime/compiler-settings.ts";
+import { replaceProcess } from "../runtime/memory-exec-io.ts";
 import { settleCollector } from "../runtime/memory-settings.ts";
 import { openFilesMax } from "../runtime/open-files-io.ts";
 import { NodeBackend } from "./admin-backend.ts";
@@ -95,6 +97,12 @@ export async function startBrick(options: BrickOptions): Promise<RunningBrick> {
     addresses: toldAddresses(identity),
     domain: identity.domain,
     keys: { masterKey: master.bytes, clusterSecret: secret, random: randomBytes },
+    inquiries: network,
+    restart: () => replaceProcess(),
+    refuse: (why) => {
+      log(why);
+      process.exit(exitCode.refused);
+    },
     seeds: new Map(identity.peers.map((peer) => [peer.number, peer.peerAddress])),
     ...(identity.origin === "init" && { bootstrap: bootstrapDefault }),
     onState: (state) => authority?.onState(state),

@@ -23,7 +23,12 @@ export async function noQuorumText({ control, calls, number }: BrickNode): Promi
   const starved = bricks.filter((_, at) => answers[at]?.isStarved);
   const slow =
     starved.length === 0 ? "" : `. ${capital(starvationText(starved))}: ${starvationAdvice}`;
-  const cause = `no quorum of the control plane answers: ${most} ${needed}${slow}`;
+  const older = bricks.filter((_, at) => answers[at]?.awaitsElection);
+  const mute =
+    older.length === 0
+      ? ""
+      : `. ${capital(bricksText(older))} started from an older copy, and cannot vote until other voters have elected a leader: see "An older copy of a brick" in docs/failures.md`;
+  const cause = `no quorum of the control plane answers: ${most} ${needed}${slow}${mute}`;
   if (silent.length === 0) return cause;
   const named = silent.map((one) => `brick ${one} (${places.get(one)?.address ?? "no address"})`);
   return (

@@ -1,4 +1,5 @@
 import type { BrickRecord } from "../../../brick/cluster/cluster-state.ts";
+import { mayHoldChunks } from "../../../brick/cluster/placement.ts";
 import { durationText } from "../../../brick/metrics/duration-text.ts";
 import { bricksText, counted, isAre } from "../../../control/state/counted-text.ts";
 import type { BrickStats } from "../node/brick-stats.ts";
@@ -7,6 +8,7 @@ import { hasDamagedLog, mayLackChunks } from "./safety.ts";
 
 /** Clocks of bricks may differ by this much before it is a problem. */
 export const clockDifferenceMsMax = 10_000;
+const cloneShownMs = 3_600_000;
 
 /** Problems that bricks report about themselves. */
 export function brickProblems(facts: HealthFacts): Finding[] {
@@ -15,7 +17,42 @@ export function brickProblems(facts: HealthFacts): Finding[] {
     if (brick.status === "removed" || stats === undefined) return [];
     return [...damagedDisk(facts, brick, stats), ...missingKeys(facts, brick, stats)];
   });
-  return [...own, ...differentBuilds(facts), ...differentClocks(facts)];
+  return [
+    ...olderCopies(facts),
+    ...refusedClones(facts),
+    ...own,
+    ...differentBuilds(facts),
+    ...differentClocks(facts),
+  ];
+}
+
+function olderCopies(facts: HealthFacts): Finding[] {
+  return Object.values(facts.state.bricks)
+    .filter((brick) => brick.setBack?.isRefilled === false && mayHoldChunks(brick))
+    .map(({ number }) => ({
+      code: "older_copy",
+      subject: `brick ${number}`,
+      what: `brick ${number} was started from an older copy of its folder, so data written since that copy may have one copy fewer`,
+      sinceMs: notedAt(facts, "brick_set_back", `brick ${number}`),
+      doing: "it fetches what it lacks from the other bricks; that needs all bricks to be up",
+      advice: "keep all bricks running; to take a volume back in time, use its snapshots instead",
+      isCause: [diskOf(number)],
+    }));
+}
+
+/** The clone has ended, so only its event tells of it. */
+function refusedClones({ events, wallMs }: HealthFacts): Finding[] {
+  const recent = events.records.filter(
+    (event) => event.kind === "clone_refused" && wallMs - event.wallMs < cloneShownMs,
+  );
+  return [...new Map(recent.map((event) => [event.subject, event])).values()].map((event) => ({
+    code: "clone_refused",
+    subject: event.subject,
+    what: event.text,
+    sinceMs: event.wallMs,
+    doing: "the copy has stopped, and nothing was changed",
+    advice: "delete the copied folder: while the brick is down, the copy could take its place",
+  }));
 }
 
 /** Damage is a warning until it is healed. Then it is a note, because the disk may be failing. */

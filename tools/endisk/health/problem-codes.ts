@@ -17,6 +17,8 @@ export const problemSeverity = {
   brick_full: "warning",
   chunks_damaged: "warning",
   log_damaged: "warning",
+  older_copy: "warning",
+  clone_refused: "info",
   damage_healed: "info",
   key_missing: "warning",
   builds_differ: "warning",

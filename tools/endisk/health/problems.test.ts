@@ -317,6 +317,29 @@ const cases: readonly Case[] = [
     advice: /power cut/,
   },
   {
+    code: "older_copy",
+    broken: (well) =>
+      noted(
+        withBrick(well, 2, { setBack: { boot: 1, isRefilled: false } }),
+        "brick_set_back",
+        "brick 2",
+        5,
+      ),
+    agoMs: 5,
+    what: /^brick 2 was started from an older copy of its folder/,
+    doing: /fetches what it lacks/,
+    advice: /^keep all bricks running/,
+  },
+  {
+    code: "clone_refused",
+    severity: "info",
+    broken: (well) => noted(well, "clone_refused", "brick 2", 5),
+    agoMs: 5,
+    what: /^clone_refused$/,
+    doing: /the copy has stopped/,
+    advice: /^delete the copied folder/,
+  },
+  {
     code: "key_missing",
     broken: (well) =>
       noted(withStats(well, 2, { keysLacking: ["disk0", "disk1"] }), "key_missing", "brick 2", 7),

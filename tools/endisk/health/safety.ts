@@ -116,10 +116,12 @@ export function isCounted({ state, stats }: Facts): boolean {
 }
 
 /**
- * Whether the brick's log was damaged at its start, and what it lost is not known to be restored.
- * It does not know which chunks it lacks: the next epoch of garbage collection tells it.
+ * Whether the brick's log was damaged or an older copy at its start, and what it lost is not known
+ * to be restored. It does not know which chunks it lacks: the next epoch of garbage collection
+ * tells it.
  */
-export function mayLackChunks({ state, stats }: Facts, { number }: BrickRecord): boolean {
+export function mayLackChunks({ state, stats }: Facts, { number, setBack }: BrickRecord): boolean {
+  if (setBack?.isRefilled === false) return true;
   const own = stats.get(number);
   if (own === undefined || !hasDamagedLog(own)) return false;
   const isMarked = (brick: BrickRecord) =>

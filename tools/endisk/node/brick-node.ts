@@ -7,7 +7,7 @@ import {
 } from "../../../brick/cluster/cluster-state.ts";
 import { KeyService } from "../../../brick/crypt/key-service-io.ts";
 import { Keyring } from "../../../brick/crypt/keyring-io.ts";
-import type { Host } from "../../../brick/host/host.ts";
+import type { Host, Inquiries } from "../../../brick/host/host.ts";
 import { MapService } from "../../../brick/map/map-service-io.ts";
 import { type MemoryParts, memoryPartsDefault } from "../../../brick/memory/memory-budget.ts";
 import { LoopDelay } from "../../../brick/metrics/loop-delay.ts";
@@ -18,6 +18,7 @@ import type { BrickNumber } from "../../../brick/sizes.ts";
 import { serveChunks } from "../../../brick/store/chunk-service.ts";
 import { Store } from "../../../brick/store/store.ts";
 import type { StoreOptions } from "../../../brick/store/store-options.ts";
+import type { Superblock } from "../../../brick/store/superblock.ts";
 import { Gc } from "../../../brick/upkeep/gc/gc-io.ts";
 import type { GcOptions } from "../../../brick/upkeep/gc/gc-options.ts";
 import { HomeCopies } from "../../../brick/upkeep/home/home-copies-io.ts";
@@ -25,6 +26,7 @@ import { Audit } from "../../../brick/upkeep/loss/audit-io.ts";
 import type { CopyRates } from "../../../brick/upkeep/repair/copy-budget.ts";
 import { Heal } from "../../../brick/upkeep/repair/heal-io.ts";
 import type { HealOptions } from "../../../brick/upkeep/repair/heal-options.ts";
+import { Refill } from "../../../brick/upkeep/repair/refill.ts";
 import { Repair } from "../../../brick/upkeep/repair/repair-io.ts";
 import { Defrag } from "../../../brick/upkeep/rewrite/defrag-io.ts";
 import type { DefragOptions } from "../../../brick/upkeep/rewrite/defrag-options.ts";
@@ -35,6 +37,7 @@ import type { ArchiveSource } from "../../../brick/volume/restore/volume-restore
 import { noHooks, type VolumeHooks } from "../../../brick/volume/stats.ts";
 import { type Bootstrap, Control } from "../../../control/control-io.ts";
 import { refuseIfExpelled } from "../../../control/membership/expulsion-io.ts";
+import { LineageGuard } from "../../../control/membership/lineage-guard-io.ts";
 import type { MembershipTiming } from "../../../control/membership/membership.ts";
 import { openRaft } from "../../../control/raft/raft-driver-io.ts";
 import { snapshotNotTaken } from "../../../control/snapshots-io.ts";
@@ -86,6 +89,11 @@ export interface NodeOptions {
   /** Where archives are read that volumes are made from; absent: by `archiveWorker`. */
   readonly archives?: ArchiveSource;
   readonly keys: KeyOptions;
+  readonly inquiries: Inquiries;
+  /** The store is an older copy: ends this process at once, and starts the brick again. */
+  restart(): void;
+  /** The brick runs elsewhere: ends this process for good. */
+  refuse(why: string): void;
   /** Does the work on repositories; absent: this brick can do none. */
   readonly archiveWorker?: ArchiveWorker;
   /** Called after each change of the cluster state, when the brick's own parts have applied it. */
@@ -117,6 +125,7 @@ interface LateParts {
   repair: Repair | null;
   keys: KeyService | null;
   archives: Archives | null;
+  heal: Heal | null;
 }
 
 /** The health report for the leader. */
@@ -131,6 +140,21 @@ function healthOf(
     brokenLinks: relay.brokenLinks().slice(0, brokenLinksMax),
     isStarved: loopDelay.isStarved,
   };
+}
+
+/**
+ * The epoch of garbage collection to ask for. An older copy needs epochs to learn what it lacks.
+ */
+function epochWanted(
+  refill: Refill,
+  { brick, boot }: Superblock,
+  { control, gc, heal }: LateParts,
+) {
+  const usual = gc?.garbage();
+  const wanted = control === null || heal === null ? null : refill.update(control.state(), heal);
+  if (wanted === "done") control!.submit({ type: "noteRefilled", number: brick, boot });
+  if (typeof wanted !== "number") return usual;
+  return { wantedEpoch: Math.max(wanted, usual?.wantedEpoch ?? 0), urgent: true };
 }
 
 function openRelay({ clock, network }: Host, self: BrickNumber, parts: LateParts): Relay {
@@ -149,6 +173,7 @@ export class BrickNode {
   readonly host: Host;
   readonly memory: MemoryUse;
   readonly store: Store;
+  readonly guard: LineageGuard;
   readonly relay: Relay;
   readonly loopDelay: LoopDelay;
   readonly calls: Calls;
@@ -179,8 +204,15 @@ export class BrickNode {
       gc: null,
       keys: null,
       archives: null,
+      heal: null,
     };
-    const relay = openRelay(machine, self, parts);
+    const guard = new LineageGuard({
+      ...options,
+      host: machine,
+      address: options.addresses.peer,
+      control: () => parts.control,
+    });
+    const relay = openRelay({ ...machine, network: guard }, self, parts);
     const host: Host = { ...machine, network: relay };
     const calls = new Calls(host, self, levels);
     const memory = options.memory ?? unbounded;
@@ -201,10 +233,14 @@ export class BrickNode {
     const { clusterId } = store.superblock;
     const keyring = await Keyring.open({ disk: host.disk, clusterId, masterKey, random });
     await options.onStoreOpen(store.superblock.boot);
-    // 2. Start to communicate.
+    // 2. Make sure that this is neither an older copy of the brick, nor a second one.
+    await guard.open(store);
+    const refill = new Refill(self);
+    // 3. Start to communicate.
     const loopDelay = new LoopDelay(host.clock);
     const onState = (state: ClusterState) => {
       calls.level = state.level;
+      guard.onState(state);
       // This comes first: everything stored from now on belongs to the new epoch.
       parts.gc?.onState(state);
       map.onState(state);
@@ -222,7 +258,7 @@ export class BrickNode {
       map,
       levels,
       space: () => ({ ...store.space(), pressure: parts.gc?.pressure() }),
-      garbage: () => parts.gc?.garbage(),
+      garbage: () => epochWanted(refill, store.superblock, parts),
       health: () => healthOf({ store, relay, loopDelay }, parts),
       changedVolumes: () => map.changedVolumes(),
       onState,
@@ -230,7 +266,7 @@ export class BrickNode {
         (await parts.volumes?.snapshots.take(request)) ?? snapshotNotTaken,
       onRemoved: () => parts.keys?.leave(),
       onLease: (untilMs) => map.setLease(untilMs),
-      openRaft: openRaft({ host, self }),
+      openRaft: openRaft({ host, self, termFloor: store.superblock.lineage.termFloor }),
       ...(bootstrap !== undefined && { bootstrap }),
       ...(seeds !== undefined && { seeds }),
       ...(timing !== undefined && { timing }),
@@ -300,6 +336,7 @@ export class BrickNode {
       ...healParts,
       ...(healOptions !== undefined && { options: healOptions }),
     });
+    parts.heal = heal;
     const nudge = () => control.nudge();
     store.watchSpace(nudge);
     const { gcOptions } = options;
@@ -328,7 +365,7 @@ export class BrickNode {
     parts.archives = archives;
     archives.onState(state());
     const data = { store, map, volumes, repair, homes, heal, gc, defrag, keys, archives, levels };
-    const common = { host, memory, relay, loopDelay, calls, control };
+    const common = { host, memory, guard, relay, loopDelay, calls, control };
     const node = new BrickNode({ ...common, audit, splitter, ...data });
     serveStats(node);
     serveForceQuorum(node);
@@ -340,6 +377,7 @@ export class BrickNode {
     host: Host;
     memory: MemoryUse;
     store: Store;
+    guard: LineageGuard;
     relay: Relay;
     loopDelay: LoopDelay;
     calls: Calls;
@@ -360,6 +398,7 @@ export class BrickNode {
     this.host = parts.host;
     this.memory = parts.memory;
     this.store = parts.store;
+    this.guard = parts.guard;
     this.relay = parts.relay;
     this.loopDelay = parts.loopDelay;
     this.calls = parts.calls;
@@ -393,6 +432,7 @@ export class BrickNode {
     this.volumes.close();
     this.keys.close();
     await this.control.close();
+    await this.guard.close();
     this.relay.close();
     this.loopDelay.close();
     await this.heal.close();

@@ -74,6 +74,8 @@ const statsSchema = z.object({
   thinHolders: z.array(z.array(count)),
   /** The log may lack acknowledged records, until other replicas have restored them. */
   logLoss: z.boolean(),
+  /** It was an older copy, and does not vote until the other voters have elected a leader. */
+  awaitsElection: z.boolean(),
   /** The file system is full, even if the brick's capacity is not used up. */
   fileSystemFull: z.boolean(),
   /** Encrypted volumes whose keys are missing here. */
@@ -179,6 +181,8 @@ export function brickStats(node: StatsSources): BrickStats {
     healingChunks: node.heal.queuedCount,
     chunksInDoubt: node.heal.queuedCount > 0 || node.audit.isSuspicious,
     thinHolders: repair.thinHolders.map((holders) => [...holders]),
+    awaitsElection:
+      node.control.term() > 0 && node.control.term() === node.store.superblock.lineage.termFloor,
     logLoss: node.store.cut || node.store.damaged,
     fileSystemFull: node.store.isFileSystemFull,
     keysLacking: node.keys.lackingVolumes.slice(0, keysNamedMax).map(({ name }) => name),

@@ -1,17 +1,19 @@
-import type { Message, Network } from "../../../brick/host/host.ts";
+import type { Inquiries, Message, Network } from "../../../brick/host/host.ts";
 import type { BrickNumber } from "../../../brick/sizes.ts";
 
 /**
  * A network that stays silent until the brick has its boot number: until then nothing is sent or
  * received.
  */
-export class LateNetwork implements Network {
-  #network: Network | null = null;
+export class LateNetwork implements Network, Inquiries {
+  #network: (Network & Inquiries) | null = null;
   #receiver: ((from: BrickNumber, message: Message) => void) | null = null;
   #peers: ReadonlyMap<BrickNumber, string> | null = null;
+  #answer: Parameters<Inquiries["onQuestion"]>[0] | null = null;
 
-  attach(network: Network): void {
+  attach(network: Network & Inquiries): void {
     this.#network = network;
+    if (this.#answer !== null) network.onQuestion(this.#answer);
     if (this.#receiver !== null) network.onMessage(this.#receiver);
     if (this.#peers !== null) network.setPeers(this.#peers);
   }
@@ -23,6 +25,15 @@ export class LateNetwork implements Network {
   onMessage(receiver: (from: BrickNumber, message: Message) => void): void {
     this.#receiver = receiver;
     this.#network?.onMessage(receiver);
+  }
+
+  ask(...question: Parameters<Inquiries["ask"]>): Promise<Buffer | null> {
+    return this.#network?.ask(...question) ?? Promise.resolve(null);
+  }
+
+  onQuestion(answer: Parameters<Inquiries["onQuestion"]>[0]): void {
+    this.#answer = answer;
+    this.#network?.onQuestion(answer);
   }
 
   setPeers(peers: ReadonlyMap<BrickNumber, string>): void {

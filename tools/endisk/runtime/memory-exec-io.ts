@@ -7,9 +7,15 @@ import { memoryRuntime } from "../../../brick/memory/memory-budget.ts";
  */
 export function beginWithin(memoryBytes: number): void {
   const { nodeFlags, environment } = memoryRuntime(memoryBytes);
-  const { execPath, execArgv, argv, env } = process;
+  const { execArgv, env } = process;
   if (nodeFlags.every((flag) => execArgv.includes(flag))) return;
   // execve warns that it is experimental, which is of no use to the operator.
   const flags = [...execArgv, "--no-warnings", ...nodeFlags];
-  process.execve!(execPath, [execPath, ...flags, ...argv.slice(1)], { ...environment, ...env });
+  replaceProcess(flags, { ...environment, ...env });
+}
+
+/** Runs this program anew, with the same arguments. Nothing is closed in order, as in a crash. */
+export function replaceProcess(flags = process.execArgv, env = process.env): never {
+  const { execPath, argv } = process;
+  return process.execve!(execPath, [execPath, ...flags, ...argv.slice(1)], env);
 }

@@ -53,6 +53,7 @@ export const stats: BrickStats = {
   thinHolders: [],
   logLoss: false,
   raftLog: { lastTerm: 1, lastIndex: 1, isWhole: true },
+  awaitsElection: false,
   isStarved: false,
   build: "1.0",
   wallMs,

@@ -1,0 +1,38 @@
+import type { Message } from "../host/host.ts";
+import type { BrickNumber } from "../sizes.ts";
+import { parseAddress } from "./address.ts";
+import { Connection } from "./connection-io.ts";
+import type { HandshakeIdentity } from "./handshake.ts";
+import { messageType } from "./message-types.ts";
+
+/** The question of an inquiry, or its answer. */
+export function inquiryMessage(body: Buffer): Message {
+  return { type: messageType.lineage, request: 0, reply: false, boot: 0, body: [body] };
+}
+
+/** The asking side of `Inquiries` (host.ts): dials, asks, and hangs up. */
+export function inquire(
+  identity: HandshakeIdentity,
+  { peer, address, timeoutMs }: { peer: BrickNumber; address: string; timeoutMs: number },
+  question: Buffer,
+): Promise<Buffer | null> {
+  const { promise, resolve } = Promise.withResolvers<Buffer | null>();
+  const hangUp = () => connection.close({ code: "closed", detail: "the inquiry is over" });
+  const deadline = setTimeout(hangUp, timeoutMs);
+  const connection: Connection = new Connection(
+    { ...identity, isInquiry: true },
+    {
+      authenticated: () => connection.send([inquiryMessage(question)]),
+      message: (_connection, { body }) => {
+        resolve(Buffer.concat(body));
+        hangUp();
+      },
+      closed: () => {
+        clearTimeout(deadline);
+        resolve(null);
+      },
+    },
+    { peer, ...parseAddress(address) },
+  );
+  return promise;
+}

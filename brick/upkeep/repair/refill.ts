@@ -1,0 +1,40 @@
+import { brickOf, type ClusterState, isReachable } from "../../cluster/cluster-state.ts";
+import { isSteady } from "../../cluster/epochs.ts";
+import { mayHoldChunks } from "../../cluster/placement.ts";
+import type { BrickNumber } from "../../sizes.ts";
+
+/**
+ * A brick that was started from an older copy of its folder does not know which chunks it lacks.
+ * The marks of garbage collection tell it, and it then fetches them (heal-io.ts). Its queue is
+ * limited, so it asks for one epoch after the other, until one has found nothing missing.
+ */
+export class Refill {
+  readonly #self: BrickNumber;
+  /** The epoch that is awaited, and how many chunks had been noted as missing before it. */
+  #round: { readonly epoch: number; readonly notedCount: number } | null = null;
+
+  constructor(self: BrickNumber) {
+    this.#self = self;
+  }
+
+  /** The epoch to ask for at once; "done": nothing is missing; null: there is nothing to do now. */
+  update(
+    state: ClusterState,
+    heal: { notedCount: number; queuedCount: number },
+  ): number | "done" | null {
+    if (brickOf(state, this.#self)?.setBack?.isRefilled !== false) return null;
+    const holders = Object.values(state.bricks).filter(mayHoldChunks);
+    const round = this.#round;
+    if (round !== null) {
+      if (state.gc.marked < round.epoch) return round.epoch;
+      // Marks tell of missing chunks only while no brick is away.
+      const wereAllAsked = holders.every(
+        ({ number }) => isSteady(state, number) && state.gc.steady[number]!.since <= round.epoch,
+      );
+      if (wereAllAsked && heal.notedCount === round.notedCount) return "done";
+    }
+    const mayBegin = heal.queuedCount === 0 && holders.every((brick) => isReachable(brick));
+    this.#round = mayBegin ? { epoch: state.gcEpoch + 1, notedCount: heal.notedCount } : null;
+    return this.#round?.epoch ?? null;
+  }
+}

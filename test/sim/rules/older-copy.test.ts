@@ -1,0 +1,188 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { inquiryMessage } from "../../../brick/rpc/inquiry-io.ts";
+import { type BrickNumber, grainBytes } from "../../../brick/sizes.ts";
+import { encodeReport } from "../../../control/membership/sighting.ts";
+import { NodeBackend } from "../../../tools/endisk/brick/admin-backend.ts";
+import { noQuorumText } from "../../../tools/endisk/brick/quorum-io.ts";
+import { shortOfCopies } from "../copies.ts";
+import { copyDisk, type DiskCopy, isKnownToBeOld, startClone } from "../older-copies.ts";
+import { ClusterScene } from "./testing/cluster-scene.ts";
+
+/** Bricks that are started from a snapshot of their disk, in their own place or beside it. */
+
+/** Takes a copy of the brick, writes "new" over "old", and waits until all bricks know. */
+async function outdatedCopy(scene: ClusterScene, brick: BrickNumber): Promise<DiskCopy> {
+  await scene.write(brick, 0, "old", grainBytes);
+  const copy = copyDisk(scene.cluster, brick);
+  for (let grain = 0; grain < 6; grain += 1)
+    await scene.write(brick, grain, `new ${grain}`, grainBytes);
+  await scene.until(() => isKnownToBeOld(scene.cluster, copy));
+  return copy;
+}
+
+function revert(scene: ClusterScene, copy: DiskCopy): void {
+  scene.cluster.crash(copy.brick);
+  copy.putOn();
+}
+
+const setBackOf = (scene: ClusterScene, brick: BrickNumber) =>
+  scene.cluster.anyNode()?.control.state().bricks[brick]?.setBack;
+
+async function problems(scene: ClusterScene): Promise<string[]> {
+  const status = await scene.cluster.world.complete(
+    new NodeBackend(scene.cluster.anyNode()!).status(),
+  );
+  assert.ok(status.ok);
+  return status.value.problems.map(({ code, subject }) => `${code} ${subject}`);
+}
+
+const eventKinds = (scene: ClusterScene) =>
+  scene.cluster
+    .anyNode()!
+    .control.events()
+    .records.map(({ kind }) => kind);
+
+test("a copy from within the same boot is named, and gets back what it lacks", async () => {
+  const scene = await ClusterScene.begin({ healOptions: { queueKeysMax: 2 } });
+  revert(scene, await outdatedCopy(scene, 3));
+  await scene.start(3);
+  await scene.until(() => setBackOf(scene, 3) !== undefined);
+  assert.ok((await problems(scene)).includes("older_copy brick 3"));
+  await scene.until(() => setBackOf(scene, 3)!.isRefilled);
+  assert.equal(shortOfCopies(scene.cluster), null);
+  assert.deepEqual(await problems(scene), []);
+  const told = eventKinds(scene).filter((kind) => /set_back|refilled|log_damaged/.test(kind));
+  assert.deepEqual(told, ["brick_set_back", "brick_refilled"]);
+  // It votes again.
+  scene.crash(1);
+  await scene.write(3, 7, "later");
+  assert.equal(await scene.read(3, 0), "new 0");
+});
+
+test("an older copy does not become the original by being restarted", async () => {
+  const scene = await ClusterScene.begin();
+  const copy = await outdatedCopy(scene, 3);
+  const { progress } = scene.node(3).store.superblock.lineage;
+  revert(scene, copy);
+  scene.isolate(3);
+  for (let starts = 0; starts <= progress - copy.progress; starts += 1) {
+    await scene.start(3);
+    scene.crash(3);
+  }
+  await scene.start(3);
+  scene.heal();
+  await scene.until(() => setBackOf(scene, 3)?.isRefilled === true);
+});
+
+test("an older copy does not elect a leader that lacks what it had acknowledged", async () => {
+  const scene = await ClusterScene.begin();
+  const leader = scene.raftLeader;
+  const [older, late] = scene.cluster.bricks.filter((brick) => brick !== leader) as [
+    number,
+    number,
+  ];
+  const copy = await outdatedCopy(scene, older);
+  scene.crash(late);
+  await scene.cluster.submit({ type: "setRebalance", mode: "off" });
+  scene.crash(leader);
+  revert(scene, copy);
+  await scene.start(late, older);
+  await scene.run(10_000);
+  assert.throws(() => scene.raftLeader, /nobody leads/);
+  const why = await scene.cluster.world.complete(noQuorumText(scene.node(late)));
+  assert.match(why, new RegExp(`Brick ${older} started from an older copy`));
+  await scene.start(leader);
+  await scene.until(() => setBackOf(scene, older) !== undefined);
+  assert.equal(scene.state.rebalance, "off");
+});
+
+test("an older copy does not lead its shard while the other replica is down", async () => {
+  const scene = await ClusterScene.begin({ bricks: 5 });
+  await scene.write(5, 0, "first");
+  await scene.run(2000);
+  const { primary, members } = scene.shard();
+  const backup = members.find((brick) => brick !== primary)!;
+  await scene.write(primary, 0, "old");
+  const copy = copyDisk(scene.cluster, primary);
+  await scene.write(primary, 0, "new");
+  await scene.until(() => isKnownToBeOld(scene.cluster, copy));
+  scene.crash(backup);
+  revert(scene, copy);
+  await scene.start(primary);
+  await scene.until(() => scene.isLeased(primary));
+  assert.equal(await scene.answerTo(scene.askRead(primary, 0), 30_000), "fault: unavailable");
+  await scene.start(backup);
+  assert.equal(await scene.read(primary, 0), "new");
+});
+
+test("after a power cut of all bricks, only a reverted one is an older copy", async () => {
+  const scene = await ClusterScene.begin();
+  const copy = await outdatedCopy(scene, 2);
+  scene.ask(1, 9, "in flight");
+  await scene.run(1);
+  scene.crash(1, 3);
+  revert(scene, copy);
+  await scene.start(1, 2, 3);
+  await scene.until(() => setBackOf(scene, 2)?.isRefilled === true);
+  assert.deepEqual([setBackOf(scene, 1), setBackOf(scene, 3)], [undefined, undefined]);
+  assert.deepEqual(await scene.readEverywhere(0), new Set(["new 0"]));
+});
+
+test("the cluster state reveals an older copy when no brick remembers it", async () => {
+  const scene = await ClusterScene.begin();
+  const copy = copyDisk(scene.cluster, 3);
+  scene.crash(3);
+  await scene.start(3);
+  await scene.back(3);
+  scene.crash(1, 2);
+  for (const brick of [1, 2])
+    scene.cluster.world.machine(brick).disk.file("control/sightings.json")!.flipBit(400);
+  revert(scene, copy);
+  await scene.start(1, 2, 3);
+  await scene.until(() => setBackOf(scene, 3)?.isRefilled === true);
+});
+
+test("a brick that is resumed with its memory restarts as an older copy", async () => {
+  const scene = await ClusterScene.begin();
+  await scene.run(2000);
+  // Memory cannot be copied here. So brick 1 tells of a report that brick 3 has not made yet.
+  const seen = { ...scene.node(1).guard.saved.get(3)!, beat: 1_000_000 };
+  scene.node(1).guard.send(3, inquiryMessage(encodeReport({ own: null, seen, seenAgoMs: 60_000 })));
+  await scene.until(() => setBackOf(scene, 3)?.isRefilled === true);
+});
+
+test("a clone is refused and named, and the original goes on", async () => {
+  const scene = await ClusterScene.begin();
+  await scene.run(2000);
+  const before = scene.state.bricks[2]!;
+  const refusal = await scene.cluster.world.complete(
+    startClone(scene.cluster, copyDisk(scene.cluster, 2)),
+  );
+  assert.match(refusal ?? "", /^brick 2 is running at 10.0.0.2:3270, and this folder is a copy/);
+  await scene.run(5000);
+  assert.deepEqual(await problems(scene), ["clone_refused brick 2"]);
+  assert.deepEqual(scene.state.bricks[2], before);
+});
+
+test("another address takes a brick's number only after its lease has ended", async () => {
+  const scene = await ClusterScene.begin();
+  const brick = scene.otherThan(scene.raftLeader);
+  const { absences } = scene.state.bricks[brick]!;
+  // Its peers have just restarted, so none of them has seen it alive.
+  scene.crash(1, 2, 3);
+  await scene.start(...scene.cluster.bricks.filter((other) => other !== brick));
+  scene.cluster.moveAway();
+  await scene.start(brick);
+  await scene.until(() => scene.isLeased(brick));
+  assert.equal(scene.state.bricks[brick]!.absences, absences + 1);
+});
+
+test("a brick at rest does not count progress on its disk", async () => {
+  const scene = await ClusterScene.begin();
+  await scene.run(20_000);
+  const progress = () => scene.node(2).store.superblock.lineage.progress;
+  const before = progress();
+  await scene.run(20_000);
+  assert.ok(progress() - before < 10, `${progress() - before} steps in 20 s`);
+});
