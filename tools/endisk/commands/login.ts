@@ -36,7 +36,7 @@ function linkText({ links, minutes, fingerprint }: LoginLinks): string {
   if (fingerprint !== undefined) {
     lines.push(
       "",
-      "Your browser will warn of the certificate, because END made it itself. Go on if it shows",
+      "Your browser will warn of the certificate, because no authority signed it. Go on if it shows",
       `this SHA-256 fingerprint: ${fingerprint}`,
       "`endisk certificate set` uses one that browsers know.",
     );
