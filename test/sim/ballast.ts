@@ -75,6 +75,11 @@ export class Ballast {
     }
   }
 
+  async untilIdle(run: BlockRun): Promise<void> {
+    const cluster = this.#cluster;
+    while (blocksOf(run).some((block) => this.#busy.has(block))) await pause({ cluster }, retryMs);
+  }
+
   write(run: BlockRun): Promise<Outcome> {
     const version = this.#versionNext++;
     const data = [Buffer.concat(blocksOf(run).map((block) => bytesOf(block, version)))];

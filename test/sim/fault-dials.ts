@@ -53,7 +53,7 @@ export interface MoreDials {
   readonly calmChance: number;
 }
 
-export const dialGroups = ["network", "clock", "disk", "damage", "turnover"] as const;
+export const dialGroups = ["network", "clock", "disk", "damage", "turnover", "space"] as const;
 export type DialGroup = (typeof dialGroups)[number];
 
 export function drawCrashDials(prng: Prng, bricks: number): CrashDials {

@@ -2,7 +2,7 @@ import { chunkKey } from "../../brick/chunk/key.ts";
 import { isReachable, shardOf } from "../../brick/cluster/cluster-state.ts";
 import { Prng } from "../../brick/host/prng.ts";
 import { isComplete } from "../../brick/map/replica/replica.ts";
-import { type BrickNumber, KiB, MiB, sectorBytes, sectorsPerGrain } from "../../brick/sizes.ts";
+import { type BrickNumber, MiB, sectorBytes, sectorsPerGrain } from "../../brick/sizes.ts";
 import { Client, type ClientCounts } from "./client.ts";
 import { Convergence, type ConvergenceCounts } from "./convergence.ts";
 import { Copier, type CopyArea } from "./copier.ts";
@@ -21,10 +21,19 @@ import {
 import { type FaultCounts, Misfortune } from "./fault-plan.ts";
 import { type GcReport, GcWatch } from "./gc-watch.ts";
 import { Histories } from "./histories.ts";
+import { fullBrickBytes, isFullRun, Occupancy, type OccupancyCounts } from "./occupancy.ts";
 import { OlderCopies } from "./older-copies.ts";
 import type { PartitionKind } from "./partitions.ts";
 import { ReservationContest, type ReservationContestCounts } from "./reservation-contest.ts";
 import { Resets } from "./resets.ts";
+import {
+  defragOptions,
+  homeOf,
+  isCutting,
+  isDefragging,
+  isEncrypted,
+  isNarrow,
+} from "./run-traits.ts";
 import { keepDoing, patienceMs, type Scene } from "./scene.ts";
 import { SimCluster, volumeName } from "./sim-cluster.ts";
 import { type ChainCounts, SnapshotChain } from "./snapshot-chain.ts";
@@ -64,7 +73,11 @@ export interface SimulationReport {
   readonly failovers: number;
   /** null: nobody took snapshots. */
   readonly snapshots: ChainCounts | null;
-  readonly faults: FaultCounts & DiskCounts & TurnoverCounts & OlderCopies["counts"];
+  readonly faults: FaultCounts &
+    DiskCounts &
+    TurnoverCounts &
+    OlderCopies["counts"] &
+    OccupancyCounts;
   readonly partitions: Readonly<Record<PartitionKind, number>>;
   readonly partitionShapes: ReadonlySet<string>;
   readonly convergence: ConvergenceCounts;
@@ -117,54 +130,8 @@ export async function simulate(
   return run.report(await run.go());
 }
 
-/** Share of encrypted runs. Drawn apart, so that old seeds keep their meaning. */
-const encryptedShare = 0.25;
-
-function isEncrypted(seed: number): boolean {
-  return new Prng(seed + 0.125 * 2 ** 32).chance(encryptedShare);
-}
-
 /** Pause before a failed read at the end is repeated. */
 const retryMs = 500;
-
-/** Share of runs that defragment grains eagerly, drawn apart as well. */
-const defraggingShare = 0.5;
-const defragOptions = {
-  chunksMin: 2,
-  wasteSectorsMin: 8,
-  idleMs: 0,
-  walkEveryMs: 300,
-  // A few grains a second, so that other work gets its turn.
-  bytesPerSecond: 256 * KiB,
-  busyBytesPerSecond: 256 * KiB,
-};
-
-function isDefragging(seed: number): boolean {
-  return new Prng(seed + 0.375 * 2 ** 32).chance(defraggingShare);
-}
-
-/** Share of runs with a volume on two of the eight shards, drawn apart as well. */
-const narrowShare = 0.6;
-
-function isNarrow(seed: number): boolean {
-  return new Prng(seed + 0.625 * 2 ** 32).chance(narrowShare);
-}
-
-/** Share of runs in which snapshots are taken, drawn apart as well. */
-const snapshotShare = 0.5;
-
-function isCutting(seed: number): boolean {
-  return new Prng(seed + 0.875 * 2 ** 32).chance(snapshotShare);
-}
-
-/** Share of runs in which a brick is the volume's home, drawn apart as well. */
-const homeShare = 0.5;
-
-/** null: the volume has no home. */
-function homeOf({ seed, bricks }: SimulationOptions): BrickNumber | null {
-  const prng = new Prng(seed + 0.8125 * 2 ** 32);
-  return prng.chance(homeShare) ? prng.between(1, bricks) : null;
-}
 
 class Run {
   readonly #options: SimulationOptions;
@@ -185,6 +152,7 @@ class Run {
   readonly #turnover: Turnover;
   readonly #disks: DiskTrouble;
   readonly #olderCopies: OlderCopies;
+  readonly #occupancy: Occupancy;
   readonly #morePrng: Prng;
   readonly #sceneFaults: ClientCounts["faults"] = {};
   readonly #gc: GcWatch | null;
@@ -205,6 +173,7 @@ class Run {
       volumeBytes,
       copies,
       encrypt: isEncrypted(seed),
+      ...(isFullRun(seed, options.dials) && { capacityBytes: fullBrickBytes }),
       ...(isDefragging(seed) && { defragOptions }),
       ...(options.gcEveryMs !== undefined && { gcEveryMs: options.gcEveryMs }),
     });
@@ -243,6 +212,7 @@ class Run {
     this.#chain = isCutting(seed)
       ? new SnapshotChain(scene, cutNames, chainFirstSector, volumeBytes, Number.POSITIVE_INFINITY)
       : null;
+    this.#occupancy = new Occupancy(scene, () => this.#counts().faults.no_space ?? 0);
     const atlas = new FaultAtlas(this.#cluster);
     this.#turnover = new Turnover(scene, this.#dials, atlas, volumeName);
     this.#olderCopies = new OlderCopies(scene, this.#dials, atlas);
@@ -275,6 +245,7 @@ class Run {
       if (home !== null) {
         await this.#cluster.submit({ type: "setHome", name: volumeName, brick: home });
       }
+      await this.#occupancy.prepare();
       this.#startScene();
       for (let at = 0; at < this.#options.clients; at += 1) this.#startClient();
       this.#gc?.begin();
@@ -299,7 +270,9 @@ class Run {
         this.#turnover.check() ??
         this.#checkReplicas() ??
         this.#checkCopied() ??
-        this.#checkHistories();
+        this.#checkHistories() ??
+        (await this.#occupancy.check()) ??
+        this.#violation;
       if (found !== null || this.#gc === null) return found;
       await this.#gc.end();
       return this.#violation;
@@ -309,8 +282,7 @@ class Run {
     }
   }
 
-  report(violation: string | null): SimulationReport {
-    const { world, nodes } = this.#cluster;
+  #counts(): ClientCounts {
     const counts: ClientCounts = { reads: 0, writes: 0, unmaps: 0, faults: {} };
     for (const [code, count] of Object.entries(this.#sceneFaults)) {
       counts.faults[code as keyof ClientCounts["faults"]] = count;
@@ -324,6 +296,11 @@ class Run {
         counts.faults[name] = (counts.faults[name] ?? 0) + count;
       }
     }
+    return counts;
+  }
+
+  report(violation: string | null): SimulationReport {
+    const { world, nodes } = this.#cluster;
     let settleBytes = 0;
     let transferBytes = 0;
     let defraggedGrains = 0;
@@ -336,7 +313,7 @@ class Run {
       hash: world.traceHash,
       violation,
       simulatedMs: world.clock.nowMs,
-      counts,
+      counts: this.#counts(),
       counters: this.#counters.counts,
       contest: this.#contest.counts,
       copies: this.#copier.copies,
@@ -348,6 +325,7 @@ class Run {
         ...this.#disks.counts,
         ...this.#turnover.counts,
         ...this.#olderCopies.counts,
+        ...this.#occupancy.counts,
       },
       partitions: this.#misfortune.partitions.counts,
       partitionShapes: this.#misfortune.partitions.shapes,
@@ -401,6 +379,7 @@ class Run {
       ...this.#turnover.run(this.#morePrng.fork()),
       ...this.#disks.run(this.#morePrng.fork()),
       this.#olderCopies.run(this.#morePrng.fork()),
+      ...this.#occupancy.run(this.#options.hours * 3_600_000),
     ];
     for (const trouble of running) {
       this.#active += 1;
@@ -581,7 +560,9 @@ class Run {
   /** Checks that a brick's absence causes no copying. */
   #checkCopied(): string | null {
     const { copiedBytes, everShort } = this.#cluster;
-    const { lost, drained } = this.#turnover.counts;
+    const { lost, drained, joined } = this.#turnover.counts;
+    // Full bricks give chunks to a new one at once.
+    if (joined > 0 && this.#occupancy.counts.full > 0) return null;
     if (lost + drained + this.#olderCopies.counts.setBacks + damageCount(this.#disks.counts) > 0)
       return null;
     // Writes made while too few bricks were up are rightly copied later.

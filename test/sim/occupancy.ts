@@ -1,0 +1,218 @@
+import type { ClusterState } from "../../brick/cluster/cluster-state.ts";
+import { isOutOfSpace, leavingForRoom } from "../../brick/cluster/full-bricks.ts";
+import { isLasting } from "../../brick/cluster/placement.ts";
+import { Prng } from "../../brick/host/prng.ts";
+import { isComplete } from "../../brick/map/replica/replica.ts";
+import { hasChunk } from "../../brick/map/table/grain.ts";
+import { MiB, sectorBytes } from "../../brick/sizes.ts";
+import { Ballast, blockBytes } from "./ballast.ts";
+import type { DialGroup } from "./fault-dials.ts";
+import { keepDoing, pause, rest, type Scene } from "./scene.ts";
+
+/**
+ * Real clusters are full and old. So in many runs a volume of ballast fills the bricks to 70 to
+ * 80 %, and is overwritten all the time. In every run, a write must not be refused for space while
+ * the data that can be read take less than 80 % (docs/space.md).
+ */
+
+/** Share of runs on full bricks. Drawn apart, so that old seeds keep their other traits. */
+const fullRunShare = 0.4;
+/** Small enough to fill quickly. The reserve of such a brick is 13 %. */
+export const fullBrickBytes = 96 * MiB;
+const refusalShareMin = 0.8;
+const lookEveryMs = 500;
+/** A refusal may be decided by an old cluster state, and its answer may be late. */
+const refusalLateMs = 30_000;
+/** The operator trims a cluster that has been above 80 % for this long. */
+const trimAfterMs = 15_000;
+const ballastName = "ballast";
+const ballastBytes = 1024 * MiB;
+const hostCount = 4;
+const hostPauseMsMax = 200;
+const overwriteBlocksMax = 12;
+const trimBlocks = 1000;
+const limitMs = 3_600_000;
+
+export function isFullRun(seed: number, dials: readonly DialGroup[]): boolean {
+  return dials.includes("space") && new Prng(seed + 0.6875 * 2 ** 32).chance(fullRunShare);
+}
+
+export interface OccupancyCounts {
+  /** Runs on full bricks: 0 or 1. */
+  full: number;
+  overfilled: number;
+  trimmed: number;
+}
+
+export class Occupancy {
+  readonly counts: OccupancyCounts = { full: 0, overfilled: 0, trimmed: 0 };
+  readonly #scene: Scene;
+  /** How many commands of the other initiators were refused for space. */
+  readonly #refusals: () => number;
+  readonly #ballast: Ballast;
+  readonly #prng: Prng;
+  /** So many blocks at the ballast's beginning have data. */
+  #filledCount = 0;
+  #usualShare = 0;
+  /** The bytes that each shard's records name, as last seen. */
+  readonly #namedBytes = new Map<number, number>();
+  #mayRefuseUntilMs = 0;
+  #refusalsSeen = 0;
+
+  constructor(scene: Scene, refusals: () => number) {
+    this.#scene = scene;
+    this.#refusals = refusals;
+    this.#ballast = new Ballast(scene.cluster, ballastName, ballastBytes);
+    this.#prng = new Prng(scene.cluster.options.seed + 0.5625 * 2 ** 32);
+  }
+
+  /** Fills the bricks if they are small, and overwrites a part, before any fault. */
+  async prepare(): Promise<void> {
+    const { cluster } = this.#scene;
+    this.#watch();
+    if (cluster.options.capacityBytes !== fullBrickBytes) return;
+    this.counts.full = 1;
+    await cluster.addVolume(ballastName, "ba".repeat(16), cluster.options.encrypt);
+    const size = { name: ballastName, sizeBytes: ballastBytes, shrink: false };
+    await cluster.submit({ type: "resizeVolume", ...size });
+    await cluster.world.runFor(1000);
+    // The other initiators' data come on top.
+    this.#usualShare = 0.68 + 0.07 * this.#prng.unit();
+    await cluster.world.complete(this.#fillTo(this.#usualShare), limitMs);
+    const age = async () => {
+      for (let left = this.#filledCount / 400; left > 0; left -= 1) await this.#overwrite();
+    };
+    await cluster.world.complete(Promise.all(Array.from({ length: hostCount }, age)), limitMs);
+  }
+
+  /** The promises settle once the faults have ended and the data fit. */
+  run(runMs: number): Promise<void>[] {
+    if (this.counts.full === 0) return [];
+    const host = () =>
+      keepDoing(this.#scene, this.#prng.fork(), hostPauseMsMax, () => this.#overwrite());
+    return [...Array.from({ length: hostCount }, host), this.#operate(runMs)];
+  }
+
+  /** On a whole cluster: it fills up to the brim, can be trimmed, and takes new data again. */
+  async check(): Promise<string | null> {
+    if (this.counts.full === 0) return null;
+    const steps = async () => {
+      await this.#fillTo(1);
+      this.#look();
+      await this.#trimTo(this.#usualShare - 0.05);
+      const isFilled = await this.#fillTo(this.#usualShare);
+      return isFilled ? this.#ballast.check() : "a trimmed cluster takes no new data";
+    };
+    return this.#scene.cluster.world.complete(steps(), limitMs);
+  }
+
+  async #overwrite(): Promise<void> {
+    const run = this.#ballast.chooseRun(this.#prng, this.#filledCount, overwriteBlocksMax);
+    await this.#ballast.write(run);
+  }
+
+  /** Sometimes writes more than fits. Trims when that, or the loss of a brick, leaves no space. */
+  async #operate(runMs: number): Promise<void> {
+    const scene = this.#scene;
+    let overfillMs = this.#nowMs + 2 * runMs * this.#prng.unit();
+    while (scene.working()) {
+      await pause(scene, lookEveryMs);
+      if (this.#nowMs >= overfillMs) {
+        overfillMs = Number.POSITIVE_INFINITY;
+        this.counts.overfilled += 1;
+        await this.#fillTo(1, () => scene.working());
+      }
+      if (this.#filledCount <= this.#blocksFor(refusalShareMin)) continue;
+      await rest(scene, trimAfterMs);
+      await this.#trimTo(this.#usualShare);
+    }
+    // A loss or a drain may still be under way.
+    await pause(scene, trimAfterMs);
+    await this.#trimTo(this.#usualShare);
+  }
+
+  /** false: a write was refused. */
+  async #fillTo(share: number, goesOn = () => true): Promise<boolean> {
+    const end = this.#blocksFor(share);
+    while (this.#filledCount < end && goesOn()) {
+      const run = { first: this.#filledCount, count: Math.min(256, end - this.#filledCount) };
+      const outcome = await this.#ballast.write(run);
+      if (outcome === "no_space") return false;
+      if (outcome === "good") this.#filledCount += run.count;
+      else await pause(this.#scene, lookEveryMs);
+    }
+    return true;
+  }
+
+  async #trimTo(share: number): Promise<void> {
+    const end = this.#blocksFor(share);
+    if (end < this.#filledCount) this.counts.trimmed += 1;
+    while (this.#filledCount > end) {
+      const count = Math.min(trimBlocks, this.#filledCount - end);
+      this.#filledCount -= count;
+      const run = { first: this.#filledCount, count };
+      await this.#ballast.untilIdle(run);
+      const outcome = await this.#ballast.insist(() => this.#ballast.unmap(run));
+      if (outcome !== "good") this.#scene.violation(`a trim has ended with ${outcome}`);
+    }
+  }
+
+  /** The ballast that takes this share of the bricks that stay. */
+  #blocksFor(share: number): number {
+    const { bricks, options } = this.#scene.cluster;
+    const state = this.#scene.cluster.anyNode()?.control.state();
+    const staying = bricks.filter((number) => state?.bricks[number]?.status !== "draining");
+    return Math.floor((share * staying.length * fullBrickBytes) / options.copies / blockBytes);
+  }
+
+  #watch(): void {
+    this.#look();
+    this.#scene.cluster.world.after(lookEveryMs, () => this.#watch());
+  }
+
+  #look(): void {
+    const state = this.#scene.cluster.anyNode()?.control.state();
+    if (state === undefined) return;
+    const share = this.#readableShare(state);
+    if (share >= refusalShareMin) this.#mayRefuseUntilMs = this.#nowMs + refusalLateMs;
+    const refusals = this.#refusals() + (this.#ballast.outcomes.get("no_space") ?? 0);
+    if (refusals > this.#refusalsSeen && this.#nowMs > this.#mayRefuseUntilMs) {
+      const bricks = JSON.stringify(Object.values(state.bricks).map(spaceOf));
+      this.#scene.violation(`no space at ${(100 * share).toFixed(1)} %: ${bricks}`);
+    }
+    this.#refusalsSeen = refusals;
+  }
+
+  /**
+   * The share that readable data take of the bricks that can be written; 0 while none is full. One
+   * full file system takes only its own brick's capacity away.
+   */
+  #readableShare(state: ClusterState): number {
+    const bricks = Object.values(state.bricks).filter(isLasting);
+    if (!bricks.some(({ full }) => full)) return 0;
+    if (bricks.some(isOutOfSpace) && leavingForRoom(state).size === 0) return 1;
+    const { nodes, options } = this.#scene.cluster;
+    const counted = new Set<number>();
+    for (const replica of [...nodes.values()].flatMap(({ map }) => [...map.replicas()])) {
+      const { shard, table, facts, view } = replica;
+      if (view === null || !isComplete(replica) || counted.has(shard)) continue;
+      counted.add(shard);
+      const { entries } = table.scan("base", shard, facts.incarnation, null, 100_000);
+      const extents = entries.flatMap(({ value }) => value.extents.filter(hasChunk));
+      const sectors = extents.reduce((sum, { sectorCount }) => sum + sectorCount, 0);
+      this.#namedBytes.set(shard, sectors * sectorBytes);
+    }
+    const namedBytes = [...this.#namedBytes.values()].reduce((sum, bytes) => sum + bytes, 0);
+    const writable = bricks.filter((brick) => !isOutOfSpace(brick));
+    const capacityBytes = writable.reduce((sum, brick) => sum + brick.capacityBytes, 0);
+    return (Math.min(options.copies, writable.length) * namedBytes) / capacityBytes;
+  }
+
+  get #nowMs(): number {
+    return this.#scene.cluster.world.clock.nowMs;
+  }
+}
+
+function spaceOf({ number, status, usedBytes, full, pressure }: ClusterState["bricks"][string]) {
+  return { number, status, usedBytes, full, ...pressure };
+}
