@@ -3,7 +3,7 @@ import type { BrickNumber } from "../sizes.ts";
 import { type BrickRecord, brickOf, type ClusterState, usedShareOf } from "./cluster-state.ts";
 import { distinctDomainsFirst, failureDomain, spreadOverDomains } from "./failure-domain.ts";
 import { fillWeights } from "./fill-weights.ts";
-import { freeBytesOf } from "./space-pressure.ts";
+import { freeBytesOf, writableBytesOf } from "./space-pressure.ts";
 
 /**
  * A brick is crowded when its used share is above `least`, and above the cluster's by `above`.
@@ -119,7 +119,7 @@ export function writePlacement(
     placementOf(state, {
       copies,
       eligible: (brick) => takesNew(brick) || (isDraining(brick) && canTake(brick)),
-      roomOf: freeBytesOf,
+      roomOf: writableBytesOf,
       comesLast: isDraining,
       first,
     }),
@@ -151,28 +151,28 @@ export function reservePlacement(state: ClusterState, copies: number): Placement
     placementOf(state, {
       copies,
       eligible: ({ status, reachable, spare }) => status === "up" && reachable && !spare,
-      roomOf: freeBytesOf,
+      roomOf: writableBytesOf,
       comesLast: ({ full }) => full,
     }),
   );
 }
 
 /**
- * The order for a chunk that replaces data on `holders`. After the `pinned` bricks come those with
- * space, so that full ones get some back, and of equal ones the holders.
+ * The bricks for data that replace a chunk, the best first. After the `homes` come those with
+ * space, so that full ones get some back. Among full ones the chunk's holders come first.
  */
 export function replacingOrder(
   state: ClusterState,
-  order: readonly BrickNumber[],
-  holders: readonly BrickNumber[],
-  pinned: readonly BrickNumber[],
+  copies: number,
+  { key, holders }: { readonly key: Buffer; readonly holders: readonly BrickNumber[] },
+  homes: readonly BrickNumber[] = [],
 ): BrickNumber[] {
   const rankOf = (brick: BrickNumber) =>
-    (brickOf(state, brick)!.full ? 2 : 0) + (holders.includes(brick) ? 0 : 1);
-  const first = order.filter((brick) => pinned.includes(brick));
-  const others = order.filter((brick) => !pinned.includes(brick));
+    brickOf(state, brick)!.full ? (holders.includes(brick) ? 1 : 2) : 0;
+  const all = reservePlacement(state, copies).order(key);
+  const others = all.filter((brick) => !homes.includes(brick));
   others.sort((a, b) => rankOf(a) - rankOf(b));
-  return [...first, ...spreadOverDomains(state, first, others)];
+  return [...homes, ...spreadOverDomains(state, homes, others)];
 }
 
 /** Where chunks belong in the long run: by capacity alone, however full the bricks are. */

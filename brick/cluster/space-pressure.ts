@@ -68,6 +68,18 @@ export function freeBytesOf({ full, capacityBytes, usedBytes, pressure }: BrickR
   return full ? 0 : Math.max(0, capacityBytes - (pressure?.reserveBytes ?? 0) - usedBytes);
 }
 
+/** While a brick is short of space, its garbage counts for this much in placing writes. */
+const garbageWeight = 1 / 16;
+
+/** The same for placing writes. The fullest brick slows all, so there garbage hardly counts. */
+export function writableBytesOf(brick: BrickRecord): number {
+  const { short, reserveBytes, storedBytes } = brick.pressure ?? noPressure;
+  const freeBytes = freeBytesOf(brick);
+  if (!short) return freeBytes;
+  const unusedBytes = Math.min(freeBytes, brick.capacityBytes - reserveBytes - storedBytes);
+  return Math.ceil(Math.max(unusedBytes, garbageWeight * freeBytes));
+}
+
 /**
  * The share of the brick's capacity that is neither reserved nor held by chunks that the map names.
  * `releasedShare` is that of `garbageShares`. Negative if hidden bytes reach into the reserve.

@@ -14,6 +14,7 @@ import { restoreMutants } from "./restore-mutants.ts";
 import { ruleMutants } from "./rule-mutants.ts";
 import { shardPlaceMutants } from "./shard-place-mutants.ts";
 import { snapshotMutants } from "./snapshot-mutants.ts";
+import { spaceMutants } from "./space-mutants.ts";
 import { statusMutants } from "./status-mutants.ts";
 import { storeMutants } from "./store-mutants.ts";
 import { verbMutants } from "./verb-mutants.ts";
@@ -54,6 +55,7 @@ export const mutants: readonly Mutant[] = [
   ...cutMutants,
   ...archiveMutants,
   ...storeMutants,
+  ...spaceMutants,
   ...statusMutants,
   ...backupMutants,
   {

@@ -13,6 +13,7 @@ import {
   memoryIdentity,
 } from "../../tools/endisk/archive/testing/memory-worker.ts";
 import { NodeBackend } from "../../tools/endisk/brick/admin-backend.ts";
+import { Ballast } from "./ballast.ts";
 import { SimCluster, volumeName } from "./sim-cluster.ts";
 
 /** Archives of simulated clusters, in repositories that are kept in memory. */
@@ -28,7 +29,7 @@ class ArchiveCluster extends SimCluster {
   stepMsMax = 20;
   readonly #prng: Prng;
 
-  constructor(seed: number, encrypt = false) {
+  constructor(seed: number, encrypt = false, more: { capacityBytes?: number } = {}) {
     const repositories = new MemoryRepositories();
     const prng = new Prng(seed);
     const pause = () =>
@@ -36,7 +37,7 @@ class ArchiveCluster extends SimCluster {
         this.world.after(this.stepMsMax * prng.unit(), resolve);
       });
     const sizes = { seed, bricks: 3, shardCount: 8, volumeBytes: 128 * MiB, copies: 2, encrypt };
-    super({ ...sizes, archiveWorker: () => new MemoryWorker(repositories, pause) });
+    super({ ...sizes, ...more, archiveWorker: () => new MemoryWorker(repositories, pause) });
     this.repositories = repositories;
     this.#prng = prng;
   }
@@ -152,6 +153,24 @@ test("the next archive reads only what was written since", async () => {
   assert.equal(cluster.repositories.runs, 2);
   const bytes = [...cluster.archives[1]!.content.values()].map((grain) => grain[0]);
   assert.deepEqual(bytes, [1, 1, 1, 2]);
+});
+
+test("the snapshot of a finished archive gives way to hosts, and the next one is whole", async () => {
+  const cluster = new ArchiveCluster(2, false, { capacityBytes: 64 * MiB });
+  const { world } = cluster;
+  await cluster.create();
+  await cluster.addRepository();
+  const volume = new Ballast(cluster, volumeName, 48 * MiB);
+  for (const count of [1, 2]) {
+    const all = { first: 0, count: volume.blockCount };
+    assert.equal(await world.complete(volume.fill(all), hour), volume.blockCount);
+    await cluster.ask(({ archives }) => archives.archiveCreate([volumeName], "offsite"));
+    await world.runUntil(() => cluster.archives.length === count, hour);
+    await world.runFor(5 * second);
+  }
+  const [first, next] = cluster.archives.map(({ content }) => content);
+  assert.equal(next!.size, (48 * MiB) / grainBytes);
+  assert.ok([...next!].every(([grain, bytes]) => !bytes.equals(first!.get(grain)!)));
 });
 
 for (const seed of [3, 4, 5]) {

@@ -1,6 +1,7 @@
 import { chunkKey, type PutPurpose } from "../../chunk/key.ts";
 import { Branches } from "../../cluster/branches.ts";
 import type { ClusterState } from "../../cluster/cluster-state.ts";
+import { replacingOrder } from "../../cluster/placement.ts";
 import type { Host } from "../../host/host.ts";
 import { pauseFor } from "../../host/pause.ts";
 import type { MapService } from "../../map/map-service-io.ts";
@@ -84,7 +85,7 @@ export class GrainRewriter {
   readonly #writer: ChunkWriter;
   readonly #branches = new Branches();
 
-  /** Chunks for `upkeep` may use the reserve, and go to the bricks that have the old ones. */
+  /** Chunks for `upkeep` may use the reserve. */
   constructor(deps: RewriterDeps, purpose: "new" | "upkeep") {
     const { host, calls, self, state } = deps;
     this.#deps = deps;
@@ -201,11 +202,13 @@ export class GrainRewriter {
     let leftCount = chunks.length;
     const { promise, resolve } = Promise.withResolvers<boolean>();
     const timer = this.#deps.host.clock.after(storeTimeoutMs, () => resolve(false));
+    const orderFor = (source: Source) => replacingOrder(this.#deps.state(), copies, source, homes);
     const handles = chunks.map((chunk, at) => {
       const content = contents[at]!;
       const key = chunkKey(content);
       const origin = { branch, grain, firstSector: chunk.firstSector, sequence: 0 };
-      const holders = purpose === "upkeep" ? chunk.parts[0]!.source.holders : [];
+      // The pieces of one chunk stay together.
+      const preferred = purpose === "upkeep" ? orderFor(chunk.parts[0]!.source) : homes;
       const bytes = { data: [content], lengthBytes: content.length, memory };
       const done = (outcome: StoreOutcome) => {
         if (!outcome.ok || homes.some((home) => !outcome.holders.includes(home))) resolve(false);
@@ -213,8 +216,7 @@ export class GrainRewriter {
         leftCount -= 1;
         if (leftCount === 0) resolve(true);
       };
-      const place = { purpose, holders, pinned: homes };
-      return this.#writer.store({ key, origin, ...bytes, ...place }, () => wanted, done);
+      return this.#writer.store({ key, origin, ...bytes, purpose, preferred }, () => wanted, done);
     });
     const areStored = await promise;
     timer.cancel();

@@ -16,7 +16,6 @@ import { openHome } from "../../cluster/homes.ts";
 import {
   localCopyPlacement,
   type Placement,
-  replacingOrder,
   reservePlacement,
   writePlacement,
 } from "../../cluster/placement.ts";
@@ -73,10 +72,8 @@ export interface ChunkToStore {
   readonly memory: LentMemory | null;
   /** Absent: it is new data. */
   readonly purpose?: PutPurpose;
-  /** The bricks that have the data which it replaces: they get that space back. */
-  readonly holders?: readonly BrickNumber[];
-  /** With `holders`: bricks that are asked before all others, even if full. */
-  readonly pinned?: readonly BrickNumber[];
+  /** Bricks to ask before those that its key would choose, the best first. */
+  readonly preferred?: readonly BrickNumber[];
 }
 
 /** A chunk that is being stored. */
@@ -88,8 +85,7 @@ class Storing {
   /** Backs `data`; each message that carries them holds it. */
   readonly memory: LentMemory | null;
   readonly purpose: PutPurpose;
-  readonly holders: readonly BrickNumber[] | undefined;
-  readonly pinned: readonly BrickNumber[];
+  readonly preferred: readonly BrickNumber[] | undefined;
   readonly gcEpoch: number;
   readonly volume: () => Copies;
   /** This brick should take a copy, wherever the key belongs. */
@@ -103,7 +99,7 @@ class Storing {
   activeAt = -1;
 
   constructor(
-    { key, origin, data, lengthBytes, memory, purpose = "new", holders, pinned = [] }: ChunkToStore,
+    { key, origin, data, lengthBytes, memory, purpose = "new", preferred }: ChunkToStore,
     { gcEpoch, withLocalCopy }: { gcEpoch: number; withLocalCopy: boolean },
     volume: () => Copies,
     done: (outcome: StoreOutcome) => void,
@@ -114,8 +110,7 @@ class Storing {
     this.lengthBytes = lengthBytes;
     this.memory = memory;
     this.purpose = purpose;
-    this.holders = holders;
-    this.pinned = pinned;
+    this.preferred = preferred;
     this.gcEpoch = gcEpoch;
     this.volume = volume;
     this.withLocalCopy = withLocalCopy;
@@ -273,8 +268,8 @@ export class ChunkWriter {
   /** The bricks that may take the chunk, the best first. */
   #orderOf(storing: Storing): readonly BrickNumber[] {
     const order = this.#placementOf(storing).order(storing.key);
-    const { holders, pinned } = storing;
-    return holders ? replacingOrder(this.#context.state(), order, holders, pinned) : order;
+    const preferred = storing.preferred?.filter((brick) => order.includes(brick));
+    return preferred === undefined ? order : [...new Set([...preferred, ...order])];
   }
 
   #nextBrick(storing: Storing): BrickNumber | null {

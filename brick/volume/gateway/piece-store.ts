@@ -1,7 +1,7 @@
 import { isSpaceExhausted } from "../../cluster/full-bricks.ts";
+import { replacingOrder } from "../../cluster/placement.ts";
 import type { TimerHandle } from "../../host/host.ts";
 import { type Extent, hasChunk } from "../../map/table/grain.ts";
-import type { BrickNumber } from "../../sizes.ts";
 import type { ChunkToStore, StoreHandle, StoreOutcome } from "../chunks/chunk-writer.ts";
 import type { Piece } from "../piece.ts";
 import type { AttachedVolume } from "./attached-volume.ts";
@@ -67,9 +67,11 @@ export class PieceStore implements StoreHandle {
     const wanted = () => !this.#isAbandoned;
     const lookup = new Lookup(grain, 1, wanted, (reply) => {
       if (this.#isAbandoned) return;
-      const holders = holdersOfReplaced(this.#piece, reply?.grains.get(grain) ?? []);
-      if (holders === null) this.#wait();
-      else this.#store({ ...this.#chunk, purpose: "overwrite", holders }, () => this.#wait());
+      const replaced = replacedBy(this.#piece, reply?.grains.get(grain) ?? []);
+      if (replaced === null) return this.#wait();
+      const attached = this.#attached;
+      const preferred = replacingOrder(attached.state(), attached.record.copies, replaced);
+      this.#store({ ...this.#chunk, purpose: "overwrite", preferred }, () => this.#wait());
     });
     this.#attached.linkOf(grain).lookup(lookup);
   }
@@ -83,15 +85,15 @@ export class PieceStore implements StoreHandle {
   }
 }
 
-/** The bricks that have the data which the piece replaces; null: some sectors have none. */
-function holdersOfReplaced(
+/** The first of the extents that the piece replaces; null: some of its sectors have no data. */
+function replacedBy(
   { firstSector, sectorCount }: Piece,
   extents: readonly Extent[],
-): readonly BrickNumber[] | null {
+): Extent | null {
   const overlapOf = (extent: Extent) =>
     Math.min(firstSector + sectorCount, extent.firstSector + extent.sectorCount) -
     Math.max(firstSector, extent.firstSector);
   const replaced = extents.filter((extent) => hasChunk(extent) && overlapOf(extent) > 0);
   const sectors = replaced.reduce((sum, extent) => sum + overlapOf(extent), 0);
-  return sectors === sectorCount ? replaced[0]!.holders : null;
+  return sectors === sectorCount ? replaced[0]! : null;
 }

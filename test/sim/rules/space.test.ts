@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { type BrickNumber, grainBytes, KiB } from "../../../brick/sizes.ts";
+import { type BrickNumber, grainBytes, KiB, MiB } from "../../../brick/sizes.ts";
+import { shortOfCopies } from "../copies.ts";
 import { ClusterScene } from "./testing/cluster-scene.ts";
 import { MapScene } from "./testing/map-scene.ts";
 
@@ -87,6 +88,28 @@ test("a brick keeps running on a full file system and takes data again once it c
   await scene.start(...scene.cluster.bricks);
   await scene.cluster.settled();
   await checkAll(scene, portal, texts);
+});
+
+test("a full file system stops no volume, although one wants a copy on every brick", async () => {
+  const scene = await ClusterScene.begin({ shardCount: 8 });
+  const { cluster } = scene;
+  const triple = { name: "triple", uuid: "33".repeat(16), sizeBytes: 64 * MiB, copies: 3 };
+  await cluster.submit({ type: "createVolume", ...triple, degradedWrites: true });
+  await cluster.settled();
+  const texts = Array.from({ length: 24 }, () => "");
+  const portal = cluster.bricks[0]!;
+  const victim = scene.otherThan(portal);
+  const makeRoom = fill(scene, victim);
+  assert.deepEqual(await writeFor(scene, portal, longMs, texts), []);
+  assert.ok(isFull(scene, victim));
+  for (const bytes of [smallBytes, grainBytes]) {
+    const written = cluster.volumeAt(portal, triple.name)!.write(bytes, [Buffer.alloc(bytes, 3)]);
+    assert.deepEqual(await cluster.world.complete(written), { ok: true });
+  }
+  makeRoom();
+  await scene.until(() => !isFull(scene, victim));
+  await scene.until(() => cluster.isWhole() && shortOfCopies(cluster) === null, 600_000);
+  await checkAll(scene, victim, texts);
 });
 
 test("when all file systems are full, writes are refused and reads continue", async () => {

@@ -1,0 +1,51 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { type SplitSight, SplitWalk } from "./split-walk.ts";
+
+const short: SplitSight = {
+  nowMs: 0,
+  slack: 0.1,
+  isShort: true,
+  marked: 5,
+  hiddenByHostsBytes: 0,
+  headroomBytes: 1600,
+};
+
+/** A walk that has ended, and has left so many hidden bytes. */
+function walked(foundBytes: number, sight = short): SplitWalk {
+  const walk = new SplitWalk();
+  walk.begin(sight);
+  if (foundBytes > 0) walk.noteFound(foundBytes);
+  walk.advance(null);
+  return walk;
+}
+
+test("what hosts hide counts at once, and a walk corrects the count", () => {
+  const walk = walked(100);
+  assert.equal(walk.hiddenBytes(40), 140);
+  walk.begin({ ...short, hiddenByHostsBytes: 40 });
+  walk.noteFound(90);
+  walk.noteFreed(30);
+  assert.equal(walk.hiddenBytes(45), 115);
+  walk.advance(null);
+  assert.equal(walk.hiddenBytes(45), 65);
+});
+
+test("while space is short, a walk is due after new marks, more hidden bytes or less slack", () => {
+  const walk = walked(100);
+  walk.noteChange();
+  const later = { ...short, nowMs: 1000 };
+  assert.equal(walk.isDue({ ...later, hiddenByHostsBytes: 99 }), false);
+  for (const news of [{ hiddenByHostsBytes: 100 }, { marked: 6 }, { slack: 0.08 }]) {
+    assert.ok(walk.isDue({ ...later, ...news }), JSON.stringify(news));
+  }
+});
+
+test("with plenty of space a changed shard is counted now and then, and one at rest never", () => {
+  const atEase = { ...short, slack: 0.5, isShort: false };
+  const walk = walked(0, atEase);
+  assert.equal(walk.isDue({ ...atEase, nowMs: 86_400_000, marked: 9 }), false);
+  walk.noteChange();
+  assert.equal(walk.isDue({ ...atEase, nowMs: 60_000 }), false);
+  assert.ok(walk.isDue({ ...atEase, nowMs: 600_000 }));
+});

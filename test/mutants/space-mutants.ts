@@ -1,0 +1,94 @@
+import { inFile, type Mutant } from "./mutant.ts";
+
+const nearlyFull = "a nearly full cluster is overwritten in small blocks, without a long wait";
+const trimmed =
+  "a full cluster is trimmed under a snapshot, which status names as holding the space";
+
+/** Each mutant refuses a write that fits, or closes a way out of a full cluster (docs/space.md). */
+export const spaceMutants: readonly Mutant[] = [
+  ...inFile("test/sim/overwrite.test.ts", [
+    {
+      name: "space: chunks are never split",
+      file: "brick/upkeep/rewrite/split-rule.ts",
+      text: "if (slack >= splitSlackMax) return false;",
+      instead: "if (slack >= -1) return false;",
+      scenario: nearlyFull,
+    },
+    {
+      name: "space: splits may not use the reserve",
+      file: "brick/store/space/space-gauge.ts",
+      text: "const endBytes = isUpkeep ? upkeepBytes : hostBytes + Math.min(releasedBytes, stepBytes / 2);",
+      instead: "const endBytes = Math.min(upkeepBytes, hostBytes);",
+      scenario: nearlyFull,
+    },
+    {
+      name: "space: hidden bytes count as used",
+      file: "brick/store/space/space-gauge.ts",
+      text: "this.storedBytes() - releasedBytes - hiddenBytes",
+      instead: "this.storedBytes() - releasedBytes",
+      scenario: "with plenty of space, hidden bytes are counted as reclaimable and left alone",
+    },
+    {
+      name: "space: what a rollback's volume has covered is kept",
+      file: "brick/upkeep/rewrite/rewrite-records.ts",
+      text: "entry.value.extents.filter(isCovered)",
+      instead: "entry.value.extents.filter(isCovered).slice(0, 0)",
+      scenario: "so is a volume that was rolled back, once its snapshots are deleted",
+    },
+    {
+      name: "space: shared chunks are split",
+      file: "brick/store/upkeep/chunk-stamps.ts",
+      text: "this.#shared.epochOf(chunk) !== null",
+      instead: "this.#shared.epochOf(chunk) === -1",
+      scenario: "chunks that a copy shares are not split: that would cost space",
+    },
+  ]),
+  ...inFile("test/sim/full-cluster.test.ts", [
+    {
+      name: "space: a deleted snapshot waits for the next garbage",
+      file: "brick/upkeep/gc/gc-io.ts",
+      text: "const release = this.#seen && releaseBetween(this.#seen, state);",
+      instead: "const release = this.#seen && releaseBetween(state, state);",
+      scenario: trimmed,
+    },
+    {
+      name: "space: an overwrite is refused like new data",
+      file: "brick/store/space/space-gauge.ts",
+      text: 'if (purpose === "new" ||',
+      instead: 'if (purpose !== "upkeep" ||',
+      scenario: "a full cluster takes overwrites and COMPARE AND WRITE",
+    },
+    {
+      name: "space: writes are refused while data move to a new brick",
+      file: "brick/cluster/full-bricks.ts",
+      text: "const isMoreComing = isBalancing ||",
+      instead: "const isMoreComing =",
+      scenario: "a full cluster takes new data once a brick is added",
+    },
+    {
+      name: "space: a brick that is down counts as full",
+      file: "brick/cluster/full-bricks.ts",
+      text: "return !brick.full || (isReachable(brick) &&",
+      instead: "return (!brick.full && isReachable(brick)) || (isReachable(brick) &&",
+      scenario: "data that would fit on a brick that is down wait for it, and are not refused",
+    },
+  ]),
+  ...inFile("test/sim/rules/space.test.ts", [
+    {
+      name: "space: a volume with three copies keeps a full file system in all views",
+      file: "brick/cluster/full-bricks.ts",
+      text: "(lasting.length > 2 ? 2 : 1)",
+      instead: "Math.max(...Object.values(state.volumes).map(({ copies }) => copies))",
+      scenario: "a full file system stops no volume, although one wants a copy on every brick",
+    },
+  ]),
+  ...inFile("test/sim/archives.test.ts", [
+    {
+      name: "space: the snapshot of a finished backup is kept in a full cluster",
+      file: "control/planning/archive-planner.ts",
+      text: "if (state.archived.length === 0 ||",
+      instead: "if (state.archived.length >= 0 ||",
+      scenario: "the snapshot of a finished archive gives way to hosts, and the next one is whole",
+    },
+  ]),
+];
