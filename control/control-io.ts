@@ -106,6 +106,7 @@ export class Control {
   readonly #options: ControlOptions;
   readonly timing: MembershipTiming;
   readonly #lease = noLease();
+  readonly #openedMs: number;
   readonly #proposals: Proposals;
   readonly #submitter: Submitter;
   readonly #recoveries: Recoveries;
@@ -140,6 +141,7 @@ export class Control {
   private constructor(options: ControlOptions) {
     const { host, calls, superblock, map } = options;
     this.#options = options;
+    this.#openedMs = host.clock.nowMs();
     this.#changes = new ChangeWaits(host.clock);
     this.#levels = options.levels ?? ownLevels;
     this.timing = { ...defaultTiming, ...options.timing };
@@ -248,6 +250,11 @@ export class Control {
 
   leaseValid(nowMs: number): boolean {
     return !this.#closed && isLeaseValid(this.#lease, nowMs);
+  }
+
+  /** For how long this brick has been without a lease; 0: it has one. */
+  unleasedMs(nowMs: number): number {
+    return Math.max(0, nowMs - Math.max(this.#lease.untilMs, this.#openedMs));
   }
 
   /** The addresses at which this brick reaches the others. */

@@ -3,6 +3,11 @@ import type { StageTimes } from "../metrics/stage-times.ts";
 /** What a command counts as: COMPARE AND WRITE, for instance, is a write. */
 export type CommandKind = "read" | "write" | "unmap" | "copy";
 
+/** A command that has waited for so long is stalled. */
+export const stalledAfterMs = 5000;
+/** It counts for a while longer, because the host's next try begins a new wait. */
+const stalledToldMs = 2 * stalledAfterMs;
+
 /** Plain counters of one brick's volume I/O; they only grow. */
 export class VolumeStats {
   readonly stages: StageTimes;
@@ -42,8 +47,23 @@ export class VolumeStats {
   aheadUsedBytes = 0;
   aheadDroppedBytes = 0;
 
+  /** When a stalled command was last seen, by the uuid of its volume. */
+  readonly #stalledMs = new Map<string, number>();
+
   constructor(stages: StageTimes) {
     this.stages = stages;
+  }
+
+  noteStalled(uuid: string, nowMs: number): void {
+    this.#stalledMs.set(uuid, nowMs);
+  }
+
+  /** The uuids of volumes that have a stalled command, or had one a moment ago. */
+  stalledVolumes(nowMs: number): string[] {
+    for (const [uuid, seenMs] of this.#stalledMs) {
+      if (nowMs - seenMs > stalledToldMs) this.#stalledMs.delete(uuid);
+    }
+    return [...this.#stalledMs.keys()];
   }
 
   countCommand(kind: CommandKind, lengthBytes: number): void {

@@ -8,6 +8,8 @@ import type { Stage } from "./stage-io.ts";
 
 const bricks = 3;
 const cutMs = 8_000;
+/** Longer than the pause allowed, so that only a detour keeps the promise. */
+const brokenLinkMs = 20_000;
 const silentMsMax = 3_000;
 
 interface Cut {
@@ -20,7 +22,10 @@ interface Cut {
   from?: readonly number[];
 }
 
-function cutting(choose: (stage: Stage, round: number) => Promise<Cut>): Scenario["begin"] {
+function cutting(
+  choose: (stage: Stage, round: number) => Promise<Cut>,
+  durationMs = cutMs,
+): Scenario["begin"] {
   return async () => {
     const namespaces = await Namespaces.make(bricks);
     return {
@@ -30,7 +35,7 @@ function cutting(choose: (stage: Stage, round: number) => Promise<Cut>): Scenari
         return stage.round([portal], async () => {
           stage.usePortals(elsewhere);
           await namespaces.cut(victim, from);
-          await sleep(cutMs);
+          await sleep(durationMs);
           await stage.rejoin([victim], () => namespaces.heal(victim));
         });
       },
@@ -75,5 +80,16 @@ export const networkScenarios: readonly Scenario[] = [
       const from = inTurn(stage, round, [gateway]);
       return { victim: gateway, portal: gateway, elsewhere: [gateway], from };
     }),
+  },
+  {
+    name: "broken-link",
+    about: "the initiator's portal and the brick that serves cannot reach each other for 20 s",
+    rounds: 2,
+    promised: silentPortal,
+    begin: cutting(async (stage, round) => {
+      const gateway = await stage.gateway();
+      const portal = inTurn(stage, round, [gateway])[0]!;
+      return { victim: portal, portal, elsewhere: [portal], from: [gateway] };
+    }, brokenLinkMs),
   },
 ];

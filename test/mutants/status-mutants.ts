@@ -115,6 +115,36 @@ export const statusMutants: readonly Mutant[] = [
       scenario: "an old majority that returns is stopped for good, and reported",
     },
   ]),
+  ...inFile("test/sim/status-watch.test.ts", [
+    {
+      name: "status: broken links are not told",
+      file: "tools/endisk/health/problems.ts",
+      text: "...linkProblems(facts),",
+      instead: "",
+      scenario: "status is not OK while a link is broken",
+    },
+    {
+      name: "status: data are always called safe",
+      file: "tools/endisk/brick/cluster-status.ts",
+      text: "dataIsSafe: isDataSafe(facts, problems),",
+      instead: "dataIsSafe: true,",
+      scenario: "status calls no data safe whose only copy is away",
+    },
+    {
+      name: "status: forwarded commands that wait are not noticed",
+      file: "brick/volume/portal/volumes.ts",
+      text: "this.stats.noteStalled(uuid, nowMs);",
+      instead: "",
+      scenario: "status is not OK while forwarded writes get no answer",
+    },
+    {
+      name: "status: commands that wait are not noticed",
+      file: "brick/volume/stats.ts",
+      text: "this.#stalledMs.set(uuid, nowMs);",
+      instead: "",
+      scenario: "status is not OK while a disk hangs",
+    },
+  ]),
   ...inFile("iscsi/login/login-reports.test.ts", [
     {
       name: "status: a portal that is behind refuses for good",

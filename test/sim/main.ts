@@ -66,6 +66,7 @@ function summary(report: SimulationReport): string {
     `simulated ${minutes} minutes: ${counts.reads} reads, ${counts.writes} writes, ${counts.unmaps} unmaps${faultText.length > 0 ? `; ended with ${faultText.join(", ")}` : ""}`,
     `COMPARE AND WRITE: ${counters.written} written, ${counters.miscompares} miscompares; ORWRITE: ${counters.bits} bits set; ${report.copies} copies`,
     `reservation contest: ${contest.preempts} preempts, ${contest.writes} writes, ${contest.conflicts} conflicts; ${report.resets} resets; ${report.failovers} failovers`,
+    `status: ${report.status.answers} answers, ${report.status.judged} of them while a promise was broken`,
     `snapshots: ${JSON.stringify(report.snapshots)}`,
     `faults: ${report.reboots} reboots, ${happened.join(", ")}; loss ${dials.lossChance}, duplicates ${dials.duplicateChance}, reordering ${dials.reorderChance}`,
     ...(report.gc === null ? [] : [`garbage: ${JSON.stringify(report.gc)}`]),

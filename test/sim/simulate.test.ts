@@ -9,6 +9,7 @@ for (const dials of [[], dialGroups]) {
     const first = await simulate(options);
     assert.equal(first.violation, null);
     assert.ok(first.counts.writes > 0);
+    assert.ok(first.status.answers > 0);
     const second = await simulate(options);
     assert.equal(second.hash, first.hash);
     assert.deepEqual(second.counts, first.counts);

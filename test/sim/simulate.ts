@@ -37,6 +37,7 @@ import {
 import { keepDoing, patienceMs, type Scene } from "./scene.ts";
 import { SimCluster, volumeName } from "./sim-cluster.ts";
 import { type ChainCounts, SnapshotChain } from "./snapshot-chain.ts";
+import { type StatusCounts, StatusWatch } from "./status-watch.ts";
 import { Turnover, type TurnoverCounts } from "./turnover.ts";
 
 export interface SimulationOptions {
@@ -81,6 +82,7 @@ export interface SimulationReport {
   readonly partitions: Readonly<Record<PartitionKind, number>>;
   readonly partitionShapes: ReadonlySet<string>;
   readonly convergence: ConvergenceCounts;
+  readonly status: StatusCounts;
   /** Ends of a brick's process, whatever the cause. */
   readonly reboots: number;
   readonly dials: FaultDials;
@@ -109,6 +111,7 @@ const copyAreas: readonly CopyArea[] = [
   { volumeName: contestedName, firstSector: 16_384, sectors: 20 * sectorsPerGrain },
 ];
 const failoverSector = 9216;
+const statusSector = 12_288;
 const chainFirstSector = 24_000;
 const counting = 3;
 /** Time after the last fault in which everything must have its copies. */
@@ -156,6 +159,7 @@ class Run {
   readonly #morePrng: Prng;
   readonly #sceneFaults: ClientCounts["faults"] = {};
   readonly #gc: GcWatch | null;
+  readonly #status: StatusWatch;
   #violation: string | null = null;
   #working = true;
   #active = 0;
@@ -202,6 +206,7 @@ class Run {
     this.#misfortune = new Misfortune(this.#cluster, faults, this.#dials, this.#convergence);
     const scene = this.#makeScene();
     this.#scene = scene;
+    this.#status = new StatusWatch(scene, new Prng(seed + 0.4375 * 2 ** 32));
     this.#counters = new Counters(scene, volumeName, counterFirst);
     const source = { volumeName, sectors: workingSetSectors };
     this.#copier = new Copier(scene, this.#histories, source, copyAreas);
@@ -249,6 +254,7 @@ class Run {
       this.#startScene();
       for (let at = 0; at < this.#options.clients; at += 1) this.#startClient();
       this.#gc?.begin();
+      this.#status.begin(volumeName, statusSector);
       this.#misfortune.begin();
       this.#startTrouble();
       const endMs = world.clock.nowMs + this.#options.hours * 3_600_000;
@@ -262,6 +268,7 @@ class Run {
       this.#convergence.end();
       await this.#cluster.settled();
       await this.#copiesMade();
+      this.#status.end();
       await this.#readEverything();
       const volume = this.#cluster.volumeAt(this.#cluster.bricks[0]!)!;
       await world.complete(this.#counters.checkAll(volume), 2 * patienceMs);
@@ -330,6 +337,7 @@ class Run {
       partitions: this.#misfortune.partitions.counts,
       partitionShapes: this.#misfortune.partitions.shapes,
       convergence: this.#convergence.counts,
+      status: this.#status.counts,
       reboots: world.crashes.length,
       dials: this.#dials,
       copiedBytes: this.#cluster.copiedBytes,

@@ -65,6 +65,7 @@ export interface ForwardTarget {
 }
 
 interface CommandInFlight {
+  readonly sinceMs: number;
   readonly uuid: string;
   readonly epoch: number;
   readonly gone: () => void;
@@ -119,6 +120,11 @@ export class ForwardClient {
       this.#inFlight.delete(asking);
       asking.gone();
     }
+  }
+
+  /** The uuids of volumes with a command that was forwarded before this time, and still waits. */
+  waitingSince(atMs: number): string[] {
+    return [...this.#inFlight].filter(({ sinceMs }) => sinceMs <= atMs).map(({ uuid }) => uuid);
   }
 
   run(target: ForwardTarget, command: VolumeCommand): Promise<Forwarded<VolumeResult>> {
@@ -302,7 +308,7 @@ export class ForwardClient {
   }
 
   #begin({ uuid, epoch }: ForwardRequest, gone: () => void): CommandInFlight {
-    const asking = { uuid, epoch, gone };
+    const asking = { uuid, epoch, gone, sinceMs: this.#host.clock.nowMs() };
     this.#inFlight.add(asking);
     return asking;
   }

@@ -16,7 +16,7 @@ import type { ChunkReader } from "../chunks/chunk-reader.ts";
 import type { ChunkWriter } from "../chunks/chunk-writer.ts";
 import type { SliceReader } from "../chunks/slice-reader.ts";
 import type { VolumeOptions } from "../options.ts";
-import type { CommandKind, VolumeStats } from "../stats.ts";
+import { type CommandKind, stalledAfterMs, type VolumeStats } from "../stats.ts";
 import type { VolumeDone, VolumeFault } from "../volume.ts";
 import { AnswerHold } from "./answer-hold.ts";
 import { MapCache } from "./map-cache.ts";
@@ -316,6 +316,8 @@ export class AttachedVolume implements ShardLinkDeps {
     // They are in order of arrival and all have the same time, so the first that is in time ends
     // it.
     for (const operation of this.#operations.members()) {
+      if (nowMs - operation.startMs >= stalledAfterMs)
+        this.stats.noteStalled(this.record.uuid, nowMs);
       if (operation.deadlineMs > nowMs) break;
       operation.expire();
     }

@@ -44,7 +44,7 @@ import {
   type RestoreCommand,
   VolumeRestore,
 } from "../restore/volume-restore.ts";
-import { noHooks, type VolumeHooks, VolumeStats } from "../stats.ts";
+import { noHooks, stalledAfterMs, type VolumeHooks, VolumeStats } from "../stats.ts";
 import type { Volume, VolumeDirectory, VolumeDone, VolumeInfo, VolumeSpace } from "../volume.ts";
 import { VolumeHandle, type VolumeHandleDeps } from "./volume-handle.ts";
 
@@ -276,6 +276,14 @@ export class Volumes implements VolumeDirectory, VolumeHandleDeps {
 
   space(volume: VolumeRecord): VolumeSpace {
     return spaceOf(this.#deps.state(), volume, this.#mapped.of(volume.branch));
+  }
+
+  /** The uuids of volumes whose commands wait for long, at this brick's gateways or its portal. */
+  stalledVolumes(nowMs: number): string[] {
+    for (const uuid of this.forward.waitingSince(nowMs - stalledAfterMs)) {
+      this.stats.noteStalled(uuid, nowMs);
+    }
+    return this.stats.stalledVolumes(nowMs);
   }
 
   /** Bytes fetched ahead of reads, or on their way, and not used yet. */

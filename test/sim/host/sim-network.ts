@@ -61,6 +61,7 @@ interface Link {
   wire: EventOwner;
   bytesInFlight: number;
   lastArrivalMs: number;
+  deliveredCount: number;
 }
 
 /** A boot of a brick, as the network sees it. */
@@ -110,6 +111,11 @@ export class SimNetwork {
   /** The dials of one direction. */
   link(from: BrickNumber, to: BrickNumber): LinkDials {
     return this.#link(from, to).dials;
+  }
+
+  /** The messages that have arrived in one direction. */
+  deliveredCount(from: BrickNumber, to: BrickNumber): number {
+    return this.#link(from, to).deliveredCount;
   }
 
   /** Turns dials in every direction between the bricks given. */
@@ -366,6 +372,7 @@ export class SimNetwork {
     trace.add(message.request);
     trace.add(crc32(body));
     this.stats.delivered += 1;
+    link.deliveredCount += 1;
     try {
       port.receiver(link.from, link.from === link.to ? message : received(message, body));
     } catch (error) {
@@ -383,7 +390,8 @@ export class SimNetwork {
     if (link === undefined) {
       const dials = from === to ? healthyLink() : { ...this.defaults };
       const wire = new Wire(this, to);
-      link = { from, to, dials, corked: [], held: [], wire, bytesInFlight: 0, lastArrivalMs: 0 };
+      const counts = { bytesInFlight: 0, lastArrivalMs: 0, deliveredCount: 0 };
+      link = { from, to, dials, corked: [], held: [], wire, ...counts };
       this.#links.set(key, link);
     }
     return link;

@@ -13,6 +13,8 @@ export const problemSeverity = {
   brick_joining: "info",
   brick_silent: "warning",
   brick_starved: "warning",
+  brick_behind: "warning",
+  commands_stalled: "warning",
   link_broken: "warning",
   brick_full: "warning",
   chunks_damaged: "warning",

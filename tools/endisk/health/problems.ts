@@ -9,6 +9,7 @@ import { doubtProblems, lossProblems } from "./loss-problems.ts";
 import { mapProblems } from "./map-problems.ts";
 import { problemSeverity } from "./problem-codes.ts";
 import { unreachableProblems } from "./safety.ts";
+import { serviceProblems } from "./service-problems.ts";
 import { skippedProblems } from "./skipped-problems.ts";
 import { snapshotProblems } from "./snapshot-problems.ts";
 import { spaceProblems } from "./space-problems.ts";
@@ -32,6 +33,7 @@ export function problemsOf(facts: HealthFacts): Problem[] {
     ...voterProblems(facts),
     ...mapProblems(facts),
     ...unreachableProblems(facts),
+    ...serviceProblems(facts),
     ...snapshotProblems(facts),
     ...archiveProblems(facts),
     ...certificateProblems(facts),

@@ -82,6 +82,10 @@ const statsSchema = z.object({
   keysLacking: z.array(z.string()).max(keysNamedMax),
   /** The last entry of the Raft log, and whether none before it is damaged. */
   raftLog: z.object({ lastTerm: count, lastIndex: count, isWhole: z.boolean() }),
+  /** For how long the brick has been without a lease. */
+  unleasedMs: count,
+  /** The uuids of volumes whose commands wait for long here. */
+  stalledVolumes: z.array(z.string()),
   /** The process gets too little processor time. */
   isStarved: z.boolean(),
   /** The running build, and the wall clock at the time of the report. */
@@ -139,6 +143,7 @@ interface StatsSources {
   readonly repair: Repair;
   readonly heal: Pick<Heal, "counters" | "queuedCount">;
   readonly audit: { readonly isSuspicious: boolean };
+  readonly volumes: { stalledVolumes(nowMs: number): string[] };
   readonly homes: HomeCopies;
   readonly gc: Pick<Gc, "dataBytes" | "guessedBranches" | "pastSpace">;
   readonly control: Control;
@@ -155,6 +160,7 @@ export function brickStats(node: StatsSources): BrickStats {
   const { inlineDedupHits, inlineDedupBytes } = node.map.counters;
   const repair = node.repair.progress();
   const self = node.number;
+  const nowMs = node.host.clock.nowMs();
   const { shards } = node.control.state();
   const { oldest, newest } = node.levels;
   return {
@@ -187,6 +193,8 @@ export function brickStats(node: StatsSources): BrickStats {
     fileSystemFull: node.store.isFileSystemFull,
     keysLacking: node.keys.lackingVolumes.slice(0, keysNamedMax).map(({ name }) => name),
     raftLog: node.control.logEnd(),
+    unleasedMs: node.control.unleasedMs(nowMs),
+    stalledVolumes: node.volumes.stalledVolumes(nowMs),
     isStarved: node.loopDelay.isStarved,
     build: buildVersion,
     levels: { oldest, newest },

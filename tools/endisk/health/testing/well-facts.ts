@@ -54,6 +54,8 @@ export const stats: BrickStats = {
   logLoss: false,
   raftLog: { lastTerm: 1, lastIndex: 1, isWhole: true },
   awaitsElection: false,
+  unleasedMs: 0,
+  stalledVolumes: [],
   isStarved: false,
   build: "1.0",
   wallMs,

@@ -1,0 +1,212 @@
+import { Branches } from "../../brick/cluster/branches.ts";
+import type { Prng } from "../../brick/host/prng.ts";
+import { isComplete } from "../../brick/map/replica/replica.ts";
+import { hasChunk } from "../../brick/map/table/grain.ts";
+import { linkReportMsMax } from "../../brick/rpc/relay.ts";
+import { sectorBytes } from "../../brick/sizes.ts";
+import { healthOf } from "../../control/api/http/health-view.ts";
+import { NodeBackend } from "../../tools/endisk/brick/admin-backend.ts";
+import type { BrickNode } from "../../tools/endisk/node/brick-node.ts";
+import { BrickStopped } from "./host/sim-clock.ts";
+import { choosePlace, type Place, patiently, pause, type Scene } from "./scene.ts";
+import type { SimCluster } from "./sim-cluster.ts";
+
+/**
+ * Checks that status tells the truth. The simulator can see what no brick can: which stores really
+ * have a chunk, and which wires are cut. Twice a second it notes which promises are broken, and
+ * meanwhile asks random bricks for the status, as `endisk status` does. If a promise was broken all
+ * through the question, and for its detection delay before, the answer must not be OK. If data
+ * could not be read, it must not call them safe either. And since the simulator never destroys a
+ * last copy, status must never report lost data.
+ *
+ * Damage that no brick has met yet is not seen here: the store still counts such a chunk.
+ */
+
+/** How long status may take to notice each kind of broken promise. */
+export const detectionMs = {
+  /** Some chunk is on fewer running bricks than its volume wants. */
+  copies: 3000,
+  /** Some chunk is on no running brick, or no running brick has all of some shard. */
+  unreadable: 3000,
+  /** Some shard has fewer complete replicas on running bricks than it should. */
+  replicas: 3000,
+  /** No message of one running brick reaches another. */
+  link: linkReportMsMax + 2000,
+  /** A portal refuses every write, or does not answer it. */
+  writes: 10_000,
+} as const;
+type Kind = keyof typeof detectionMs;
+
+const lookEveryMs = 500;
+/** The mean pause between two questions, and between two writes. */
+const pauseMs = 1000;
+
+export interface StatusCounts {
+  /** Questions that got a status, and those among them that had to show a broken promise. */
+  answers: number;
+  judged: number;
+}
+
+interface Breach {
+  readonly kind: Kind;
+  readonly what: string;
+}
+
+export class StatusWatch {
+  readonly counts: StatusCounts = { answers: 0, judged: 0 };
+  readonly #scene: Scene;
+  readonly #prng: Prng;
+  /** What is broken now and since when, by a name that lasts as long as the breach. */
+  #open = new Map<string, Breach & { readonly sinceMs: number }>();
+  /** The portal that has failed to carry out the last write. */
+  #refusing: Pick<Place, "brick"> | null = null;
+  #isOver = false;
+
+  constructor(scene: Scene, prng: Prng) {
+    this.#scene = scene;
+    this.#prng = prng;
+  }
+
+  /** `sector` of the volume is written again and again; nobody else may use it. */
+  begin(volumeName: string, sector: number): void {
+    const repeat = async (act: () => Promise<void>, afterMs: () => number) => {
+      while (!this.#isOver) {
+        await act().catch((error: unknown) => {
+          if (!(error instanceof BrickStopped)) throw error;
+        });
+        await pause(this.#scene, afterMs());
+      }
+    };
+    const atRandom = () => 2 * pauseMs * this.#prng.unit();
+    Promise.all([
+      repeat(
+        async () => this.#look(),
+        () => lookEveryMs,
+      ),
+      repeat(() => this.#ask(), atRandom),
+      repeat(() => this.#write(volumeName, sector), atRandom),
+    ]).catch((error) => this.#scene.violation(`status threw: ${error?.stack ?? error}`));
+  }
+
+  end(): void {
+    this.#isOver = true;
+  }
+
+  #look(): void {
+    const { cluster } = this.#scene;
+    const { nowMs } = cluster.world.clock;
+    const found = new Map([...mapBreaches(cluster), ...linkBreaches(cluster)]);
+    const brick = this.#refusing?.brick;
+    if (brick !== undefined && cluster.nodes.has(brick)) {
+      found.set(`writes ${brick}`, { kind: "writes", what: `brick ${brick} carries out no write` });
+    }
+    const dated = [...found].map(([name, breach]) => {
+      return [name, { ...breach, sinceMs: this.#open.get(name)?.sinceMs ?? nowMs }] as const;
+    });
+    this.#open = new Map(dated);
+  }
+
+  async #ask(): Promise<void> {
+    const { nodes, world } = this.#scene.cluster;
+    if (nodes.size === 0) return;
+    const node = this.#prng.pick([...nodes.values()]);
+    const askedMs = world.clock.nowMs;
+    const reply = await patiently(this.#scene, node.number, new NodeBackend(node).status());
+    if (!reply?.ok || this.#isOver) return;
+    this.counts.answers += 1;
+    const lost = reply.value.problems.find(({ code }) => code === "data_lost");
+    if (lost !== undefined) this.#scene.violation(`nothing is lost, but status says: ${lost.what}`);
+    this.#look();
+    const known = [...this.#open.values()].filter(
+      ({ kind, sinceMs }) => sinceMs + detectionMs[kind] <= askedMs,
+    );
+    if (known.length > 0) this.counts.judged += 1;
+    const { state, dataIsSafe } = healthOf(reply.value);
+    for (const { kind, what, sinceMs } of known) {
+      if (state !== "ok" && !(kind === "unreadable" && dataIsSafe)) continue;
+      const said = state === "ok" ? "OK" : "that the data are safe";
+      const forMs = Math.round(askedMs - sinceMs);
+      const told = reply.value.problems.map((problem) => problem.what).join("; ");
+      this.#scene.violation(
+        `brick ${node.number} says ${said}, but for ${forMs} ms ${what} [${told}]`,
+      );
+    }
+  }
+
+  /** Stays with a portal until it has carried out a write. */
+  async #write(volumeName: string, sector: number): Promise<void> {
+    const { cluster } = this.#scene;
+    const brick = this.#refusing?.brick ?? 0;
+    const volume = cluster.volumeAt(brick, volumeName);
+    const place = volume ? { brick, volume } : choosePlace(this.#scene, this.#prng, volumeName);
+    this.#refusing = place;
+    if (place === null) return;
+    const data = [this.#prng.fill(Buffer.alloc(sectorBytes))];
+    const written = place.volume.write(sector * sectorBytes, data);
+    if (!(await patiently(this.#scene, place.brick, written))?.ok) return;
+    this.#refusing = null;
+    this.#open.delete(`writes ${place.brick}`);
+  }
+}
+
+/** What the running bricks lack of shards and chunks. */
+function mapBreaches(cluster: SimCluster): Map<string, Breach> {
+  const found = new Map<string, Breach>();
+  const state = cluster.anyNode()?.control.state();
+  if (state === undefined) return found;
+  const running = runningNodes(cluster);
+  const branches = new Branches();
+  const note = (name: string, kind: Kind, what: string) =>
+    found.set(`${kind} ${name}`, { kind, what });
+  const most = cluster.bricks.length;
+  for (const [shard, { members }] of state.shards.entries()) {
+    const complete = running.flatMap((node) => {
+      const replica = node.map.log.get(shard);
+      return replica?.view && isComplete(replica) ? [{ node, replica }] : [];
+    });
+    const has = `shard ${shard} has ${complete.length} complete replicas`;
+    if (complete.length < Math.min(Math.max(2, cluster.options.copies), most)) {
+      note(`${shard}`, "replicas", has);
+    }
+    if (!running.some(({ number }) => members.includes(number)))
+      note(`${shard}`, "unreadable", has);
+    const primary = complete.find(
+      ({ replica }) =>
+        replica.view!.view >= state.shards[shard]!.view && replica.role.is === "primary",
+    );
+    if (primary === undefined) continue;
+    const { incarnation } = primary.replica.facts;
+    const { entries } = primary.node.map.table.scan("base", shard, incarnation, null, 100_000);
+    for (const { branch, grain, value } of entries) {
+      const wanted = Math.min(branches.copiesOf(state, branch, 0) ?? 0, most);
+      for (const { key } of value.extents.filter(hasChunk)) {
+        const copies = running.filter(({ store }) => store.chunks.has(key)).length;
+        if (copies >= wanted) continue;
+        const name = key.toString("hex", 0, 6);
+        const what = `chunk ${name} of branch ${branch} grain ${grain} has ${copies} copies`;
+        note(name, copies === 0 ? "unreadable" : "copies", what);
+      }
+    }
+  }
+  return found;
+}
+
+/** A link that has delivered something since the last look begins a new breach. */
+function linkBreaches(cluster: SimCluster): Map<string, Breach> {
+  const { network } = cluster.world;
+  const found = new Map<string, Breach>();
+  const running = runningNodes(cluster);
+  for (const { number: from } of running) {
+    for (const { number: to } of running) {
+      const { cut, clogged, halfOpen } = network.link(from, to);
+      if (!cut && !clogged && !halfOpen) continue;
+      const what = `brick ${from} cannot reach brick ${to}`;
+      found.set(`${what} ${network.deliveredCount(from, to)}`, { kind: "link", what });
+    }
+  }
+  return found;
+}
+
+function runningNodes({ nodes, world }: SimCluster): BrickNode[] {
+  return [...nodes.values()].filter(({ number }) => !world.machine(number).isFrozen);
+}
