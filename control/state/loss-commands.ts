@@ -10,6 +10,9 @@ import { type Applied, done, refuse } from "./command-result.ts";
 import type { CommandOf } from "./commands.ts";
 import { chainBricks, liveMembers } from "./shard-commands.ts";
 
+/** A power cut may leave every replica of a shard damaged. It recovers within this time. */
+const recoveryMsMax = 60_000;
+
 /** Asks for an audit of every shard. */
 export function withAuditDue(state: ClusterState): ClusterState {
   const audit = auditOf(state);
@@ -36,14 +39,15 @@ function withAudited(state: ClusterState, shard: number, round: number, loss: Sh
 }
 
 /**
- * Whether no return of a brick can help a shard that has no complete replica: some of its bricks
- * are gone for good, and all others are here. What these hold may or may not be enough.
+ * Whether no return of a brick can help a shard that has no complete replica: its bricks are gone
+ * for good, or here but damaged or incomplete. What they hold may or may not be enough.
  */
 export function awaitsNobody(state: ClusterState, shard: ShardRecord): boolean {
   if (liveMembers(state, shard).length > 0) return false;
   const bricks = chainBricks(shard);
   const left = bricks.filter((number) => !isGone(state, number));
-  return left.length < bricks.length && left.every((number) => isReachable(brickOf(state, number)));
+  if (!left.every((number) => isReachable(brickOf(state, number)))) return false;
+  return left.length < bricks.length || state.clusterTimeMs - shard.shortSinceMs > recoveryMsMax;
 }
 
 /** Shards that may have to begin again; the command checks the rest. */
@@ -70,7 +74,8 @@ export function restartShard(state: ClusterState, { shard }: CommandOf<"restartS
     return refuse(state, "not_now", `volume ${volume.name} still uses the lost shard ${shard}`);
   }
   const { number, boot } = takers[shard % takers.length]!;
-  const view = old.view + 1;
+  // A recovery under way prepares the next view. What it merges must not count as part of this one.
+  const view = old.view + 2;
   const record: ShardRecord = {
     view,
     primary: number,

@@ -38,8 +38,8 @@ const recovering = inFile("test/sim/rules/recovery.test.ts", [
   {
     name: "a recovery accepts a log with a gap",
     file: "brick/map/replica/merge-plan.ts",
-    text: "else if (gaps === undefined) return `no brick",
-    instead: "else if (gaps === undefined) return steps.length >= 0 ? steps : `no brick",
+    text: "else if (gaps === undefined) return lacking(",
+    instead: "else if (gaps === undefined) return steps.length >= 0 ? steps : lacking(",
     scenario: "a candidate alone never leads; its shard is unavailable, not empty",
   },
   {

@@ -36,6 +36,13 @@ export const statusMutants: readonly Mutant[] = [
       scenario: "lost data are named at every brick and after restarts, until nobody reads them",
     },
     {
+      name: "loss: a shard goes on from before a hole in all its logs",
+      file: "brick/map/replica/merge-plan.ts",
+      text: "if (history.endOp < committedOp)",
+      instead: "if (history.endOp < 0 * committedOp)",
+      scenario: "a shard whose replicas have all lost the same record names its volumes",
+    },
+    {
       name: "loss: a new primary does not look at recorded losses",
       file: "brick/upkeep/loss/audit-io.ts",
       text: "noted?.loss !== undefined || ",

@@ -265,3 +265,28 @@ test("a lost shard names its volumes, and begins again only when they are destro
   await untilProblems(scene, other, []);
   await scene.cluster.settled();
 });
+
+test("a shard whose replicas have all lost the same record names its volumes", async () => {
+  const scene = await ClusterScene.begin({ shardCount: 4, shardSpan: 1 });
+  const texts = ["first", "precious", "second", "third"];
+  for (const [grain, text] of texts.entries()) await scene.write(1, grain, text);
+  const [shard] = shardsOfFamily(scene.state, scene.state.volumes[volumeName]!.family);
+  const { members } = scene.shard(shard);
+  for (const brick of members) scene.kill(brick);
+  for (const brick of members) flipBit(scene, "precious", brick);
+  // The second start reads a checkpoint, and no longer the records behind the hole.
+  for (const brick of members) {
+    await scene.start(brick);
+    await scene.run(2000);
+    scene.kill(brick);
+  }
+  await scene.start(...members);
+  await scene.run(70_000);
+  assert.equal(await scene.answerTo(scene.askRead(1, 2), 1000), null, "never zeros");
+  const [problem] = await problemsAt(scene, 1);
+  assert.match(problem!.doing, /every replica that is left is damaged or incomplete$/);
+  assert.match(problem!.advice, /restore disk0 from backups/);
+  await scene.cluster.destroyVolume(volumeName);
+  await scene.until(() => scene.shard(shard).restartedIn !== undefined);
+  await scene.cluster.settled();
+});

@@ -159,7 +159,10 @@ function acceptWhenReady(replica: Replica, role: Backup): void {
   facts.accepted = view;
   facts.promised = view;
   // A member stays damaged until the control plane has made it a candidate: it counts as complete.
-  if (replica.view!.candidates.includes(replica.self)) facts.damaged = false;
+  if (replica.view!.candidates.includes(replica.self)) {
+    facts.damaged = false;
+    delete facts.lostToOp;
+  }
   for (const entry of replica.pending.values()) entry.view = view;
   const acceptedTo = role.validatedOp;
   journalFacts(replica, acceptedTo, () => {

@@ -15,6 +15,8 @@ export interface ReplicaReport {
   /** It holds the entries from here to `lastOp`. */
   readonly pendingFrom: number;
   readonly damaged: boolean;
+  /** Ops up to here had committed, though a hole in its log hides them. */
+  readonly lostToOp?: number;
   readonly windows: WindowsImage;
   readonly starts: readonly ViewStart[];
   /** It has no room for entries of other bricks, but can lead with what it holds. */
@@ -66,6 +68,10 @@ export function planMerge(
   const usable = allReported ? reports : sound;
   if (usable.length === 0) return { ok: false, reason: "no brick has reported" };
   const history = historyOf(usable);
+  // To go on from before a hole would undo acknowledged writes, and nobody would be told.
+  const committedOp = Math.max(...usable.map(({ lostToOp = 0 }) => lostToOp));
+  if (history.endOp < committedOp)
+    return { ok: false, reason: lacking(history.endOp, committedOp) };
   let reason = "";
   let withoutRoom: MergePlan | null = null;
   for (const base of history.bases) {
@@ -184,7 +190,7 @@ function cover(baseOp: number, { endOp, logs }: History, gaps?: OpRange[]): Merg
     if (step !== null) {
       steps.push(step);
       at = step.lastOp;
-    } else if (gaps === undefined) return `no brick that answers holds op ${at + 1} (of ${endOp})`;
+    } else if (gaps === undefined) return lacking(at, endOp);
     else {
       const lastOp = Math.min(endOp, nextHeld(at + 1, logs) - 1);
       gaps.push({ firstOp: at + 1, lastOp });
@@ -192,6 +198,10 @@ function cover(baseOp: number, { endOp, logs }: History, gaps?: OpRange[]): Merg
     }
   }
   return steps;
+}
+
+function lacking(heldOp: number, endOp: number): string {
+  return `no brick that answers holds op ${heldOp + 1} (of ${endOp})`;
 }
 
 /** The first op behind `op` that a brick holds; infinite when there is none. */

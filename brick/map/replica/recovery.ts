@@ -42,6 +42,7 @@ export function reportOf(replica: Replica): ReplicaReport {
     lastOp,
     pendingFrom,
     damaged: facts.damaged,
+    ...(facts.lostToOp !== undefined && { lostToOp: facts.lostToOp }),
     windows: imageOf(windows),
     starts,
     ...(!replica.effects.mayCheckpoint() && { noRoom: true }),

@@ -51,16 +51,22 @@ export function shardOfRecord(record: Buffer): number | null {
  * left a hole in the log, the replica stays as it was before the hole, and is `broken`.
  */
 export function replayRecord(replica: Replica, record: Buffer): void {
-  if (replica.broken) return;
   if (record[0] === recordType.facts) {
+    if (replica.broken) return;
     const image = decodeFacts(record.subarray(recordTagBytes));
     if (image === null) replica.broken = true;
     else replayFacts(replica, image);
     return;
   }
   const decoded = decodeEntry(record, recordTagBytes);
-  if (decoded === null) replica.broken = true;
-  else replayEntry(replica, decoded.entry, decoded.commitOp);
+  if (decoded === null) {
+    replica.broken = true;
+    return;
+  }
+  const { entry, commitOp } = decoded;
+  if (!replica.broken) replayEntry(replica, entry, commitOp);
+  const { facts } = replica;
+  if (replica.broken) facts.lostToOp = Math.max(facts.lostToOp ?? 0, Math.min(commitOp, entry.op));
 }
 
 function replayEntry(replica: Replica, entry: Entry, commitOp: number): void {

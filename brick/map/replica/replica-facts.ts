@@ -41,6 +41,8 @@ export interface ReplicaFacts {
    * lead, and its reports do not count.
    */
   damaged: boolean;
+  /** While `damaged`: entries behind a hole in the log say that ops up to here had committed. */
+  lostToOp?: number;
   commitOp: number;
   /** The end of the log. Entries above it do not count. */
   lastOp: number;
@@ -100,6 +102,7 @@ const imageSchema = z.object({
   overlayFrom: count,
   overlays: z.array(z.object({ incarnation: count, fromOp: count, toOp: count })).max(overlaysMax),
   damaged: z.boolean(),
+  lostToOp: count.exactOptional(),
   commitOp: count,
   lastOp: count,
   /** Pending entries up to here count as accepted in the view `accepted`. */

@@ -202,6 +202,7 @@ export function completeAt(facts: ReplicaFacts, op: number): void {
   facts.overlayFrom = 0;
   facts.overlays = [];
   facts.damaged = false;
+  delete facts.lostToOp;
   facts.incarnationLast += 1;
   facts.overlayIncarnation = facts.incarnationLast;
   facts.baseOp = op;

@@ -51,11 +51,11 @@ function unavailable(facts: HealthFacts): Finding[] {
   let advice = "wait a moment; if it persists, read the logs of the bricks";
   if (needed.length > 0) advice = `start ${bricksText(needed)} again`;
   else if (doomed.length > 0) {
-    advice = `if it persists, what the remaining bricks hold is not enough: restore ${names.join(", ")} from backups as new volumes, and destroy the old ones`;
+    advice = `if it persists, what the remaining bricks hold is not enough: restore ${names.join(", ")} from backups as new volumes, or save what is left with \`endisk rescue\`, and destroy the old ones`;
   }
   const outlook =
     doomed.length > 0
-      ? "some of the bricks that had them are gone for good"
+      ? "every replica that is left is damaged or incomplete"
       : "no data is lost, and service resumes when a complete replica is back";
   return [
     onMap(
@@ -64,7 +64,11 @@ function unavailable(facts: HealthFacts): Finding[] {
         what: `${of(shards.length, facts)} unavailable, so some reads and writes wait: no complete replica is running`,
         doing: `initiators get BUSY and retry; ${outlook}`,
         advice,
-        because: [...doomed.map(({ uuid }) => `loss in ${uuid}`), ...causesIn(state, shards)],
+        // The problem of a damaged disk promises a repair, and would hide this advice.
+        because: [
+          ...doomed.map(({ uuid }) => `loss in ${uuid}`),
+          ...(doomed.length > 0 && needed.length === 0 ? [] : causesIn(state, shards)),
+        ],
       },
       oldest(facts, shards),
     ),
