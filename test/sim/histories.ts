@@ -65,6 +65,12 @@ export class Histories {
     return done.sort((a, b) => a.end - b.end).at(-1);
   }
 
+  /** Whether an unmap of the sector has got no answer, so that it may have taken effect. */
+  mayBeUnmapped(sector: number): boolean {
+    const { writes } = this.#sector(sector);
+    return writes.some(({ tag, end }) => tag === 0 && end === Number.POSITIVE_INFINITY);
+  }
+
   /** The first anomaly found, with its sector. */
   check(): { sector: number; anomaly: Anomaly } | null {
     for (const [sector, history] of this.#sectors) {

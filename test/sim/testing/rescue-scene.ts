@@ -79,8 +79,9 @@ export class RescueScene {
     return joined!;
   }
 
-  /** When the sector got data since `tick`; null: it did not. */
+  /** When the sector got data since `tick`; null: it did not, or may have been unmapped since. */
   writtenSince(tick: number, sector: number): number | null {
+    if (this.histories.mayBeUnmapped(sector)) return null;
     const last = this.histories.lastWrite(sector);
     return last !== undefined && last.tag !== 0 && last.start > tick ? last.end : null;
   }
