@@ -2,7 +2,9 @@ import { Branches } from "../../brick/cluster/branches.ts";
 import { homesOfShard, isHomeOpen } from "../../brick/cluster/homes.ts";
 import { chunksOf } from "../../brick/map/messages/entry.ts";
 import { homesOfRecord } from "../../brick/map/replica/needed-records.ts";
+import { isComplete } from "../../brick/map/replica/replica.ts";
 import { hasChunk } from "../../brick/map/table/grain.ts";
+import type { BrickNumber } from "../../brick/sizes.ts";
 import { BrickStopped } from "./host/sim-clock.ts";
 import type { SimCluster } from "./sim-cluster.ts";
 
@@ -101,4 +103,27 @@ export function isNamed(cluster: SimCluster, key: Buffer): boolean {
     }
   }
   return false;
+}
+
+/** Complete replicas of a shard must agree when nothing is in flight; null if they do. */
+export function replicasThatDiffer({ nodes }: SimCluster): string | null {
+  const seen = new Map<string, { brick: BrickNumber; bytes: string }>();
+  for (const node of nodes.values()) {
+    for (const replica of node.map.replicas()) {
+      if (replica.view === null || !isComplete(replica)) continue;
+      const { shard, facts } = replica;
+      const { entries } = node.map.table.scan("base", shard, facts.incarnation, null, 100_000);
+      const image = entries
+        .filter(({ value }) => value.extents.length > 0)
+        .map(({ branch, grain, bytes }) => `${branch}/${grain}:${bytes.toString("hex")}`);
+      const name = `${shard}@${facts.commitOp}`;
+      const text = image.join("\n");
+      const other = seen.get(name);
+      if (other === undefined) seen.set(name, { brick: node.number, bytes: text });
+      else if (other.bytes !== text) {
+        return `shard ${shard}: bricks ${other.brick} and ${node.number} differ at op ${facts.commitOp}`;
+      }
+    }
+  }
+  return null;
 }

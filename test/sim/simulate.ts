@@ -1,12 +1,11 @@
 import { chunkKey } from "../../brick/chunk/key.ts";
 import { isReachable, shardOf } from "../../brick/cluster/cluster-state.ts";
 import { Prng } from "../../brick/host/prng.ts";
-import { isComplete } from "../../brick/map/replica/replica.ts";
 import { type BrickNumber, MiB, sectorBytes, sectorsPerGrain } from "../../brick/sizes.ts";
 import { Client, type ClientCounts } from "./client.ts";
 import { Convergence, type ConvergenceCounts } from "./convergence.ts";
 import { Copier, type CopyArea } from "./copier.ts";
-import { isNamed, lackAtHome, shortOfCopies } from "./copies.ts";
+import { isNamed, lackAtHome, replicasThatDiffer, shortOfCopies } from "./copies.ts";
 import { type CounterCounts, Counters } from "./counters.ts";
 import { type DiskCounts, DiskTrouble, damageCount } from "./disk-trouble.ts";
 import { Failover } from "./failover.ts";
@@ -275,7 +274,7 @@ class Run {
       const found =
         this.#violation ??
         this.#turnover.check() ??
-        this.#checkReplicas() ??
+        replicasThatDiffer(this.#cluster) ??
         this.#checkCopied() ??
         this.#checkHistories() ??
         (await this.#occupancy.check()) ??
@@ -539,30 +538,6 @@ class Run {
       }
       await world.runFor(1000);
     }
-  }
-
-  /** Checks that complete replicas of a shard agree when nothing is in flight. */
-  #checkReplicas(): string | null {
-    const { nodes } = this.#cluster;
-    const seen = new Map<string, { brick: BrickNumber; bytes: string }>();
-    for (const node of nodes.values()) {
-      for (const replica of node.map.replicas()) {
-        if (replica.view === null || !isComplete(replica)) continue;
-        const { shard, facts } = replica;
-        const { entries } = node.map.table.scan("base", shard, facts.incarnation, null, 100_000);
-        const image = entries
-          .filter(({ value }) => value.extents.length > 0)
-          .map(({ branch, grain, bytes }) => `${branch}/${grain}:${bytes.toString("hex")}`);
-        const name = `${shard}@${facts.commitOp}`;
-        const text = image.join("\n");
-        const other = seen.get(name);
-        if (other === undefined) seen.set(name, { brick: node.number, bytes: text });
-        else if (other.bytes !== text) {
-          return `shard ${shard}: bricks ${other.brick} and ${node.number} differ at op ${facts.commitOp}`;
-        }
-      }
-    }
-    return null;
   }
 
   /** Checks that a brick's absence causes no copying. */
