@@ -75,6 +75,14 @@ export const spaceMutants: readonly Mutant[] = [
   ]),
   ...inFile("test/sim/rules/space.test.ts", [
     {
+      name: "space: a trim under a snapshot needs space",
+      file: "brick/map/replica/requests.ts",
+      text: "  if (!isPartial) return { ...terms, origins };",
+      instead:
+        "  if (preserved.length > 0 && !hasSpace(replica, answer)) return null;\n  if (!isPartial) return { ...terms, origins };",
+      scenario: "when all file systems are full, a volume is trimmed although it has a snapshot",
+    },
+    {
       name: "space: a volume with three copies keeps a full file system in all views",
       file: "brick/cluster/full-bricks.ts",
       text: "(lasting.length > 2 ? 2 : 1)",

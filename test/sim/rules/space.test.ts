@@ -2,6 +2,8 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { type BrickNumber, grainBytes, KiB, MiB } from "../../../brick/sizes.ts";
 import { shortOfCopies } from "../copies.ts";
+import { volumeName } from "../sim-cluster.ts";
+import { must } from "../testing/status-scene.ts";
 import { ClusterScene } from "./testing/cluster-scene.ts";
 import { MapScene } from "./testing/map-scene.ts";
 
@@ -131,6 +133,17 @@ test("when all file systems are full, writes are refused and reads continue", as
   assert.deepEqual(await writeFor(scene, portal, 2_000, texts), []);
   assert.deepEqual(boots(), before);
   await checkAll(scene, portal, texts);
+});
+
+test("when all file systems are full, a volume is trimmed although it has a snapshot", async () => {
+  const scene = await ClusterScene.begin({ shardCount: 4 });
+  const { bricks } = scene.cluster;
+  await scene.write(1, 0, "old", grainBytes);
+  await must(scene, 1, ({ snapshots }) => snapshots.create("5a".repeat(16), "kept", [volumeName]));
+  for (const brick of bricks) fill(scene, brick);
+  await scene.until(() => bricks.every((brick) => isFull(scene, brick)));
+  assert.equal(await scene.answerTo(scene.askUnmap(1, 0)), "good");
+  assert.equal(await scene.read(1, 0), "");
 });
 
 test("a brick can restart repeatedly on a full file system without losing data", async () => {
