@@ -56,6 +56,18 @@ test("a full cluster takes overwrites and COMPARE AND WRITE", async () => {
   await space.check();
 });
 
+test("under a snapshot they take space for good, and are refused in the end", async () => {
+  const space = await fullCluster();
+  const { volume } = space;
+  await space.snapshot("kept");
+  const count = await space.complete(volume.fill({ first: 0, count: space.filledCount }));
+  assert.ok(count < space.filledCount / 20);
+  assert.equal(volume.outcomes.get("no_space"), 1);
+  await space.ask(({ snapshots }) => snapshots.delete({ name: "kept", volume: "" }));
+  await space.overwrite(space.filledCount / 50, 16);
+  await space.check();
+});
+
 test("a full cluster takes new data once a brick is added", async () => {
   const space = await fullCluster();
   await space.scene.cluster.join();

@@ -145,8 +145,11 @@ export class SpaceGauge {
     if (!this.isFull()) return false;
     const { newBytes, stepBytes } = this.limits();
     if (purpose === "new" || this.#isLogStuck(stepBytes)) return true;
-    // An overwrite takes space for good if a snapshot keeps the old data.
-    return purpose === "overwrite" && this.#usedBytes() >= newBytes + stepBytes / 2;
+    // An overwrite takes space for good if a snapshot keeps the old data. The estimate of garbage
+    // is too rough to tell that, until hardly any is left.
+    const usedBytes = this.#usedBytes();
+    const isSettled = this.storedBytes() - usedBytes < stepBytes / 8;
+    return purpose === "overwrite" && isSettled && usedBytes >= newBytes + (3 / 4) * stepBytes;
   }
 
   /** How fast chunks may come now; infinite while there is nothing to wait for. */
