@@ -1,5 +1,6 @@
 import { isDeepStrictEqual } from "node:util";
 import type { BrickHealth, ClusterState } from "../brick/cluster/cluster-state.ts";
+import type { MachineFacts } from "../brick/cluster/machine-record.ts";
 import { ChangeWaits } from "../brick/host/change-waits.ts";
 import type { Host } from "../brick/host/host.ts";
 import type { Calls } from "../brick/rpc/calls.ts";
@@ -50,6 +51,7 @@ interface ControlOptions {
   };
   readonly addresses: { readonly peer: string; readonly portal: string; readonly api: string };
   readonly domain?: string;
+  readonly machine?: MachineFacts;
   /** Begins a cluster with this brick as its first. Ignored when it has begun already. */
   readonly bootstrap?: Bootstrap;
   /** Addresses of other bricks, as the joining brick was told. Later starts know their own. */
@@ -475,7 +477,7 @@ export class Control {
   }
 
   #brickFacts() {
-    const { superblock, addresses, domain, space } = this.#options;
+    const { superblock, addresses, domain, machine, space } = this.#options;
     return {
       uuid: superblock.uuid,
       boot: superblock.boot,
@@ -484,6 +486,7 @@ export class Control {
       portalAddress: addresses.portal,
       apiAddress: addresses.api,
       domain: domain ?? "",
+      ...(machine !== undefined && { machine }),
       capacityBytes: space().capacityBytes,
     };
   }

@@ -11,6 +11,7 @@ import type {
 import type { ChapRecord, InitiatorRecord } from "./initiator-records.ts";
 import type { KeepRule } from "./keep-rule.ts";
 import type { AuditRecord } from "./loss-records.ts";
+import type { MachineRecord } from "./machine-record.ts";
 import type { OrphanedSession } from "./orphans.ts";
 import type { RestoreRecord } from "./restore.ts";
 
@@ -129,8 +130,10 @@ export interface BrickRecord {
   readonly peerAddress: string;
   readonly portalAddress: string;
   readonly apiAddress: string;
-  /** The failure domain; "": the brick is a domain of its own. */
+  /** The failure domain that the operator has named, such as a rack; "": it is its machine. */
   readonly domain: string;
+  /** Absent: not known yet. It then counts as a machine of its own. */
+  readonly machine?: MachineRecord;
   readonly capacityBytes: number;
   /** Data that can be read, without garbage. Updated in steps of 1/64 of the capacity. */
   readonly usedBytes: number;

@@ -1,9 +1,17 @@
 import { assert } from "../assert.ts";
 import type { BrickNumber } from "../sizes.ts";
 import { type BrickRecord, brickOf, type ClusterState, usedShareOf } from "./cluster-state.ts";
-import { distinctDomainsFirst, failureDomain, spreadOverDomains } from "./failure-domain.ts";
+import {
+  distinctDomainsFirst,
+  domainsOf,
+  failureDomain,
+  isLasting,
+  spreadOverDomains,
+} from "./failure-domain.ts";
 import { fillWeights } from "./fill-weights.ts";
 import { freeBytesOf, writableBytesOf } from "./space-pressure.ts";
+
+export { isLasting };
 
 /**
  * A brick is crowded when its used share is above `least`, and above the cluster's by `above`.
@@ -60,6 +68,13 @@ export class Placement {
 
   get size(): number {
     return this.#candidates.length;
+  }
+
+  /** The number of failure domains that have other bricks than these. */
+  domainsWithout(bricks: readonly BrickNumber[]): number {
+    if (bricks.length === 0) return this.#domainCount;
+    const others = this.#candidates.filter(({ number }) => !bricks.includes(number));
+    return new Set(others.map(domainOf)).size;
   }
 
   /**
@@ -182,11 +197,6 @@ export function lastingPlacement(state: ClusterState, copies: number): Placement
   );
 }
 
-/** Whether the brick holds data and is expected to stay. */
-export function isLasting({ status, spare }: BrickRecord): boolean {
-  return (status === "up" || status === "down") && !spare;
-}
-
 /** The used share of the capacity of all lasting bricks, 0 to 1. */
 export function clusterUsedShare(state: ClusterState): number {
   return usedShareOf(Object.values(state.bricks).filter(isLasting));
@@ -257,7 +267,7 @@ function placementOf(
       const last = comesLast(brick);
       // The room of bricks that come last is not counted on.
       const bytes = last ? 0 : roomOf(brick);
-      const domain = failureDomain(brick.number, brick.domain);
+      const domain = domainsOf(state).of(brick.number);
       return { number: brick.number, domain, bytes, last };
     });
   const weights = fillWeights(bricks, copies);

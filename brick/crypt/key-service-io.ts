@@ -6,6 +6,7 @@ import {
   keptVolumes,
   type VolumeRecord,
 } from "../cluster/cluster-state.ts";
+import { areTogether } from "../cluster/failure-domain.ts";
 import { DiskError, type Host } from "../host/host.ts";
 import { pauseFor } from "../host/pause.ts";
 import type { Calls } from "../rpc/calls.ts";
@@ -356,8 +357,15 @@ export class KeyService implements CipherSource {
       const storedCount = all.filter((number) => stored.has(number)).length;
       const needed = keepersNeeded(all.length, copies);
       const allStored = asked.every((number) => stored.has(number));
-      if (storedCount >= needed && (allStored || clock.nowMs() >= untilMs)) return null;
-      if (clock.nowMs() >= untilMs || this.#closed) return `${storedCount} of ${needed} have it`;
+      // Most bricks may be on one machine, and the key must outlive that.
+      const isApart = !areTogether(state(), [...stored], 2);
+      const isLate = clock.nowMs() >= untilMs;
+      if (storedCount >= needed && (allStored || (isLate && isApart))) return null;
+      if (isLate || this.#closed) {
+        return storedCount < needed
+          ? `${storedCount} of ${needed} have it`
+          : "only one failure domain has it";
+      }
       await pauseFor(this.#deps.host.clock, againMs);
     }
   }

@@ -40,6 +40,8 @@ export interface BrickSummary {
   peerAddress: string;
   portalAddress: string;
   apiAddress: string;
+  /** "": not known yet. */
+  machine: string;
   domain: string;
   capacityBytes: number;
   usedBytes: number;

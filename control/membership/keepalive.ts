@@ -46,6 +46,7 @@ const keepalive = z.object({
   portalAddress: text,
   apiAddress: text,
   domain: text,
+  machine: z.object({ name: text, kernel: text }).optional(),
   capacityBytes: counter,
   usedBytes: counter,
   full: z.boolean(),

@@ -253,7 +253,7 @@ export function arrivalCommand(
     return { type: "brickUp", number, boot: brick.boot };
   }
   const { uuid, boot, incarnation, peerAddress, portalAddress, apiAddress } = keepalive;
-  const { domain, capacityBytes, cut, discarded, setBackBoot } = keepalive;
+  const { domain, machine, capacityBytes, cut, discarded, setBackBoot } = keepalive;
   return {
     type: "announceBrick",
     number,
@@ -264,6 +264,7 @@ export function arrivalCommand(
     portalAddress,
     apiAddress,
     domain,
+    ...(machine !== undefined && { machine }),
     capacityBytes,
     cut,
     discarded,

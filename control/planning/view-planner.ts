@@ -7,7 +7,12 @@ import {
   replicasOf,
   type ShardRecord,
 } from "../../brick/cluster/cluster-state.ts";
-import { spreadOverDomains } from "../../brick/cluster/failure-domain.ts";
+import {
+  areTogether,
+  domainsOf,
+  inOtherDomains,
+  spreadOverDomains,
+} from "../../brick/cluster/failure-domain.ts";
 import { isOutOfSpace, leavingForRoom } from "../../brick/cluster/full-bricks.ts";
 import { homesWithRoom } from "../../brick/cluster/homes.ts";
 import { isLasting } from "../../brick/cluster/placement.ts";
@@ -143,7 +148,8 @@ function beginPlanning(state: ClusterState, input: PlanInput): Planning {
   const holders = Object.values(state.bricks)
     .filter(isLasting)
     .map((brick) => {
-      const { number, capacityBytes, domain } = brick;
+      const { number, capacityBytes } = brick;
+      const domain = domainsOf(state).of(number);
       // A brick that is only full keeps its shards: it may be full one moment and not the next.
       return { number, weight: isOutOfSpace(brick) ? 1 : Math.max(1, capacityBytes), domain };
     });
@@ -247,9 +253,10 @@ function desiredReplicas(
     desired.candidates = chooseCandidates(planning, number, staying, candidates, order);
     return desired;
   }
-  const ideal = order.slice(0, wanted);
+  const ideal = idealReplicas(planning, order, staying, wanted);
   desired.candidates = sorted(candidates.filter((brick) => ideal.includes(brick)));
-  const kept = [...staying].sort((a, b) => order.indexOf(a) - order.indexOf(b)).slice(0, wanted);
+  const ranked = [...staying].sort((a, b) => order.indexOf(a) - order.indexOf(b));
+  const kept = spreadOverDomains(state, [], ranked).slice(0, wanted);
   const mayLead = !report.released && primaryMayLead(state, shard);
   desired.members = sorted(kept);
   if (mayLead && !kept.includes(shard.primary)) {
@@ -260,6 +267,21 @@ function desiredReplicas(
   if (isFullyReplicated(shard, wanted) && sameReplicas(shard, desired))
     addReplica(planning, desired, ideal, report);
   return desired;
+}
+
+/**
+ * The bricks that should have the replicas. Members that are all in one failure domain do not wait
+ * for a better brick that is away.
+ */
+function idealReplicas(
+  planning: Planning,
+  order: readonly BrickNumber[],
+  members: readonly BrickNumber[],
+  wanted: number,
+): BrickNumber[] {
+  if (!areTogether(planning.state, members, wanted)) return order.slice(0, wanted);
+  const able = order.filter((brick) => members.includes(brick) || mayGrow(planning, brick));
+  return spreadOverDomains(planning.state, [], able).slice(0, wanted);
 }
 
 /** The bricks on which the shard belongs, best first. */
@@ -331,6 +353,12 @@ function chooseCandidates(
   // heard, or known to be down, nothing commits.
   const heard = order.filter((brick) => mayJoin(planning, brick));
   const roomy = heard.filter((brick) => !isOutOfSpace(brickOf(state, brick)));
+  // The writes of this view must outlive the loss of a failure domain, even if that takes one more.
+  for (const brick of roomy) {
+    const replicas = [...staying, ...chosen];
+    if (!areTogether(state, replicas, wanted)) break;
+    if (fits(brick) && inOtherDomains(state, replicas, [brick]).length > 0) chosen.push(brick);
+  }
   for (const brick of [...roomy, ...heard, ...order]) {
     if (staying.length + chosen.length >= wanted) break;
     if (fits(brick)) chosen.push(brick);
@@ -347,12 +375,7 @@ function addReplica(
   ideal: readonly BrickNumber[],
   report: ShardReport,
 ): void {
-  const missing = ideal.find(
-    (brick) =>
-      !desired.members.includes(brick) &&
-      mayJoin(planning, brick) &&
-      !isOutOfSpace(brickOf(planning.state, brick)),
-  );
+  const missing = ideal.find((one) => !desired.members.includes(one) && mayGrow(planning, one));
   if (missing === undefined) return;
   if (!report.empty) {
     if (planning.growthLeft === 0) return;
@@ -530,6 +553,10 @@ function isFullyReplicated(shard: ShardRecord, wanted: number): boolean {
 /** Whether the brick may join a view: it is reachable, and this leader has heard it. */
 function mayJoin({ state, input }: Planning, number: BrickNumber): boolean {
   return isReachable(brickOf(state, number)) && input.heard.has(number);
+}
+
+function mayGrow(planning: Planning, number: BrickNumber): boolean {
+  return mayJoin(planning, number) && !isOutOfSpace(brickOf(planning.state, number));
 }
 
 function isDraining(state: ClusterState, number: BrickNumber): boolean {

@@ -3,6 +3,7 @@ import {
   type ClusterState,
   isReachable,
 } from "../../brick/cluster/cluster-state.ts";
+import { type DomainOf, domainsOf } from "../../brick/cluster/failure-domain.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 import { raftLimits } from "../raft/raft-limits.ts";
 import type { Configuration, MembershipChange } from "../raft/raft-types.ts";
@@ -12,6 +13,36 @@ import type { Command } from "../state/commands.ts";
 export function votersWanted(brickCount: number): number {
   if (brickCount < 3) return 1;
   return brickCount < 5 ? 3 : 5;
+}
+
+/** How many bricks should vote, and between which failure domains the votes are divided. */
+export interface VoteSpread {
+  readonly wanted: number;
+  readonly domainOf: DomainOf;
+}
+
+/**
+ * No failure domain should have half of the votes. That takes three domains, and may take fewer
+ * voters: five cannot be divided between three machines with three, one and one brick. If racks are
+ * too few, the votes are divided between machines at least.
+ */
+export function voteSpread(state: ClusterState, bricks: readonly BrickNumber[]): VoteSpread {
+  const { levels } = domainsOf(state);
+  for (const domainOf of levels) {
+    for (let wanted = votersWanted(bricks.length); wanted >= 3; wanted -= 2) {
+      const possible = [...Map.groupBy(bricks, domainOf).values()].reduce(
+        (sum, { length }) => sum + Math.min(length, votesMax(wanted)),
+        0,
+      );
+      if (possible >= wanted) return { wanted, domainOf };
+    }
+  }
+  return { wanted: 1, domainOf: levels[0] };
+}
+
+/** The votes that a failure domain may have, so that the others are a majority. */
+function votesMax(wanted: number): number {
+  return (wanted - 1) / 2;
 }
 
 /**
@@ -39,8 +70,11 @@ export function planVoters(
     (voter) => state.bricks[voter]?.status === "draining" && !drained.has(voter),
   );
   const unfit = members.voters.filter((voter) => !fit.includes(voter) && !leaving.includes(voter));
-  const wanted = votersWanted(lasting.length + leaving.length);
-  const next = nextVoter(lasting, members, fit);
+  const numbers = lasting.map(({ number }) => number);
+  const { wanted, domainOf } = voteSpread(state, [...numbers, ...leaving]);
+  const votesBeside: Votes = (brick, of = domainOf) =>
+    fit.filter((voter) => of(voter) === of(brick)).length;
+  const next = nextVoter(state, members, votesBeside);
   // Add a new voter before an old one goes, so that there are never too few. When there are as many
   // as allowed, one that was given up or leaves makes room first.
   const isShort = fit.length < wanted && next !== null;
@@ -48,9 +82,17 @@ export function planVoters(
   if (isShort && hasRoom) return { type: "promote", brick: next };
   if (unfit.length > 0 && fit.length > 0) return { type: "demote", brick: unfit[0]! };
   if (leaving.length > 0 && (isShort || fit.length + leaving.length > wanted)) {
-    return { type: "demote", brick: surplusVoter(state, leaving) };
+    return { type: "demote", brick: surplusVoter(state, leaving, votesBeside) };
   }
-  if (fit.length > wanted) return { type: "demote", brick: surplusVoter(state, fit) };
+  if (fit.length > wanted) return { type: "demote", brick: surplusVoter(state, fit, votesBeside) };
+  // A vote moves to another domain in two steps. In between the number of voters is even, and one
+  // that is away might be one too many.
+  const mayMove = wanted > 1 && members.voters.every((voter) => isReachable(state.bricks[voter]));
+  const isCrowded = fit.some((voter) => votesBeside(voter) > votesMax(wanted));
+  if (mayMove && isCrowded && next !== null && votesBeside(next) < votesMax(wanted)) {
+    if (hasRoom) return { type: "promote", brick: next };
+    return { type: "demote", brick: surplusVoter(state, fit, votesBeside) };
+  }
   const gone = members.learners.find((learner) => {
     const brick = state.bricks[learner];
     return brick === undefined || brick.status === "removed";
@@ -70,24 +112,38 @@ function isMember(brick: BrickRecord): boolean {
   return brick.status !== "removed";
 }
 
-/** The learner to promote: one that answers, from a domain without a voter if there is one. */
+/** The voters in a brick's failure domain; by default at the level at which votes are divided. */
+type Votes = (brick: BrickNumber, domainOf?: DomainOf) => number;
+
+/** The learner to promote: one that answers, from the domain with the fewest votes. */
 function nextVoter(
-  lasting: readonly BrickRecord[],
+  state: ClusterState,
   { voters, learners }: Configuration,
-  fit: readonly BrickNumber[],
+  votesBeside: Votes,
 ): BrickNumber | null {
-  const domains = new Set(
-    lasting.filter((brick) => fit.includes(brick.number)).map((brick) => brick.domain),
+  const able = learners.filter(
+    (brick) => state.bricks[brick]?.status === "up" && !voters.includes(brick),
   );
-  const able = lasting.filter(
-    (brick) =>
-      brick.status === "up" && learners.includes(brick.number) && !voters.includes(brick.number),
-  );
-  const apart = able.find((brick) => brick.domain === "" || !domains.has(brick.domain));
-  return (apart ?? able[0])?.number ?? null;
+  return able.sort(byVotes(state, votesBeside))[0] ?? null;
 }
 
-/** The voter to spare: one that is away, else the newest brick. */
-function surplusVoter(state: ClusterState, voters: readonly BrickNumber[]): BrickNumber {
-  return voters.find((voter) => !isReachable(state.bricks[voter])) ?? Math.max(...voters);
+/**
+ * The voter to spare: one that is away, else the newest brick of the domain with the most votes.
+ */
+function surplusVoter(
+  state: ClusterState,
+  voters: readonly BrickNumber[],
+  votesBeside: Votes,
+): BrickNumber {
+  const away = voters.find((voter) => !isReachable(state.bricks[voter]));
+  return away ?? voters.toSorted(byVotes(state, votesBeside)).at(-1)!;
+}
+
+function byVotes(state: ClusterState, votesBeside: Votes) {
+  const [rackOf, machineOf] = domainsOf(state).levels;
+  return (a: BrickNumber, b: BrickNumber) =>
+    votesBeside(a) - votesBeside(b) ||
+    votesBeside(a, rackOf) - votesBeside(b, rackOf) ||
+    votesBeside(a, machineOf) - votesBeside(b, machineOf) ||
+    a - b;
 }

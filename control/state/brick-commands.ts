@@ -10,6 +10,7 @@ import {
   type ShardRecord,
   usedShareOf,
 } from "../../brick/cluster/cluster-state.ts";
+import { machineAtStart } from "../../brick/cluster/machines.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 import { type Applied, done, refuse } from "./command-result.ts";
 import type { CommandOf } from "./commands.ts";
@@ -134,7 +135,8 @@ export function announceBrick(state: ClusterState, command: CommandOf<"announceB
     return refuse(state, "no_change", `brick ${number} has announced boot ${boot} already`);
   }
   const restarted = boot !== brick.boot;
-  const { setBackBoot } = command;
+  const { setBackBoot, machine } = command;
+  const others = Object.values(state.bricks).filter((other) => other !== brick);
   const isSetBack = setBackBoot !== undefined && setBackBoot !== brick.setBack?.boot;
   const announced: BrickRecord = {
     ...brick,
@@ -147,6 +149,7 @@ export function announceBrick(state: ClusterState, command: CommandOf<"announceB
     portalAddress: command.portalAddress,
     apiAddress: command.apiAddress,
     domain: command.domain,
+    ...(machine && { machine: machineAtStart(others, brick.machine, machine) }),
     capacityBytes: command.capacityBytes,
     downSinceMs: 0,
     moving: brick.status === "draining" && brick.moving,

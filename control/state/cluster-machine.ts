@@ -1,6 +1,7 @@
 import { assert, assertNever } from "../../brick/assert.ts";
 import { noAccounts } from "../../brick/cluster/accounts.ts";
 import type { ClusterState, ShardRecord } from "../../brick/cluster/cluster-state.ts";
+import { machineAtStart } from "../../brick/cluster/machines.ts";
 import * as access from "./access-commands.ts";
 import * as accounts from "./account-commands.ts";
 import * as archives from "./archive-commands.ts";
@@ -283,6 +284,7 @@ function initCluster(state: ClusterState, command: CommandOf<"initCluster">): Ap
   const number = 1;
   const record = {
     ...bricks.newBrick(number, command),
+    ...(command.machine && { machine: machineAtStart([], undefined, command.machine) }),
     status: "up" as const,
     reachable: true,
     boot: command.boot,

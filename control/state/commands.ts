@@ -16,7 +16,14 @@ import {
   snapshotVolumesMax,
 } from "./snapshot-schema.ts";
 import { unitChange } from "./unit-change-schema.ts";
-import { address, failureDomain, reachableAddress, snapshotName, volumeName } from "./values.ts";
+import {
+  address,
+  failureDomain,
+  machineName,
+  reachableAddress,
+  snapshotName,
+  volumeName,
+} from "./values.ts";
 import { wrongValuesText } from "./wrong-values.ts";
 
 /**
@@ -65,6 +72,7 @@ const brickFacts = {
   portalAddress: address,
   apiAddress: reachableAddress,
   domain: failureDomain,
+  machine: z.object({ name: machineName, kernel: id128 }).optional(),
   capacityBytes: counter,
 };
 

@@ -4,6 +4,7 @@ import {
   isReachable,
   usedShareOf,
 } from "../../brick/cluster/cluster-state.ts";
+import { domainsOf } from "../../brick/cluster/failure-domain.ts";
 import { isLasting } from "../../brick/cluster/placement.ts";
 
 /**
@@ -40,7 +41,8 @@ export function withSubstitute(state: ClusterState, lost: BrickRecord): ClusterS
   const spares = Object.values(state.bricks).filter(
     (brick) => brick.spare && brick.status === "up" && isReachable(brick),
   );
-  const inPlace = spares.filter(({ domain }) => domain === lost.domain);
+  const [rackOf] = domainsOf(state).levels;
+  const inPlace = spares.filter(({ number }) => rackOf(number) === rackOf(lost.number));
   const [first] = [...(inPlace.length > 0 ? inPlace : spares)].sort(
     (a, b) => b.capacityBytes - a.capacityBytes || a.number - b.number,
   );

@@ -1,4 +1,5 @@
 import { brickOf, type ClusterState, isRemoved } from "../../brick/cluster/cluster-state.ts";
+import { withMachineNames } from "../../brick/cluster/machines.ts";
 import { crc32 } from "../../brick/crc32.ts";
 import { advanceTime, apply, emptyClusterState } from "./cluster-machine.ts";
 import type { CommandFault, CommandResult } from "./command-result.ts";
@@ -46,7 +47,7 @@ export function applyEnvelope(
   if (known !== null && "result" in known) return { machine, result: known.result };
   const timed = advanceTime(machine.cluster, timeMs, wallMs);
   const { state, result } = apply(timed, command);
-  const noted = withNoted(machine, envelope, eventsOf(timed, state, command), state.clusterTimeMs);
+  const noted = withNoted(machine, envelope, eventsOf(timed, state, command), state);
   if (id === null) return { machine: { ...noted, cluster: state }, result };
   // Entries of one submitter may overtake each other: `settled` only grows.
   const settled = Math.max(id.settled, known?.settled ?? 0);
@@ -79,18 +80,19 @@ function withLeader(machine: ReplicatedMachine, envelope: Envelope): ReplicatedM
   if (leader === undefined || leader === machine.leader) return machine;
   const event = leaderEvent(machine.leader, leader);
   const { by: _by, ...stamp } = envelope;
-  return { ...withNoted(machine, stamp, [event], machine.cluster.clusterTimeMs), leader };
+  return { ...withNoted(machine, stamp, [event], machine.cluster), leader };
 }
 
 function withNoted(
   machine: ReplicatedMachine,
   { wallMs = 0, by }: Envelope,
   drafts: readonly EventDraft[],
-  clusterMs: number,
+  state: ClusterState,
 ): ReplicatedMachine {
   if (drafts.length === 0) return machine;
-  const events = withEvents(machine.events, drafts, {
-    clusterMs,
+  const named = drafts.map((draft) => ({ ...draft, text: withMachineNames(state, draft.text) }));
+  const events = withEvents(machine.events, named, {
+    clusterMs: state.clusterTimeMs,
     wallMs,
     ...(by !== undefined && { by }),
   });

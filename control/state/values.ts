@@ -47,7 +47,14 @@ export const recoveryKey = z
       ),
   );
 
-/** "" is a domain of the brick's own. */
+export const machineName = z
+  .string()
+  .regex(
+    /^[A-Za-z0-9._-]{1,64}$/,
+    "is not a machine's name: 1 to 64 letters, digits, '.', '_', '-'",
+  );
+
+/** "": none is named. */
 export const failureDomain = z
   .string()
   .regex(

@@ -6,8 +6,8 @@ export const homeMutants: readonly Mutant[] = [
     {
       name: "a write does not wait for the home",
       file: "brick/volume/chunks/chunk-writer.ts",
-      text: "if (storing.stored.length >= needed && home === null) {",
-      instead: "if (storing.stored.length >= needed) {",
+      text: "if (isEnough(storing.stored) && home === null) {",
+      instead: "if (isEnough(storing.stored)) {",
       scenario: "a write waits for a home that is slow, but not for one that is down",
     },
     {

@@ -4,6 +4,7 @@ import { commandMutants } from "./command-mutants.ts";
 import { cutMutants } from "./cut-mutants.ts";
 import { deletionMutants } from "./deletion-mutants.ts";
 import { homeMutants } from "./home-mutants.ts";
+import { machineMutants } from "./machine-mutants.ts";
 import { moduleMutants } from "./module-mutants.ts";
 import type { Mutant } from "./mutant.ts";
 import { oldDataMutants } from "./old-data-mutants.ts";
@@ -41,6 +42,7 @@ const shortSoak = ["test/sim/main.ts", "--soak", ...fewSeeds];
 export const mutants: readonly Mutant[] = [
   ...ruleMutants,
   ...oldDataMutants,
+  ...machineMutants,
   ...pastRecordMutants,
   ...commandMutants,
   ...shardPlaceMutants,

@@ -15,7 +15,7 @@ export function shortOfCopies(cluster: SimCluster): string | null {
 
 /**
  * What lacks copies in the shards that have a primary: every extent must name, and be on, as many
- * bricks as its volume wants.
+ * bricks as its volume wants, on as many machines as it can.
  */
 export function lackOfCopies(cluster: SimCluster): string | null {
   try {
@@ -37,7 +37,7 @@ export function lackOfPrimaries(cluster: SimCluster): string | null {
 }
 
 function firstShort(cluster: SimCluster): string | null {
-  const { nodes } = cluster;
+  const { nodes, machines } = cluster;
   const state = cluster.anyNode()!.control.state();
   const branches = new Branches();
   for (const node of nodes.values()) {
@@ -47,11 +47,12 @@ function firstShort(cluster: SimCluster): string | null {
       for (const { branch, grain, value } of entries) {
         // Also what only snapshots and clones still read.
         const wanted = Math.min(branches.copiesOf(state, branch) ?? 0, cluster.bricks.length);
+        const apart = Math.min(wanted, machines.open(state));
         for (const extent of value.extents) {
           if (!hasChunk(extent)) continue;
           const { key, holders } = extent;
           const good = holders.filter((brick) => nodes.get(brick)?.store.chunks.has(key));
-          if (good.length >= wanted) continue;
+          if (good.length >= wanted && machines.count(good) >= apart) continue;
           const what = `${key.toString("hex", 0, 6)} of branch ${branch} grain ${grain}`;
           return `${what}, shard ${shard}: named on ${holders}, and there on ${good}`;
         }

@@ -21,7 +21,9 @@ export interface CrashDials {
   readonly lossChance: number;
   readonly duplicateChance: number;
   readonly reorderChance: number;
-  /** Most bricks that may be down at once, apart from power cuts of the whole cluster. */
+  /**
+   * Most machines on which bricks may be down at once, apart from power cuts of the whole cluster.
+   */
   readonly awayMax: number;
 }
 
@@ -53,7 +55,15 @@ export interface MoreDials {
   readonly calmChance: number;
 }
 
-export const dialGroups = ["network", "clock", "disk", "damage", "turnover", "space"] as const;
+export const dialGroups = [
+  "network",
+  "clock",
+  "disk",
+  "damage",
+  "turnover",
+  "space",
+  "machines",
+] as const;
 export type DialGroup = (typeof dialGroups)[number];
 
 export function drawCrashDials(prng: Prng, bricks: number): CrashDials {

@@ -8,6 +8,8 @@ import type { SimCluster } from "./sim-cluster.ts";
 
 export interface FaultCounts {
   crashes: number;
+  /** Crashes that took several bricks of one machine. */
+  machineCrashes: number;
   powerCuts: number;
   /** Partitions of all kinds. */
   partitions: number;
@@ -23,12 +25,22 @@ const superviseEveryMs = 1_000;
 const halfOpenMsMax = 8_000;
 /** How often it is checked whether new faults are allowed. */
 const calmMs = 500;
+/** Share of the faults of a brick that hit the other bricks of its machine as well. */
+const machineShare = 0.7;
 const wallSkewMsMax = 30 * 24 * 3_600_000;
 
 /** Injects faults until it is stopped, then repairs everything. */
 export class Misfortune {
   readonly partitions: Partitions;
-  readonly #counts = { crashes: 0, powerCuts: 0, clogs: 0, halfOpen: 0, freezes: 0, wallJumps: 0 };
+  readonly #counts = {
+    crashes: 0,
+    machineCrashes: 0,
+    powerCuts: 0,
+    clogs: 0,
+    halfOpen: 0,
+    freezes: 0,
+    wallJumps: 0,
+  };
   readonly #cluster: SimCluster;
   readonly #prng: Prng;
   readonly #dials: FaultDials;
@@ -115,14 +127,25 @@ export class Misfortune {
   #crashOne(): void {
     const cluster = this.#cluster;
     const running = cluster.bricks.filter((brick) => cluster.starting.has(brick));
-    const away = cluster.bricks.length - running.length;
+    const away = cluster.machines.count(cluster.bricks.filter((one) => !running.includes(one)));
     if (running.length === 0 || away >= this.#dials.awayMax) return;
     const brick = this.#prng.pick(running);
     this.#counts.crashes += 1;
     const { killShare } = this.#dials;
-    if (killShare > 0 && this.#prng.chance(killShare)) cluster.world.machine(brick).kill();
-    else this.#crash(brick);
-    this.#restartLater(brick);
+    const isKill = killShare > 0 && this.#prng.chance(killShare);
+    const hit = this.#hitWith(brick, running);
+    if (hit.length > 1) this.#counts.machineCrashes += 1;
+    for (const one of hit) {
+      if (isKill) cluster.world.machine(one).kill();
+      else this.#crash(one);
+      this.#restartLater(one);
+    }
+  }
+
+  /** The brick alone, or all running bricks of its machine. */
+  #hitWith(brick: BrickNumber, running: readonly BrickNumber[]): BrickNumber[] {
+    const beside = this.#cluster.machines.beside(brick, running);
+    return beside.length > 1 && this.#prng.chance(machineShare) ? beside : [brick];
   }
 
   #cutPower(): void {
@@ -161,7 +184,8 @@ export class Misfortune {
     if (running.length === 0) return;
     this.#counts.freezes += 1;
     const brick = this.#prng.pick(running);
-    this.#cluster.world.machine(brick).freeze(this.#prng.between(50, this.#dials.freezeMsMax));
+    const forMs = this.#prng.between(50, this.#dials.freezeMsMax);
+    for (const one of this.#hitWith(brick, running)) this.#cluster.world.machine(one).freeze(forMs);
   }
 
   #clog(): void {

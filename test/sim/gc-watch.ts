@@ -32,12 +32,20 @@ export class GcWatch {
   readonly #cluster: SimCluster;
   readonly #prng: Prng;
   readonly #violated: (what: string) => void;
+  /** Whether a fault has taken data from the brick's disk. */
+  readonly #isHarmed: (brick: number) => boolean;
   readonly #palette: PaletteClient;
   /** The last seen counters, by brick and boot. */
   readonly #counters = new Map<string, BrickNode["store"]["counters"]>();
   #working = true;
 
-  constructor(cluster: SimCluster, prng: Prng, violated: (what: string) => void) {
+  constructor(
+    cluster: SimCluster,
+    prng: Prng,
+    violated: (what: string) => void,
+    isHarmed: (brick: number) => boolean,
+  ) {
+    this.#isHarmed = isHarmed;
     this.#cluster = cluster;
     this.#prng = prng;
     this.#violated = violated;
@@ -127,7 +135,10 @@ export class GcWatch {
             let held = this.#cluster.bricks.length - nodes.size;
             // Copies on lost bricks count until repair has replaced them.
             held += extent.holders.filter((brick) => this.#cluster.gone.has(brick)).length;
-            for (const { store } of nodes.values()) if (store.chunks.has(extent.key)) held += 1;
+            for (const { store, number } of nodes.values()) {
+              const isExcused = this.#isHarmed(number) && extent.holders.includes(number);
+              if (store.chunks.has(extent.key) || isExcused) held += 1;
+            }
             if (held >= needed) continue;
             const key = extent.key.toString("hex", 0, 6);
             const where = `branch ${branch} grain ${grain} at shard ${shard}`;

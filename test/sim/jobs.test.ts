@@ -32,7 +32,8 @@ async function statusOf(scene: RepairScene): Promise<ClusterStatus> {
 async function watchJob(scene: RepairScene, brick: BrickNumber, kind: string): Promise<void> {
   const { world } = scene.cluster;
   let status = await statusOf(scene);
-  for (let looks = 0; (status.jobs[0]?.progress.doneBytes ?? 0) === 0; looks += 1) {
+  // A new primary counts what is left before it copies, and has no rate until then.
+  for (let looks = 0; (status.jobs[0]?.progress.bytesPerSecond ?? 0) === 0; looks += 1) {
     assert.ok(looks < 100, JSON.stringify(status.jobs));
     await world.runFor(500);
     status = await statusOf(scene);

@@ -6,7 +6,8 @@ import { type SimCluster, volumeName } from "./sim-cluster.ts";
  * Kinds of partitions. `split`: a minority and the majority cannot reach each other. `oneWay`:
  * messages of some bricks do not reach the others. `pair`: two bricks cannot reach each other.
  * `gateway`: the brick that serves the volume reaches only its initiators. `flapping`: a split that
- * comes and goes. `bridge`: two halves share one brick.
+ * comes and goes. `bridge`: two halves share one brick. Most partitions run between machines: then
+ * each of these bricks stands for all bricks of its machine.
  */
 export const partitionKinds = ["split", "oneWay", "pair", "gateway", "flapping", "bridge"] as const;
 export type PartitionKind = (typeof partitionKinds)[number];
@@ -15,6 +16,7 @@ export type PartitionKind = (typeof partitionKinds)[number];
 type Cut = readonly [from: BrickNumber, to: BrickNumber];
 
 const flapMs = [50, 2_000] as const;
+const betweenMachinesShare = 0.8;
 
 /** Partitions the network of a cluster and heals it. */
 export class Partitions {
@@ -34,6 +36,8 @@ export class Partitions {
   /** Called when the network has healed. */
   readonly #onHealed: () => void;
   #over = false;
+  /** For the partition that is being drawn: the bricks that each one stands for. */
+  #sides = new Map<BrickNumber, readonly BrickNumber[]>();
 
   constructor(cluster: SimCluster, prng: Prng, msMax: number, onHealed: () => void) {
     this.#cluster = cluster;
@@ -51,7 +55,7 @@ export class Partitions {
   /** Starts a random partition other than a bridge. */
   part(): void {
     const shape = this.#prng.unit();
-    const bricks = [...this.#cluster.bricks];
+    const bricks = this.#drawSides();
     if (bricks.length < 2) return;
     if (shape < 0.3) this.#begin("split", this.#split(bricks));
     else if (shape < 0.5) this.#begin("oneWay", this.#oneWay(bricks));
@@ -62,7 +66,7 @@ export class Partitions {
 
   /** Splits the cluster into halves that share one brick. */
   bridge(): void {
-    const bricks = [...this.#cluster.bricks];
+    const bricks = this.#drawSides();
     if (bricks.length < 3) return;
     const middle = this.#prng.pick(bricks);
     const others = this.#shuffled(bricks.filter((brick) => brick !== middle));
@@ -70,7 +74,21 @@ export class Partitions {
     this.#begin("bridge", bothWays(others.slice(0, half), others.slice(half)));
   }
 
-  #begin(kind: PartitionKind, cuts: readonly Cut[]): void {
+  /** All bricks, or the first one of each machine. */
+  #drawSides(): BrickNumber[] {
+    const { bricks, machines } = this.#cluster;
+    let groups = machines.groups(bricks);
+    if (groups.length < bricks.length && !this.#prng.chance(betweenMachinesShare)) {
+      groups = bricks.map((brick) => [brick]);
+    }
+    this.#sides = new Map(groups.map((group) => [group[0]!, group]));
+    return [...this.#sides.keys()];
+  }
+
+  #begin(kind: PartitionKind, drawn: readonly Cut[]): void {
+    const cuts = drawn.flatMap(([from, to]) =>
+      oneWay(this.#sides.get(from)!, this.#sides.get(to)!),
+    );
     this.counts[kind] += 1;
     const size = this.#cluster.bricks.length;
     const text = cuts.map(([from, to]) => `${from}>${to}`).sort();
@@ -125,7 +143,9 @@ export class Partitions {
   }
 
   #gateway(bricks: readonly BrickNumber[]): Cut[] {
-    const gateway = this.#cluster.volumeHolder(volumeName) ?? this.#prng.pick(bricks);
+    const holder = this.#cluster.volumeHolder(volumeName) ?? 0;
+    const side = bricks.find((brick) => this.#sides.get(brick)!.includes(holder));
+    const gateway = side ?? this.#prng.pick(bricks);
     return bothWays(
       [gateway],
       bricks.filter((brick) => brick !== gateway),

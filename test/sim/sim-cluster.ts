@@ -12,12 +12,13 @@ import type { ArchiveSource } from "../../brick/volume/restore/volume-restore.ts
 import type { Volume } from "../../brick/volume/volume.ts";
 import type { Bootstrap } from "../../control/control-io.ts";
 import type { MembershipTiming } from "../../control/membership/membership.ts";
-import { votersWanted } from "../../control/planning/voters.ts";
+import { planVoters, voterCommands } from "../../control/planning/voters.ts";
 import type { Command, CommandOf } from "../../control/state/commands.ts";
 import type { ArchiveWorker } from "../../tools/endisk/archive/archive-worker.ts";
 import { BrickNode, type MemoryUse } from "../../tools/endisk/node/brick-node.ts";
 import type { DiskDials } from "./host/sim-disk.ts";
 import { SimWorld } from "./host/sim-host.ts";
+import { Machines } from "./machines.ts";
 
 const clusterId = "0123456789abcdef".repeat(2);
 export const volumeName = "disk0";
@@ -45,8 +46,10 @@ export interface SimClusterOptions {
   readonly capacityBytes?: number;
   /** The capacities of the first bricks, if they differ. */
   readonly capacitiesBytes?: readonly number[];
-  /** The failure domains of the first bricks; the others have one each. */
+  /** The failure domains that are named for the first bricks. */
   readonly domains?: readonly string[];
+  /** The machines of the first bricks; the others have one each. */
+  readonly machines?: readonly string[];
   /** The dials of each brick's disk, if it is not healthy. */
   readonly disk?: Partial<DiskDials>;
   readonly memory?: Partial<MemoryParts>;
@@ -72,6 +75,7 @@ const largeBytes = { capacityBytes: 4 * GiB, segmentBytes: 4 * MiB };
 export class SimCluster {
   readonly world: SimWorld;
   readonly options: SimClusterOptions;
+  readonly machines: Machines;
   /** Running bricks that have completed their start. */
   readonly nodes = new Map<BrickNumber, BrickNode>();
   /** Running bricks, including those that are still starting. */
@@ -80,7 +84,7 @@ export class SimCluster {
   #copiedBefore = 0;
   /** The same for what homes of volumes fetched. */
   #fetchedBefore = 0;
-  /** Whether the cluster state ever had fewer bricks up than copies wanted. */
+  /** Whether the cluster state ever had fewer machines up than copies wanted. */
   everShort = false;
   /** The version of the state in which all first bricks are up. */
   #versionMade = Number.POSITIVE_INFINITY;
@@ -97,6 +101,7 @@ export class SimCluster {
 
   constructor(options: SimClusterOptions) {
     this.options = options;
+    this.machines = new Machines(options.machines);
     this.world = new SimWorld(options.seed);
     this.world.onCrash = ({ brick }) => {
       this.#copiedBefore += copiedBytesOf(this.nodes.get(brick));
@@ -122,11 +127,12 @@ export class SimCluster {
   }
 
   /** Called for every state that a brick learns of: it acts only by what it knows. */
-  #lookAtMembership({ version, bricks }: ClusterState): void {
+  #lookAtMembership(brick: BrickNumber, state: ClusterState): void {
     // A starting brick replays the log from when the cluster had one brick.
-    if (version < this.#versionMade) return;
-    const reachable = Object.values(bricks).filter((brick) => isReachable(brick)).length;
-    if (reachable < this.options.copies) this.everShort = true;
+    if (state.version < this.#versionMade) return;
+    const up = Object.values(state.bricks).flatMap((one) => (isReachable(one) ? one.number : []));
+    if (this.machines.count(up) < this.options.copies) this.everShort = true;
+    this.machines.noteState(brick, state, this.world.clock.nowMs);
   }
 
   /** All bricks that were not lost or removed for good. */
@@ -140,10 +146,19 @@ export class SimCluster {
     for (let brick = 2; brick <= this.options.bricks; brick += 1) await this.join();
     await this.addVolume(volumeName, "abcdef0123456789".repeat(2), this.options.encrypt);
     await this.settled();
-    const bricks = () => Object.values(this.anyNode()!.control.state().bricks);
-    const wanted = votersWanted(this.options.bricks);
-    await this.world.runUntil(() => bricks().filter(({ voter }) => voter).length >= wanted);
-    this.#versionMade = this.anyNode()!.control.state().version;
+    await this.world.runUntil(() => this.areVotesSettled());
+    const state = this.anyNode()!.control.state();
+    this.#versionMade = state.version;
+    for (const brick of this.bricks) this.machines.noteState(brick, state, this.world.clock.nowMs);
+  }
+
+  /** Whether the leader has no vote to move, and the state knows who votes. */
+  areVotesSettled(): boolean {
+    const { control } = this.anyNode()!;
+    const [state, members] = [control.state(), control.members()];
+    return (
+      planVoters(state, members, new Set()) === null && voterCommands(state, members).length === 0
+    );
   }
 
   async addVolume(
@@ -287,6 +302,7 @@ export class SimCluster {
     const told = this.#told.get(brick) ?? [];
     const { bootCount } = this.world.machine(brick);
     const seeds = new Map(told.map((peer) => [peer, this.addressesOf(peer).peerAddress]));
+    const machine = this.machines.factsAtStart(brick, this.starting);
     const opened = BrickNode.open(host, {
       self: brick,
       ...this.#bytesOf(brick),
@@ -303,6 +319,7 @@ export class SimCluster {
         archiveWorker: this.options.archiveWorker(),
       }),
       domain: this.#domainOf(brick),
+      ...(machine !== undefined && { machine }),
       identity: { clusterId, brick, uuid: uuidOf(brick) },
       addresses: {
         peer: addresses.peerAddress,
@@ -321,7 +338,7 @@ export class SimCluster {
         host.network.setBoot(boot);
         host.network.listen(addresses.peerAddress);
       },
-      onState: (state) => this.#lookAtMembership(state),
+      onState: (state) => this.#lookAtMembership(brick, state),
       ...(brick === 1 && { bootstrap: this.#bootstrap() }),
     });
     const boot = this.world.machine(brick).bootCount;
@@ -333,14 +350,14 @@ export class SimCluster {
         }
       },
       (error) => {
-        const machine = this.world.machine(brick);
-        if (machine.bootCount !== boot || !this.starting.has(brick)) return;
+        const simulated = this.world.machine(brick);
+        if (simulated.bootCount !== boot || !this.starting.has(brick)) return;
         if (this.onStartFailure !== null) {
           this.starting.delete(brick);
           this.onStartFailure(brick, error);
         }
         // The disk has failed: the process ends, and its supervisor restarts it.
-        else if (error instanceof DiskError) machine.kill();
+        else if (error instanceof DiskError) simulated.kill();
         else this.world.clock.failure ??= { error };
       },
     );

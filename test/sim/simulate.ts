@@ -1,13 +1,12 @@
-import { chunkKey } from "../../brick/chunk/key.ts";
-import { isReachable, shardOf } from "../../brick/cluster/cluster-state.ts";
 import { Prng } from "../../brick/host/prng.ts";
-import { type BrickNumber, MiB, sectorBytes, sectorsPerGrain } from "../../brick/sizes.ts";
+import { type BrickNumber, MiB, sectorsPerGrain } from "../../brick/sizes.ts";
 import { Client, type ClientCounts } from "./client.ts";
 import { Convergence, type ConvergenceCounts } from "./convergence.ts";
 import { Copier, type CopyArea } from "./copier.ts";
-import { isNamed, lackAtHome, replicasThatDiffer, shortOfCopies } from "./copies.ts";
+import { lackAtHome, replicasThatDiffer, shortOfCopies } from "./copies.ts";
 import { type CounterCounts, Counters } from "./counters.ts";
 import { type DiskCounts, DiskTrouble, damageCount } from "./disk-trouble.ts";
+import { notDurable } from "./durable.ts";
 import { Failover } from "./failover.ts";
 import { FaultAtlas } from "./fault-atlas.ts";
 import {
@@ -20,6 +19,7 @@ import {
 import { type FaultCounts, Misfortune } from "./fault-plan.ts";
 import { type GcReport, GcWatch } from "./gc-watch.ts";
 import { Histories } from "./histories.ts";
+import { machinesOf } from "./machines.ts";
 import { fullBrickBytes, isFullRun, Occupancy, type OccupancyCounts } from "./occupancy.ts";
 import { OlderCopies } from "./older-copies.ts";
 import type { PartitionKind } from "./partitions.ts";
@@ -117,8 +117,6 @@ const counting = 3;
 const copiesMsMax = 900_000;
 /** Time in which a drain or the removal of a lost brick must complete. */
 const endedMsMax = 600_000;
-/** An answer may arrive this long after a brick that took part in it was lost. */
-const lateAnswerMs = 2 * patienceMs;
 
 /**
  * One run: faults for a while, then none; at the end the cluster must be whole and hold all
@@ -177,6 +175,7 @@ class Run {
       copies,
       encrypt: isEncrypted(seed),
       ...(isFullRun(seed, options.dials) && { capacityBytes: fullBrickBytes }),
+      machines: machinesOf(options),
       ...(isDefragging(seed) && { defragOptions }),
       ...(options.gcEveryMs !== undefined && { gcEveryMs: options.gcEveryMs }),
     });
@@ -189,7 +188,8 @@ class Run {
       this.#violation ??= what;
     };
     const watched = options.gcEveryMs !== undefined;
-    this.#gc = watched ? new GcWatch(this.#cluster, this.#prng.fork(), violated) : null;
+    const isHarmed = (brick: BrickNumber) => this.#isHarmed(brick);
+    this.#gc = watched ? new GcWatch(this.#cluster, this.#prng.fork(), violated, isHarmed) : null;
     // A generator of its own, so that newer dials do not change old seeds.
     this.#morePrng = new Prng(seed + 0.25 * 2 ** 32);
     const drawn = {
@@ -405,7 +405,11 @@ class Run {
     const client = new Client(this.#prng.fork(), this.#histories, {
       sectors: workingSetSectors,
       pauseMsMax: this.#options.pauseMsMax,
-      onAcknowledged: (firstSector, data) => this.#checkDurable(firstSector, data),
+      onAcknowledged: (firstSector, data) => {
+        if (data === null) return;
+        const isHarmed = (brick: BrickNumber) => this.#isHarmed(brick);
+        this.#violation ??= notDurable(this.#cluster, { firstSector, data }, isHarmed);
+      },
       onViolation: (what) => {
         this.#violation ??= what;
       },
@@ -452,43 +456,6 @@ class Run {
     });
   }
 
-  /** At this moment every chunk of the write must be durable on `copies` bricks. */
-  #checkDurable(firstSector: number, data: Buffer | null): void {
-    if (data === null) return;
-    const { nodes, options, bricks, gone, world } = this.#cluster;
-    const state = this.#cluster.anyNode()!.control.state();
-    const sectors = data.length / sectorBytes;
-    for (let at = 0; at < sectors; ) {
-      const sector = firstSector + at;
-      const count = Math.min(sectors - at, sectorsPerGrain - (sector % sectorsPerGrain));
-      const written = data.subarray(at * sectorBytes, (at + count) * sectorBytes);
-      const key = chunkKey(this.#cluster.storedOf(sector, written));
-      let holders = 0;
-      let unknown = 0;
-      for (const sinceMs of gone.values()) {
-        if (world.clock.nowMs - sinceMs < lateAnswerMs) unknown += 1;
-      }
-      for (const brick of bricks) {
-        const node = nodes.get(brick);
-        if (node?.store.chunks.has(key)) holders += 1;
-        // The content of a stopped brick is unknown, and a brick is not to blame for data that its
-        // disk has lost.
-        else if (node === undefined || this.#isHarmed(brick)) unknown += 1;
-      }
-      // Fewer only when committed cluster state says that fewer bricks are up.
-      const reachable = Object.values(state.bricks).filter((brick) => isReachable(brick)).length;
-      const wanted = Math.min(options.copies, Math.max(1, reachable));
-      // A late answer may concern data that was overwritten and collected since.
-      if (holders + unknown < wanted && isNamed(this.#cluster, key)) {
-        const where = JSON.stringify(
-          state.shards[shardOf(state, 1, Math.floor(sector / sectorsPerGrain))],
-        );
-        this.#violation ??= `sector ${sector}: acknowledged with ${holders} durable copies of ${wanted}; ${where}`;
-      }
-      at += count;
-    }
-  }
-
   #isHarmed(brick: BrickNumber): boolean {
     return this.#disks.isHarmed(brick) || this.#olderCopies.harmed.has(brick);
   }
@@ -530,7 +497,11 @@ class Run {
     const { world } = this.#cluster;
     const endMs = world.clock.nowMs + copiesMsMax;
     for (;;) {
-      const short = shortOfCopies(this.#cluster) ?? lackAtHome(this.#cluster);
+      const { machines, bricks } = this.#cluster;
+      const short =
+        shortOfCopies(this.#cluster) ??
+        lackAtHome(this.#cluster) ??
+        machines.weakness(this.#cluster.anyNode()!.control.state(), bricks);
       if (short === null) return;
       if (world.clock.nowMs >= endMs) {
         this.#violation ??= `too few copies at the end: ${short}`;

@@ -14,18 +14,20 @@ const growBytesMax = 16;
 
 export interface TurnoverCounts {
   lost: number;
+  /** Losses that took several bricks of one machine. */
+  lostMachines: number;
   drained: number;
   joined: number;
   grown: number;
 }
 
 /**
- * An operator changes a running cluster: declares a brick lost, drains and removes one, adds one,
- * grows a volume. One change at a time, and only while everything has all its copies: END does not
- * promise to survive a second loss before that.
+ * An operator changes a running cluster: declares a brick or a machine lost, drains and removes
+ * one, adds one, grows a volume. One change at a time, and only while everything has all its
+ * copies: END does not promise to survive a second loss before that.
  */
 export class Turnover {
-  readonly counts: TurnoverCounts = { lost: 0, drained: 0, joined: 0, grown: 0 };
+  readonly counts: TurnoverCounts = { lost: 0, lostMachines: 0, drained: 0, joined: 0, grown: 0 };
   readonly #scene: Scene;
   readonly #dials: FaultDials;
   readonly #atlas: FaultAtlas;
@@ -95,14 +97,27 @@ export class Turnover {
 
   async #lose(prng: Prng): Promise<void> {
     const brick = this.#atlas.mayLose(prng);
-    if (brick !== null) await this.giveUp(prng, brick);
+    if (brick === null) return;
+    const { cluster } = this.#scene;
+    const { bricks, machines, options } = cluster;
+    const beside = machines.beside(brick, bricks);
+    const mayLoseAll =
+      beside.length > 1 &&
+      machines.count(bricks) > 2 &&
+      bricks.length - beside.length >= options.copies &&
+      machines.weakness(this.#state, bricks) === null &&
+      cluster.areVotesSettled();
+    if (!mayLoseAll) return this.giveUp(prng, brick);
+    this.counts.lostMachines += 1;
+    for (const one of beside) cluster.dismiss(one);
+    for (const one of beside) await this.giveUp(prng, one);
   }
 
   /** Loses the brick for good. */
   async giveUp(prng: Prng, brick: BrickNumber): Promise<void> {
     const { cluster } = this.#scene;
     this.counts.lost += 1;
-    cluster.dismiss(brick);
+    if (!cluster.gone.has(brick)) cluster.dismiss(brick);
     await this.#until((state) => !isReachable(brickOf(state, brick)));
     await this.#bringAbout({ type: "brickFailed", number: brick }, (state) =>
       hasStatus(state, brick, "failed", "removed"),

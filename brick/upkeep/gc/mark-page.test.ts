@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
+import { withLayout } from "../../../control/state/testing/machine-layout.ts";
 import { decodeChunkMark, encodeChunkMark } from "../../chunk/mark-messages.ts";
 import type { ClusterState } from "../../cluster/cluster-state.ts";
 import { type Correction, MarkPage } from "./mark-page.ts";
@@ -195,4 +196,28 @@ test("marks decode to what was encoded, and random bytes do not crash the decode
       decodeChunkMark(Buffer.from(bytes));
     }),
   );
+});
+
+/** The holders that are named in the end, when all that are not away have the chunk. */
+function namedAfter(state: ClusterState, holders: number[], homes: number[] = []) {
+  const page = new MarkPage();
+  page.add(key(7), holders, 2, homes);
+  for (const brick of page.byHolder(state).keys()) page.noteAnswer(brick, [key(7)], [true]);
+  return page.corrections(state)[0]?.holders ?? holders;
+}
+
+test("the only copy on another machine is never surplus", () => {
+  assert.ok(namedAfter(withLayout(stateOf(4, [4]), "aaab"), [1, 2, 3, 4]).includes(4));
+  assert.deepEqual(namedAfter(withLayout(stateOf(3), "aab"), [1, 2, 3], [1, 2]), [1, 2, 3]);
+});
+
+test("a full brick that lacks a chunk is no longer named, so that repair copies it elsewhere", () => {
+  const page = new MarkPage();
+  page.add(key(7), [1, 2], 2);
+  const roomy = stateOf(3);
+  const state = { ...roomy, bricks: { ...roomy.bricks, 2: { ...roomy.bricks[2]!, full: true } } };
+  for (const brick of [1, 2, 3]) page.noteAnswer(brick, [key(7)], [brick === 1]);
+  assert.deepEqual([page.corrections(roomy), shown(page.shortfalls(roomy))], [[], ["2: 7"]]);
+  assert.deepEqual(page.corrections(state), [{ key: key(7), holders: [1], surplus: 0 }]);
+  assert.deepEqual(shown(page.shortfalls(state)), []);
 });

@@ -1,7 +1,12 @@
 import type { MarkSource } from "../../chunk/mark-messages.ts";
 import { brickOf, type ClusterState } from "../../cluster/cluster-state.ts";
 import { isSteady } from "../../cluster/epochs.ts";
-import { spreadOverDomains } from "../../cluster/failure-domain.ts";
+import {
+  areTogether,
+  domainCount,
+  inOtherDomains,
+  spreadOverDomains,
+} from "../../cluster/failure-domain.ts";
 import { mayHoldChunks, readPlacement } from "../../cluster/placement.ts";
 import { holdersMax } from "../../map/table/grain.ts";
 import type { BrickNumber } from "../../sizes.ts";
@@ -123,13 +128,22 @@ export class MarkPage {
   corrections(state: ClusterState): Correction[] {
     const found: Correction[] = [];
     for (const { key, holders, copies, homes, having, lacking } of this.#marked.values()) {
-      if (having.length < copies) continue;
+      if (having.length < copies) {
+        // A full brick cannot fetch what it lacks. Once it is not named, repair finds another one.
+        const full = lacking.filter((brick) => isFull(state, brick));
+        if (full.length === 0 || having.length === 0 || isSomeBrickAway(state)) continue;
+        const named = new Set([...having, ...holders].filter((brick) => !full.includes(brick)));
+        found.push({ key, holders: [...named].slice(0, holdersMax), surplus: 0 });
+        continue;
+      }
       const staying = having.filter((brick) => brickOf(state, brick)?.status === "up");
       const away = [...holders].filter(
         (brick) => !having.includes(brick) && !lacking.includes(brick),
       );
       const atHome = staying.filter((brick) => homes.has(brick));
-      const wanted = Math.max(copies, atHome.length);
+      // Homes that share a failure domain count as one copy.
+      const apart = Math.min(copies, domainCount(state, staying)) - domainCount(state, atHome);
+      const wanted = Math.max(copies, atHome.length + Math.max(0, apart));
       if (staying.length > wanted) {
         const others = readPlacement(state)
           .order(key)
@@ -137,6 +151,8 @@ export class MarkPage {
         const named = [...atHome, ...spreadOverDomains(state, atHome, others)].slice(0, wanted);
         // A home that is away has its copy still, and needs no other one when it returns.
         named.push(...away.filter((brick) => homes.has(brick)));
+        // So has the only brick in another failure domain.
+        if (areTogether(state, named, copies)) named.push(...inOtherDomains(state, named, away));
         found.push({ key, holders: named, surplus: staying.length - wanted });
         continue;
       }
@@ -156,7 +172,8 @@ export class MarkPage {
     if (isSomeBrickAway(state)) return short;
     for (const { key, copies, having, lacking } of this.#marked.values()) {
       if (having.length === 0) continue;
-      for (const brick of lacking.slice(0, Math.max(0, copies - having.length))) {
+      const able = lacking.filter((brick) => !isFull(state, brick));
+      for (const brick of able.slice(0, Math.max(0, copies - having.length))) {
         ask(short, brick, key);
       }
     }
@@ -182,4 +199,8 @@ function ask(questions: Map<BrickNumber, Buffer[]>, brick: BrickNumber, key: Buf
   const keys = questions.get(brick);
   if (keys === undefined) questions.set(brick, [key]);
   else keys.push(key);
+}
+
+function isFull(state: ClusterState, brick: BrickNumber): boolean {
+  return brickOf(state, brick)?.full === true;
 }

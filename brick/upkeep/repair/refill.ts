@@ -33,7 +33,9 @@ export class Refill {
       );
       if (wereAllAsked && heal.notedCount === round.notedCount) return "done";
     }
-    const mayBegin = heal.queuedCount === 0 && holders.every((brick) => isReachable(brick));
+    // What a full brick cannot fetch is copied to other bricks, after the next marks.
+    const isIdle = heal.queuedCount === 0 || brickOf(state, this.#self)!.full;
+    const mayBegin = isIdle && holders.every((brick) => isReachable(brick));
     this.#round = mayBegin ? { epoch: state.gcEpoch + 1, notedCount: heal.notedCount } : null;
     return this.#round?.epoch ?? null;
   }

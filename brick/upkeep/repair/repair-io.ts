@@ -1,5 +1,6 @@
 import { Branches } from "../../cluster/branches.ts";
 import { brickOf, type ClusterState, widenedVolumes } from "../../cluster/cluster-state.ts";
+import { areTogether } from "../../cluster/failure-domain.ts";
 import { isGone } from "../../cluster/losses.ts";
 import { repairPlacement } from "../../cluster/placement.ts";
 import type { Host } from "../../host/host.ts";
@@ -20,7 +21,14 @@ import { Balance } from "./balance-io.ts";
 import { ChunkMover } from "./chunk-mover-io.ts";
 import type { CopyRates } from "./copy-budget.ts";
 import { CopyService } from "./copy-service-io.ts";
-import { leaves, planRepairs, type RepairTask, repairCause } from "./repair-plan.ts";
+import {
+  leaves,
+  maySpread,
+  planRepairs,
+  type RepairTask,
+  repairCause,
+  spreadCause,
+} from "./repair-plan.ts";
 import { copiedBytes, RepairWalk } from "./repair-walk.ts";
 
 /** The pause between two steps of a walk. */
@@ -52,7 +60,7 @@ export interface RepairProgress {
   readonly uncounted: number;
   /** What was copied for each leaving brick since this brick started, and what is left. */
   readonly moves: readonly DataMove[];
-  /** Sets of bricks that alone hold some chunk which has too few copies, or a single one. */
+  /** Sets of bricks that alone hold a chunk with one copy, too few, or in too few domains. */
   readonly thinHolders: readonly (readonly BrickNumber[])[];
 }
 
@@ -79,7 +87,8 @@ interface RepairDeps {
 }
 
 /**
- * Keeps every mapped chunk of the shards led here in enough copies on bricks that stay. It walks
+ * Keeps every mapped chunk of the shards led here in enough copies on bricks that stay, in as many
+ * failure domains as it can. It walks
  * the map records, has other bricks make the missing copies, and names these in the map. Its only
  * memory is the map itself, so the next primary of a shard finds what is left to do. A brick that
  * merely reboots causes no copies.
@@ -139,9 +148,8 @@ export class Repair {
    */
   restoringShards(): number {
     const state = this.#deps.state();
-    const cause = repairCause(state);
-    if (cause === "") return 0;
-    return this.#ledWithout(state, cause, (walk) => walk.cleanPurpose);
+    if (repairCause(state) === "") return 0;
+    return this.#ledWithout(state, causeOf(state), (walk) => walk.cleanPurpose);
   }
 
   /** Counts the shards led here for which that purpose has another cause. */
@@ -195,7 +203,7 @@ export class Repair {
       doneBytes: this.#copied.get(brick) ?? 0,
       leftBytes: leftOf.get(brick) ?? 0,
     }));
-    const uncounted = this.#ledWithout(state, repairCause(state), (one) => one.surveyedPurpose);
+    const uncounted = this.#ledWithout(state, causeOf(state), (one) => one.surveyedPurpose);
     const nowMs = this.#deps.host.clock.nowMs();
     const bytesPerSecond = this.#copying.bytesPerSecond(nowMs);
     const fillBytesPerSecond = this.#filling.bytesPerSecond(nowMs);
@@ -223,12 +231,13 @@ export class Repair {
     const isShort = ({ holders }: { holders: readonly BrickNumber[] }) => {
       let staying = 0;
       for (const brick of holders) if (!leaves(state, brick)) staying += 1;
-      return staying < copies;
+      return staying < copies || maySpread(state, holders, copies);
     };
     const chunks = newChunksOf(entry);
     const isAnyShort = chunks.some(isShort);
     if (isAnyShort) this.#walk(replica.shard).noteCommittedShort();
-    if (isAnyShort || copies === 1) noteThin(this.#walk(replica.shard), state, copies, chunks);
+    const isThin = isAnyShort || chunks.some(({ holders }) => areTogether(state, holders, copies));
+    if (isThin || copies === 1) noteThin(this.#walk(replica.shard), state, copies, chunks);
   }
 
   /** When this brick last served an initiator. */
@@ -310,13 +319,13 @@ export class Repair {
     for (const entry of entries) {
       const copies = this.#copiesOf(state, entry.branch);
       if (copies === 0) continue;
-      const [home = null] = this.#homesOf(state, entry);
-      const placement = repairPlacement(state, copies, home);
+      const homes = this.#homesOf(state, entry);
+      const placement = repairPlacement(state, copies, homes[0] ?? null);
       const extents = entry.value.extents.filter(
         (extent) => hasChunk(extent) && !this.#deps.isWrittenOff(shard, extent.key),
       );
       if (livingMax === null) noteThin(walk, state, copies, extents);
-      for (const task of planRepairs(state, placement, copies, entry.grain, extents)) {
+      for (const task of planRepairs(state, placement, copies, entry.grain, extents, homes)) {
         if (livingMax === null) walk.noteShort(task);
         else if (task !== "stuck" && task.living <= livingMax) tasks.push({ entry, task });
       }
@@ -345,7 +354,7 @@ export class Repair {
   }
 }
 
-/** Tells the walk of chunks that fewer bricks hold than are wanted, or a single one. */
+/** Tells the walk of chunks that too few bricks or failure domains hold, or a single brick. */
 function noteThin(
   walk: RepairWalk,
   state: ClusterState,
@@ -355,12 +364,16 @@ function noteThin(
   for (const { holders } of chunks) {
     const left = holders.filter((brick) => !isGone(state, brick));
     // What no brick holds is the audit's matter.
-    if (left.length > 0 && left.length < Math.max(2, copies))
-      walk.noteThin(left.sort((a, b) => a - b));
+    const isThin = left.length < Math.max(2, copies) || areTogether(state, left, copies);
+    if (left.length > 0 && isThin) walk.noteThin(left.sort((a, b) => a - b));
   }
 }
 
 /** What a walk is for. When it changes, the walk begins again. */
 function purposeOf(state: ClusterState, view: number | undefined): string {
-  return `${view}:${repairCause(state)}`;
+  return `${view}:${causeOf(state)}`;
+}
+
+function causeOf(state: ClusterState): string {
+  return `${repairCause(state)};${spreadCause(state)}`;
 }

@@ -3,6 +3,7 @@ import { test } from "node:test";
 import fc from "fast-check";
 import { newBrick } from "../../../control/state/brick-commands.ts";
 import { emptyClusterState } from "../../../control/state/cluster-machine.ts";
+import { withLayout } from "../../../control/state/testing/machine-layout.ts";
 import { uuid } from "../../../control/state/testing/test-cluster.ts";
 import type { BrickRecord, BrickStatus, ClusterState } from "../../cluster/cluster-state.ts";
 import { repairPlacement } from "../../cluster/placement.ts";
@@ -232,4 +233,26 @@ test("repair walks begin again when a brick begins to leave, is lost, or stays a
       seen.push(cause);
     }
   }
+});
+
+test("copies on one machine are spread as far as that goes, and homes keep theirs", () => {
+  const spread = (machines: string, holders: number[], homes: number[] = [], down = 0) => {
+    const bricks = [...machines].map((_, at) => (at + 1 === down ? "down" : "up"));
+    const state = withLayout(stateOf(...bricks), machines);
+    const copies = holders.length;
+    const placement = repairPlacement(state, copies);
+    const [task] = planRepairs(state, placement, copies, 7, [extentAt(holders)], homes);
+    if (typeof task !== "object") return task;
+    return [...task.kept, ...task.targets]
+      .map((brick) => machines[brick - 1])
+      .sort()
+      .join("");
+  };
+  assert.equal(spread("aaa", [1, 2]), undefined);
+  assert.equal(spread("aab", [1, 2]), "ab");
+  assert.equal(spread("aab", [1, 2], [], 3), undefined);
+  assert.equal(spread("aab", [1, 2], [1, 2]), "aab");
+  assert.equal(spread("aaabb", [1, 2, 3]), "aab");
+  assert.equal(spread("aaabb", [1, 2, 4]), undefined);
+  assert.equal(spread("aaabbc", [1, 2, 3]), "abc");
 });

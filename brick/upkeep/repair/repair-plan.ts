@@ -2,10 +2,18 @@ import {
   brickOf,
   type ClusterState,
   isReachable,
+  replicasWanted,
   widenedVolumes,
 } from "../../cluster/cluster-state.ts";
-import { spreadOverDomains } from "../../cluster/failure-domain.ts";
-import type { Placement } from "../../cluster/placement.ts";
+import {
+  areTogether,
+  domainCount,
+  domainsOf,
+  inOtherDomains,
+  isLasting,
+  spreadOverDomains,
+} from "../../cluster/failure-domain.ts";
+import { type Placement, takesNew } from "../../cluster/placement.ts";
 import { type Extent, hasChunk, holdersMax } from "../../map/table/grain.ts";
 import { type BrickNumber, sectorBytes } from "../../sizes.ts";
 
@@ -26,7 +34,7 @@ export interface RepairTask {
    * With the targets there are enough copies. Otherwise the rest waits for more bricks with room.
    */
   readonly full: boolean;
-  /** A copy was lost or never made; false: it only leaves a draining brick. */
+  /** A copy was lost or never made; false: it only moves, as from a draining brick. */
   readonly lost: boolean;
   /** The leaving brick whose copy is replaced; 0: none, the copy was never made. */
   readonly from: BrickNumber;
@@ -50,13 +58,42 @@ export function repairCause(state: ClusterState): string {
   return [...leaving, ...widened].join(",");
 }
 
+/**
+ * What copies may have to move to another failure domain for, as text: which bricks share a domain,
+ * and which domains take copies, if few do. When it changes, repair walks begin again.
+ */
+export function spreadCause(state: ClusterState): string {
+  const { of, isShared } = domainsOf(state);
+  if (!isShared) return "";
+  const lasting = Object.values(state.bricks).filter(isLasting);
+  const domains = [...Map.groupBy(lasting, ({ number }) => of(number)).values()];
+  const open = domains.filter((bricks) => bricks.some(takesNew));
+  const text = (some: typeof domains) =>
+    some.map((bricks) => bricks.map(({ number }) => number).join("+")).join();
+  return `${text(domains)};${open.length < replicasWanted(state) ? text(open) : ""}`;
+}
+
+/** Whether these holders share a failure domain, and a brick in another one could take a copy. */
+export function maySpread(
+  state: ClusterState,
+  holders: readonly BrickNumber[],
+  copies: number,
+): boolean {
+  if (!domainsOf(state).isShared) return false;
+  const staying = holders.filter((brick) => stays(state, brick));
+  if (!areTogether(state, staying, copies)) return false;
+  const open = Object.values(state.bricks).flatMap((one) => (takesNew(one) ? one.number : []));
+  return inOtherDomains(state, staying, open).length > 0;
+}
+
 /** Whether copies on the brick no longer count. */
 export function leaves(state: ClusterState, number: BrickNumber): boolean {
   return !stays(state, number);
 }
 
 /**
- * A task for each chunk of the grain for which some extent names too few bricks. Extents of one
+ * A task for each chunk of the grain for which some extent names too few bricks, or bricks in too
+ * few failure domains. `homes` keep their copies in any case. Extents of one
  * chunk may name different bricks, because copying sectors copies the holders as they are. The
  * union of these bricks counts, and repair then names the same bricks in all extents.
  */
@@ -66,15 +103,21 @@ export function planRepairs(
   copies: number,
   grain: number,
   extents: readonly Extent[],
+  homes: readonly BrickNumber[] = [],
 ): (RepairTask | "stuck")[] {
   const tasks: (RepairTask | "stuck")[] = [];
   for (const same of extentsByChunk(extents)) {
     const staying = ({ holders }: Extent) => holders.filter((brick) => stays(state, brick));
-    if (same.every((extent) => staying(extent).length >= copies)) continue;
+    const isWell = (extent: Extent) =>
+      staying(extent).length >= copies && !maySpread(state, extent.holders, copies);
+    if (same.every(isWell)) continue;
     const all = new Set([...same.flatMap(staying), ...same.flatMap(({ holders }) => holders)]);
     const merged = { ...same[0]!, holders: [...all].slice(0, holdersMax) };
     const task = planExtent(state, placement, copies, grain, merged);
-    tasks.push(task ?? planNaming(state, grain, merged));
+    if (task !== null) tasks.push(task);
+    else if (!maySpread(state, merged.holders, copies))
+      tasks.push(planNaming(state, grain, merged));
+    else tasks.push(planSpread(state, placement, copies, planNaming(state, grain, merged), homes));
   }
   return tasks;
 }
@@ -99,6 +142,35 @@ function planNaming(state: ClusterState, grain: number, extent: Extent): RepairT
   const sources = holders.filter((brick) => isReachable(brickOf(state, brick)));
   const size = { chunkBytes: extent.chunkSectors * sectorBytes, living: sources.length };
   return { key, grain, ...size, kept, sources, targets: [], full: true, lost: false, from: 0 };
+}
+
+/** Moves copies that share a failure domain with another one to domains that have none. */
+function planSpread(
+  state: ClusterState,
+  placement: Placement,
+  copies: number,
+  task: RepairTask,
+  homes: readonly BrickNumber[],
+): RepairTask | "stuck" {
+  const { key, sources } = task;
+  if (sources.length === 0) return "stuck";
+  const apart = spreadOverDomains(
+    state,
+    [],
+    inOtherDomains(state, task.kept, placement.order(key)),
+  );
+  const missing = copies - domainCount(state, task.kept);
+  const targets = apart.slice(0, Math.min(missing, domainCount(state, apart)));
+  const atHome = task.kept.filter((brick) => homes.includes(brick));
+  // The key decides who gives a copy up, so that all bricks of the domain get space back.
+  const ranked = new Set([...placement.order(key), ...sources, ...task.kept]);
+  const others = [...ranked].filter((one) => task.kept.includes(one) && !atHome.includes(one));
+  const keptCount = Math.max(
+    copies - targets.length,
+    atHome.length + domainCount(state, task.kept) - domainCount(state, atHome),
+  );
+  const kept = [...atHome, ...spreadOverDomains(state, atHome, others)].slice(0, keptCount);
+  return { ...task, kept, targets };
 }
 
 /**

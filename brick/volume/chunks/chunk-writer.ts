@@ -12,6 +12,7 @@ import {
   putsMax,
 } from "../../chunk/puts-messages.ts";
 import { brickOf, type ClusterState, isReachable } from "../../cluster/cluster-state.ts";
+import { domainCount, domainsOf, inOtherDomains } from "../../cluster/failure-domain.ts";
 import { openHome } from "../../cluster/homes.ts";
 import {
   localCopyPlacement,
@@ -142,9 +143,9 @@ export interface StoreHandle {
 
 /**
  * Stores chunks on as many bricks as the volume asks for, in parallel: usually on this brick and on
- * the first ones of the key's order. Full, failing and slow bricks are passed over. Only for the
- * volume's home it waits until that has the chunk, or is full or down: the home has a replica of
- * the map, and that waits as well.
+ * the first ones of the key's order, each in another failure domain. Full, failing and slow bricks
+ * are passed over. Only for the volume's home it waits until that has the chunk, or is full or
+ * down: the home has a replica of the map, and that waits as well.
  *
  * Chunks that are begun in one turn of the event loop share one message per brick. Each is answered
  * separately.
@@ -211,7 +212,9 @@ export class ChunkWriter {
     const state = this.#context.state();
     const needed = copiesNeeded(state, storing.volume());
     const home = this.#missingHome(storing);
-    if (storing.stored.length >= needed && home === null) {
+    const isEnough = (bricks: readonly BrickNumber[]) =>
+      bricks.length >= needed && !this.#lacksDomain(storing, bricks);
+    if (isEnough(storing.stored) && home === null) {
       this.#end(storing);
       storing.done({ ok: true, holders: storing.stored, gcEpoch: storing.gcEpoch });
       return;
@@ -219,23 +222,39 @@ export class ChunkWriter {
     if (home !== null && !storing.asked.some(({ brick }) => brick === home)) {
       this.#ask(storing, home);
     }
-    // A hedged request no longer counts: another brick is asked in its place.
-    let expected = storing.stored.length;
-    for (const asked of storing.asked) {
-      if (asked.state === "waiting" && isReachable(state.bricks[String(asked.brick)])) {
-        expected += 1;
-      }
-    }
+    const expected = this.#expected(storing);
     // A copy on the last brick with space would be garbage, if the others cannot be made.
     const isHopeless = storing.asked.length === 0 && this.#placementOf(storing).size < needed;
-    while (expected < needed && !isHopeless) {
-      const next = this.#nextBrick(storing);
+    while (!isEnough(expected) && !isHopeless) {
+      const next = this.#nextBrick(storing, expected);
       if (next === null) break;
       this.#ask(storing, next);
-      expected += 1;
+      expected.push(next);
     }
-    if (expected < needed) this.#exhausted(storing, needed);
+    if (!isEnough(expected)) this.#exhausted(storing, needed);
     else if (home !== null && storing.isLate()) this.#askAgainSoon(storing);
+  }
+
+  /** The bricks that have the chunk or will soon. A hedged request no longer counts. */
+  #expected({ stored, asked }: Storing): BrickNumber[] {
+    const { bricks } = this.#context.state();
+    const expected = [...stored];
+    for (const { brick, state } of asked) {
+      if (state === "waiting" && isReachable(bricks[String(brick)])) expected.push(brick);
+    }
+    return expected;
+  }
+
+  /**
+   * Whether these holders need one in a further failure domain. A slow domain is waited for. Copies
+   * share a domain only if the others are down or full; repair parts them later.
+   */
+  #lacksDomain(storing: Storing, holders: readonly BrickNumber[]): boolean {
+    const state = this.#context.state();
+    if (!domainsOf(state).isShared) return false;
+    const refused = storing.asked.flatMap((one) => (one.state === "refused" ? one.brick : []));
+    const open = this.#placementOf(storing).domainsWithout(refused);
+    return domainCount(state, holders) < Math.min(storing.volume().copies, open);
   }
 
   /** The volume's home, as long as the chunk is to be stored there and is not; null: no more. */
@@ -272,11 +291,16 @@ export class ChunkWriter {
     return preferred === undefined ? order : [...new Set([...preferred, ...order])];
   }
 
-  #nextBrick(storing: Storing): BrickNumber | null {
+  /** The brick to ask besides these. */
+  #nextBrick(storing: Storing, expected: readonly BrickNumber[]): BrickNumber | null {
     const { health, host } = this.#context;
     const nowMs = host.clock.nowMs();
     let slow: BrickNumber | null = null;
-    for (const brick of this.#orderOf(storing)) {
+    let order = this.#orderOf(storing);
+    if (this.#lacksDomain(storing, expected)) {
+      order = inOtherDomains(this.#context.state(), expected, order);
+    }
+    for (const brick of order) {
       if (storing.stored.includes(brick)) continue;
       if (storing.asked.some((asked) => asked.brick === brick)) continue;
       if (!health.isSlow(brick, nowMs)) return brick;
@@ -436,7 +460,8 @@ export class ChunkWriter {
         // No other brick can take the place of a home.
         if (asked.brick === this.#missingHome(storing)) continue;
         // Without another brick to ask, keep waiting for this one.
-        if (this.#nextBrick(storing) === null) break;
+        const others = this.#expected(storing).filter((brick) => brick !== asked.brick);
+        if (this.#nextBrick(storing, others) === null) break;
         asked.state = "hedged";
         this.#context.stats.writeHedges += 1;
         mustAdvance = true;

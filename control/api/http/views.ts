@@ -168,7 +168,7 @@ export function bricksOf({ bricks, jobs }: ClusterStatus): Brick[] {
 
 export function brickOf(brick: BrickSummary): Brick {
   const { number, status, reachable, full, spare, growing, capacityBytes, usedBytes } = brick;
-  const { memoryBytes, residentBytes, build, domain } = brick;
+  const { memoryBytes, residentBytes, build, machine, domain } = brick;
   return {
     number,
     status: status as Brick["status"],
@@ -181,6 +181,7 @@ export function brickOf(brick: BrickSummary): Brick {
     ...(residentBytes > 0 && { memoryBytes: residentBytes }),
     ...(memoryBytes > 0 && { memoryBytesMax: memoryBytes }),
     ...(build !== "" && { build }),
+    ...(machine !== "" && { machine }),
     ...(domain !== "" && { domain }),
     portalAddress: brick.portalAddress,
     apiAddress: brick.apiAddress,

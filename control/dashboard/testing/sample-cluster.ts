@@ -148,6 +148,7 @@ function sampleBrick(number: number, used: number): Brick {
     memoryBytes: (300 + number * 9) * 1024 ** 2,
     memoryBytesMax: 512 * 1024 ** 2,
     build: "0.1.0",
+    machine: `node${number}`,
     portalAddress: `10.0.0.${number}:3260`,
     apiAddress: `10.0.0.${number}:3280`,
     peerAddress: `10.0.0.${number}:3300`,

@@ -39,6 +39,7 @@ import { LateNetwork } from "../node/late-network-io.ts";
 import { TrafficMeter, tickMs } from "../node/traffic.ts";
 import { hostsReturnMs } from "../node/volume-users.ts";
 import { settleCompiler } from "../runtime/compiler-settings.ts";
+import { ownMachine } from "../runtime/machine-io.ts";
 import { replaceProcess } from "../runtime/memory-exec-io.ts";
 import { settleCollector } from "../runtime/memory-settings.ts";
 import { openFilesMax } from "../runtime/open-files-io.ts";
@@ -96,6 +97,7 @@ export async function startBrick(options: BrickOptions): Promise<RunningBrick> {
     ...(!identity.begun && { identity: { clusterId, brick: self, uuid } }),
     addresses: toldAddresses(identity),
     domain: identity.domain,
+    machine: ownMachine(options.machine ?? ""),
     keys: { masterKey: master.bytes, clusterSecret: secret, random: randomBytes },
     inquiries: network,
     restart: () => replaceProcess(),

@@ -7,6 +7,7 @@ import {
 } from "../../../brick/cluster/cluster-state.ts";
 import { writableBytes } from "../../../brick/cluster/fill-weights.ts";
 import type { InitiatorRecord } from "../../../brick/cluster/initiator-records.ts";
+import { machineName } from "../../../brick/cluster/machines.ts";
 import { portalAddressOf } from "../../../brick/cluster/portal-address.ts";
 import type {
   AccessSummary,
@@ -129,6 +130,7 @@ export function brickSummary(
     peerAddress,
     portalAddress: portalAddressOf(brick, undefined),
     apiAddress: brick.apiAddress,
+    machine: machineName(control.state(), brick),
     domain: brick.domain,
     capacityBytes: stats?.capacityBytes ?? brick.capacityBytes,
     usedBytes: stats?.usedBytes ?? brick.usedBytes,

@@ -19,8 +19,10 @@ export interface BrickOptions {
   capacityBytes: number | null;
   /** Memory budget of the process. */
   memoryBytes: number;
-  /** Failure domain; "" means its own; null keeps the old one. */
+  /** Failure domain; "" means its machine; null keeps the old one. */
   domain: string | null;
+  /** The name of its machine; absent: the brick finds out. Not remembered: a disk may be moved. */
+  machine?: string;
   /** For a new brick: the API address of a brick of its cluster, and whether to join as a spare. */
   join: { address: string; tokenFile: string; spare: boolean } | null;
   /** Current "HOST:PORT" of other bricks; overrides what the cluster state says. */

@@ -3,7 +3,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { Command } from "commander";
 import { sizeText } from "../../../brick/metrics/size-text.ts";
 import type { BrickDetail } from "../../../control/api/api.ts";
-import { failureDomain } from "../../../control/state/values.ts";
+import { failureDomain, machineName } from "../../../control/state/values.ts";
 import { requireMachine } from "../brick/machine-needs-io.ts";
 import { pidFileIn, takePidFile } from "../brick/pid-file-io.ts";
 import { requireRoom, withStartRoom } from "../brick/start-room-io.ts";
@@ -42,6 +42,7 @@ export interface BrickCommandOptions {
   capacity?: string;
   memory: string;
   domain?: string;
+  machine?: string;
   masterKeyFile?: string;
   peer?: string[];
   peerEncryption?: string;
@@ -87,7 +88,11 @@ export function withBrickOptions(command: Command): Command {
     )
     .option(
       "--domain <NAME>",
-      "failure domain, such as a rack; copies go to different ones where possible",
+      "failure domain, such as a rack; copies go to different ones (default: its machine)",
+    )
+    .option(
+      "--machine <NAME>",
+      "its machine, where END cannot tell, as in LXC; repeat it at every start",
     );
 }
 
@@ -110,6 +115,9 @@ export function brickOptions(given: BrickCommandOptions): BrickOptions {
     capacityBytes: parseOptional("--capacity", given.capacity, capacitySchema),
     memoryBytes: parseOption("--memory", given.memory, memorySchema),
     domain: parseOptional("--domain", given.domain, failureDomain),
+    ...(given.machine !== undefined && {
+      machine: parseOption("--machine", given.machine, machineName),
+    }),
     peers: (given.peer ?? []).map((text) => parseOption("--peer", text, reachedAddressSchema)),
     join: address === null ? null : { address, tokenFile: given.tokenFile!, spare },
     encrypt: parseOptional("--peer-encryption", given.peerEncryption, switchSchema),

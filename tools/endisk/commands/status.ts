@@ -154,13 +154,14 @@ export function bricksText(bricks: readonly BrickSummary[], all = false): string
     sizeText(brick.capacityBytes),
     memoryText(brick),
     ...(all ? [raft(brick), build(brick)] : []),
+    brick.machine || "-",
     brick.domain || "-",
     brick.portalAddress,
     brick.apiAddress,
   ]);
   const heads = ["brick", "status", "used", "capacity", "memory"];
   if (all) heads.push("raft", "build");
-  heads.push("domain", "portal", "api");
+  heads.push("machine", "domain", "portal", "api");
   return table(heads, rows);
 }
 

@@ -177,6 +177,7 @@ function missingCopies(facts: HealthFacts): Finding[] {
     because: [
       ...causesOf(down.map(({ number }) => number)),
       "too few bricks",
+      "copies together",
       "space",
       "full brick",
     ],

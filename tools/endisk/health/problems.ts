@@ -1,8 +1,10 @@
+import { withMachineNames } from "../../../brick/cluster/machines.ts";
 import { severities } from "../../../control/state/events.ts";
 import { absenceProblems } from "./absence-problems.ts";
 import { archiveProblems } from "./archive-problems.ts";
 import { brickProblems } from "./brick-problems.ts";
 import { certificateProblems } from "./certificate-problems.ts";
+import { domainProblems } from "./domain-problems.ts";
 import type { Finding, HealthFacts, Problem } from "./facts.ts";
 import { linkProblems } from "./link-problems.ts";
 import { doubtProblems, lossProblems } from "./loss-problems.ts";
@@ -31,6 +33,7 @@ export function problemsOf(facts: HealthFacts): Problem[] {
     ...brickProblems(facts),
     ...doubtProblems(facts),
     ...voterProblems(facts),
+    ...domainProblems(facts),
     ...mapProblems(facts),
     ...unreachableProblems(facts),
     ...serviceProblems(facts),
@@ -39,7 +42,15 @@ export function problemsOf(facts: HealthFacts): Problem[] {
     ...certificateProblems(facts),
     ...skippedProblems(facts),
   ]);
-  return problems.sort((one, other) => rankOf(other) - rankOf(one));
+  const named = (text: string) => withMachineNames(facts.state, text);
+  return problems
+    .map((problem) => ({
+      ...problem,
+      what: named(problem.what),
+      advice: named(problem.advice),
+      effects: problem.effects.map((effect) => ({ ...effect, what: named(effect.what) })),
+    }))
+    .sort((one, other) => rankOf(other) - rankOf(one));
 }
 
 function joinedByCause(findings: readonly Finding[]): Problem[] {

@@ -4,6 +4,7 @@ import {
   isReachable,
 } from "../../../brick/cluster/cluster-state.ts";
 import { isSteady } from "../../../brick/cluster/epochs.ts";
+import { areTogether } from "../../../brick/cluster/failure-domain.ts";
 import { isAuditDue, isGone, shardLosses } from "../../../brick/cluster/losses.ts";
 import { mayHoldChunks } from "../../../brick/cluster/placement.ts";
 import { bricksText } from "../../../control/state/counted-text.ts";
@@ -35,11 +36,21 @@ export function isDataSafe(facts: Facts, problems: readonly Problem[]): boolean 
   const up = Object.values(state.bricks).filter((brick) => isReachable(brick));
   if (up.some(({ number }) => stats.get(number)?.chunksInDoubt !== false)) return false;
   const away = awayBricks(state);
-  if (away.length > 0 && !isCounted(facts)) return false;
-  const weak = away.length + up.filter((brick) => mayLackChunks(facts, brick)).length;
+  const lacking = up.filter((brick) => mayLackChunks(facts, brick)).map(({ number }) => number);
+  const weak = [...away, ...lacking];
+  if ((away.length > 0 || weak.length > 1) && !isCounted(facts)) return false;
+  if (lacking.length > 0 && hasDataOnlyOn(facts, weak)) return false;
   const [first, ...others] = [...stats.values()].map(({ keysLacking }) => keysLacking);
-  const isKeyLost = first?.some((name) => others.every((lacking) => lacking.includes(name)));
-  return !isKeyLost && Object.values(state.volumes).every(({ copies }) => copies > weak);
+  const isKeyLost = first?.some((name) => others.every((names) => names.includes(name)));
+  return (
+    !isKeyLost &&
+    Object.values(state.volumes).every(({ copies }) => !mayHoldAll(state, weak, copies))
+  );
+}
+
+/** Whether these bricks may have all copies of a chunk that is spread as well as it can be. */
+function mayHoldAll(state: ClusterState, bricks: readonly number[], copies: number): boolean {
+  return bricks.length >= copies && !areTogether(state, bricks, copies);
 }
 
 /** Data whose every copy is, or may be, on bricks that are down. */
@@ -50,7 +61,7 @@ export function unreachableProblems(facts: HealthFacts): Finding[] {
   const isKnown = hasDataOnlyOn(facts, away);
   // Chunks that have all their copies are not tracked: any of them may lie on just these bricks.
   const isPossible = Object.values(state.volumes).some(
-    ({ copies }) => copies > 1 && copies <= away.length,
+    ({ copies }) => copies > 1 && mayHoldAll(state, away, copies),
   );
   if (!isKnown && !isPossible) return [];
   return [

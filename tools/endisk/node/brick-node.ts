@@ -5,6 +5,7 @@ import {
   type ClusterState,
   isReachable,
 } from "../../../brick/cluster/cluster-state.ts";
+import type { MachineFacts } from "../../../brick/cluster/machine-record.ts";
 import { KeyService } from "../../../brick/crypt/key-service-io.ts";
 import { Keyring } from "../../../brick/crypt/keyring-io.ts";
 import type { Host, Inquiries } from "../../../brick/host/host.ts";
@@ -73,6 +74,8 @@ export interface NodeOptions {
   readonly segmentBytes?: number;
   readonly addresses: { readonly peer: string; readonly portal: string; readonly api: string };
   readonly domain?: string;
+  /** Absent: the brick counts as a machine of its own. */
+  readonly machine?: MachineFacts;
   /** Set for the first brick, which creates the cluster. */
   readonly bootstrap?: Bootstrap;
   readonly seeds?: ReadonlyMap<BrickNumber, string>;
@@ -271,6 +274,7 @@ export class BrickNode {
       ...(seeds !== undefined && { seeds }),
       ...(timing !== undefined && { timing }),
       ...(domain !== undefined && { domain }),
+      ...(options.machine !== undefined && { machine: options.machine }),
     });
     parts.control = control;
     const keys = new KeyService({

@@ -16,7 +16,8 @@ export function brickRow(
   mayChange: boolean,
   ask: (verb: BrickVerb) => void,
 ) {
-  const { number, memoryBytes, memoryBytesMax, task, domain } = brick;
+  const { number, memoryBytes, memoryBytesMax, task, machine, domain } = brick;
+  const place = [machine, hostOf(brick.portalAddress), domain].filter((part) => part !== undefined);
   const { word, tone, picture } = stateOf(brick);
   const served = servedNames(brick, volumes);
   const memory =
@@ -26,7 +27,7 @@ export function brickRow(
   const items = mayChange ? itemsFor(brick, ask) : [];
   return html`<tr key=${number} id=${`brick-${number}`}>
     <th scope="row">Brick ${number}
-      <small>${hostOf(brick.portalAddress)}${domain !== undefined && `, ${domain}`}</small></th>
+      <small>${place.join(", ")}</small></th>
     <td>${brickWall(brick)}
       <small class="ends"><span>${brickSpaceText(brick)}</span>${leftText(task)}</small></td>
     <td>${tag(tone, word, picture)}</td>

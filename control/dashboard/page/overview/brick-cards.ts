@@ -29,7 +29,8 @@ function card(brick: Brick, volumes: readonly Volume[]) {
   const served = servedNames(brick, volumes);
   const doing = served.length === 0 ? "Serves no volume now" : `Serves ${firstOf(served, 3)}`;
   return html`<a href=${`/bricks#brick-${number}`}>
-    <span><b>Brick ${number}</b><small>${brickSpaceText(brick)}</small></span>
+    <span><b>Brick ${number}</b>${brick.machine !== undefined && html`<small>on ${brick.machine}</small>`}
+      <small>${brickSpaceText(brick)}</small></span>
     ${brickWall(brick)}
     <small>${isUsual ? doing : word}</small></a>`;
 }

@@ -43,9 +43,6 @@ export class ClusterScene {
     const sizes = { seed: 1, bricks: 3, shardCount: 1, volumeBytes, copies: 2, ...options };
     const scene = new ClusterScene(sizes);
     await scene.cluster.create();
-    const voters = sizes.bricks < 3 ? 1 : sizes.bricks < 5 ? 3 : 5;
-    const isVoter = ({ voter }: { voter: boolean }) => voter;
-    await scene.until(() => Object.values(scene.state.bricks).filter(isVoter).length === voters);
     await scene.#calm();
     return scene;
   }

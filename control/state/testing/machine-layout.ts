@@ -1,0 +1,18 @@
+import { createHash } from "node:crypto";
+import type { ClusterState } from "../../../brick/cluster/cluster-state.ts";
+import type { MachineFacts } from "../../../brick/cluster/machine-record.ts";
+
+/** What a brick finds on a machine with this name, under a kernel with this mark. */
+export function machineFacts(name: string, kernel = name): MachineFacts {
+  return { name, kernel: createHash("md5").update(kernel).digest("hex") };
+}
+
+/** Each letter of `machines` is the machine of one brick, and each of `racks` its named domain. */
+export function withLayout(state: ClusterState, machines: string, racks = ""): ClusterState {
+  const bricks = Object.values(state.bricks).map((brick, at) => {
+    const facts = machineFacts(machines[at]!);
+    const machine = { ...facts, id: facts.kernel };
+    return [brick.number, { ...brick, machine, domain: racks[at]?.trim() ?? "" }];
+  });
+  return { ...state, bricks: Object.fromEntries(bricks) };
+}

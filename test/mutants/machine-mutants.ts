@@ -1,0 +1,117 @@
+import { inFile, type Mutant } from "./mutant.ts";
+
+/** Bugs by which one machine would hold all copies, or most votes. */
+export const machineMutants: readonly Mutant[] = [
+  ...inFile("test/sim/rules/machines.test.ts", [
+    {
+      name: "machines: votes stay where they are",
+      file: "control/planning/voters.ts",
+      text: "if (mayMove && isCrowded &&",
+      instead: "if (mayMove && isCrowded && false &&",
+      scenario: "machines that joined one after the other survive the loss of the first",
+    },
+    {
+      name: "machines: status counts the bricks that are down, not their machines",
+      file: "tools/endisk/health/safety.ts",
+      text: " && !areTogether(state, bricks, copies);",
+      instead: ";",
+      scenario: "machines that joined one after the other survive the loss of the first",
+    },
+    {
+      name: "machines: five bricks always vote",
+      file: "control/planning/voters.ts",
+      text: "wanted -= 2",
+      instead: "wanted -= 4",
+      scenario: "three voters are better than five of which one machine has three",
+    },
+    {
+      name: "machines: repair does not notice that a brick has moved",
+      file: "brick/upkeep/repair/repair-plan.ts",
+      text: 'if (!isShared) return "";',
+      instead: 'if (!isShared || state.version > 0) return "";',
+      scenario: "a disk that is moved to another machine parts from the copies that are there",
+    },
+    {
+      name: "machines: status does not know of chunks on one machine",
+      file: "brick/upkeep/repair/repair-io.ts",
+      text: " || areTogether(state, left, copies);",
+      instead: ";",
+      scenario: "what was written before other machines joined is spread over them",
+    },
+    {
+      name: "machines: a slow machine is passed over",
+      file: "brick/volume/chunks/chunk-writer.ts",
+      text: "if (!domainsOf(state).isShared) return false;",
+      instead: "if (domainsOf(state).isShared) return false;",
+      scenario: "a write waits for a slow machine, and does not put both copies on its own",
+    },
+    {
+      name: "machines: any brick may stand in",
+      file: "control/planning/view-planner.ts",
+      text: "if (!areTogether(state, replicas, wanted)) break;",
+      instead: "if (replicas.length > 0) break;",
+      scenario: "the stand-in for a replica of the map is on another machine than the rest",
+    },
+    {
+      name: "machines: replicas wait for the best machine",
+      file: "control/planning/view-planner.ts",
+      text: "if (!areTogether(planning.state, members, wanted)) return",
+      instead: "if (members.length > 0) return",
+      scenario: "replicas on one machine do not wait for the machine where they belong",
+    },
+    {
+      name: "machines: repair counts only bricks",
+      file: "brick/upkeep/repair/repair-plan.ts",
+      text: " && !maySpread(state, extent.holders, copies);",
+      instead: ";",
+      scenario: "what was written while the other machine was down is spread when it is back",
+    },
+    {
+      name: "machines: a restart makes a new machine",
+      file: "brick/cluster/machines.ts",
+      text: "before.kernel === kernel || before.name === name",
+      instead: "before.kernel === kernel",
+      scenario: "a machine that restarts stays one failure domain, and nothing is copied",
+    },
+    {
+      name: "machines: a brick keeps its first machine",
+      file: "brick/cluster/machines.ts",
+      text: "neighbour?.id ?? (isSame ? before.id : kernel)",
+      instead: 'before?.id ?? neighbour?.id ?? (isSame ? "" : kernel)',
+      scenario: "a disk that is moved to another machine parts from the copies that are there",
+    },
+    {
+      name: "machines: a majority on one machine is enough for a key",
+      file: "brick/crypt/key-service-io.ts",
+      text: "(isLate && isApart)",
+      instead: "isLate",
+      scenario: "a new key is not used while only one machine has it",
+    },
+  ]),
+  ...inFile("control/planning/voters.test.ts", [
+    {
+      name: "machines: votes move while a voter is away",
+      file: "control/planning/voters.ts",
+      text: "wanted > 1 && members.voters.every(",
+      instead: "wanted > 1 && members.voters.some(",
+      scenario: "no vote moves while a voter is away",
+    },
+  ]),
+  ...inFile("brick/upkeep/gc/mark-page.test.ts", [
+    {
+      name: "machines: a full brick stays named for a chunk that it lacks",
+      file: "brick/upkeep/gc/mark-page.ts",
+      text: "if (full.length === 0 ||",
+      instead: "if (full.length >= 0 ||",
+      scenario:
+        "a full brick that lacks a chunk is no longer named, so that repair copies it elsewhere",
+    },
+    {
+      name: "machines: the copy on a machine that is away counts as surplus",
+      file: "brick/upkeep/gc/mark-page.ts",
+      text: "if (areTogether(state, named, copies))",
+      instead: "if (named.length === 0)",
+      scenario: "the only copy on another machine is never surplus",
+    },
+  ]),
+];
