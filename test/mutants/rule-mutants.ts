@@ -536,7 +536,7 @@ const filling = inFile("test/sim/rules/space.test.ts", [
     file: "brick/cluster/full-bricks.ts",
     text: "return new Set(bricks.filter(isOut).map(({ number }) => number));",
     instead: "return new Set();",
-    scenario: "a brick keeps running on a full file system and takes data again once it can",
+    scenario: "a full file system stops no volume, although one wants a copy on every brick",
   },
   {
     name: "full bricks leave their views even if no brick can replace them",

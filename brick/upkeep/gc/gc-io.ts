@@ -9,6 +9,7 @@ import { messageType } from "../../rpc/message-types.ts";
 import type { BrickNumber } from "../../sizes.ts";
 import type { GarbageEstimate } from "../../store/space/space-gauge.ts";
 import type { Store } from "../../store/store.ts";
+import { slackOf, splitSlackMax } from "../rewrite/split-rule.ts";
 import { EpochDemand, epochsToWait } from "./epoch-demand.ts";
 import { GarbageLedger, type GarbageTotals } from "./garbage-ledger.ts";
 import { type GcOptions, gcOptionsDefault } from "./gc-options.ts";
@@ -136,15 +137,18 @@ export class Gc {
     const { map, store } = this.#deps;
     const state = this.#deps.state();
     if (state.version === 0) return undefined;
+    const maySweep = this.#sweeper.dropBefore() !== null;
+    // Chunks are split only when their holders know by marks that they are not shared.
+    const areSplitsDue = this.#estimate().hiddenBytes > 0 && slackOf(state) < splitSlackMax;
     return this.#demand.update({
       nowMs: this.#nowMs(),
       gcEpoch: state.gcEpoch,
       marked: state.gc.marked,
-      maySweep: this.#sweeper.dropBefore() !== null,
+      maySweep,
       releasedBytes: map.counters.releasedBytes,
       capacityBytes: store.space().capacityBytes,
       headroomBytes: store.gauge.headroomBytes(),
-      isShort: this.#urgency() >= shortUrgency,
+      isShort: this.#urgency() >= shortUrgency || (areSplitsDue && !maySweep),
     });
   }
 
