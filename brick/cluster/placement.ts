@@ -155,6 +155,7 @@ export function localCopyPlacement(
     const isFirst =
       brick !== undefined &&
       takesNew(brick) &&
+      brick.pressure?.short !== true &&
       !isCrowded(brick, clusterUsedShare(state), crowdedGateway);
     return writePlacement(state, copies, isFirst ? gateway : null);
   });
