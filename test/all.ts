@@ -59,7 +59,8 @@ const simRuns: readonly SimRun[] = [
   { seed: 52_152, bricks: 4, dials: "all", short: true },
   // A brick received a command while it was still opening its Raft log.
   { seed: 70_029, bricks: 3, dials: "all", short: true },
-  // The simulator reported chunks that were rightly copied while too few bricks were up.
+  // The simulator reported chunks that were rightly copied while too few bricks were up. Later:
+  // free space was overstated when one machine had more bricks than the others.
   { seed: 80_666, bricks: 4, dials: "all", short: true },
   // The simulator dated a command too early when its portal was down already.
   { seed: 100_754, bricks: 7, dials: "all", short: true },

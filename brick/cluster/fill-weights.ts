@@ -1,4 +1,6 @@
 import type { BrickNumber } from "../sizes.ts";
+import type { ClusterState } from "./cluster-state.ts";
+import { domainsOf } from "./failure-domain.ts";
 
 /** Space that new chunks may take on a brick. */
 export interface Room {
@@ -31,6 +33,33 @@ export function writableBytes(freeBytes: readonly number[], copies: number): num
 }
 
 /**
+ * The most that can be written to bricks with so many free bytes. Copies go to different failure
+ * domains until too few of those have space, so a small domain fills up first. Only then can what
+ * is left in the large ones take several copies.
+ */
+export function writableBytesOn(
+  state: ClusterState,
+  freeBytes: ReadonlyMap<BrickNumber, number>,
+  copies: number,
+): number {
+  const { of } = domainsOf(state);
+  const rooms = [...freeBytes].map(([number, bytes]) => ({ number, bytes, domain: of(number) }));
+  const domains = bytesByDomain(rooms);
+  const apartBytes = writableBytes([...domains.values()], copies);
+  const left = rooms.map(({ bytes, domain }) => {
+    const domainBytes = domains.get(domain)!;
+    return domainBytes <= apartBytes ? 0 : bytes - (apartBytes * bytes) / domainBytes;
+  });
+  return apartBytes + writableBytes(left, copies);
+}
+
+function bytesByDomain(rooms: readonly Room[]): Map<string, number> {
+  const domains = new Map<string, number>();
+  for (const { domain, bytes } of rooms) domains.set(domain, (domains.get(domain) ?? 0) + bytes);
+  return domains;
+}
+
+/**
  * Weights for rendezvous hashing with which all bricks become full at the same time, however large
  * they are. When x more bytes can be written, a brick with room for f of them must be among the
  * holders of a share s = f / x of all chunks, and of every chunk if f >= x.
@@ -43,8 +72,7 @@ export function writableBytes(freeBytes: readonly number[], copies: number): num
  * Within a domain the rates add up, and its bricks divide them by their room.
  */
 export function fillWeights(rooms: readonly Room[], copies: number): Map<BrickNumber, number> {
-  const domains = new Map<string, number>();
-  for (const { domain, bytes } of rooms) domains.set(domain, (domains.get(domain) ?? 0) + bytes);
+  const domains = bytesByDomain(rooms);
   if (domains.size < Math.min(copies, rooms.length)) {
     const alone = rooms.map((room) => ({ ...room, domain: `${room.number}` }));
     return fillWeights(alone, copies);

@@ -170,6 +170,8 @@ export interface ClusterStatus {
   capacityBytes: number;
   usedBytes: number;
   freeBytes: number;
+  /** What hosts can still write, in as many copies as most volumes have. */
+  roomBytes: number;
   /** capacity = used + free + reserve. */
   reserveBytes: number;
   chunkCount: number;

@@ -17,6 +17,16 @@ export const earlyFreeShareMin = 1.5 * freeShareMin;
 const sweepMsMin = 30_000;
 /** Longest pause between two volumes destroyed for space, also if garbage collection is stuck. */
 const roomMadeWaitMsMax = 3_600_000;
+/** As the command line's default for new volumes. */
+const copiesDefault = 2;
+
+/** The number of copies that most volumes keep. The cluster's free space is stated for it. */
+export function usualCopies(volumes: readonly { readonly copies: number }[]): number {
+  const counts = new Map<number, number>();
+  for (const { copies } of volumes) counts.set(copies, (counts.get(copies) ?? 0) + 1);
+  const [usual] = [...counts].sort(([, one], [, other]) => other - one);
+  return usual?.[0] ?? copiesDefault;
+}
 
 /**
  * Whether fewer bricks than a write needs have this share of their capacity free. A brick that is

@@ -239,7 +239,7 @@ test("everything is reached by keys, and dialogs give the focus back", async () 
   await page.keyboard.press("Enter");
   await page.keyboard.press("Tab");
   await page.keyboard.press("Enter");
-  await page.getByRole("dialog", { name: "Change the size of media" }).waitFor();
+  await page.getByRole("dialog", { name: "Rename media" }).waitFor();
   await page.keyboard.press("Escape");
   assert.equal(await page.evaluate("document.activeElement.ariaLabel"), "More for media");
   await page.keyboard.press("?");

@@ -1,10 +1,11 @@
 import type { ClusterState } from "../../brick/cluster/cluster-state.ts";
+import { writableBytesOn } from "../../brick/cluster/fill-weights.ts";
 import { isOutOfSpace, leavingForRoom } from "../../brick/cluster/full-bricks.ts";
 import { isLasting } from "../../brick/cluster/placement.ts";
 import { Prng } from "../../brick/host/prng.ts";
 import { isComplete } from "../../brick/map/replica/replica.ts";
 import { hasChunk } from "../../brick/map/table/grain.ts";
-import { MiB, sectorBytes } from "../../brick/sizes.ts";
+import { type BrickNumber, MiB, sectorBytes } from "../../brick/sizes.ts";
 import { Ballast, blockBytes } from "./ballast.ts";
 import type { DialGroup } from "./fault-dials.ts";
 import { keepDoing, pause, rest, type Scene } from "./scene.ts";
@@ -162,7 +163,16 @@ export class Occupancy {
     const { bricks, options } = this.#scene.cluster;
     const state = this.#scene.cluster.anyNode()?.control.state();
     const staying = bricks.filter((number) => state?.bricks[number]?.status !== "draining");
-    return Math.floor((share * staying.length * fullBrickBytes) / options.copies / blockBytes);
+    const bytes =
+      state === undefined
+        ? (staying.length * fullBrickBytes) / options.copies
+        : this.#capacityBytes(state, new Map(staying.map((number) => [number, fullBrickBytes])));
+    return Math.floor((share * bytes) / blockBytes);
+  }
+
+  /** The data that fit on bricks of these sizes. A small machine may be full before the others. */
+  #capacityBytes(state: ClusterState, sizes: ReadonlyMap<BrickNumber, number>): number {
+    return writableBytesOn(state, sizes, Math.min(this.#scene.cluster.options.copies, sizes.size));
   }
 
   #watch(): void {
@@ -191,7 +201,7 @@ export class Occupancy {
     const bricks = Object.values(state.bricks).filter(isLasting);
     if (!bricks.some(({ full }) => full)) return 0;
     if (bricks.some(isOutOfSpace) && leavingForRoom(state).size === 0) return 1;
-    const { nodes, options } = this.#scene.cluster;
+    const { nodes } = this.#scene.cluster;
     const counted = new Set<number>();
     for (const replica of [...nodes.values()].flatMap(({ map }) => [...map.replicas()])) {
       const { shard, table, facts, view } = replica;
@@ -204,8 +214,8 @@ export class Occupancy {
     }
     const namedBytes = [...this.#namedBytes.values()].reduce((sum, bytes) => sum + bytes, 0);
     const writable = bricks.filter((brick) => !isOutOfSpace(brick));
-    const capacityBytes = writable.reduce((sum, brick) => sum + brick.capacityBytes, 0);
-    return (Math.min(options.copies, writable.length) * namedBytes) / capacityBytes;
+    const sizes = new Map(writable.map(({ number, capacityBytes }) => [number, capacityBytes]));
+    return namedBytes / this.#capacityBytes(state, sizes);
   }
 
   get #nowMs(): number {

@@ -1,6 +1,7 @@
 import { encodeChunkHasReply } from "../../chunk/chunk-messages.ts";
 import { decodeChunkMark } from "../../chunk/mark-messages.ts";
 import { type ClusterState, isReachable, type SpacePressure } from "../../cluster/cluster-state.ts";
+import { slackOf, splitSlackMax } from "../../cluster/slack.ts";
 import { type GarbageBytes, garbageShares } from "../../cluster/space-pressure.ts";
 import type { Host, TimerHandle } from "../../host/host.ts";
 import type { MapService } from "../../map/map-service-io.ts";
@@ -9,7 +10,6 @@ import { messageType } from "../../rpc/message-types.ts";
 import type { BrickNumber } from "../../sizes.ts";
 import type { GarbageEstimate } from "../../store/space/space-gauge.ts";
 import type { Store } from "../../store/store.ts";
-import { slackOf, splitSlackMax } from "../rewrite/split-rule.ts";
 import { EpochDemand, epochsToWait } from "./epoch-demand.ts";
 import { GarbageLedger, type GarbageTotals } from "./garbage-ledger.ts";
 import { type GcOptions, gcOptionsDefault } from "./gc-options.ts";

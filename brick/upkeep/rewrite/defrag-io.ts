@@ -1,5 +1,6 @@
 import type { VolumeRecord } from "../../cluster/cluster-state.ts";
 import { isHomeOpen } from "../../cluster/homes.ts";
+import { packSlackMin, slackOf } from "../../cluster/slack.ts";
 import { pauseFor } from "../../host/pause.ts";
 import { repeatSteps } from "../../host/repeat-steps.ts";
 import type { Entry } from "../../map/messages/entry.ts";
@@ -14,7 +15,6 @@ import { GrainRewriter, type RewriterDeps, type RewriteTask } from "./grain-rewr
 import { logBytesOf, planPack, sourcesOf } from "./rewrite-plan.ts";
 import { readRecords } from "./rewrite-records.ts";
 import { ShardWalk } from "./shard-walk.ts";
-import { packSlackMin, slackOf } from "./split-rule.ts";
 
 /** The pause between two steps of a walk. */
 const pauseMs = 20;

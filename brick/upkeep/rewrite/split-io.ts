@@ -2,6 +2,7 @@ import { decodeChunkHasReply, encodeChunkHas, hasKeysMax } from "../../chunk/chu
 import { isPastBranch, ownBranch, pastBranch } from "../../cluster/branch-numbers.ts";
 import { brickOf, isReachable } from "../../cluster/cluster-state.ts";
 import { isSteady, sweepBefore } from "../../cluster/epochs.ts";
+import { slackOf, splitSlackMax } from "../../cluster/slack.ts";
 import { pauseFor } from "../../host/pause.ts";
 import { repeatSteps } from "../../host/repeat-steps.ts";
 import { recordsOfGrain } from "../../map/replica/grain-records.ts";
@@ -18,14 +19,7 @@ import { restMs } from "../gc/pace.ts";
 import { GrainRewriter, type RewriterDeps, type RewriteTask } from "./grain-rewriter-io.ts";
 import { sourcesOf } from "./rewrite-plan.ts";
 import { coveredBytesOf, type GrainInShard, readRecords } from "./rewrite-records.ts";
-import {
-  isSplitDue,
-  paysIfShared,
-  possibleSplits,
-  type Split,
-  slackOf,
-  splitSlackMax,
-} from "./split-rule.ts";
+import { isSplitDue, paysIfShared, possibleSplits, type Split } from "./split-rule.ts";
 import { type SplitSight, SplitWalk } from "./split-walk.ts";
 
 const pauseMs = 2;

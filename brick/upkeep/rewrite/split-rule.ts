@@ -1,19 +1,13 @@
 import { brickOf, type ClusterState, isReachable } from "../../cluster/cluster-state.ts";
-import { garbageShares, unnamedShareOf } from "../../cluster/space-pressure.ts";
-import type { BrickNumber } from "../../sizes.ts";
+import { slackOf, splitSlackMax } from "../../cluster/slack.ts";
 import { logBytesOf, type NewChunk, planSplit, type Source } from "./rewrite-plan.ts";
 
 /**
  * Splitting and packing undo each other, and both cost writes. So chunks are split only while
  * space is short, those with the most hidden bytes first, and packed only while it is plentiful.
- * The measure is a brick's *slack*: the share of its capacity that is neither reserved nor held by
- * chunks that the map names.
+ * The measure is a brick's slack (cluster/slack.ts).
  */
 
-/** Chunks are split on bricks with less slack than this. */
-export const splitSlackMax = 1 / 5;
-/** Grains are packed only if all bricks have more. */
-export const packSlackMin = 1 / 4;
 /**
  * A chunk is split if that frees this many times the slack, as a share of the chunk. Hidden bytes
  * then settle at about the size of the slack, which garbage collection needs to work well.
@@ -49,14 +43,6 @@ export function paysIfShared(split: Split): boolean {
 
 function freedShareOf({ source, freedBytes }: Split): number {
   return freedBytes / logBytesOf([source]);
-}
-
-/** The least slack among these bricks, or all bricks, that are up; 1 if there are none. */
-export function slackOf(state: ClusterState, numbers?: readonly BrickNumber[]): number {
-  const { released } = garbageShares(state);
-  const bricks = numbers?.map((number) => brickOf(state, number)) ?? Object.values(state.bricks);
-  const shares = bricks.filter(isReachable).map((brick) => unnamedShareOf(brick!, released));
-  return Math.min(1, ...shares);
 }
 
 /**

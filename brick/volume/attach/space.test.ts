@@ -3,6 +3,18 @@ import { test } from "node:test";
 import { makeCluster } from "../testing/gateway-bench.ts";
 import { spaceOf } from "./space.ts";
 
+test("a machine that must have a copy of everything limits the free space", () => {
+  const cluster = makeCluster(1);
+  const { capacityBytes } = cluster.state.bricks["1"]!;
+  const freeWith = (copies: number) =>
+    spaceOf(cluster.state, { ...cluster.volume, copies }, 0).freeBytes / capacityBytes;
+  for (const brick of [2, 3]) cluster.setBrick(brick, { domain: "two disks" });
+  assert.deepEqual([freeWith(2), freeWith(3)], [2, 1]);
+  // Once brick 1 is full, the other three take both copies.
+  cluster.setBrick(4, { domain: "two disks" });
+  assert.equal(Math.round(1000 * freeWith(2)), 2000);
+});
+
 test("bricks that take no chunks add no free space, and only failed ones leave the pool", () => {
   const cluster = makeCluster(1);
   const { capacityBytes } = cluster.state.bricks["1"]!;

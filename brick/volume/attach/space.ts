@@ -1,5 +1,5 @@
 import { type ClusterState, isReachable, type VolumeRecord } from "../../cluster/cluster-state.ts";
-import { writableBytes } from "../../cluster/fill-weights.ts";
+import { writableBytesOn } from "../../cluster/fill-weights.ts";
 import { freeBytesOf } from "../../cluster/space-pressure.ts";
 import type { Host } from "../../host/host.ts";
 import { pauseFor } from "../../host/pause.ts";
@@ -14,16 +14,16 @@ export function spaceOf(
 ): VolumeSpace {
   let poolBytes = 0;
   let poolUsedBytes = 0;
-  const free: number[] = [];
+  const free = new Map<BrickNumber, number>();
   for (const brick of Object.values(state.bricks)) {
     const { status, spare } = brick;
     if (status === "removed" || status === "failed" || spare) continue;
     poolBytes += brick.capacityBytes;
     poolUsedBytes += brick.usedBytes;
     if (brick.status !== "up" || !isReachable(brick) || brick.full) continue;
-    free.push(freeBytesOf(brick));
+    free.set(brick.number, freeBytesOf(brick));
   }
-  return { usedBytes, freeBytes: writableBytes(free, copies), poolUsedBytes, poolBytes };
+  return { usedBytes, freeBytes: writableBytesOn(state, free, copies), poolUsedBytes, poolBytes };
 }
 
 /** How often the sums are refreshed while they are in use. */

@@ -1,3 +1,4 @@
+import { usualCopies } from "../../state/free-space.ts";
 import type {
   BrickSummary,
   ClusterStatus,
@@ -32,8 +33,6 @@ export const idle: Traffic = {
   writesPerSecond: 0,
 };
 const newestEventsMax = 10;
-/** As the command line's default for new volumes. */
-const copiesDefault = 2;
 
 export function overviewOf(
   { status, activity, events, initiators }: ClusterView,
@@ -52,7 +51,7 @@ export function overviewOf(
       capacityBytes,
       usedBytes,
       freeBytes,
-      roomBytes: Math.floor(freeBytes / copies),
+      roomBytes: status.roomBytes,
       copies,
       reclaimableBytes: Math.max(0, status.reclaimableBytes),
     },
@@ -80,14 +79,6 @@ export function liveOf(
     bricks: Object.fromEntries(bricks),
     volumes: Object.fromEntries(volumes),
   };
-}
-
-/** The number of copies that most volumes keep. */
-function usualCopies(volumes: readonly VolumeSummary[]): number {
-  const counts = new Map<number, number>();
-  for (const { copies } of volumes) counts.set(copies, (counts.get(copies) ?? 0) + 1);
-  const [usual] = [...counts].sort(([, one], [, other]) => other - one);
-  return usual?.[0] ?? copiesDefault;
 }
 
 function totalOf(all: readonly Traffic[]): Traffic {

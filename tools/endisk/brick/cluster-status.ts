@@ -5,7 +5,6 @@ import {
   isReachable,
   type VolumeRecord,
 } from "../../../brick/cluster/cluster-state.ts";
-import { writableBytes } from "../../../brick/cluster/fill-weights.ts";
 import type { InitiatorRecord } from "../../../brick/cluster/initiator-records.ts";
 import { machineName } from "../../../brick/cluster/machines.ts";
 import { portalAddressOf } from "../../../brick/cluster/portal-address.ts";
@@ -22,6 +21,7 @@ import type {
 import { commonName } from "../../../control/state/access.ts";
 import { isInternal } from "../../../control/state/event-kinds.ts";
 import { type EventLog, eventsSince, eventText } from "../../../control/state/events.ts";
+import { usualCopies } from "../../../control/state/free-space.ts";
 import { replicasNow } from "../../../control/state/shard-commands.ts";
 import { targetNameOf } from "../../../iscsi/wire/target-name.ts";
 import type { HealthFacts } from "../health/facts.ts";
@@ -30,7 +30,12 @@ import { jobsOf } from "../health/jobs.ts";
 import { problemsOf } from "../health/problems.ts";
 import { isDataSafe } from "../health/safety.ts";
 import type { BrickNode } from "../node/brick-node.ts";
-import { type BrickStats, isMappedKnown, mappedBytes } from "../node/brick-stats.ts";
+import {
+  type BrickStats,
+  isMappedKnown,
+  mappedBytes,
+  writableBytesBy,
+} from "../node/brick-stats.ts";
 import { buildVersion } from "../runtime/build-version.ts";
 import { deletedSummary } from "./volume-deletion.ts";
 
@@ -72,6 +77,7 @@ export function clusterStatus(node: BrickNode, stats: AllStats): ClusterStatus {
     capacityBytes: total((one) => one.capacityBytes) + absent((one) => one.capacityBytes),
     usedBytes: total((one) => one.usedBytes) + absent((one) => one.usedBytes),
     freeBytes: total((one) => one.freeBytes),
+    roomBytes: writableBytesBy(state, stats, usualCopies(Object.values(state.volumes))),
     chunkCount: total((one) => one.chunkCount),
     chunkBytes: total((one) => one.chunkBytes),
     writtenBytes: total((one) => one.mapped.reduce((sum, [, bytes]) => sum + bytes, 0)),
@@ -152,10 +158,7 @@ export function volumeSummary(
 ): VolumeSummary {
   const { name, formerName, uuid, sizeBytes, copies } = volume;
   const usedBytes = mapped.get(volume.branch) ?? 0;
-  const roomBytes = writableBytes(
-    [...stats.values()].map((brick) => brick.freeBytes),
-    copies,
-  );
+  const roomBytes = writableBytesBy(state, stats, copies);
   return {
     name,
     ...(formerName !== undefined && { formerName }),

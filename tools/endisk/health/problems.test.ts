@@ -478,9 +478,9 @@ const cases: readonly Case[] = [
   {
     code: "space_low",
     broken: (well) =>
-      [1, 2, 3].reduce((f, n) => withStats(f, n, { usedBytes: 85, freeBytes: 15 }), well),
-    healed: (broken) => withStats(broken, 3, { usedBytes: 0, freeBytes: 100 }),
-    what: /^the cluster is 85 % full: 45B free$/,
+      [1, 2, 3].reduce((f, n) => withStats(f, n, { usedBytes: 91, freeBytes: 16 }), well),
+    healed: (broken) => withStats(broken, 3, { usedBytes: 0, freeBytes: 107 }),
+    what: /^the cluster is 85 % full: 48B free$/,
     doing: /slows sustained writes$/,
     advice: /add a brick/,
   },
@@ -572,6 +572,15 @@ test("the start of a problem is given in wall time, even if the cluster was off 
     healthText([down], wallMs),
     /^health {2}1 problem\n\n {2}warning: brick 3 is down, since 2026-\S+ \S+Z \(for 1 d\)\n {4}so: /,
   );
+});
+
+test("space that has no partner for the other copy does not hide that the cluster fills", () => {
+  const small = [1, 2].reduce(
+    (f, n) => withStats(f, n, { usedBytes: 95, freeBytes: 5 }),
+    wellFacts(),
+  );
+  const [problem] = problemsOf(withStats(small, 3, { usedBytes: 190, freeBytes: 800 }));
+  assert.equal(problem?.what, "the cluster is 95 % full: 20B free");
 });
 
 test("a volume does not seem full before its data are counted", () => {

@@ -5,7 +5,8 @@ import { sizeText } from "../../../brick/metrics/size-text.ts";
 import { copiesNeeded } from "../../../brick/volume/chunks/chunk-context.ts";
 import { spaceThresholds } from "../../../control/state/brick-commands.ts";
 import { bricksText, listText } from "../../../control/state/counted-text.ts";
-import { isMappedKnown, mappedBytes } from "../node/brick-stats.ts";
+import { usualCopies } from "../../../control/state/free-space.ts";
+import { isMappedKnown, mappedBytes, writableBytesBy } from "../node/brick-stats.ts";
 import { type Finding, type HealthFacts, notedAt } from "./facts.ts";
 import { type SpaceHolders, spaceHolders } from "./space-holders.ts";
 
@@ -62,10 +63,13 @@ function stoppedWrites(facts: HealthFacts, holders: SpaceHolders): Finding[] | n
   ];
 }
 
-function lowSpace({ stats }: HealthFacts, holders: SpaceHolders): Finding[] {
+function lowSpace({ state, stats }: HealthFacts, holders: SpaceHolders): Finding[] {
   const all = [...stats.values()];
   const used = all.reduce((sum, { usedBytes }) => sum + usedBytes, 0);
-  const free = all.reduce((sum, { freeBytes }) => sum + freeBytes, 0);
+  const withSpace = all.filter(({ capacityBytes }) => capacityBytes > 0);
+  const copies = Math.min(usualCopies(Object.values(state.volumes)), withSpace.length);
+  // Space without a partner for the other copies takes no data.
+  const free = copies * writableBytesBy(state, stats, copies);
   if (used + free === 0) return [];
   const percent = Math.floor((used / (used + free)) * 100);
   const [low] = spaceThresholds;

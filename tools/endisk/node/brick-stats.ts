@@ -1,5 +1,6 @@
 import { z } from "zod";
 import { type ClusterState, isReachable } from "../../../brick/cluster/cluster-state.ts";
+import { writableBytesOn } from "../../../brick/cluster/fill-weights.ts";
 import type { KeyService } from "../../../brick/crypt/key-service-io.ts";
 import type { Host } from "../../../brick/host/host.ts";
 import type { MapService } from "../../../brick/map/map-service-io.ts";
@@ -266,6 +267,16 @@ export function isMappedKnown(
   const all = [...stats.values()];
   const counted = all.reduce((sum, one) => sum + one.mappedShards, 0);
   return counted >= shards.length && !all.some((one) => one.mappedGuesses.includes(branch));
+}
+
+/** The bytes that hosts can still write in so many copies, on the bricks that have answered. */
+export function writableBytesBy(
+  state: ClusterState,
+  stats: ReadonlyMap<number, BrickStats>,
+  copies: number,
+): number {
+  const free = new Map([...stats].map(([number, { freeBytes }]) => [number, freeBytes]));
+  return writableBytesOn(state, free, copies);
 }
 
 /** Mapped bytes by branch. */
