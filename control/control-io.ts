@@ -142,7 +142,8 @@ export class Control {
 
   private constructor(options: ControlOptions) {
     const { host, calls, superblock, map } = options;
-    this.#options = options;
+    // Copied, because an older copy of a brick rewrites its superblock before it restarts.
+    this.#options = { ...options, superblock: { ...superblock } };
     this.#openedMs = host.clock.nowMs();
     this.#changes = new ChangeWaits(host.clock);
     this.#levels = options.levels ?? ownLevels;

@@ -147,6 +147,13 @@ const olderCopies = inFile("test/sim/rules/older-copy.test.ts", [
     scenario: "a brick that is resumed with its memory restarts as an older copy",
   },
   {
+    name: "an older copy sends keepalives from the superblock that it is rewriting",
+    file: "control/control-io.ts",
+    text: "{ ...options, superblock: { ...superblock } }",
+    instead: "options",
+    scenario: "an older copy keeps running until its slow disk has noted that it is one",
+  },
+  {
     name: "an older copy may start beside the original",
     file: "control/membership/sighting.ts",
     text: "seen.address !== own.address &&",

@@ -143,12 +143,27 @@ test("the cluster state reveals an older copy when no brick remembers it", async
   await scene.until(() => setBackOf(scene, 3)?.isRefilled === true);
 });
 
+/** Memory cannot be copied here. So brick 1 tells of a report that brick 3 has not made yet. */
+function pretendResumed(scene: ClusterScene): void {
+  const seen = { ...scene.node(1).guard.saved.get(3)!, beat: 1_000_000 };
+  scene.node(1).guard.send(3, inquiryMessage(encodeReport({ own: null, seen, seenAgoMs: 60_000 })));
+}
+
 test("a brick that is resumed with its memory restarts as an older copy", async () => {
   const scene = await ClusterScene.begin();
   await scene.run(2000);
-  // Memory cannot be copied here. So brick 1 tells of a report that brick 3 has not made yet.
-  const seen = { ...scene.node(1).guard.saved.get(3)!, beat: 1_000_000 };
-  scene.node(1).guard.send(3, inquiryMessage(encodeReport({ own: null, seen, seenAgoMs: 60_000 })));
+  pretendResumed(scene);
+  await scene.until(() => setBackOf(scene, 3)?.isRefilled === true);
+});
+
+test("an older copy keeps running until its slow disk has noted that it is one", async () => {
+  const scene = await ClusterScene.begin();
+  await scene.run(2000);
+  const { dials } = scene.cluster.world.machine(3).disk;
+  dials.slowness = 1000;
+  pretendResumed(scene);
+  await scene.run(1000);
+  dials.slowness = 1;
   await scene.until(() => setBackOf(scene, 3)?.isRefilled === true);
 });
 
