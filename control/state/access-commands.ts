@@ -69,7 +69,7 @@ export function allowVolume(state: ClusterState, command: CommandOf<"allowVolume
     return refuse(state, "limit", message);
   }
   const other = lun === null ? undefined : volumeAt(state, initiator, lun);
-  if (other !== undefined && other.name !== name) {
+  if (other !== undefined && other !== volume) {
     const message = `cannot allow volume ${name} to ${initiator} as LUN ${lun}: that is volume ${other.name}; choose another number`;
     return refuse(state, "taken", message);
   }

@@ -123,6 +123,7 @@ test("a LUN is one volume for one initiator, whatever it is for others", () => {
   allow(cluster, "other", prover, 1);
   const same = { type: "allowVolume", name: "other", initiator: prover, lun: 1 } as const;
   assert.equal(cluster.refused(same), "no_change");
+  assert.equal(cluster.refused({ ...same, name: uuid(101) }), "no_change");
 });
 
 test("what is not there cannot be allowed, denied or removed", () => {
