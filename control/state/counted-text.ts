@@ -17,10 +17,8 @@ export function capital(text: string): string {
   return text.slice(0, 1).toUpperCase() + text.slice(1);
 }
 
-const namedMax = 5;
-
 /** "a, b, c and 7 more". */
-export function listText(names: readonly string[]): string {
+export function listText(names: readonly string[], namedMax = 5): string {
   const more = names.length - namedMax;
   return `${names.slice(0, namedMax).join(", ")}${more > 0 ? ` and ${more} more` : ""}`;
 }

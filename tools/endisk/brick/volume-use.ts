@@ -3,7 +3,7 @@ import { pauseFor } from "../../../brick/host/pause.ts";
 import { initiatorNameOf } from "../../../brick/logical-unit/iscsi-name.ts";
 import type { AdminReply } from "../../../control/api/api.ts";
 import { orphansPerVolumeMax } from "../../../control/state/commands.ts";
-import { bricksText, counted } from "../../../control/state/counted-text.ts";
+import { bricksText, counted, listText } from "../../../control/state/counted-text.ts";
 import type { BrickNode } from "../node/brick-node.ts";
 import { askVolumeUsers, hostsReturnMs } from "../node/volume-users.ts";
 import { faultReply } from "./admin-faults.ts";
@@ -20,8 +20,6 @@ import { faultReply } from "./admin-faults.ts";
 /** Enough for a brick to be declared down, for its hosts to return, and for the state to say so. */
 const waitMsMax = 25_000;
 const askAgainMs = 200;
-/** A refusal names at most this many initiators that use the volume. */
-const namedMax = 5;
 
 /**
  * Resolves to the initiator ports that use the volume: none, unless `force` is given. Otherwise it
@@ -76,7 +74,5 @@ async function usersOf(
 
 function usersText(ports: readonly string[]): string {
   const initiators = [...new Set(ports.map(initiatorNameOf))];
-  const named = initiators.slice(0, namedMax).join(", ");
-  const more = initiators.length > namedMax ? ` and ${initiators.length - namedMax} more` : "";
-  return `it is used by ${named}${more} (${counted(ports.length, "session")})`;
+  return `it is used by ${listText(initiators)} (${counted(ports.length, "session")})`;
 }

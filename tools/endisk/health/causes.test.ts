@@ -122,3 +122,13 @@ test("a full cluster says how much is in deleted volumes", () => {
   assert.match(problem!.doing, /; 1 deleted volume can still be restored, with 3MiB$/);
   assert.match(problem!.advice, /`endisk volume delete UUID --now`/);
 });
+
+test("the advice for a shard that cannot recover counts the volumes that it does not name", () => {
+  const well = wellFacts();
+  const names = Array.from({ length: 11 }, (_, at) => `disk${at}`);
+  const [model] = Object.values(well.state.volumes);
+  const volumes = Object.fromEntries(names.map((name) => [name, { ...model!, name }]));
+  const shards = well.state.shards.map((shard) => ({ ...shard, damaged: [1, 2], shortSinceMs: 1 }));
+  const [problem] = problemsOf(withState(well, { volumes, shards }));
+  assert.match(problem!.advice, /restore disk0, .*, disk7 and 3 more from backups/);
+});

@@ -13,7 +13,7 @@ import {
   volumesIn,
 } from "../../../brick/cluster/losses.ts";
 import { sizeText } from "../../../brick/metrics/size-text.ts";
-import { bricksText, counted } from "../../../control/state/counted-text.ts";
+import { bricksText, counted, listText } from "../../../control/state/counted-text.ts";
 import { snapshotsOf } from "../../../control/state/snapshot-commands.ts";
 import { causesOf, diskOf, type Finding, type HealthFacts, notedAt } from "./facts.ts";
 import { awayBricks } from "./safety.ts";
@@ -131,9 +131,8 @@ function pastLoss(state: ClusterState, uuid: string, byBranch: Map<number, Branc
     lacks(branch, ({ isInJournal }) => isInJournal),
   );
   if (hit.size === 0) return null;
-  const named = snapshots.slice(0, snapshotsNamedMax).map(({ name }) => name);
-  const others = snapshots.length - named.length;
-  const list = `${named.join(", ")}${others > 0 ? ` and ${others} more` : ""}`;
+  const snapshotNames = snapshots.map(({ name }) => name);
+  const list = listText(snapshotNames, snapshotsNamedMax);
   const [word, those] = snapshots.length === 1 ? ["snapshot", "that"] : ["snapshots", "those"];
   const hasSnapshots = snapshots.length > 0;
   const names = [

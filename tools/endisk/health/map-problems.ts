@@ -10,7 +10,7 @@ import { isGone, volumesIn } from "../../../brick/cluster/losses.ts";
 import { durationText } from "../../../brick/metrics/duration-text.ts";
 import { progressText } from "../../../brick/metrics/progress.ts";
 import { sizeText } from "../../../brick/metrics/size-text.ts";
-import { bricksText, counted, isAre } from "../../../control/state/counted-text.ts";
+import { bricksText, counted, isAre, listText } from "../../../control/state/counted-text.ts";
 import { awaitsNobody } from "../../../control/state/loss-commands.ts";
 import {
   chainBricks,
@@ -47,11 +47,11 @@ function unavailable(facts: HealthFacts): Finding[] {
   const needed = awayOf(state, shards.flatMap(chainBricks)).filter((one) => !isGone(state, one));
   const hopeless = [...state.shards.keys()].filter((at) => awaitsNobody(state, state.shards[at]!));
   const doomed = volumesIn(state, hopeless);
-  const names = doomed.slice(0, volumesNamedMax).map(({ name }) => name);
+  const names = doomed.map(({ name }) => name);
   let advice = "wait a moment; if it persists, read the logs of the bricks";
   if (needed.length > 0) advice = `start ${bricksText(needed)} again`;
   else if (doomed.length > 0) {
-    advice = `if it persists, what the remaining bricks hold is not enough: restore ${names.join(", ")} from backups as new volumes, or save what is left with \`endisk rescue\`, and destroy the old ones`;
+    advice = `if it persists, what the remaining bricks hold is not enough: restore ${listText(names, volumesNamedMax)} from backups as new volumes, or save what is left with \`endisk rescue\`, and destroy the old ones`;
   }
   const outlook =
     doomed.length > 0

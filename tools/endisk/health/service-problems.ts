@@ -1,6 +1,6 @@
 import { isReachable, volumeByUuid } from "../../../brick/cluster/cluster-state.ts";
 import { stalledAfterMs } from "../../../brick/volume/stats.ts";
-import { bricksText, isAre } from "../../../control/state/counted-text.ts";
+import { bricksText, isAre, listText } from "../../../control/state/counted-text.ts";
 import { causesOf, type Finding, type HealthFacts, processorOf } from "./facts.ts";
 
 /**
@@ -40,8 +40,7 @@ function stalled({ state, stats }: HealthFacts): Finding[] {
   const uuids = new Set([...stats.values()].flatMap(({ stalledVolumes }) => stalledVolumes));
   const names = [...uuids].flatMap((uuid) => volumeByUuid(state, uuid)?.name ?? []).sort();
   if (names.length === 0) return [];
-  const more = names.length > volumesNamedMax ? " and others" : "";
-  const volumes = `volume${names.length === 1 ? "" : "s"} ${names.slice(0, volumesNamedMax).join(", ")}${more}`;
+  const volumes = `volume${names.length === 1 ? "" : "s"} ${listText(names, volumesNamedMax)}`;
   const bricks = Object.values(state.bricks).map(({ number }) => number);
   return [
     {

@@ -9,7 +9,7 @@ import type { AdminFaultCode, AdminReply } from "../../../control/api/api.ts";
 import { timeOf } from "../../../control/api/http/time-text.ts";
 import type { Control } from "../../../control/control-io.ts";
 import { members } from "../../../control/raft/configuration.ts";
-import { bricksText } from "../../../control/state/counted-text.ts";
+import { bricksText, listText } from "../../../control/state/counted-text.ts";
 import { askStats } from "./brick-stats.ts";
 
 /**
@@ -130,11 +130,10 @@ function risksText(state: ClusterState, lost: readonly BrickNumber[]): string {
   const thin = keptVolumes(state).filter(
     (volume) => (volume.copiesMade ?? volume.copies) <= holders && !unmapped.includes(volume),
   );
-  const names = (volumes: readonly { name: string }[]) =>
-    volumes
-      .slice(0, volumesNamedMax)
-      .map(({ name }) => name)
-      .join(", ") + (volumes.length > volumesNamedMax ? " and others" : "");
+  const names = (volumes: readonly { name: string }[]) => {
+    const all = volumes.map(({ name }) => name);
+    return listText(all, volumesNamedMax);
+  };
   const risks = [
     `If ${bricksText(lost)} went on while the survivors were away, all that hosts and operators did since then is lost, and END cannot tell. The last change of the cluster that is known here is of ${timeOf(state.wallTimeMs)}.`,
     ...(unmapped.length > 0
