@@ -33,7 +33,7 @@ export function isShardLost(state: ClusterState, shard: ShardRecord): boolean {
   return [shard, ...shard.chain].flatMap(replicasOf).every((number) => isGone(state, number));
 }
 
-/** The numbers of such shards. */
+/** The numbers of the shards whose bricks are all gone for good. */
 export function lostShards(state: ClusterState): number[] {
   return [...state.shards.keys()].filter((at) => isShardLost(state, state.shards[at]!));
 }

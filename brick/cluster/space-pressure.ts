@@ -71,7 +71,10 @@ export function freeBytesOf({ full, capacityBytes, usedBytes, pressure }: BrickR
 /** While a brick is short of space, its garbage counts for this much in placing writes. */
 const garbageWeight = 1 / 16;
 
-/** The same for placing writes. The fullest brick slows all, so there garbage hardly counts. */
+/**
+ * The free bytes by which writes are placed. The garbage of a brick that is short of space hardly
+ * counts: writes to it would wait for garbage collection, and slow every host.
+ */
 export function writableBytesOf(brick: BrickRecord): number {
   const { short, reserveBytes, storedBytes } = brick.pressure ?? noPressure;
   const freeBytes = freeBytesOf(brick);

@@ -258,12 +258,12 @@ export class Store {
     return this.#copies.write(Object.assign(this.superblock, change));
   }
 
-  /** Bytes waiting for the log. */
+  /** Bytes waiting for the log, those of repair included. Work that yields to repair asks this. */
   get queuedBytes(): number {
     return this.#log.queuedBytes;
   }
 
-  /** No record waits for the log, apart from those that no host waits for. */
+  /** Only background records wait for the log. Repair asks this, to ignore its own writes. */
   get isQuiet(): boolean {
     return this.#log.queuedBytes === this.#log.backgroundBytes;
   }

@@ -4,6 +4,7 @@ import { pauseFor } from "../../brick/host/pause.ts";
 import type { Calls } from "../../brick/rpc/calls.ts";
 import { messageType } from "../../brick/rpc/message-types.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
+import { decodeJson } from "./keepalive.ts";
 
 /**
  * After a forced quorum the bricks that were given up may return. They know nothing of it, and may
@@ -64,7 +65,7 @@ export class Expulsion {
   constructor(deps: ExpulsionDeps) {
     this.#deps = deps;
     deps.calls.serve(messageType.expelled, (from, body) => {
-      const bricks = decodeNotice(body);
+      const bricks = decodeJson(body, notice) ?? [];
       if (bricks.includes(deps.self) && !this.#isStopping) void this.#stop(from, body);
     });
   }
@@ -125,13 +126,5 @@ export class Expulsion {
     }
     await sent;
     host.crash(new ExpelledError(self).message);
-  }
-}
-
-function decodeNotice(body: Buffer): BrickNumber[] {
-  try {
-    return notice.safeParse(JSON.parse(body.toString("utf8"))).data ?? [];
-  } catch {
-    return [];
   }
 }

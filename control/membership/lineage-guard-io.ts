@@ -42,6 +42,9 @@ import {
  *
  * The check goes on while the brick runs. That catches a virtual machine that was resumed with its
  * memory, and an older copy that started while all peers that know better were down.
+ *
+ * The guard lies below the relay (rpc/relay.ts). A peer behind a broken link cannot be asked, and
+ * its messages pass once the brick that relays them has been checked.
  */
 
 const tickMs = 250;
@@ -73,6 +76,7 @@ export interface LineageGuardDeps {
 interface Peer {
   /** This brick has checked what the peer last saw of it. */
   isChecked: boolean;
+  /** An inquiry is in flight. */
   isAsked: boolean;
   /** Where it was last asked; null: it never was. */
   askedAt: string | null;
@@ -92,7 +96,7 @@ export class LineageGuard implements Network {
   #store: Store | null = null;
   #ticks = 0;
   #beat = 0;
-  /** The progress that is durable, what had been written then, and the tick. */
+  /** The last durable progress. `written` differs later if the log or Raft has written since. */
   #counted = { progress: 0, written: "", tick: 0 };
   #counting: Promise<void> | null = null;
   #saving: Promise<void> | null = null;
@@ -193,6 +197,7 @@ export class LineageGuard implements Network {
     return this.#peer(brick).isChecked && !this.#isHeld();
   }
 
+  /** Whether this process stays silent because the brick may still run at another address. */
   #isHeld(): boolean {
     return this.#elsewhere !== null && this.#deps.host.clock.nowMs() < this.#elsewhere.untilMs;
   }
@@ -288,6 +293,7 @@ export class LineageGuard implements Network {
     this.#end(Promise.resolve(told), () => refuse(why));
   }
 
+  /** Durably marks the store as an older copy, and restarts the brick. */
   #setBack(evidence: string, seen: Pick<Sighting, "boot"> & Partial<Sighting>): void {
     if (this.#ending !== null) return;
     const { host, control, restart } = this.#deps;

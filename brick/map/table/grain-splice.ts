@@ -30,7 +30,7 @@ export function mappedInRecord(record: Buffer | undefined): number {
 export function hiddenInRecord(record: Buffer | undefined): number {
   let sectors = 0;
   if (record === undefined) return sectors;
-  /** Four bytes of a key tell the few chunks of a grain apart well enough for a count. */
+  // Four bytes of a key tell the few chunks of a grain apart well enough for a count.
   const seen: number[] = [];
   for (let at = recordHeaderBytes; at < record.length; at += extentBytes) {
     const [sectorCount, chunkSectors] = [record[at + 1]!, record[at + 3]!];

@@ -51,6 +51,7 @@ interface GaugeDeps {
 }
 
 export class SpaceGauge {
+  /** Garbage collection sets this once it runs. */
   garbage: () => GarbageEstimate = () => ({ releasedBytes: 0, hiddenBytes: 0, roundMs: 0 });
   /** False until the segment cleaner runs, and while it finds nothing that it could free. */
   mayClean = false;
@@ -92,7 +93,7 @@ export class SpaceGauge {
     return index.bytes + index.count * recordHeaderBytes;
   }
 
-  /** Segments in use. */
+  /** The bytes of the segments in use. */
   logBytes(): number {
     return this.#deps.segments.table.usedBytes();
   }
@@ -152,7 +153,7 @@ export class SpaceGauge {
     return purpose === "overwrite" && isSettled && usedBytes >= newBytes + (3 / 4) * stepBytes;
   }
 
-  /** How fast chunks may come now; infinite while there is nothing to wait for. */
+  /** How fast chunks of upkeep, or of hosts, may come now; infinite while nothing is awaited. */
   bytesPerSecond(isUpkeep: boolean): number {
     const { releasedBytes, hiddenBytes, roundMs } = this.garbage();
     const { hostBytes, upkeepBytes, stepBytes } = this.limits();

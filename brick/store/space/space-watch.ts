@@ -49,6 +49,7 @@ export class SpaceWatch {
     return this.#checking;
   }
 
+  /** Calls `changed` if the other bricks must hear of this one's space now. */
   checkGauge(): void {
     const { gauge, changed } = this.#deps;
     const isFull = gauge.isFull();

@@ -191,7 +191,7 @@ export class SegmentCleaner {
         const chunkAt = bodyAt + chunk.offsetBytes;
         const offsetBytes = batchAt + chunkAt;
         // A look-up would be the most expensive part of handling a dead chunk.
-        if (!this.#mayLive(segment, offsetBytes, 1, deadBefore)) continue;
+        if (!this.#mayLive(segment, offsetBytes, null, deadBefore)) continue;
         const body = bytes.subarray(chunkAt, chunkAt + chunk.lengthBytes);
         chunks.push({ chunk, offsetBytes, body });
       }
@@ -207,20 +207,23 @@ export class SegmentCleaner {
     return belongs ? header : null;
   }
 
-  /** Whether a live chunk may begin in the range. Most batches of an old segment are all dead. */
+  /**
+   * Whether a live chunk may begin in the batch at that offset, or without `batchBytes` at the
+   * offset itself. Most batches of an old segment are all dead.
+   */
   #mayLive(
     { number, epoch }: Segment,
     offsetBytes: number,
-    lengthBytes: number,
+    batchBytes: number | null,
     deadBefore: number | null,
   ): boolean {
     if (deadBefore === null) return true;
     const { stamps } = this.#deps;
     const from = { segment: number, epoch, offsetBytes };
     const may =
-      lengthBytes === 1
+      batchBytes === null
         ? stamps.isProtectedSince(deadBefore, from)
-        : stamps.hasProtectedSince(deadBefore, from, lengthBytes);
+        : stamps.hasProtectedSince(deadBefore, from, batchBytes);
     if (!may) this.#hasSkipped = true;
     return may;
   }

@@ -88,10 +88,9 @@ interface RepairDeps {
 
 /**
  * Keeps every mapped chunk of the shards led here in enough copies on bricks that stay, in as many
- * failure domains as it can. It walks
- * the map records, has other bricks make the missing copies, and names these in the map. Its only
- * memory is the map itself, so the next primary of a shard finds what is left to do. A brick that
- * merely reboots causes no copies.
+ * failure domains as it can. It walks the map records, has other bricks make the missing copies,
+ * and names these in the map. Its only memory is the map itself, so the next primary of a shard
+ * finds what is left to do. A brick that merely reboots causes no copies.
  */
 export class Repair {
   readonly counters: RepairCounters = { repairBytes: 0, rebalanceBytes: 0 };

@@ -59,8 +59,8 @@ export function repairCause(state: ClusterState): string {
 }
 
 /**
- * What copies may have to move to another failure domain for, as text: which bricks share a domain,
- * and which domains take copies, if few do. When it changes, repair walks begin again.
+ * A text that changes when copies may have to move to another failure domain; repair walks then
+ * begin again. It lists the bricks of each domain and, if only few domains take copies, those.
  */
 export function spreadCause(state: ClusterState): string {
   const { of, isShared } = domainsOf(state);
@@ -93,9 +93,9 @@ export function leaves(state: ClusterState, number: BrickNumber): boolean {
 
 /**
  * A task for each chunk of the grain for which some extent names too few bricks, or bricks in too
- * few failure domains. `homes` keep their copies in any case. Extents of one
- * chunk may name different bricks, because copying sectors copies the holders as they are. The
- * union of these bricks counts, and repair then names the same bricks in all extents.
+ * few failure domains. `homes` keep their copies in any case. Extents of one chunk may name
+ * different bricks, because copying sectors copies the holders as they are. The union of these
+ * bricks counts, and repair then names the same bricks in all extents.
  */
 export function planRepairs(
   state: ClusterState,

@@ -21,7 +21,7 @@ const pauseMs = 20;
 /** While no walk is due, this is the pause. */
 const idleMs = 1000;
 /** Grains that one brick rewrites at a time. */
-export const grainsInFlightMax = 2;
+const grainsInFlightMax = 2;
 /** This brick counts as busy for this long after it has served an initiator. */
 const busyForMs = 1000;
 

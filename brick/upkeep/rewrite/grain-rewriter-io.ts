@@ -21,7 +21,7 @@ import type { ChunkContext } from "../../volume/chunks/chunk-context.ts";
 import { ChunkReader } from "../../volume/chunks/chunk-reader.ts";
 import { ChunkWriter, type StoreOutcome } from "../../volume/chunks/chunk-writer.ts";
 import { volumeOptionsDefault } from "../../volume/options.ts";
-import { VolumeStats } from "../../volume/stats.ts";
+import { noHooks, VolumeStats } from "../../volume/stats.ts";
 import { contentOf, type NewChunk, type Source, type StoredChunk } from "./rewrite-plan.ts";
 import { type GrainInShard, movedRecords } from "./rewrite-records.ts";
 
@@ -98,7 +98,7 @@ export class GrainRewriter {
       options: volumeOptionsDefault,
       // Kept apart from what initiators cause.
       stats: new VolumeStats(new StageTimes(host.clock)),
-      hooks: { answered: () => {}, repairNote: () => {} },
+      hooks: noHooks,
       health: new BrickLatency(volumeOptionsDefault.hedgeMs),
     };
     this.#reader = new ChunkReader(context);
@@ -156,7 +156,7 @@ export class GrainRewriter {
     return "named";
   }
 
-  /** Steps 1 and 2; null: not now. */
+  /** Steps 1 and 2: reads the old chunks and stores the new ones; null: that failed. */
   async #copy(task: RewriteTask, sources: readonly Source[]): Promise<StoredChunk[] | null> {
     const memory = new LentMemory();
     const old = await this.#read(sources, memory);
@@ -224,15 +224,16 @@ export class GrainRewriter {
     return areStored ? stored : null;
   }
 
-  /** Step 3. */
+  /** Step 3: has the map name the new chunks, and waits for the commit. */
   async #name(at: GrainInShard, chunks: readonly StoredChunk[], gcEpoch: number): Promise<Outcome> {
     const { clock } = this.#deps.host;
     const { replica, branch, grain } = at;
     for (let tries = 1; tries <= namingTriesMax && isLeadConfirmed(replica); tries += 1) {
-      const { promise, resolve } = Promise.withResolvers<Outcome>();
       const rewrite = { branch, grain, records: movedRecords(at, chunks) };
-      const outcome = proposeRewrite(replica, rewrite, gcEpoch, () => resolve("named"));
+      // Hosts have overwritten all that was copied.
       if (rewrite.records.length === 0) break;
+      const { promise, resolve } = Promise.withResolvers<Outcome>();
+      const outcome = proposeRewrite(replica, rewrite, gcEpoch, () => resolve("named"));
       if (outcome === "stale") return outcome;
       if (outcome === "proposed") {
         // An entry whose view ends is never reported as committed.

@@ -29,7 +29,7 @@ const idleMs = 500;
 const timeShareAtEase = 0.02;
 const timeShareShort = 0.5;
 /** Grains that one brick splits at a time: at most this many, or as bricks admit in this time. */
-export const splitsInFlightMax = 16;
+const splitsInFlightMax = 16;
 const inFlightSeconds = 0.5;
 const sharedTimeoutMs = 2000;
 /** The sum of the shards' counts is kept this long, because the store asks for each chunk. */
@@ -253,7 +253,7 @@ export class Splitter {
   }
 }
 
-/** A chunk usually has as many copies as its shard has members. */
+/** What hosts have hidden in the shard, in all copies: usually as many as it has members. */
 function hiddenByHosts({ hiddenBytes, view }: Replica): number {
   return hiddenBytes * Math.max(2, view?.members.length ?? 0);
 }

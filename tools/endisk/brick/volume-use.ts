@@ -64,7 +64,7 @@ async function usersOf(
     asked.map((brick) => (isReachable(brick) ? askVolumeUsers(calls, brick.number, uuid) : null)),
   );
   const ports = new Set(answers.flatMap((found) => found ?? []));
-  // No host has read or written a volume that no brick has ever served.
+  // A volume without an attachment has no host that reads or writes it.
   const silent = attachments[uuid] === undefined ? [] : asked.filter((_, at) => !answers[at]);
   return {
     ports: [...ports].sort().slice(0, orphansPerVolumeMax),

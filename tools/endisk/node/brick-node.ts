@@ -120,7 +120,7 @@ function volumeMemory(parts: MemoryParts): Partial<VolumeOptions> {
   return { chunkCacheBytes, readAheadBytes, mapCacheGrainsMax, mapCacheCellsMax };
 }
 
-/** The parts that others call, and that are built after these. */
+/** Parts that are built after others that call them. Each is null until then. */
 interface LateParts {
   control: Control | null;
   volumes: Volumes | null;

@@ -21,7 +21,7 @@ import { askStats } from "./brick-stats.ts";
  * the newest log is the one that leads. Nothing is left behind that could force it a second time.
  */
 
-/** Bricks may have joined that no survivor knows of. So many numbers are expelled unseen. */
+/** Bricks may have joined that no survivor knows of, so the next few numbers are expelled too. */
 const unseenBricks = 8;
 /** The other brick waits twice for a leader, and asks all bricks. */
 const forwardTimeoutMs = 30_000;
