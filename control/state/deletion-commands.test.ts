@@ -238,6 +238,19 @@ test("a session whose volume was renamed is kept from the next one of the old na
   assert.equal(isOrphaned(cluster.state, port, "old"), false);
 });
 
+test("an initiator that draws a new ISID at each reconnect is kept from the next volume", () => {
+  const cluster = withDisk();
+  const sessions = [`${host},i,0x80a1b2c30000`];
+  cluster.ok({ type: "deleteVolume", uuid: disk, keepMs: 0, sessions });
+  create(cluster, "disk", 101);
+  create(cluster, "disk1", 102);
+  const reconnected = `${host},i,0x80d4e5f60000`;
+  assert.equal(isOrphaned(cluster.state, reconnected, "disk"), true);
+  assert.equal(isOrphaned(cluster.state, reconnected, "disk1"), false);
+  assert.equal(isOrphaned(cluster.state, `${other},i,0x80d4e5f60000`, "disk"), false);
+  assert.equal(isOrphaned(cluster.state, port, "disk"), false, "a fixed ISID is another initiator");
+});
+
 test("a session gets its own volume back", () => {
   const cluster = withDisk();
   cluster.ok({ type: "deleteVolume", uuid: disk, keepMs: 1000, sessions: [port] });

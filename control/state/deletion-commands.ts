@@ -224,8 +224,21 @@ export function isOrphaned(
   const lun = volume?.access[initiatorNameOf(initiatorPort)]?.lun ?? null;
   return state.orphans.some(
     (session) =>
-      session.initiatorPort === initiatorPort &&
+      mayBeReconnect(session.initiatorPort, initiatorPort) &&
       session.uuid !== volume?.uuid &&
       ((isByName && session.volume === name) || (lun !== null && session.lun === lun)),
   );
+}
+
+/** An initiator port whose ISID is of the random type (RFC 7143 §11.12.5). */
+const randomIsid = /,i,0x[89ab][0-9a-f]{11}$/;
+
+/**
+ * Whether a login from `port` may continue the session of `lostPort`. libiscsi, and so QEMU, draws
+ * a new random ISID at each reconnect, so only the name identifies such an initiator.
+ */
+function mayBeReconnect(lostPort: string, port: string): boolean {
+  if (lostPort === port) return true;
+  const areRandom = randomIsid.test(lostPort) && randomIsid.test(port);
+  return areRandom && initiatorNameOf(lostPort) === initiatorNameOf(port);
 }

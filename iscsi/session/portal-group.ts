@@ -115,7 +115,7 @@ function admit(
   if (volumesOf(portalGroup, identity).size === 0) {
     if (view === "absent" || !isOrphanOf(portalGroup, identity, view))
       return refuse(loginStatus.notFound);
-    const why = `its volume was deleted or renamed, and ${targetName} is a new one: log out and log in again`;
+    const why = `its volume was deleted or renamed, and ${targetName} is a new one: log out and log in again; QEMU needs another initiator name or volume name for a day`;
     return refuse(loginStatus.removed, why);
   }
   // A session that replaces an older one is always admitted.

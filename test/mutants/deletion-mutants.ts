@@ -29,6 +29,13 @@ export const deletionMutants: readonly Mutant[] = [
   ]),
   ...inFile("control/state/deletion-commands.test.ts", [
     {
+      name: "QEMU reconnects with a new ISID to the next volume",
+      file: "control/state/deletion-commands.ts",
+      text: "  return areRandom && initiatorNameOf(lostPort) === initiatorNameOf(port);",
+      instead: "  return areRandom && lostPort === port;",
+      scenario: "an initiator that draws a new ISID at each reconnect is kept from the next volume",
+    },
+    {
       name: "a restored volume is served under its old epoch",
       file: "control/state/deletion-commands.ts",
       text: "[uuid]: { ...attachment, epoch } };",

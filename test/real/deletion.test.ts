@@ -13,6 +13,7 @@ import { runTool } from "../../tools/harness/run-tool-io.ts";
 
 const endiskPath = fileURLToPath(new URL("../../tools/bin/endisk", import.meta.url));
 const host = "iqn.2026-11.example:host";
+const reader = "iqn.2026-11.example:reader";
 const isid = 7;
 const blockBytes = 4096;
 const cluster = new RealCluster({ bricks: 2, volumes: ["db:64MiB"] });
@@ -27,13 +28,13 @@ async function endisk(exit: number, ...args: string[]): Promise<string> {
   return output;
 }
 
-function login(brick: number, volume: string, as = isid): Promise<Initiator> {
+function login(brick: number, volume: string, as = isid, initiator = host): Promise<Initiator> {
   const [address, port] = cluster.portal(brick).split(":");
   return Initiator.connect({
     host: address!,
     port: Number(port),
     target: targetOf(volume),
-    initiator: host,
+    initiator,
     isid: as,
     isStubborn: true,
   });
@@ -50,7 +51,7 @@ async function command(initiator: Initiator, write: Buffer | null): Promise<Comm
 }
 
 async function contentOf(volume: string): Promise<Buffer> {
-  const initiator = await login(2, volume, 99);
+  const initiator = await login(2, volume, 99, reader);
   const { status, data } = await command(initiator, null);
   await initiator.logout();
   assert.equal(status, 0);
@@ -78,6 +79,7 @@ test("a volume in use needs --force; its host never writes to a successor", asyn
   session.destroy();
   await assert.rejects(login(1, "db"), /status 0x0204/, "the host looks for the old volume");
   await assert.rejects(login(2, "db"), /status 0x0204/, "at whichever portal");
+  await assert.rejects(login(1, "db", isid + 1), /status 0x0204/, "with a new ISID, as QEMU does");
   assert.ok((await contentOf("db")).equals(Buffer.alloc(blockBytes)), "the new volume is empty");
 });
 
@@ -139,6 +141,8 @@ test("a renamed volume keeps its WWN and its LUN; its host never writes to a suc
   await assert.rejects(login(1, "app"), /status 0x0204/, "the host looks for the old volume");
   assert.equal((await command(common, null)).status, 0, "a LUN of the common target stays");
   await common.logout();
+  await endisk(0, "initiator", "add", reader, "--no-auth");
+  for (const name of ["app", "app-old"]) await endisk(0, "volume", "allow", name, reader);
   assert.ok((await contentOf("app-old")).equals(written));
   assert.ok((await contentOf("app")).equals(Buffer.alloc(blockBytes)));
 });
