@@ -76,15 +76,20 @@ export function statusText(status: ClusterStatus, wallMs: number, all: boolean):
 }
 
 /** Every log has some padding and old map entries, which are not worth a line. */
-function reclaimableLine({
+export function reclaimableLine({
   reclaimableBytes,
   hiddenBytes,
   capacityBytes,
-}: ClusterStatus): string[] {
+  freeBytes,
+}: Pick<
+  ClusterStatus,
+  "reclaimableBytes" | "hiddenBytes" | "capacityBytes" | "freeBytes"
+>): string[] {
   if (reclaimableBytes < capacityBytes / 100) return [];
   const hidden =
     hiddenBytes === 0 ? "" : `, ${sizeText(hiddenBytes)} of it in partly overwritten chunks`;
-  return [`        ${sizeText(reclaimableBytes)} reclaimable, counted as free${hidden}`];
+  const part = reclaimableBytes > freeBytes ? "free or reserve" : "free";
+  return [`        ${sizeText(reclaimableBytes)} reclaimable, counted as ${part}${hidden}`];
 }
 
 /** Jobs that no problem tells of. */

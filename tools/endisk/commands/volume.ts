@@ -141,13 +141,24 @@ export function singleCopyText({ name, copies }: VolumeSummary): string {
   return `\n\nvolume ${name} has one copy of its data: the loss of one disk loses data for good`;
 }
 
+/** `kept`: null if the volume cannot be restored. `now`: whether the operator asked for that. */
+export function deletionText(name: string, kept: { untilMs: number } | null, now: boolean): string {
+  if (kept !== null) {
+    return `volume ${name} is deleted; until ${timeText(kept.untilMs)} \`endisk volume undelete ${name}\` brings it back`;
+  }
+  const why = now ? "" : " at once, because the bricks are nearly full; it cannot be restored";
+  return `volume ${name} is destroyed${why}`;
+}
+
 type DeleteOptions = AdminOptions & { force?: boolean; now?: boolean };
 
 function addDeletion(volume: Command): void {
   withClusterOptions(
     volume
       .command("delete <NAME>")
-      .description("Delete a volume that is not in use; it can be restored for a day"),
+      .description(
+        "Delete a volume that is not in use; it can be restored for a day, space permitting",
+      ),
   )
     .option("--force", "delete it even while initiators use it")
     .option("--now", "destroy the data at once, also of a volume that is already deleted")
@@ -155,11 +166,7 @@ function addDeletion(volume: Command): void {
       const name = parseOption("NAME", given, volumeName);
       const { force = false, now = false } = options;
       const value = await ask(options, (client) => client.volumeDelete(name, force, now));
-      print(options, value, () => {
-        if (value.deleted === null) return `volume ${name} is destroyed`;
-        const until = timeText(value.deleted.untilMs);
-        return `volume ${name} is deleted; until ${until} \`endisk volume undelete ${name}\` brings it back`;
-      });
+      print(options, value, () => deletionText(name, value.deleted, now));
     });
 
   withClusterOptions(

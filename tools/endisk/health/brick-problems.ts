@@ -62,7 +62,9 @@ function damagedDisk(facts: HealthFacts, brick: BrickRecord, stats: BrickStats):
   const subject = `brick ${number}`;
   const cause = [diskOf(number)];
   const findings: Finding[] = [];
-  if (corruptChunks + stats.healingChunks > 0) {
+  // An older copy fetches what it never had, which says nothing about its disk.
+  const isRefilling = brick.setBack?.isRefilled === false;
+  if (corruptChunks > 0 || (stats.healingChunks > 0 && !isRefilling)) {
     // Chunks are also healed that were missing without being found damaged.
     const found = Math.max(corruptChunks, healedChunks + stats.healingChunks);
     const rest =

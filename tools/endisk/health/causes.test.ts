@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { DeletedVolume } from "../../../brick/cluster/cluster-state.ts";
+import { withEvents } from "../../../control/state/events.ts";
 import type { HealthFacts } from "./facts.ts";
 import { healthText } from "./health-text.ts";
 import { problemsOf } from "./problems.ts";
@@ -131,4 +132,46 @@ test("the advice for a shard that cannot recover counts the volumes that it does
   const shards = well.state.shards.map((shard) => ({ ...shard, damaged: [1, 2], shortSinceMs: 1 }));
   const [problem] = problemsOf(withState(well, { volumes, shards }));
   assert.match(problem!.advice, /restore disk0, .*, disk7 and 3 more from backups/);
+});
+
+const olderCopy = { setBack: { boot: 1, isRefilled: false } };
+
+test("what an older copy of a brick fetches is not blamed on its disk", () => {
+  const older = withBrick(wellFacts(), 2, olderCopy);
+  const fetching = { healedChunks: 27, healingChunks: 453, chunksInDoubt: true };
+  assert.deepEqual(codes(withStats(older, 2, fetching)), [["older_copy"]]);
+  const damaged = withStats(older, 2, { ...fetching, corruptChunks: 1 });
+  assert.deepEqual(codes(damaged), [["older_copy"], ["chunks_damaged"]]);
+});
+
+test("data may be unreachable while one brick is down and another is an older copy", () => {
+  const down = downFor(without(wellFacts(), 3), 90_000);
+  assert.ok(!codes(down).flat().includes("data_unreachable"));
+  assert.ok(
+    codes(withBrick(down, 2, olderCopy))
+      .flat()
+      .includes("data_unreachable"),
+  );
+});
+
+test("a problem that quotes an event names the brick's machine once", () => {
+  const onMachines = [1, 2, 3].reduce(
+    (facts, number) =>
+      withBrick(facts, number, {
+        machine: { id: `${number}`, kernel: `${number}`, name: `m${number}` },
+      }),
+    wellFacts(),
+  );
+  for (const kind of ["split_brain", "clone_refused"] as const) {
+    const text = "brick 2 on m2 has run";
+    const draft = { severity: "warning", kind, subject: "brick 2", text } as const;
+    const events = withEvents(onMachines.events, [draft], { clusterMs, wallMs });
+    const problem = problemsOf({ ...onMachines, events }).find(({ code }) => code === kind);
+    assert.equal(problem?.what, text);
+  }
+});
+
+test("nobody is told to start bricks for a short shard while all are up", () => {
+  const short = { members: [1], candidates: [3], shortSinceMs };
+  assert.match(problemsOf(withShards(wellFacts(), short))[0]!.advice, /^keep all bricks running/);
 });

@@ -21,6 +21,7 @@ import {
 import { copyLimit } from "./copy-limit.ts";
 import { causesOf, diskOf, type Finding, type HealthFacts, notedAt, wallOf } from "./facts.ts";
 import { copyProgress } from "./jobs.ts";
+import { awayBricks } from "./safety.ts";
 
 /** Garbage collection is reported as stuck when one epoch takes longer than this. */
 export const gcStuckAfterMs = 15 * 60_000;
@@ -114,11 +115,13 @@ function short(facts: HealthFacts): Finding[] {
     const when = since > 0 && waitMs > 0 ? `in ${durationText(waitMs)}` : "now";
     doing = `another replica records new writes; older map records are copied to it ${when}, unless the missing one returns`;
   }
+  const isAnyDown = awayBricks(state).length > 0;
+  const action = isAnyDown ? "start the bricks that are down" : "keep all bricks running";
   const problem = {
     code: "shards_short",
     what: `${of(shards.length, facts)} short of replicas: fewer than ${wanted} complete ones are running`,
     doing,
-    advice: "start the bricks that are down; another failure could make these shards unavailable",
+    advice: `${action}; another failure could make these shards unavailable`,
     because: causesIn(state, shards),
   } as const;
   return [onMap(problem, oldest(facts, shards))];

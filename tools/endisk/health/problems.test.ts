@@ -419,7 +419,7 @@ const cases: readonly Case[] = [
     agoMs: 20_000,
     what: /^1 of 4 map shards is short of replicas: fewer than 2/,
     doing: /older map records are copied to it in 40 s/,
-    advice: /start the bricks that are down/,
+    advice: /^keep all bricks running/,
   },
   {
     code: "shards_short",

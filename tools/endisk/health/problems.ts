@@ -18,6 +18,9 @@ import { spaceProblems } from "./space-problems.ts";
 import { starvationProblems } from "./starvation-problems.ts";
 import { voterProblems } from "./voter-problems.ts";
 
+/** These problems quote an event, whose text names the machines already. */
+const quotingCodes: ReadonlySet<string> = new Set(["clone_refused", "split_brain"]);
+
 /**
  * The problems of a cluster, the worst first. One cause is one problem, which names all that
  * follows from it. Those of severity `info` are states that the operator chose or can accept.
@@ -46,7 +49,7 @@ export function problemsOf(facts: HealthFacts): Problem[] {
   return problems
     .map((problem) => ({
       ...problem,
-      what: named(problem.what),
+      what: quotingCodes.has(problem.code) ? problem.what : named(problem.what),
       advice: named(problem.advice),
       effects: problem.effects.map((effect) => ({ ...effect, what: named(effect.what) })),
     }))

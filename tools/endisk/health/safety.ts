@@ -60,8 +60,12 @@ export function unreachableProblems(facts: HealthFacts): Finding[] {
   if (away.length === 0) return [];
   const isKnown = hasDataOnlyOn(facts, away);
   // Chunks that have all their copies are not tracked: any of them may lie on just these bricks.
+  // An older copy of a brick runs, but may lack its copy of them.
+  const older = Object.values(state.bricks)
+    .filter((brick) => isReachable(brick) && brick.setBack?.isRefilled === false)
+    .map(({ number }) => number);
   const isPossible = Object.values(state.volumes).some(
-    ({ copies }) => copies > 1 && mayHoldAll(state, away, copies),
+    ({ copies }) => copies > 1 && mayHoldAll(state, [...away, ...older], copies),
   );
   if (!isKnown && !isPossible) return [];
   return [

@@ -1,7 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { BrickSummary } from "../../../control/api/api.ts";
-import { levelText } from "../commands/status.ts";
+import { levelText, reclaimableLine } from "../commands/status.ts";
+import { deletionText } from "../commands/volume.ts";
 
 const brick = (number: number, levelNewest: number) => ({ number, levelNewest }) as BrickSummary;
 
@@ -16,4 +17,15 @@ test("the status names the bricks that keep the feature level from rising", () =
     "1, until every brick supports 2: older builds on brick 3; no answer from brick 2",
   );
   assert.equal(text(1, 2, 2), "1, until every brick supports 2");
+});
+
+test("garbage is said to count as free only if that much is free", () => {
+  const space = { reclaimableBytes: 20, hiddenBytes: 0, capacityBytes: 1000 };
+  assert.match(reclaimableLine({ ...space, freeBytes: 20 })[0]!, /counted as free$/);
+  assert.match(reclaimableLine({ ...space, freeBytes: 0 })[0]!, /counted as free or reserve$/);
+});
+
+test("a deletion that a full cluster made final says why", () => {
+  assert.equal(deletionText("db", null, true), "volume db is destroyed");
+  assert.match(deletionText("db", null, false), /nearly full; it cannot be restored$/);
 });

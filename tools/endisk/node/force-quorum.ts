@@ -143,7 +143,7 @@ function risksText(state: ClusterState, lost: readonly BrickNumber[]): string {
       : []),
     ...(thin.length > 0
       ? [
-          `${names(thin)} may have had all copies of some data there. \`endisk status\` will name what is lost.`,
+          `${thin.length === 1 ? "Volume" : "Volumes"} ${names(thin)} may have had all copies of some data there. \`endisk status\` will name what is lost.`,
         ]
       : []),
     `Make sure that ${bricksText(lost)} cannot start again. Until a survivor reaches it, such a brick may serve old data to hosts.`,
