@@ -16,16 +16,18 @@ export function isOutOfSpace(brick: BrickRecord | undefined): boolean {
 /**
  * Bricks that are out of space and count as down: they leave the views of their shards, and writes
  * make their copies without them. They do so only while two other bricks can write, or the only
- * other one. `alsoOut` names bricks that the state does not know to be out of space yet.
+ * other one. `alsoOut` names bricks that the state does not know to be out of space yet. `isUp`
+ * says which bricks to count on.
  */
 export function leavingForRoom(
   state: ClusterState,
   alsoOut: readonly BrickNumber[] = [],
+  isUp: (brick: BrickRecord) => boolean = isReachable,
 ): ReadonlySet<BrickNumber> {
   const bricks = Object.values(state.bricks);
   const isOut = (brick: BrickRecord) => isOutOfSpace(brick) || alsoOut.includes(brick.number);
   const lasting = bricks.filter(isLasting);
-  const writing = lasting.filter((brick) => isReachable(brick) && !isOut(brick));
+  const writing = lasting.filter((brick) => isUp(brick) && !isOut(brick));
   if (writing.length < (lasting.length > 2 ? 2 : 1)) return new Set();
   return new Set(bricks.filter(isOut).map(({ number }) => number));
 }
@@ -67,7 +69,8 @@ export function isSpaceExhausted(state: ClusterState, copies: number): boolean {
  */
 function areBricksFull(state: ClusterState, copies: number): boolean {
   const lasting = Object.values(state.bricks).filter(isLasting);
-  const leaving = leavingForRoom(state);
+  // A brick that is out of space may be left out only once those that are down have returned.
+  const leaving = leavingForRoom(state, [], () => true);
   const counted = lasting.filter(({ number }) => !leaving.has(number));
   const hopeful = counted.filter((brick) => {
     return !brick.full || (isReachable(brick) && brick.pressure?.reclaiming === true);

@@ -89,6 +89,13 @@ export const spaceMutants: readonly Mutant[] = [
       instead: "Math.max(...Object.values(state.volumes).map(({ copies }) => copies))",
       scenario: "a full file system stops no volume, although one wants a copy on every brick",
     },
+    {
+      name: "space: a full file system refuses writes while another brick reboots",
+      file: "brick/cluster/full-bricks.ts",
+      text: "leavingForRoom(state, [], () => true)",
+      instead: "leavingForRoom(state)",
+      scenario: "with one file system full and another brick down, writes wait and are not refused",
+    },
   ]),
   ...inFile("test/sim/archives.test.ts", [
     {

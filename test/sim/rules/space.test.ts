@@ -114,6 +114,21 @@ test("a full file system stops no volume, although one wants a copy on every bri
   await checkAll(scene, victim, texts);
 });
 
+test("with one file system full and another brick down, writes wait and are not refused", async () => {
+  const scene = await ClusterScene.begin({ shardCount: 4, copies: 3 });
+  const texts = ["", ""];
+  assert.deepEqual(await writeFor(scene, 1, 500, texts), []);
+  fill(scene, 2);
+  await scene.until(() => isFull(scene, 2));
+  scene.crash(3);
+  // Bricks look for garbage for a minute before they give up.
+  await scene.run(70_000);
+  assert.equal(await scene.answerTo(scene.ask(1, 2, "new"), 60_000), "fault: unavailable");
+  await scene.start(3);
+  assert.deepEqual(await writeFor(scene, 1, 500, texts), []);
+  await checkAll(scene, 1, texts);
+});
+
 test("when all file systems are full, writes are refused and reads continue", async () => {
   const scene = await ClusterScene.begin({ shardCount: 4 });
   const texts = Array.from({ length: 8 }, () => "");
