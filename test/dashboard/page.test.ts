@@ -102,6 +102,15 @@ test("trouble, emptiness and dialogs are accessible, too", async () => {
   await context.close();
 });
 
+test("bricks are named with their machines", async () => {
+  const { page, context } = await visit(browser, desk);
+  await page.goto(server.url);
+  await page.getByRole("link", { name: /^Brick 2 ?on node2/ }).waitFor();
+  await page.goto(`${server.url}/bricks`);
+  await page.getByRole("rowheader", { name: /^Brick 2 node2/ }).waitFor();
+  await context.close();
+});
+
 test("time travel goes to a time that somebody types", async () => {
   const { page, context } = await visit(browser, desk);
   await page.goto(`${server.url}/volumes/postgres-main`);

@@ -1,7 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { ClusterStatus } from "../../control/api/api.ts";
 import { DamageScene } from "./testing/damage-scene.ts";
+import { SpaceScene } from "./testing/space-scene.ts";
+import { statusAt } from "./testing/status-scene.ts";
 import { beginOperating } from "./verbs/operator.ts";
 
 /** What operators read when something goes wrong is in their words, and is true. */
@@ -44,18 +45,15 @@ test("a journal that is too short is refused in the words of the request", async
 });
 
 test("a brick that is down still counts towards capacity and used space", async () => {
-  const { cluster, operator } = await beginOperating(1, "another brick");
-  const { world } = cluster;
-  const status = () => world.complete(operator.order<ClusterStatus>("Status", {}));
-  const before = await status();
-  cluster.crash(operator.absent);
-  await world.runFor(5000);
-  const after = await status();
+  const space = await SpaceScene.begin();
+  await space.fill(space.blocksFor(0.2));
+  await space.scene.run(2000);
+  const before = await statusAt(space.scene, 1);
+  space.scene.crash(3);
+  await space.scene.run(5000);
+  const after = await statusAt(space.scene, 1);
   assert.equal(after.capacityBytes, before.capacityBytes);
-  assert.equal(
-    after.usedBytes,
-    after.bricks.reduce((sum, { usedBytes }) => sum + usedBytes, 0),
-  );
+  assert.ok(after.usedBytes > 0.95 * before.usedBytes, `${after.usedBytes} of ${before.usedBytes}`);
   assert.ok(after.freeBytes < before.freeBytes);
 });
 

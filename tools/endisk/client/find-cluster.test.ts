@@ -4,8 +4,10 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, afterEach, test } from "node:test";
 import { makeSecret, writeSecret } from "../../../control/api/api-secret-io.ts";
+import { pidFileIn, takePidFile } from "../brick/pid-file-io.ts";
 import { writeIdentity } from "../data-folder/brick-identity-io.ts";
 import { type ClusterOptions, dataFolderDefault, findCluster } from "./find-cluster-io.ts";
+import { startingBricks } from "./starting-bricks-io.ts";
 
 const scratch = mkdtempSync(join(tmpdir(), "endisk-find-"));
 const startFolder = process.cwd();
@@ -76,4 +78,22 @@ test("a machine without bricks needs only the cluster's secret in a folder", () 
     secretFolder: folder,
     brickFolders: [],
   });
+});
+
+test("a brick is waited for while its process runs, up to the limit", async (t) => {
+  const pidFile = await takePidFile(pidFileIn(other));
+  let nowMs = 0;
+  t.mock.method(performance, "now", () => nowMs);
+  const lines: string[] = [];
+  const isStarting = startingBricks([other], 100_000, (line) => lines.push(line));
+  const isWaitedForAt = (atMs: number) => {
+    nowMs = atMs;
+    return isStarting(inOther);
+  };
+  assert.deepEqual([await isWaitedForAt(70_000), await isWaitedForAt(80_000)], [true, true]);
+  assert.deepEqual(lines, [`the brick in ${other} is still starting`]);
+  assert.equal(await isStarting(inDefault), false, "another brick's address");
+  assert.equal(await isWaitedForAt(100_001), false);
+  pidFile.release();
+  assert.equal(await isWaitedForAt(70_000), false, "its process has ended");
 });

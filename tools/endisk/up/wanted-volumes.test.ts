@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { GiB } from "../../../brick/sizes.ts";
 import type { VolumeSummary } from "../../../control/api/api.ts";
-import { provideVolumes } from "./wanted-volumes-io.ts";
+import { patiently, provideVolumes } from "./wanted-volumes-io.ts";
 
 async function linesOf(
   there: Partial<VolumeSummary>,
@@ -82,4 +82,16 @@ test("the default volume is created only in a new cluster without volumes", asyn
     });
     assert.deepEqual(created, expected);
   }
+});
+
+test("the wait for a slow brick does not use up the time for its first election", async (t) => {
+  let nowMs = 0;
+  t.mock.method(performance, "now", () => nowMs);
+  const noLeader = { ok: false, fault: { code: "unavailable", message: "no leader" } } as const;
+  const answerAfter70s = async () => {
+    if (nowMs > 0) return { ok: true as const, value: "led" };
+    nowMs = 70_000;
+    return noLeader;
+  };
+  assert.equal(await patiently(60_000, answerAfter70s), "led");
 });
