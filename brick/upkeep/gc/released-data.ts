@@ -9,13 +9,17 @@ import { type ClusterState, keptVolumes } from "../../cluster/cluster-state.ts";
  */
 export type Release = "expired" | "deleted" | "surplus";
 
-/** null: the change has released nothing. */
+/** Those that ask more of garbage collection come first. */
+const byWeight: readonly Release[] = ["surplus", "deleted", "expired"];
+
+/** The weightiest release of the change; null: it has released nothing. */
 export function releaseBetween(before: ClusterState, after: ClusterState): Release | null {
-  return (
-    releaseOfVolumes(before, after) ??
-    releaseOfSnapshots(before, after) ??
-    releaseOfJournals(before, after)
-  );
+  const releases = [
+    releaseOfVolumes(before, after),
+    releaseOfSnapshots(before, after),
+    releaseOfJournals(before, after),
+  ];
+  return byWeight.find((release) => releases.includes(release)) ?? null;
 }
 
 function releaseOfVolumes(before: ClusterState, after: ClusterState): Release | null {

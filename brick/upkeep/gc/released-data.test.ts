@@ -1,0 +1,26 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import type { ClusterState, SnapshotRecord } from "../../cluster/cluster-state.ts";
+import { makeCluster } from "../../volume/testing/gateway-bench.ts";
+import { releaseBetween } from "./released-data.ts";
+
+const scheduled: SnapshotRecord = {
+  id: "5".repeat(32),
+  name: "hourly",
+  scheduled: true,
+  takenMs: 0,
+  lockedUntilMs: 0,
+  volumes: {},
+};
+
+test("an expired snapshot does not hide that a journal was shortened for space", () => {
+  const { state } = makeCluster(1);
+  const before = { ...state, snapshots: [scheduled] };
+  assert.equal(releaseBetween(before, state), "expired");
+  const after: ClusterState = {
+    ...state,
+    journals: {},
+    journalRoomMade: { atMs: 1, markedMs: 0, epoch: 1 },
+  };
+  assert.equal(releaseBetween(before, after), "deleted");
+});
