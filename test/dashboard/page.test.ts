@@ -240,7 +240,9 @@ test("everything is reached by keys, and dialogs give the focus back", async () 
   await page.keyboard.press("b");
   await page.getByRole("heading", { name: "Bricks", exact: true }).waitFor();
   await page.keyboard.press("Control+k");
+  await page.getByRole("combobox").waitFor();
   await page.keyboard.type("media");
+  await page.getByRole("option", { name: /^media/, selected: true }).waitFor();
   await page.keyboard.press("Enter");
   await page.getByRole("heading", { name: "media" }).waitFor();
   const more = page.getByRole("button", { name: "More for media" });
