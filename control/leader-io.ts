@@ -39,6 +39,7 @@ import type { CommandResult } from "./state/command-result.ts";
 import type { Command, CommandOf } from "./state/commands.ts";
 import { previewCommand } from "./state/committed-entry.ts";
 import { destructionsDue } from "./state/deletion-commands.ts";
+import { isShortOfRoom } from "./state/free-space.ts";
 import { grownBricks } from "./state/growth.ts";
 import { levelCommand } from "./state/levels.ts";
 import { restartsDue } from "./state/loss-commands.ts";
@@ -107,6 +108,8 @@ export class Leadership {
   /** Views that their primaries should give up, by shard. */
   #releases = new Map<number, { view: number; primary: BrickNumber }>();
   #timer: TimerHandle | null = null;
+  /** Since when deleted volumes have been in the way, in cluster time; null: they are not. */
+  #shortSinceMs: number | null = null;
   #ended = false;
 
   constructor(deps: LeaderDeps) {
@@ -282,6 +285,15 @@ export class Leadership {
     return true;
   }
 
+  #destroyDeleted(state: ClusterState): void {
+    const nowMs = this.timeMs();
+    const isShort = Object.keys(state.deleted).length > 0 && isShortOfRoom(state);
+    this.#shortSinceMs = isShort ? (this.#shortSinceMs ?? nowMs) : null;
+    for (const command of destructionsDue(state, nowMs, this.#shortSinceMs ?? nowMs)) {
+      this.#decideIfValid(command);
+    }
+  }
+
   #review(state: ClusterState): void {
     for (const command of damageCommands(this.#tracker, state)) this.#decideIfValid(command);
     for (const { number } of grownBricks(state)) {
@@ -293,7 +305,7 @@ export class Leadership {
     for (const { uuid, copies } of completedVolumes(this.#tracker, state, this.#nowMs())) {
       this.#decideIfValid({ type: "copiesMade", uuid, copies });
     }
-    for (const command of destructionsDue(state, this.timeMs())) this.#decideIfValid(command);
+    this.#destroyDeleted(state);
     for (const command of restartsDue(state)) this.#decideIfValid(command);
     this.#snapshots.review();
     const gc = planGc(state, {

@@ -67,7 +67,7 @@ export function isSpaceExhausted(state: ClusterState, copies: number): boolean {
  * Whether too few bricks have space for so many copies. A brick that is down may return with its
  * free space, and one that is reclaiming may find some.
  */
-function areBricksFull(state: ClusterState, copies: number): boolean {
+export function areBricksFull(state: ClusterState, copies: number): boolean {
   const lasting = Object.values(state.bricks).filter(isLasting);
   // A brick that is out of space may be left out only once those that are down have returned.
   const leaving = leavingForRoom(state, [], () => true);

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { type ClusterState, replicasWanted } from "../../brick/cluster/cluster-state.ts";
+import { noPressure } from "../../brick/cluster/space-pressure.ts";
 import { noHealth } from "./brick-commands.ts";
 import {
   deletedMax,
@@ -31,8 +32,8 @@ function withDisk(copies = 2): TestCluster {
 const restore = (name: string) => ({ type: "restoreVolume", uuid: disk, name }) as const;
 const destroy = (why: "asked" | "expired" | "space", volume = disk) =>
   ({ type: "destroyVolume", uuid: volume, why }) as const;
-const due = (state: ClusterState, nowMs: number) =>
-  destructionsDue(state, nowMs).map((command) => [command.uuid, command.why]);
+const due = (state: ClusterState, nowMs: number, shortSinceMs = Number.NEGATIVE_INFINITY) =>
+  destructionsDue(state, nowMs, shortSinceMs).map((command) => [command.uuid, command.why]);
 
 test("a deleted volume comes back as it was, or beside a new one under another name", () => {
   const cluster = withDisk(3);
@@ -162,6 +163,32 @@ test("deleted volumes give way to writes, the oldest first, and to nothing else"
   cluster.down(1);
   cluster.down(2);
   assert.deepEqual(due(cluster.state, 600), [], "full bricks that are away may have room by now");
+});
+
+test("a new shortage destroys nothing until it has lasted, or writes would be refused", () => {
+  const cluster = withDisk();
+  cluster.ok(deletion(disk, keepDeletedMs));
+  for (const number of [1, 2, 3]) fill(cluster, number, 950);
+  assert.deepEqual(due(cluster.state, 9 * 60_000, 0), []);
+  assert.deepEqual(due(cluster.state, 10 * 60_000, 0), [[disk, "space"]]);
+  const space = { capacityBytes: 1000, usedBytes: 990, full: true, health: noHealth };
+  for (const reclaiming of [true, false]) {
+    const pressure = { ...noPressure, reclaiming };
+    for (const number of [1, 2, 3]) cluster.ok({ type: "brickSpace", number, ...space, pressure });
+    assert.deepEqual(due(cluster.state, 0, 0), reclaiming ? [] : [[disk, "space"]]);
+  }
+});
+
+test("one full file system destroys nothing, although a volume wants a copy on every brick", () => {
+  const cluster = withDisk(3);
+  cluster.ok(deletion(disk, 1000));
+  for (const number of [1, 2]) fill(cluster, number, 100);
+  const space = { capacityBytes: 1000, usedBytes: 100, full: true, health: noHealth };
+  const pressure = { ...noPressure, outOfSpace: true };
+  cluster.ok({ type: "brickSpace", number: 3, ...space, pressure });
+  assert.deepEqual(due(cluster.state, 600), []);
+  fill(cluster, 2, 901);
+  assert.deepEqual(due(cluster.state, 600), [[disk, "space"]], "writes need both of the others");
 });
 
 test("the next deleted volume gives way only after the last one's space had time to come free", () => {

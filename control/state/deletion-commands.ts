@@ -11,7 +11,7 @@ import { epochsToWait } from "../../brick/upkeep/gc/epoch-demand.ts";
 import { type Applied, done, refuse } from "./command-result.ts";
 import type { CommandOf } from "./commands.ts";
 import { counted } from "./counted-text.ts";
-import { isRoomComing, isShortOfRoom } from "./free-space.ts";
+import { isRoomComing, isShortageCertain, isShortOfRoom } from "./free-space.ts";
 import { lockText, snapshotsOf, withoutCutsOf, withoutPastOf } from "./snapshot-commands.ts";
 import { restoredUnit } from "./unit-commands.ts";
 import { archivePrefix } from "./values.ts";
@@ -172,9 +172,13 @@ function oldestFirst({ deleted }: ClusterState): DeletedVolume[] {
 
 /**
  * Deleted volumes to destroy now: all that have expired, or while space is short the oldest, one at
- * a time.
+ * a time. `shortSinceMs`: since when `isShortOfRoom` has held, in cluster time.
  */
-export function destructionsDue(state: ClusterState, nowMs: number): CommandOf<"destroyVolume">[] {
+export function destructionsDue(
+  state: ClusterState,
+  nowMs: number,
+  shortSinceMs: number,
+): CommandOf<"destroyVolume">[] {
   const oldest = oldestFirst(state);
   const expired = oldest.filter(({ endsMs }) => endsMs <= nowMs);
   if (expired.length > 0) {
@@ -182,6 +186,7 @@ export function destructionsDue(state: ClusterState, nowMs: number): CommandOf<"
   }
   const [first] = oldest;
   if (first === undefined || !isShortOfRoom(state)) return [];
+  if (!isShortageCertain(state, shortSinceMs, nowMs)) return [];
   if (isRoomComing(state.roomMade, nowMs) || isRoomComing(state.journalRoomMade, nowMs)) return [];
   return [{ type: "destroyVolume", uuid: first.uuid, why: "space" }];
 }

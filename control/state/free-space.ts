@@ -4,6 +4,7 @@ import {
   type RoomMadeRecord,
   replicasWanted,
 } from "../../brick/cluster/cluster-state.ts";
+import { areBricksFull, leavingForRoom } from "../../brick/cluster/full-bricks.ts";
 import { isLasting } from "../../brick/cluster/placement.ts";
 import { freeBytesOf } from "../../brick/cluster/space-pressure.ts";
 
@@ -15,6 +16,8 @@ export const freeShareMin = 1 / 10;
 export const earlyFreeShareMin = 1.5 * freeShareMin;
 /** Bricks get at least this long to free space once garbage collection has marked its epochs. */
 const sweepMsMin = 30_000;
+/** Space must be short for this long before a deleted volume is destroyed, unless writes wait. */
+const shortageMsMin = 10 * 60_000;
 /** Longest pause between two volumes destroyed for space, also if garbage collection is stuck. */
 const roomMadeWaitMsMax = 3_600_000;
 /** As the command line's default for new volumes. */
@@ -31,16 +34,28 @@ export function usualCopies(volumes: readonly { readonly copies: number }[]): nu
 /**
  * Whether fewer bricks than a write needs have this share of their capacity free. A brick that is
  * away counts by its last report, so that a reboot destroys nothing. It is no reason to destroy
- * anything either: it may have room once it is back.
+ * anything either: it may have room once it is back. A brick that is left out because of its file
+ * system does not count, since writes go on without it.
  */
 export function isShortOfRoom(state: ClusterState, freeShare = freeShareMin): boolean {
-  const bricks = Object.values(state.bricks).filter((brick) => isLasting(brick));
+  const lasting = Object.values(state.bricks).filter((brick) => isLasting(brick));
+  const leaving = leavingForRoom(state);
+  const bricks = lasting.filter(({ number }) => !leaving.has(number));
   const withoutRoom = bricks.filter(
     (brick) => freeBytesOf(brick) < freeShare * brick.capacityBytes,
   );
   const withRoom = bricks.length - withoutRoom.length;
   const isShort = withRoom < Math.min(bricks.length, replicasWanted(state));
   return isShort && withoutRoom.some((brick) => isReachable(brick));
+}
+
+/**
+ * Whether a shortage that began at `sinceMs` is real. Bricks forget their count of garbage when they
+ * restart or hand shards over, and look fuller than they are until they have counted again. A full
+ * brick that has looked for garbage is certain, and hosts must not wait for more than that.
+ */
+export function isShortageCertain(state: ClusterState, sinceMs: number, nowMs: number): boolean {
+  return nowMs - sinceMs >= shortageMsMin || areBricksFull(state, replicasWanted(state));
 }
 
 /**

@@ -99,3 +99,21 @@ test("data that would fit on a brick that is down wait for it, and are not refus
   assert.equal(await space.complete(filled), count);
   await space.check();
 });
+
+test("garbage that bricks forget in a power cut does not cost a deleted volume", async () => {
+  const space = await SpaceScene.begin();
+  const { scene, volume } = space;
+  await space.fill(space.blocksFor(0.66));
+  const uuid = "0d".repeat(16);
+  await scene.cluster.addVolume("old", uuid);
+  await scene.cluster.submit({ type: "deleteVolume", uuid, keepMs: 86_400_000, sessions: [] });
+  // Half of each grain is overwritten, and stays hidden in its chunk.
+  for (let first = 0; first < space.filledCount; first += 256) {
+    const runs = Array.from({ length: 16 }, (_, at) => ({ first: first + 16 * at, count: 8 }));
+    await space.complete(Promise.all(runs.map((run) => volume.write(run))));
+  }
+  scene.crash(1, 2, 3);
+  await scene.start(1, 2, 3);
+  await scene.run(5000);
+  assert.deepEqual(Object.keys(scene.state.deleted), [uuid]);
+});
