@@ -256,6 +256,8 @@ const command = z.discriminatedUnion("type", [
     sizeBytes: counter,
     /** Without it a smaller size is refused: what lies beyond the new end would be lost. */
     shrink: z.boolean(),
+    /** The volume that was prepared for the shrink. Its name may have gone to another one since. */
+    uuid: id128.optional(),
   }),
   /** Changes how many bricks keep a copy of the volume's data. */
   z.object({ type: z.literal("protectVolume"), name, copies: z.number().int() }),

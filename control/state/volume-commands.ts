@@ -87,6 +87,9 @@ export function resizeVolume(state: ClusterState, command: CommandOf<"resizeVolu
   const { name, sizeBytes, shrink } = command;
   const volume = volumeCalled(state, name);
   if (volume === undefined) return unknownVolume(state, "resize", name);
+  if ((command.uuid ?? volume.uuid) !== volume.uuid) {
+    return refuse(state, "stale", `cannot resize volume ${name}: another volume has that name now`);
+  }
   const wrong = wrongVolumeSize(sizeBytes);
   if (wrong !== null) return refuse(state, "bad_value", `cannot resize volume ${name}: ${wrong}`);
   if (sizeBytes === volume.sizeBytes) {

@@ -1,9 +1,12 @@
 import assert from "node:assert/strict";
-import { test } from "node:test";
+import { mock, test } from "node:test";
 import { MiB } from "../../../brick/sizes.ts";
 import type { EventSummary, VolumeSummary } from "../../../control/api/api.ts";
 import type { ArchiveSummary, BackupSummary } from "../../../control/api/archive-api.ts";
 import type { FromPast, PastSummary } from "../../../control/api/snapshot-api.ts";
+import { NodeBackend } from "../../../tools/endisk/brick/admin-backend.ts";
+import { ClusterScene } from "../rules/testing/cluster-scene.ts";
+import { volumeName } from "../sim-cluster.ts";
 import { beginOperating } from "./operator.ts";
 
 test("all that a volume has follows it to its new name, and nothing to the old one", async () => {
@@ -68,4 +71,25 @@ test("all that a volume has follows it to its new name, and nothing to the old o
     const read = await world.complete(cluster.volumeAt(operator.absent, volume)!.read(0, 512));
     assert.deepEqual(read.ok && Buffer.concat(read.buffers), Buffer.alloc(512, name));
   }
+});
+
+test("a shrink that is under way does not hit the next volume of that name", async () => {
+  const scene = await ClusterScene.begin();
+  const { cluster } = scene;
+  const [first, next] = [scene.state.volumes[volumeName]!, "1".repeat(32)];
+  await cluster.addVolume("next", next);
+  const asked = scene.otherThan(scene.raftLeader);
+  await scene.write(asked, 100, "tail");
+  // The shrink unmaps the tail first. Hold it there while the names change.
+  const volume = scene.node(asked).volumes.open(volumeName)!;
+  const unmapped = Promise.withResolvers<{ ok: true }>();
+  const unmap = mock.method(volume, "unmap", () => unmapped.promise);
+  const shrunk = new NodeBackend(scene.node(asked)).volumeResize(volumeName, MiB, true, false);
+  await scene.until(() => unmap.mock.callCount() > 0);
+  await cluster.submit({ type: "renameVolume", uuid: first.uuid, name: "old", sessions: [] });
+  await cluster.submit({ type: "renameVolume", uuid: next, name: volumeName, sessions: [] });
+  unmapped.resolve({ ok: true });
+  const reply = await cluster.world.complete(shrunk);
+  assert.equal(scene.state.volumes[volumeName]!.sizeBytes, first.sizeBytes);
+  assert.match(reply.ok ? "" : reply.fault.message, /another volume has that name now/);
 });

@@ -215,12 +215,14 @@ export class NodeBackend implements AdminBackend {
     shrink: boolean,
     force: boolean,
   ): Promise<AdminReply<VolumeSummary>> {
-    if (shrink) {
-      if (!(await this.#node.control.refresh())) return noQuorum(this.#node);
-      const fault = await dropTail(this.#node, name, sizeBytes, force);
-      if (fault !== null) return { ok: false, fault };
-    }
-    return this.#onVolume(name, { type: "resizeVolume", name, sizeBytes, shrink });
+    const command = { type: "resizeVolume", name, sizeBytes, shrink } as const;
+    if (!shrink) return this.#onVolume(name, command);
+    if (!(await this.#node.control.refresh())) return noQuorum(this.#node);
+    const uuid = volumeCalled(this.#node.control.state(), name)?.uuid;
+    // Without a volume the command must not shrink one that appears meanwhile.
+    if (uuid === undefined) return this.#onVolume(name, { ...command, shrink: false });
+    const fault = await dropTail(this.#node, name, sizeBytes, force);
+    return fault === null ? this.#onVolume(name, { ...command, uuid }) : { ok: false, fault };
   }
 
   async volumeRename(name: string, to: string, force: boolean): Promise<AdminReply<VolumeSummary>> {
