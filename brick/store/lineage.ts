@@ -61,3 +61,12 @@ export function afterSetBack(highest: { boot: number; progress: number; term: nu
     termFloor: highest.term + termGap,
   };
 }
+
+/**
+ * The lineage of a survivor of a forced quorum. The operator has chosen this copy, however old it
+ * is, so every mark that a lost brick may bring back counts as an ancestor.
+ */
+export function afterForcedQuorum(lineage: Lineage): Lineage {
+  const { id } = lineage.starts.at(-1)!;
+  return withStart({ ...lineage, progress: lineage.progress + progressGap, starts: [] }, id);
+}

@@ -12,7 +12,7 @@ import { NumberMap } from "../../brick/memory/number-map.ts";
 import { inquiryMessage } from "../../brick/rpc/inquiry-io.ts";
 import { messageType } from "../../brick/rpc/message-types.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
-import { afterSetBack } from "../../brick/store/lineage.ts";
+import { afterForcedQuorum, afterSetBack } from "../../brick/store/lineage.ts";
 import type { Store } from "../../brick/store/store.ts";
 import { placesFile, readPeers, writePeers } from "./peers-io.ts";
 import {
@@ -64,6 +64,7 @@ export interface LineageGuardDeps {
   control(): {
     leaseValid(nowMs: number): boolean;
     term(): number;
+    members(): { readonly expelled?: readonly BrickNumber[] };
     state(): ClusterState;
     submit(command: { type: "noteClone"; number: BrickNumber; address: string }): unknown;
   } | null;
@@ -98,6 +99,8 @@ export class LineageGuard implements Network {
   #beat = 0;
   /** The last durable progress. `written` differs later if the log or Raft has written since. */
   #counted = { progress: 0, written: "", tick: 0 };
+  /** The expelled bricks at the last look; undefined: the control plane was not open yet. */
+  #expelled: string | undefined;
   #counting: Promise<void> | null = null;
   #saving: Promise<void> | null = null;
   #saveAtMs = Number.POSITIVE_INFINITY;
@@ -253,6 +256,7 @@ export class LineageGuard implements Network {
       return;
     }
     if (report.own !== null) this.#noteSighting(from, report.own);
+    this.#followForcedQuorum();
     const { lineage } = this.#store!.superblock;
     const verdict = judge({ lineage, address, beat: this.#beat }, report);
     if (verdict === "elsewhere") this.#noteElsewhere(from, report);
@@ -306,6 +310,16 @@ export class LineageGuard implements Network {
     this.#end(store.changeSuperblock({ boot, damaged: true, lineage }), restart);
   }
 
+  /** A forced quorum changes the term too, so the next count makes the new lineage durable. */
+  #followForcedQuorum(): void {
+    const members = this.#deps.control()?.members();
+    const before = this.#expelled;
+    this.#expelled = members && String(members.expelled ?? []);
+    if (before === undefined || before === this.#expelled) return;
+    const { superblock } = this.#store!;
+    superblock.lineage = afterForcedQuorum(superblock.lineage);
+  }
+
   #end(prepared: Promise<unknown>, end: () => void): void {
     this.#ending = new Promise(() => {});
     prepared.then(end, (error: unknown) => this.#deps.host.crash(error));
@@ -318,6 +332,7 @@ export class LineageGuard implements Network {
     if (this.#ending !== null) return;
     this.#timer = clock.after(tickMs, () => this.#tick());
     this.#ticks += 1;
+    this.#followForcedQuorum();
     const isBeat = this.#ticks % ticksPerBeat === 0;
     if (this.#elsewhere !== null && isBeat) this.#connect();
     for (const [brick, address] of this.#addresses) {

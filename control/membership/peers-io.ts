@@ -30,7 +30,7 @@ export async function readPeers<Note>(
     const file = await host.disk.open(`${folder}/${name}`);
     const bytes = await file.read(0, fileBytesMax);
     await file.close();
-    const { checksum, body } = JSON.parse(bytes.toString("utf8"));
+    const { checksum, body } = JSON.parse(bytes.toString("utf8")) ?? {};
     if (typeof body !== "string" || crc32(body) !== checksum) return new Map();
     const parsed = z.array(z.tuple([z.int().positive(), schema])).safeParse(JSON.parse(body));
     return new Map(parsed.success ? parsed.data : []);

@@ -133,6 +133,13 @@ const olderCopies = inFile("test/sim/rules/older-copy.test.ts", [
     scenario: "after a power cut of all bricks, only a reverted one is an older copy",
   },
   {
+    name: "a file of peers that holds null stops the start",
+    file: "control/membership/peers-io.ts",
+    text: " ?? {};",
+    instead: ";",
+    scenario: "a file of sightings that is JSON of another shape counts as empty",
+  },
+  {
     name: "an older copy ignores the boots that the cluster state knows",
     file: "tools/endisk/node/brick-node.ts",
     text: "guard.onState(state);",

@@ -201,3 +201,13 @@ test("a brick at rest does not count progress on its disk", async () => {
   await scene.run(20_000);
   assert.ok(progress() - before < 10, `${progress() - before} steps in 20 s`);
 });
+
+test("a file of sightings that is JSON of another shape counts as empty", async () => {
+  const scene = await ClusterScene.begin();
+  const { world } = scene.cluster;
+  await scene.until(() => scene.node(3).guard.saved.size > 0);
+  const file = await world.complete(scene.node(3).host.disk.open("control/sightings.json"));
+  await world.complete(file.truncate(0).then(() => file.write(0, [Buffer.from("null")])));
+  scene.kill(3);
+  await scene.start(3);
+});

@@ -3,6 +3,7 @@ import { test } from "node:test";
 import { messageType } from "../../../brick/rpc/message-types.ts";
 import type { BrickNumber } from "../../../brick/sizes.ts";
 import { ExpelledError } from "../../../control/membership/expulsion-io.ts";
+import { copyDisk, isKnownToBeOld } from "../older-copies.ts";
 import { ClusterScene } from "../rules/testing/cluster-scene.ts";
 import { volumeName } from "../sim-cluster.ts";
 import { call, eventTexts, must, problemsAt, untilProblems } from "../testing/status-scene.ts";
@@ -148,4 +149,23 @@ test("if the quorum was forced on both sides, both go on and both report it", as
   await forceAt(scene, 2, [1, 3]);
   scene.heal();
   for (const brick of [1, 2]) await untilProblems(scene, brick, ["too_few_bricks", "split_brain"]);
+});
+
+test("a lost brick that returns does not stop a survivor for being an older copy", async () => {
+  const scene = await ClusterScene.begin({ bricks: 2 });
+  const { cluster } = scene;
+  const copy = copyDisk(cluster, 2);
+  await scene.write(1, 1, "given up");
+  await scene.until(() => isKnownToBeOld(cluster, copy));
+  scene.crash(1, 2);
+  copy.putOn();
+  await scene.start(2);
+  await forceAt(scene, 2, [1]);
+  await scene.write(2, 1, "after");
+  const { isBug } = cluster.world;
+  cluster.world.isBug = (crash) => crash.brick !== 1 && isBug(crash);
+  cluster.start(1);
+  await scene.run(15_000);
+  assert.equal(await scene.answerTo(scene.askRead(2, 1)), "after");
+  assert.deepEqual([...cluster.nodes.keys()], [2]);
 });
