@@ -50,9 +50,9 @@ export function isShortOfRoom(state: ClusterState, freeShare = freeShareMin): bo
 }
 
 /**
- * Whether a shortage that began at `sinceMs` is real. Bricks forget their count of garbage when they
- * restart or hand shards over, and look fuller than they are until they have counted again. A full
- * brick that has looked for garbage is certain, and hosts must not wait for more than that.
+ * Whether a shortage that began at `sinceMs` is real. Bricks forget their count of garbage when
+ * they restart or hand shards over, and look fuller than they are until they have counted again.
+ * Full bricks that have looked for garbage are believed at once, because hosts wait.
  */
 export function isShortageCertain(state: ClusterState, sinceMs: number, nowMs: number): boolean {
   return nowMs - sinceMs >= shortageMsMin || areBricksFull(state, replicasWanted(state));
