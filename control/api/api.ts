@@ -172,7 +172,7 @@ export interface ClusterStatus {
   freeBytes: number;
   /** What hosts can still write, in as many copies as most volumes have. */
   roomBytes: number;
-  /** capacity = used + free + reserve. */
+  /** capacity = used + free + reserve + what is unused on bricks that do not answer. */
   reserveBytes: number;
   chunkCount: number;
   /** All chunks, garbage included, and their headers. */

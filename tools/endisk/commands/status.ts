@@ -21,6 +21,8 @@ import { type AdminOptions, ask, print, withClusterOptions } from "./admin.ts";
 type StatusOptions = AdminOptions & { check?: boolean; watch?: boolean; all?: boolean };
 
 const watchEveryMs = 2000;
+/** More volumes would push the problems, which come first, off the screen. */
+const volumesShownMax = 20;
 
 export function addStatus(endisk: Command): void {
   withClusterOptions(
@@ -28,7 +30,7 @@ export function addStatus(endisk: Command): void {
       .command("status")
       .description("Show whether all is well, what to do if not, and how far long jobs are"),
   )
-    .option("--all", "show also what END does internally")
+    .option("--all", "show also what END does internally, and every volume")
     .option("--watch", "keep running, and renew it every 2 seconds")
     .option("--check", `exit with code ${exitCode.unhealthy} if there is a problem`)
     .action(async (options: StatusOptions) => {
@@ -64,6 +66,7 @@ export function statusText(status: ClusterStatus, wallMs: number, all: boolean):
     ...jobLines(status),
     "",
     `space   ${used}, ${sizeText(status.freeBytes)} free, ${sizeText(status.reserveBytes)} in reserve`,
+    ...unreachableLine(status),
     ...reclaimableLine(status),
     `written ${sizeText(status.writtenBytes)} by volumes, before copies and deduplication`,
     ...deletedLine(status.deleted),
@@ -71,8 +74,24 @@ export function statusText(status: ClusterStatus, wallMs: number, all: boolean):
     "",
     bricksText(status.bricks, all),
     "",
-    volumesText(status.volumes),
+    all ? volumesText(status.volumes) : largestVolumesText(status.volumes),
   ].join("\n");
+}
+
+/** The volumes with the most data, in the given order. */
+function largestVolumesText(volumes: readonly VolumeSummary[]): string {
+  const moreCount = volumes.length - volumesShownMax;
+  if (moreCount <= 0) return volumesText(volumes);
+  const bySize = volumes.toSorted((a, b) => b.usedBytes - a.usedBytes);
+  const largest = new Set(bySize.slice(0, volumesShownMax));
+  const shown = volumesText(volumes.filter((volume) => largest.has(volume)));
+  return `${shown}\nand ${counted(moreCount, "more volume")}, see \`endisk volume list\``;
+}
+
+/** The rest of the capacity: a brick that does not answer has no free space and no reserve. */
+function unreachableLine(status: ClusterStatus): string[] {
+  const bytes = status.capacityBytes - status.usedBytes - status.freeBytes - status.reserveBytes;
+  return bytes > 0 ? [`        ${sizeText(bytes)} unused on bricks that do not answer`] : [];
 }
 
 /** Every log has some padding and old map entries, which are not worth a line. */
