@@ -12,3 +12,9 @@ test("a steady rate is reported soon, and fades when it ends", () => {
   assert.ok(later > 0 && later < steady / 6, String(later));
   assert.equal(throughput.bytesPerSecond(60_000), 0);
 });
+
+test("work that has stopped has no rate, from which years of waiting would be predicted", () => {
+  const throughput = new Throughput();
+  throughput.add(0, 2 ** 30);
+  assert.equal(throughput.bytesPerSecond(40_000), 0);
+});

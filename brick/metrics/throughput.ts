@@ -1,8 +1,12 @@
+/** After this long without a byte the work stands still: an average would only fade. */
+const idleMsMax = 30_000;
+
 /** Bytes a second, averaged over about the last `spanMs`. */
 export class Throughput {
   readonly #spanMs: number;
   #sinceMs: number | null = null;
   #asOfMs = 0;
+  #addedMs = 0;
   /** Weighted: older bytes count less. */
   #bytes = 0;
 
@@ -14,6 +18,7 @@ export class Throughput {
     this.#fade(nowMs);
     this.#sinceMs ??= nowMs;
     this.#bytes += bytes;
+    if (bytes > 0) this.#addedMs = nowMs;
   }
 
   /** 0 if nothing was added lately. */
@@ -30,6 +35,7 @@ export class Throughput {
     const passedMs = Math.max(0, nowMs - this.#asOfMs);
     this.#asOfMs = nowMs;
     this.#bytes *= Math.exp(-passedMs / this.#spanMs);
+    if (nowMs - this.#addedMs > idleMsMax) this.#bytes = 0;
     if (this.#bytes < 1) this.#sinceMs = null;
   }
 }
