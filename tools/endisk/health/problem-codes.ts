@@ -46,6 +46,7 @@ export const problemSeverity = {
   volume_nearly_full: "info",
   snapshot_late: "warning",
   journals_short: "warning",
+  journals_regrowing: "info",
   backup_stuck: "warning",
   backup_failed: "warning",
   backup_old: "warning",

@@ -86,6 +86,8 @@ const stuckRun = (well: HealthFacts, fault: string, brick = 0): HealthFacts => {
   });
 };
 
+const journalRoomMade = { atMs: clusterMs - 60_000, epoch: 2, markedMs: 0 };
+
 const cases: readonly Case[] = [
   {
     code: "backup_old",
@@ -182,7 +184,10 @@ const cases: readonly Case[] = [
   {
     code: "journals_short",
     broken: (well) =>
-      withState(well, { journalRoomMade: { atMs: clusterMs - 60_000, epoch: 2, markedMs: 0 } }),
+      [1, 2, 3].reduce(
+        (facts, number) => withBrick(facts, number, { capacityBytes: 100, usedBytes: 80 }),
+        withState(well, { journalRoomMade }),
+      ),
     healed: (broken) => withState(broken, { clusterTimeMs: clusterMs + 24 * hourMs }),
     agoMs: 60_000,
     what: /^journals reach less far back than they should/,

@@ -1,11 +1,14 @@
 import { type ScheduleRecord, volumeByUuid } from "../../../brick/cluster/cluster-state.ts";
 import { isDue } from "../../../control/planning/schedule-planner.ts";
+import { isShortOfRoom } from "../../../control/state/free-space.ts";
 import { type Finding, type HealthFacts, wallOf } from "./facts.ts";
 
 /** A snapshot that fails is tried again every minute, and often succeeds then. */
 const lateMs = 10 * 60_000;
 /** Journals that gave way are told of for a day. */
 const toldForMs = 24 * 3_600_000;
+/** Shortening frees some space itself, so the shortage is over only with this share free. */
+const relievedFreeShare = 1 / 4;
 
 /** Schedules that are not kept to, and journals that became shorter. */
 export function snapshotProblems(facts: HealthFacts): Finding[] {
@@ -36,12 +39,25 @@ function lateSchedule({ state, wallMs }: HealthFacts, schedule: ScheduleRecord):
 function shortJournals(facts: HealthFacts): Finding[] {
   const { journalRoomMade: made, clusterTimeMs } = facts.state;
   if (made === undefined || clusterTimeMs - made.atMs >= toldForMs) return [];
+  const sinceMs = wallOf(facts, made.atMs);
+  if (!isShortOfRoom(facts.state, relievedFreeShare)) {
+    return [
+      {
+        code: "journals_regrowing",
+        subject: "cluster",
+        what: "journals lost their oldest moments when the bricks were nearly full",
+        sinceMs,
+        doing: "there is space again, and they grow back to their windows",
+        advice: "nothing; `endisk snapshot list` shows how far back each reaches",
+      },
+    ];
+  }
   return [
     {
       code: "journals_short",
       subject: "cluster",
       what: "journals reach less far back than they should, because the bricks are nearly full",
-      sinceMs: wallOf(facts, made.atMs),
+      sinceMs,
       doing: "their oldest moments go first; named snapshots stay",
       advice: "add a brick, or delete data or snapshots that you do not need",
       because: ["space"],
