@@ -88,6 +88,8 @@ const simRuns: readonly SimRun[] = [
   { seed: 1_310_133, bricks: 4, dials: "all", short: true },
   // In an idle shard, a restarted backup never joined because the primary's greeting was lost.
   { seed: 1_410_303, bricks: 6, dials: "all", short: true },
+  // A full brick counted on hidden bytes that lay on other bricks, and held copies back for ever.
+  { seed: 5034, bricks: 4, dials: "all", short: true },
 ];
 /** Simulated hours under faults, and the longest pause of a client in ms. */
 const usualRun = ["--hours", "0.1"];

@@ -13,9 +13,11 @@ import type { Store } from "../../store/store.ts";
 import { EpochDemand, epochsToWait } from "./epoch-demand.ts";
 import { GarbageLedger, type GarbageTotals } from "./garbage-ledger.ts";
 import { type GcOptions, gcOptionsDefault } from "./gc-options.ts";
+import { isSomeBrickAway } from "./mark-page.ts";
 import { type MarkCounters, MarkWalk } from "./mark-walk-io.ts";
 import { type PastCount, PastSpaceWalk } from "./past-space-io.ts";
 import { releaseBetween } from "./released-data.ts";
+import { StallWatch } from "./stall-watch.ts";
 import { Sweeper } from "./sweep-io.ts";
 import { VisibleSpace } from "./visible-space-io.ts";
 
@@ -62,6 +64,7 @@ export class Gc {
   readonly #pastSpace: PastSpaceWalk;
   readonly #visibleSpace: VisibleSpace;
   readonly #ledger = new GarbageLedger();
+  readonly #stall = new StallWatch();
   #seen: ClusterState | null = null;
   #wasFull = false;
   /** Until this epoch is swept, or this time has come, there may be uncounted garbage. */
@@ -139,7 +142,8 @@ export class Gc {
     if (state.version === 0) return undefined;
     const maySweep = this.#sweeper.dropBefore() !== null;
     // Chunks are split only when their holders know by marks that they are not shared.
-    const areSplitsDue = this.#estimate().hiddenBytes > 0 && slackOf(state) < splitSlackMax;
+    const isAnyHidden = this.#stall.isStalled || this.#estimate().hiddenBytes > 0;
+    const areSplitsDue = isAnyHidden && slackOf(state) < splitSlackMax;
     return this.#demand.update({
       nowMs: this.#nowMs(),
       gcEpoch: state.gcEpoch,
@@ -196,7 +200,7 @@ export class Gc {
     const { released, hidden } = garbageShares(this.#deps.state(), this.#deps.self, own);
     return {
       releasedBytes: Math.round(released * own.storedBytes),
-      hiddenBytes: Math.round(hidden * own.storedBytes),
+      hiddenBytes: this.#stall.isStalled ? 0 : Math.round(hidden * own.storedBytes),
       roundMs: this.#ledger.roundMs(this.#nowMs()),
     };
   }
@@ -261,7 +265,21 @@ export class Gc {
       this.#demand.noteSwept(this.sweptEpoch);
       this.#ledger.noteSwept(this.sweptEpoch, this.#totals(), this.#nowMs() - begunMs);
     }
+    this.#watchForStall();
     return this.#lookAgainMs();
+  }
+
+  #watchForStall(): void {
+    const { gauge, counters } = this.#deps.store;
+    const nowMs = this.#nowMs();
+    this.#stall.update({
+      nowMs,
+      headroomBytes: gauge.headroomBytes(),
+      stepBytes: gauge.limits().stepBytes,
+      sweptBytes: counters.sweptBytes,
+      roundMs: this.#ledger.roundMs(nowMs),
+      isSomeBrickAway: isSomeBrickAway(this.#deps.state()),
+    });
   }
 
   #lookAgainMs(): number {

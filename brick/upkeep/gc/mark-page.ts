@@ -189,7 +189,8 @@ export class MarkPage {
   }
 }
 
-function isSomeBrickAway(state: ClusterState): boolean {
+/** Whether a brick that may hold chunks is down, or has been in this epoch. */
+export function isSomeBrickAway(state: ClusterState): boolean {
   return Object.values(state.bricks).some(
     (brick) => mayHoldChunks(brick) && !isSteady(state, brick.number),
   );

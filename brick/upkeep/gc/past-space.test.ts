@@ -73,6 +73,14 @@ test("the past of a volume is what it does not have now", () => {
   assert.deepEqual(count({}, ...records), [0, 0], "garbage");
 });
 
+test("the overwritten part of a large chunk belongs to the past", () => {
+  const small = grain(3, 1, 2).extents[1]!;
+  const large = { ...small, key: Buffer.alloc(32, 9), firstSector: 0, chunkSectors: 16 };
+  const before = { op: 1, generation: 1, extents: [{ ...large, sectorCount: 16 }] };
+  const now = { op: 2, generation: 3, extents: [large, small] };
+  assert.deepEqual(count({ snapshots: [3] }, past(3, before), present(now)), [1, 0, "3: 1"]);
+});
+
 test("what two snapshots read is freed by neither alone", () => {
   assert.deepEqual(count({ snapshots: [3, 5] }, ...records), [2, 0, "3: 1"]);
   assert.deepEqual(count({ snapshots: [2, 3] }, ...records), [2, 0]);

@@ -6,8 +6,9 @@ import { hasChunk } from "../../map/table/grain.ts";
 import { sectorBytes } from "../../sizes.ts";
 
 /**
- * The bytes of the chunks that are kept only for what a branch held in the past, one copy of each.
- * A chunk that several grains share is counted for each of them.
+ * The bytes that are kept only for what a branch held in the past, one copy of each. That includes
+ * the overwritten parts of chunks that are still in use, which a split can free. A chunk that
+ * several grains share is counted for each of them.
  */
 export class PastSpace {
   bytes = 0;
@@ -33,22 +34,19 @@ export class PastSpace {
     branch: number,
     records: readonly Omit<TableEntry, "bytes">[],
   ): void {
-    // By chunk: the points that may read it are above `after`, up to `upTo`.
-    const chunks = new Map<string, { bytes: number; after: number; upTo: number }>();
+    const chunks = new Map<string, ChunkPart[]>();
     for (const { branch: recordBranch, generation, value } of records) {
       const upTo = isPastBranch(recordBranch) ? generation : liveGeneration;
       for (const extent of value.extents) {
         if (!hasChunk(extent)) continue;
         const name = extent.key.toString("latin1");
-        const known = chunks.get(name) ?? { after: value.generation, upTo };
-        chunks.set(name, {
-          bytes: extent.chunkSectors * sectorBytes,
-          after: Math.min(known.after, value.generation),
-          upTo: Math.max(known.upTo, upTo),
-        });
+        if (!chunks.has(name)) chunks.set(name, []);
+        const { chunkSector: first, sectorCount } = extent;
+        chunks.get(name)!.push({ first, end: first + sectorCount, after: value.generation, upTo });
       }
     }
-    for (const { bytes, after, upTo } of chunks.values()) {
+    for (const { first, end, after, upTo } of [...chunks.values()].flatMap(disjointParts)) {
+      const bytes = (end - first) * sectorBytes;
       const isPresent = upTo === liveGeneration && branches.isWritten(state, branch);
       if (isPresent || !branches.isReadBetween(state, branch, after, upTo)) continue;
       this.bytes += bytes;
@@ -57,4 +55,25 @@ export class PastSpace {
       else if (reader !== null) this.#addSnapshot(reader, bytes);
     }
   }
+}
+
+/** Sectors of a chunk. The points that may read them are above `after`, up to `upTo`. */
+interface ChunkPart {
+  readonly first: number;
+  readonly end: number;
+  readonly after: number;
+  readonly upTo: number;
+}
+
+/** Cuts overlapping parts of one chunk, so that each sector is counted once. */
+function disjointParts(parts: readonly ChunkPart[]): readonly ChunkPart[] {
+  if (parts.length === 1) return parts;
+  const cuts = [...new Set(parts.flatMap(({ first, end }) => [first, end]))].sort((a, b) => a - b);
+  return cuts.flatMap((first, at) => {
+    const covering = parts.filter((part) => part.first <= first && first < part.end);
+    if (covering.length === 0) return [];
+    const after = Math.min(...covering.map((part) => part.after));
+    const upTo = Math.max(...covering.map((part) => part.upTo));
+    return { first, end: cuts[at + 1]!, after, upTo };
+  });
 }

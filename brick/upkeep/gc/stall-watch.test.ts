@@ -1,0 +1,34 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { type StallView, StallWatch, stallMsMin } from "./stall-watch.ts";
+
+const blocked: StallView = {
+  nowMs: 0,
+  headroomBytes: 0,
+  stepBytes: 1000,
+  sweptBytes: 0,
+  roundMs: 1500,
+  isSomeBrickAway: false,
+};
+
+/** Whether a brick that is blocked at first has stalled after these changes. */
+function hasStalled(...changes: Partial<StallView>[]): boolean {
+  const watch = new StallWatch();
+  watch.update(blocked);
+  for (const change of changes) watch.update({ ...blocked, nowMs: stallMsMin, ...change });
+  return watch.isStalled;
+}
+
+test("a blocked brick stalls only when it has waited in vain for long", () => {
+  assert.equal(hasStalled({}), true);
+  assert.equal(hasStalled({ nowMs: stallMsMin - 1 }), false);
+  assert.equal(hasStalled({ roundMs: stallMsMin / 2 }), false, "rounds are slow");
+  assert.equal(hasStalled({ sweptBytes: 1 }), false, "space returns");
+  assert.equal(hasStalled({ headroomBytes: 500 }), false, "writes move");
+  assert.equal(hasStalled({ isSomeBrickAway: true }, {}), false);
+});
+
+test("a stall ends only when new data fit beside the hidden bytes", () => {
+  assert.equal(hasStalled({}, { headroomBytes: 1000, sweptBytes: 1000 }), true);
+  assert.equal(hasStalled({}, { headroomBytes: 1001, sweptBytes: 1001 }), false);
+});
