@@ -23,6 +23,13 @@ export function isRefusalDue(attached: AttachedVolume, sinceMs: number): boolean
   return isSpaceExhausted(attached.state(), attached.record.copies);
 }
 
+/**
+ * Where pieces were stored that took so long that an epoch of garbage collection ended. The map may
+ * refuse them as too old. The same bricks then confirm their copies at once, while others might
+ * hold them back just as long again.
+ */
+const storedLate = new WeakMap<Piece, Pick<ChunkToStore, "purpose" | "preferred">>();
+
 /** Stores the chunk of one piece. `done` is called once, unless the store is abandoned. */
 export class PieceStore implements StoreHandle {
   readonly #attached: AttachedVolume;
@@ -44,7 +51,8 @@ export class PieceStore implements StoreHandle {
     this.#piece = piece;
     this.#chunk = chunk;
     this.#done = done;
-    this.#store(chunk, () => this.#tryAsOverwrite());
+    const before = storedLate.get(piece);
+    this.#store(before ? { ...chunk, ...before } : chunk, () => this.#tryAsOverwrite());
   }
 
   abandon(): void {
@@ -55,7 +63,16 @@ export class PieceStore implements StoreHandle {
 
   #store(chunk: ChunkToStore, refused: () => void): void {
     const attached = this.#attached;
-    const stored = (outcome: StoreOutcome) => (outcome.ok ? this.#done(outcome) : refused());
+    const stored = (outcome: StoreOutcome) => {
+      if (!outcome.ok) return refused();
+      if (outcome.gcEpoch < attached.state().gcEpoch) {
+        storedLate.set(this.#piece, {
+          purpose: chunk.purpose ?? "new",
+          preferred: outcome.holders,
+        });
+      }
+      this.#done(outcome);
+    };
     const storing = attached.writer.store(chunk, () => attached.record, stored);
     // A refusal within the call only begins a look-up or a timer, so this is still the newest.
     this.#storing = storing;
