@@ -1,4 +1,5 @@
-import type { ClusterState } from "../brick/cluster/cluster-state.ts";
+import { type ClusterState, replicasWanted } from "../brick/cluster/cluster-state.ts";
+import { areBricksFull } from "../brick/cluster/full-bricks.ts";
 import type { Host } from "../brick/host/host.ts";
 import type { SnapshotRequest, SnapshotTaken } from "../brick/volume/attach/snapshot-taker.ts";
 import {
@@ -10,6 +11,7 @@ import { isTrimDue, journalsShortened, momentsDue } from "./planning/journal-pla
 import { snapshotsDue, snapshotsExpired } from "./planning/schedule-planner.ts";
 import { archiveFaultMax } from "./state/archive-schema.ts";
 import type { Command } from "./state/commands.ts";
+import { isGarbageUncounted } from "./state/free-space.ts";
 import { cutsAbandoned } from "./state/snapshot-commands.ts";
 import { snapshotIdsMax, snapshotVolumesMax } from "./state/snapshot-schema.ts";
 
@@ -39,6 +41,8 @@ interface SnapshotKeeperDeps {
 
 /** If a scheduled snapshot or that of an archive cannot be taken, the next try comes after this. */
 const scheduleAgainMs = 60_000;
+/** A brick's report of its space may be this much older than a change of its shards. */
+const reportsLateMs = 3000;
 /** Snapshots that the leader takes at the same time. */
 const takesMax = 16;
 /** The same while only volumes are left whose last moment failed, each of which may take long. */
@@ -63,6 +67,8 @@ export class SnapshotKeeper {
    */
   readonly #alone = new Set<string>();
   #takes = 0;
+  /** Since when the bricks know all their garbage; null: they do not. */
+  #countedSinceMs: number | null = null;
   #tidiedMs = Number.NEGATIVE_INFINITY;
   /** The journal that was looked at last. */
   #lookedAt = "";
@@ -79,16 +85,26 @@ export class SnapshotKeeper {
     this.#followSchedules(state);
     this.#followArchives(state);
     this.#followJournals(state);
-    const shortened = journalsShortened(state, timeMs());
-    if (shortened !== null) decide(shortened);
-    const givenUp = archiveSnapshotsGivenUp(state).slice(0, snapshotIdsMax);
-    if (givenUp.length > 0) decide({ type: "deleteSnapshots", ids: givenUp, why: "space" });
+    this.#makeSpace(state);
     this.#trimJournals(state);
     const nowMs = host.clock.nowMs();
     if (nowMs - this.#tidiedMs < tidyEveryMs) return;
     this.#tidiedMs = nowMs;
     const ids = snapshotsExpired(state).slice(0, snapshotIdsMax);
     if (ids.length > 0) decide({ type: "deleteSnapshots", ids, why: "expired" });
+  }
+
+  /** Gives old moments and spare snapshots up, but not for a shortage that is only uncounted garbage. */
+  #makeSpace(state: ClusterState): void {
+    const { decide, timeMs } = this.#deps;
+    const nowMs = timeMs();
+    this.#countedSinceMs = isGarbageUncounted(state) ? null : (this.#countedSinceMs ?? nowMs);
+    const isCounted = nowMs - (this.#countedSinceMs ?? nowMs) >= reportsLateMs;
+    if (!isCounted && !areBricksFull(state, replicasWanted(state))) return;
+    const shortened = journalsShortened(state, nowMs);
+    if (shortened !== null) decide(shortened);
+    const givenUp = archiveSnapshotsGivenUp(state).slice(0, snapshotIdsMax);
+    if (givenUp.length > 0) decide({ type: "deleteSnapshots", ids: givenUp, why: "space" });
   }
 
   #followSchedules(state: ClusterState): void {

@@ -192,6 +192,8 @@ export interface SpacePressure {
   readonly reclaiming: boolean;
   /** It is full, and so is its file system. */
   readonly outOfSpace: boolean;
+  /** It has started, or taken shards over, and does not know all their garbage yet. */
+  readonly counting?: boolean | undefined;
 }
 
 /** Never, while initiators are quiet, or always. The bandwidth is the same. */

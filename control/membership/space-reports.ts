@@ -35,7 +35,7 @@ function usedStepBytes(capacityBytes: number): number {
 }
 
 function hasChanged(known: SpacePressure, said: SpacePressure, capacityBytes: number): boolean {
-  const flags = ["short", "throttled", "reclaiming", "outOfSpace"] as const;
+  const flags = ["short", "throttled", "reclaiming", "outOfSpace", "counting"] as const;
   if (flags.some((flag) => known[flag] !== said[flag])) return true;
   const stepBytes = Math.max(
     garbageStepShare * (capacityBytes - said.storedBytes),

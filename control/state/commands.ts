@@ -85,6 +85,7 @@ export const spacePressure = z.object({
   throttled: z.boolean(),
   reclaiming: z.boolean(),
   outOfSpace: z.boolean(),
+  counting: z.boolean().optional(),
 });
 
 /** A brick's health since its start. */

@@ -1,4 +1,5 @@
 import {
+  type BrickRecord,
   type ClusterState,
   isReachable,
   type RoomMadeRecord,
@@ -56,6 +57,16 @@ export function isShortOfRoom(state: ClusterState, freeShare = freeShareMin): bo
  */
 export function isShortageCertain(state: ClusterState, sinceMs: number, nowMs: number): boolean {
   return nowMs - sinceMs >= shortageMsMin || areBricksFull(state, replicasWanted(state));
+}
+
+/** Whether some garbage is known to no brick at present, so that all look fuller than they are. */
+export function isGarbageUncounted({ bricks, shards }: ClusterState): boolean {
+  const isCounting = (brick: BrickRecord) =>
+    isReachable(brick) && brick.pressure?.counting === true;
+  return (
+    Object.values(bricks).some(isCounting) ||
+    shards.some(({ primary }) => !isReachable(bricks[primary]))
+  );
 }
 
 /**

@@ -1,5 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { isGarbageUncounted } from "../../control/state/free-space.ts";
+import { Ballast, blockBytes } from "./ballast.ts";
 import { volumeName } from "./sim-cluster.ts";
 import { SpaceScene } from "./testing/space-scene.ts";
 
@@ -100,13 +102,21 @@ test("data that would fit on a brick that is down wait for it, and are not refus
   await space.check();
 });
 
-test("garbage that bricks forget in a power cut does not cost a deleted volume", async () => {
+test("garbage that bricks forget in a power cut costs no deleted volume and no journal", async () => {
   const space = await SpaceScene.begin();
   const { scene, volume } = space;
   await space.fill(space.blocksFor(0.66));
   const uuid = "0d".repeat(16);
   await scene.cluster.addVolume("old", uuid);
   await scene.cluster.submit({ type: "deleteVolume", uuid, keepMs: 86_400_000, sessions: [] });
+  await scene.cluster.addVolume("logged", "1e".repeat(16));
+  const logged = new Ballast(scene.cluster, "logged", blockBytes);
+  const rule = { windowMs: 3_600_000, everyMs: 1000 };
+  await space.ask(({ snapshots }) => snapshots.journal("logged", rule));
+  for (let moment = 0; moment < 3; moment += 1) {
+    await space.complete(logged.write({ first: 0, count: 1 }));
+    await scene.run(2000);
+  }
   // Half of each grain is overwritten, and stays hidden in its chunk.
   for (let first = 0; first < space.filledCount; first += 256) {
     const runs = Array.from({ length: 16 }, (_, at) => ({ first: first + 16 * at, count: 8 }));
@@ -114,6 +124,8 @@ test("garbage that bricks forget in a power cut does not cost a deleted volume",
   }
   scene.crash(1, 2, 3);
   await scene.start(1, 2, 3);
-  await scene.run(5000);
+  await scene.run(120_000);
   assert.deepEqual(Object.keys(scene.state.deleted), [uuid]);
+  assert.equal(scene.state.journalRoomMade, undefined);
+  assert.equal(isGarbageUncounted(scene.state), false);
 });

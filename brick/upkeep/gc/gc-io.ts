@@ -47,6 +47,8 @@ interface GcDeps {
   suspect(key: Buffer): void;
   /** Hidden bytes in all copies, as counted in the shards led here. */
   hiddenBytes(): number;
+  /** Whether that count covers all those shards. */
+  isHiddenCounted(): boolean;
   readonly options?: Partial<GcOptions>;
 }
 
@@ -167,6 +169,7 @@ export class Gc {
       throttled: store.throttle.isThrottling,
       reclaiming: this.#isReclaiming(),
       outOfSpace: gauge.isOutOfSpace(),
+      counting: this.sweptEpoch === 0 || !this.#deps.isHiddenCounted(),
     };
   }
 

@@ -87,6 +87,14 @@ export class Splitter {
     return this.#counted.hiddenBytes;
   }
 
+  /** Whether every shard that is to be led here has been walked once. */
+  get isCounted(): boolean {
+    const { self, state } = this.#deps;
+    return state().shards.every(
+      ({ primary }, shard) => primary !== self || this.#walks.get(shard)?.isCounted,
+    );
+  }
+
   close(): void {
     this.#closed = true;
     this.#rewriter.close();

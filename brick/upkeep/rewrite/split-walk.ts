@@ -29,6 +29,8 @@ export interface SplitSight {
 export class SplitWalk {
   /** The walk goes on behind this key. */
   after: GrainKey | null = null;
+  /** Whether any walk has come to its end. */
+  isCounted = false;
   /** As it was when the last walk began; null: none has. */
   #begun: SplitSight | null = null;
   #isInFlight = false;
@@ -106,6 +108,7 @@ export class SplitWalk {
     this.after = next;
     if (next !== null) return;
     this.#isInFlight = false;
+    this.isCounted = true;
     this.#baseBytes = this.#foundBytes - this.#begun!.hiddenByHostsBytes;
   }
 

@@ -132,7 +132,7 @@ function throttledWrites({ state, stats }: HealthFacts): Finding[] {
     {
       code: "writes_throttled",
       subject: "cluster",
-      what: `writes are slowed on ${bricksText(throttled)}: hosts make garbage faster than it is collected`,
+      what: `writes are slowed on ${bricksText(throttled)}: they wait for garbage collection`,
       sinceMs: 0,
       doing: `it admits writes as fast as space returns; ${sizeText(bytes)} are reclaimable`,
       advice: "nothing, unless it is too slow; with more free space, sustained writes are faster",

@@ -345,8 +345,11 @@ export class BrickNode {
     store.watchSpace(nudge);
     const { gcOptions } = options;
     const splitter = new Splitter(repairParts);
-    const hiddenBytes = () => splitter.hiddenBytes;
-    const gcParts = { host, calls, self, map, store, state, nudge, suspect, hiddenBytes };
+    const hidden = {
+      hiddenBytes: () => splitter.hiddenBytes,
+      isHiddenCounted: () => splitter.isCounted,
+    };
+    const gcParts = { host, calls, self, map, store, state, nudge, suspect, ...hidden };
     const gc = new Gc({ ...gcParts, ...(gcOptions !== undefined && { options: gcOptions }) });
     parts.gc = gc;
     const { defragOptions } = options;

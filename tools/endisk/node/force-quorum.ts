@@ -146,7 +146,7 @@ function risksText(state: ClusterState, lost: readonly BrickNumber[]): string {
           `${thin.length === 1 ? "Volume" : "Volumes"} ${names(thin)} may have had all copies of some data there. \`endisk status\` will name what is lost.`,
         ]
       : []),
-    `Make sure that ${bricksText(lost)} cannot start again. Until a survivor reaches it, such a brick may serve old data to hosts.`,
+    `Make sure that ${bricksText(lost)} cannot start again. Until a survivor reaches it, such a brick may serve old data to hosts. If it is only cut off, it stops for good once it is reached.`,
   ];
   const list = risks.map((risk) => `\n  - ${risk}`).join("");
   return `it gives up ${bricksText(lost)} for good, and cannot be undone.${list}\nTo go on, say so with --accept-loss`;
