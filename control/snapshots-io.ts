@@ -94,7 +94,7 @@ export class SnapshotKeeper {
     if (ids.length > 0) decide({ type: "deleteSnapshots", ids, why: "expired" });
   }
 
-  /** Gives old moments and spare snapshots up, but not for a shortage that is only uncounted garbage. */
+  /** Gives old moments and spare snapshots up, unless the shortage may be uncounted garbage. */
   #makeSpace(state: ClusterState): void {
     const { decide, timeMs } = this.#deps;
     const nowMs = timeMs();
