@@ -1,4 +1,5 @@
 import {
+  type BrickRecord,
   brickOf,
   type ClusterState,
   keptVolumes,
@@ -31,6 +32,11 @@ export function shardLosses(state: ClusterState): ShardLoss[] {
 export function isShardLost(state: ClusterState, shard: ShardRecord): boolean {
   if (!isGone(state, shard.primary)) return false;
   return [shard, ...shard.chain].flatMap(replicasOf).every((number) => isGone(state, number));
+}
+
+/** Whether the brick is an older copy of itself, and has not fetched all that it lacks yet. */
+export function isRefilling(brick: BrickRecord | undefined): boolean {
+  return brick?.setBack?.isRefilled === false;
 }
 
 /** The numbers of the shards whose bricks are all gone for good. */

@@ -1,5 +1,6 @@
 import { brickOf, type ClusterState, isReachable } from "../../cluster/cluster-state.ts";
 import { isSteady } from "../../cluster/epochs.ts";
+import { isRefilling } from "../../cluster/losses.ts";
 import { mayHoldChunks } from "../../cluster/placement.ts";
 import type { BrickNumber } from "../../sizes.ts";
 
@@ -22,7 +23,7 @@ export class Refill {
     state: ClusterState,
     heal: { notedCount: number; queuedCount: number },
   ): number | "done" | null {
-    if (brickOf(state, this.#self)?.setBack?.isRefilled !== false) return null;
+    if (!isRefilling(brickOf(state, this.#self))) return null;
     const holders = Object.values(state.bricks).filter(mayHoldChunks);
     const round = this.#round;
     if (round !== null) {

@@ -49,6 +49,9 @@ export function clusterStatus(node: BrickNode, stats: AllStats): ClusterStatus {
   const facts = healthFacts(node, stats);
   const problems = problemsOf(facts);
   const mapped = mappedBytes(stats);
+  // Computed once for each number of copies, because there may be thousands of volumes.
+  const rooms: number[] = [];
+  const roomFor = (copies: number) => (rooms[copies] ??= writableBytesBy(state, stats, copies));
   const total = (pick: (one: BrickStats) => number) =>
     [...stats]
       // The space of spares does not count yet.
@@ -71,13 +74,13 @@ export function clusterStatus(node: BrickNode, stats: AllStats): ClusterStatus {
       .map((brick) => brickSummary(node, brick, stats.get(brick.number))),
     volumes: Object.values(state.volumes)
       .sort((a, b) => (a.name < b.name ? -1 : 1))
-      .map((volume) => volumeSummary(state, volume, { stats, mapped })),
+      .map((volume) => volumeSummary(state, volume, { stats, mapped }, roomFor(volume.copies))),
     deleted: deletedVolumes(node, mapped),
     shards: shardsSummary(state),
     capacityBytes: total((one) => one.capacityBytes) + absent((one) => one.capacityBytes),
     usedBytes: total((one) => one.usedBytes) + absent((one) => one.usedBytes),
     freeBytes: total((one) => one.freeBytes),
-    roomBytes: writableBytesBy(state, stats, usualCopies(Object.values(state.volumes))),
+    roomBytes: roomFor(usualCopies(Object.values(state.volumes))),
     chunkCount: total((one) => one.chunkCount),
     chunkBytes: total((one) => one.chunkBytes),
     writtenBytes: total((one) => one.mapped.reduce((sum, [, bytes]) => sum + bytes, 0)),
@@ -155,10 +158,10 @@ export function volumeSummary(
   state: ClusterState,
   volume: VolumeRecord,
   { stats, mapped }: { stats: AllStats; mapped: ReadonlyMap<number, number> },
+  roomBytes = writableBytesBy(state, stats, volume.copies),
 ): VolumeSummary {
   const { name, formerName, uuid, sizeBytes, copies } = volume;
   const usedBytes = mapped.get(volume.branch) ?? 0;
-  const roomBytes = writableBytesBy(state, stats, copies);
   return {
     name,
     ...(formerName !== undefined && { formerName }),

@@ -1,4 +1,5 @@
 import type { BrickRecord } from "../../../brick/cluster/cluster-state.ts";
+import { isRefilling } from "../../../brick/cluster/losses.ts";
 import { mayHoldChunks } from "../../../brick/cluster/placement.ts";
 import { durationText } from "../../../brick/metrics/duration-text.ts";
 import { bricksText, counted, isAre } from "../../../control/state/counted-text.ts";
@@ -28,7 +29,7 @@ export function brickProblems(facts: HealthFacts): Finding[] {
 
 function olderCopies(facts: HealthFacts): Finding[] {
   return Object.values(facts.state.bricks)
-    .filter((brick) => brick.setBack?.isRefilled === false && mayHoldChunks(brick))
+    .filter((brick) => isRefilling(brick) && mayHoldChunks(brick))
     .map(({ number }) => ({
       code: "older_copy",
       subject: `brick ${number}`,
@@ -63,8 +64,7 @@ function damagedDisk(facts: HealthFacts, brick: BrickRecord, stats: BrickStats):
   const cause = [diskOf(number)];
   const findings: Finding[] = [];
   // An older copy fetches what it never had, which says nothing about its disk.
-  const isRefilling = brick.setBack?.isRefilled === false;
-  if (corruptChunks > 0 || (stats.healingChunks > 0 && !isRefilling)) {
+  if (corruptChunks > 0 || (stats.healingChunks > 0 && !isRefilling(brick))) {
     // Chunks are also healed that were missing without being found damaged.
     const found = Math.max(corruptChunks, healedChunks + stats.healingChunks);
     const rest =

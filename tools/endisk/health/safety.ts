@@ -5,7 +5,7 @@ import {
 } from "../../../brick/cluster/cluster-state.ts";
 import { isSteady } from "../../../brick/cluster/epochs.ts";
 import { areTogether } from "../../../brick/cluster/failure-domain.ts";
-import { isAuditDue, isGone, shardLosses } from "../../../brick/cluster/losses.ts";
+import { isAuditDue, isGone, isRefilling, shardLosses } from "../../../brick/cluster/losses.ts";
 import { mayHoldChunks } from "../../../brick/cluster/placement.ts";
 import { bricksText } from "../../../control/state/counted-text.ts";
 import { isDamaged } from "../../../control/state/shard-commands.ts";
@@ -62,7 +62,7 @@ export function unreachableProblems(facts: HealthFacts): Finding[] {
   // Chunks that have all their copies are not tracked: any of them may lie on just these bricks.
   // An older copy of a brick runs, but may lack its copy of them.
   const older = Object.values(state.bricks)
-    .filter((brick) => isReachable(brick) && brick.setBack?.isRefilled === false)
+    .filter((brick) => isReachable(brick) && isRefilling(brick))
     .map(({ number }) => number);
   const isPossible = Object.values(state.volumes).some(
     ({ copies }) => copies > 1 && mayHoldAll(state, [...away, ...older], copies),
