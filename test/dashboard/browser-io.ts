@@ -78,9 +78,21 @@ export function movedParts(page: Page): Promise<string[]> {
   })`);
 }
 
+/** Counts, from now on, how often nodes come or go in the first match of a CSS selector. */
+export async function countChanges(page: Page, selector: string): Promise<() => Promise<number>> {
+  await page.evaluate(`{
+    window.changes = 0;
+    new MutationObserver((records) => { window.changes += records.length; }).observe(
+      document.querySelector(${JSON.stringify(selector)}),
+      { subtree: true, childList: true },
+    );
+  }`);
+  return () => page.evaluate<number>("window.changes");
+}
+
 /**
- * Milliseconds that the page's main thread has worked since it was opened. Other programs on the
- * machine do not count.
+ * Milliseconds that the page's main thread has worked since it was opened. They vary threefold
+ * with the machine, so tests report them and set no limit.
  */
 export async function startWorkMeter(page: Page): Promise<() => Promise<number>> {
   const devtools = await page.context().newCDPSession(page);

@@ -13,7 +13,15 @@ import {
   type SampleServer,
   serveSample,
 } from "../../control/dashboard/testing/sample-server-io.ts";
-import { desk, launchBrowser, movedParts, phone, startWorkMeter, visit } from "./browser-io.ts";
+import {
+  countChanges,
+  desk,
+  launchBrowser,
+  movedParts,
+  phone,
+  startWorkMeter,
+  visit,
+} from "./browser-io.ts";
 
 /** The page in a real browser, over a made-up cluster. */
 
@@ -32,9 +40,8 @@ const places = [
 ] as const;
 
 const sentBytesMax = 300 * 1024;
-/** An idle core of 2020 needs a third of these. */
-const firstViewMsMax = 1000;
-const updateMsMax = 100;
+/** A hundred rows of volumes fit within this, and a thousand do not. */
+const elementsMax = 5000;
 
 let server: SampleServer;
 let browser: Browser;
@@ -171,7 +178,7 @@ test("a backup is restored from a list, as a new volume", async () => {
   await context.close();
 });
 
-test("the first view is small and asks nobody else", async () => {
+test("the first view is small and asks nobody else", async (t) => {
   const { page, context } = await visit(browser, desk);
   const elsewhere: string[] = [];
   const sizes: Promise<{ responseBodySize: number; responseHeadersSize: number }>[] = [];
@@ -182,7 +189,7 @@ test("the first view is small and asks nobody else", async () => {
   const workMs = await startWorkMeter(page);
   await page.goto(server.url);
   await page.getByRole("heading", { name: "Everything is in order" }).waitFor();
-  assert.ok((await workMs()) < firstViewMsMax, `${await workMs()} ms of work`);
+  t.diagnostic(`first view: ${Math.round(await workMs())} ms of work`);
   const sent = (await Promise.all(sizes)).map(
     (size) => size.responseBodySize + size.responseHeadersSize,
   );
@@ -192,25 +199,31 @@ test("the first view is small and asks nobody else", async () => {
   await context.close();
 });
 
-test("a thousand volumes are found, sorted and kept up to date without delay", async () => {
+test("of a thousand volumes a hundred are drawn, and an update keeps their rows", async (t) => {
   const many = sampleOfManyVolumes(1000);
   server.show(many);
   const { page, context } = await visit(browser, desk);
   const workMs = await startWorkMeter(page);
   await page.goto(`${server.url}/volumes`);
   await page.getByText("100 of 1,000").waitFor();
-  assert.ok((await workMs()) < firstViewMsMax, `${await workMs()} ms of work`);
+  t.diagnostic(`first view: ${Math.round(await workMs())} ms of work`);
+  const elements = await page.locator("*").count();
+  assert.ok(elements < elementsMax, `${elements} elements`);
   await page.getByLabel("Find a volume").fill("disk99");
   const found = page.getByRole("table").first().getByRole("rowheader");
   assert.equal(await found.count(), 11);
   await page.getByLabel("Find a volume").fill("");
+  await page.getByText("100 of 1,000").waitFor();
+  const changes = await countChanges(page, "table");
   const before = await workMs();
   const { overview } = many.live;
   const counts = { ...overview.counts, hosts: 4321 };
   server.show({ ...many, live: { ...many.live, overview: { ...overview, counts } } });
   await page.getByText("4,321").waitFor();
-  const spent = (await workMs()) - before;
-  assert.ok(spent < updateMsMax, `${spent} ms of work`);
+  t.diagnostic(`update: ${Math.round((await workMs()) - before)} ms of work`);
+  assert.equal(await changes(), 0);
+  await page.getByLabel("Find a volume").fill("disk99");
+  assert.ok((await changes()) > 0, "changes to the table are counted");
   await context.close();
 });
 
