@@ -340,16 +340,19 @@ test("a dead address is passed over", async () => {
 test("a change goes to the next brick only if the first has certainly done nothing", async () => {
   await withServer((first, failing) =>
     withServer(async (second, other) => {
-      const client = new ApiClient({ addresses: [first, second], secret, deadlineMs: 200 });
-      const said = async (create: () => Promise<AdminReply<never>>) => {
+      const options = { addresses: [first, second], secret };
+      const client = new ApiClient(options);
+      const said = async (create: () => Promise<AdminReply<never>>, asking = client) => {
         Object.assign(failing, { volumeCreate: create });
-        const reply = await client.volumeCreate("disk1", 2 ** 20, 2);
+        const reply = await asking.volumeCreate("disk1", 2 ** 20, 2);
         assert.equal(other.calls, 0);
         return reply.ok ? "" : reply.fault.message;
       };
       const uncertain = /\. The command may have been carried out.*`endisk events`/;
-      assert.match(await said(() => new Promise(() => {})), uncertain);
       assert.match(await said(async () => noLeader), uncertain);
+      // The deadline includes the handshake, which a busy machine must be able to finish.
+      const hasty = new ApiClient({ ...options, deadlineMs: 1000 });
+      assert.match(await said(() => new Promise(() => {}), hasty), uncertain);
       const fault = { code: "unavailable", message: "brick 3 is down" } as const;
       assert.equal(await said(async () => ({ ok: false, fault })), "brick 3 is down");
       failing.isLed = false;

@@ -114,4 +114,13 @@ export const machineMutants: readonly Mutant[] = [
       scenario: "the only copy on another machine is never surplus",
     },
   ]),
+  ...inFile("test/sim/rules/machines.test.ts", [
+    {
+      name: "machines: status names bricks without their machines",
+      file: "tools/endisk/health/problems.ts",
+      text: "withMachineNames(facts.state, text);",
+      instead: "text;",
+      scenario: "machines that joined one after the other survive the loss of the first",
+    },
+  ]),
 ];

@@ -8,11 +8,13 @@ import { machineMutants } from "./machine-mutants.ts";
 import { moduleMutants } from "./module-mutants.ts";
 import type { Mutant } from "./mutant.ts";
 import { oldDataMutants } from "./old-data-mutants.ts";
+import { operatorMutants } from "./operator-mutants.ts";
 import { pastRecordMutants } from "./past-record-mutants.ts";
 import { protectionMutants } from "./protection-mutants.ts";
 import { raftMutants } from "./raft-mutants.ts";
 import { restoreMutants } from "./restore-mutants.ts";
 import { ruleMutants } from "./rule-mutants.ts";
+import { scaleMutants } from "./scale-mutants.ts";
 import { shardPlaceMutants } from "./shard-place-mutants.ts";
 import { snapshotMutants } from "./snapshot-mutants.ts";
 import { spaceMutants } from "./space-mutants.ts";
@@ -59,6 +61,8 @@ export const mutants: readonly Mutant[] = [
   ...storeMutants,
   ...spaceMutants,
   ...statusMutants,
+  ...operatorMutants,
+  ...scaleMutants,
   ...backupMutants,
   {
     name: "the log answers before it has flushed",

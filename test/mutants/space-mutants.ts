@@ -106,4 +106,49 @@ export const spaceMutants: readonly Mutant[] = [
       scenario: "the snapshot of a finished archive gives way to hosts, and the next one is whole",
     },
   ]),
+  ...inFile("test/sim/overwrite.test.ts", [
+    {
+      name: "space: hosts are never slowed down",
+      file: "brick/store/chunk-store.ts",
+      text: "if (throttle.admitNow(lengthBytes, isUpkeep)) this",
+      instead: "if (lengthBytes > 0) this",
+      scenario: "a nearly full cluster is overwritten in small blocks, without a long wait",
+    },
+  ]),
+  ...inFile("brick/volume/attach/space.test.ts", [
+    {
+      name: "space: free space ignores machines",
+      file: "brick/volume/attach/space.ts",
+      text: "writableBytesOn(state, free, copies)",
+      instead: "[...free.values()].reduce((sum, bytes) => sum + bytes, 0) / copies",
+      scenario: "a machine that must have a copy of everything limits the free space",
+    },
+  ]),
+  ...inFile("brick/upkeep/gc/stall-watch.test.ts", [
+    {
+      name: "space: a brick waits for ever on hidden bytes",
+      file: "brick/upkeep/gc/stall-watch.ts",
+      text: "roundMs)) this.isStalled = true;",
+      instead: "roundMs)) this.isStalled = false;",
+      scenario: "a blocked brick stalls only when it has waited in vain for long",
+    },
+  ]),
+  ...inFile("control/state/deletion-commands.test.ts", [
+    {
+      name: "space: a shortage of a second destroys a deleted volume",
+      file: "control/state/deletion-commands.ts",
+      text: "  if (!isShortageCertain(state, shortSinceMs, nowMs)) return [];\n",
+      instead: "",
+      scenario: "a new shortage destroys nothing until it has lasted, or writes would be refused",
+    },
+  ]),
+  ...inFile("test/sim/full-cluster.test.ts", [
+    {
+      name: "space: journals are cut while bricks count their garbage",
+      file: "control/snapshots-io.ts",
+      text: "if (!isCounted && !areBricksFull(state, replicasWanted(state))) return;",
+      instead: "",
+      scenario: "garbage that bricks forget in a power cut costs no deleted volume and no journal",
+    },
+  ]),
 ];

@@ -161,4 +161,22 @@ export const statusMutants: readonly Mutant[] = [
       scenario: "a portal that may be behind refuses nobody for good, and all alike",
     },
   ]),
+  ...inFile("test/sim/starvation.test.ts", [
+    {
+      name: "status: a starved brick is not named",
+      file: "tools/endisk/health/problems.ts",
+      text: "    ...starvationProblems(facts),\n",
+      instead: "",
+      scenario: "a starved brick is named by every brick, until it runs well again",
+    },
+  ]),
+  ...inFile("test/sim/verbs/force-quorum.test.ts", [
+    {
+      name: "force: the way out is not named",
+      file: "tools/endisk/brick/quorum-io.ts",
+      text: "If too many are lost for good, \\`endisk force-quorum --lost",
+      instead: "If too many are lost for good, \\`endisk status",
+      scenario: "the way out is named, says what it risks, and is refused where it is wrong",
+    },
+  ]),
 ];

@@ -3,6 +3,7 @@ import { test } from "node:test";
 import { shardsOfFamily } from "../../brick/cluster/cluster-state.ts";
 import { auditOf, shardLosses } from "../../brick/cluster/losses.ts";
 import { type BrickNumber, grainBytes, MiB } from "../../brick/sizes.ts";
+import { clusterGauges } from "../../tools/endisk/metrics/brick-metrics.ts";
 import { ClusterScene, keyOf } from "./rules/testing/cluster-scene.ts";
 import { volumeName } from "./sim-cluster.ts";
 import {
@@ -98,10 +99,7 @@ test("lost data are named at every brick and after restarts, until nobody reads 
     assert.equal(await scene.read(brick, 1), "fault: lost");
     assert.equal(await scene.read(brick, 2), "neighbour");
   }
-  assert.deepEqual(
-    shardLosses(scene.state).map(({ chunks }) => chunks),
-    [1],
-  );
+  assert.equal(clusterGauges(scene.state).endisk_lost_chunks, 1);
 
   await scene.write(1, 1, "a part");
   await untilSaid(scene, `volume disk0 has lost 60KiB for good, at bytes 69632 to 131071; ${past}`);
@@ -112,6 +110,7 @@ test("lost data are named at every brick and after restarts, until nobody reads 
   assert.equal((await statusAt(scene, 1)).dataIsSafe, true);
   assert.equal(eventTexts(scene, "data_lost").length, 1);
   await scene.until(() => eventTexts(scene, "loss_cleared").length === 1, 10_000);
+  assert.equal(clusterGauges(scene.state).endisk_lost_chunks, 0);
 });
 
 for (const finder of ["a read", "garbage collection"]) {

@@ -9,7 +9,7 @@ import type { CommandCounters } from "./command-counters.ts";
 import type { BackupFigures, MetricName, MetricSources } from "./metrics.ts";
 
 /** Metrics of the whole cluster, from this brick's copy of the cluster state. */
-function clusterGauges(state: ClusterState) {
+export function clusterGauges(state: ClusterState) {
   const bricks = Object.values(state.bricks);
   const wanted = replicasNow(state);
   let unavailable = 0;

@@ -1,0 +1,92 @@
+import { inFile, type Mutant } from "./mutant.ts";
+
+/** Each mutant stops or misleads an operator who has done nothing wrong. */
+export const operatorMutants: readonly Mutant[] = [
+  ...inFile("test/sim/verbs/brick-down.test.ts", [
+    {
+      name: "operator: a brick that is down is asked for its hosts for ever",
+      file: "tools/endisk/brick/volume-use.ts",
+      text: "clusterTimeMs - brick.downSinceMs < hostsReturnMs",
+      instead: "clusterTimeMs > 0",
+      scenario: "every verb works while the leader is killed",
+    },
+  ]),
+  ...inFile("test/sim/deleted-volumes.test.ts", [
+    {
+      name: "operator: a volume that no host ever used waits for hosts",
+      file: "tools/endisk/brick/volume-use.ts",
+      text: "attachments[uuid] === undefined ? []",
+      instead: "attachments === undefined ? []",
+      scenario: "the deletion of a volume that no host ever used waits for no host",
+    },
+  ]),
+  ...inFile("control/api/api.test.ts", [
+    {
+      name: "operator: a command that timed out seems to have failed",
+      file: "control/api/uncertain.ts",
+      text: "The command may have been carried out, or may still be: look at",
+      instead: "Look at",
+      scenario: "a change goes to the next brick only if the first has certainly done nothing",
+    },
+    {
+      name: "operator: a refusal begins with the addresses of all bricks",
+      file: "control/api/api-client-io.ts",
+      text: "refusal ??= reply;",
+      instead: "unreached.set(address, reply.fault.message);",
+      scenario: "what a brick says does not begin with the addresses of the others",
+    },
+  ]),
+  ...inFile("test/sim/round-trip.test.ts", [
+    {
+      name: "operator: a time's milliseconds are dropped",
+      file: "control/api/read-time.ts",
+      text: '(fraction ?? "").padEnd(3, "0").slice(0, 3);',
+      instead: '"000";',
+      scenario: "a time with milliseconds is read exactly, by the command line and by the API",
+    },
+    {
+      name: "operator: a time in whole seconds misses the snapshot of that second",
+      file: "control/api/read-time.ts",
+      text: "fraction === undefined ? ms + 999 : ms",
+      instead: "ms",
+      scenario: "a time in whole seconds includes that second, and no later one",
+    },
+    {
+      name: "operator: a 13th month ends in a stack trace",
+      file: "control/api/read-time.ts",
+      text: "Number.isNaN(dayMs) || ",
+      instead: "",
+      scenario: "times of other programs are read, and what is no time is refused",
+    },
+    {
+      name: "operator: a printed duration of two parts is refused",
+      file: "tools/endisk/command-line/time-options.ts",
+      text: "parts.length === 0 ||",
+      instead: "parts.length !== 1 ||",
+      scenario: "a duration that was set is read exactly, and any other to its printed precision",
+    },
+    {
+      name: "operator: a volume's size is printed rounded",
+      file: "brick/metrics/size-text.ts",
+      text: "** shortUnit === bytes) return short;",
+      instead: "** shortUnit <= bytes) return short;",
+      scenario: "a size that was set is read exactly, and any other to its printed precision",
+    },
+    {
+      name: "operator: a snapshot's printed id is no valid input",
+      file: "tools/endisk/brick/snapshot-admin.ts",
+      text: "name === given || id === given;",
+      instead: "name === given;",
+      scenario: "the times and ids in a list of snapshots lead back to these snapshots",
+    },
+  ]),
+  ...inFile("test/sim/verbs/rename.test.ts", [
+    {
+      name: "operator: a shrink hits the next volume of the same name",
+      file: "control/state/volume-commands.ts",
+      text: "if ((command.uuid ?? volume.uuid) !== volume.uuid) {",
+      instead: 'if (volume.uuid === "") {',
+      scenario: "a shrink that is under way does not hit the next volume of that name",
+    },
+  ]),
+];

@@ -1,0 +1,58 @@
+import { inFile, type Mutant } from "./mutant.ts";
+
+/** Each mutant keeps the data safe, but does work that only a small or young cluster can afford. */
+export const scaleMutants: readonly Mutant[] = [
+  ...inFile("control/raft/raft-thesis.test.ts", [
+    {
+      name: "scale: read rounds go to learners, too",
+      file: "control/raft/read-index.ts",
+      text: "sendHeartbeats(raft, leader, configurationOf(raft).voters);",
+      instead: "sendHeartbeats(raft, leader, [...leader.peers.keys()]);",
+      scenario:
+        "Reads: a round goes to voters only, and learners get heartbeats however busy it is",
+    },
+  ]),
+  ...inFile("test/real/index-filters.test.ts", [
+    {
+      name: "scale: the index's filters push each other out of the cache",
+      file: "brick/machine/kv-io.ts",
+      text: "cacheIndexAndFilterBlocks: false,",
+      instead: "cacheIndexAndFilterBlocks: true,",
+      scenario: "a key that is not in a large index is rejected without reading the index",
+    },
+  ]),
+  ...inFile("test/sim/listings.test.ts", [
+    {
+      name: "scale: a list of snapshots goes through all volumes for each",
+      file: "tools/endisk/brick/snapshot-admin.ts",
+      text: "      volumeByUuid(state, uuid)?.name ?? `",
+      instead: "      Object.values(state.volumes).find((one) => one.uuid === uuid)?.name ?? `",
+      scenario: "the work of every listing grows only in step with volumes, snapshots and backups",
+    },
+  ]),
+  ...inFile("test/sim/scrub.test.ts", [
+    {
+      name: "scale: the scrub begins anew at every start",
+      file: "brick/store/upkeep/scrub.ts",
+      text: "decodeScrubPosition(deps.kv.get(scrubKvKey));",
+      instead: "decodeScrubPosition(undefined);",
+      scenario: "a brick that crashes every day and takes no writes still completes its scrub",
+    },
+  ]),
+  ...inFile("test/sim/repair-pace.test.ts", [
+    {
+      name: "scale: repair gives way to its own writes",
+      file: "brick/store/store.ts",
+      text: "this.#log.queuedBytes === this.#log.backgroundBytes;",
+      instead: "this.#log.queuedBytes === 0;",
+      scenario: "without hosts, repair's own writes do not hold it down to its floor",
+    },
+    {
+      name: "scale: a reboot of over a minute copies the map",
+      file: "control/membership/membership.ts",
+      text: "transferAfterMs: 15 * 60_000,",
+      instead: "transferAfterMs: 60_000,",
+      scenario: "a reboot of five minutes does not copy the map to another brick",
+    },
+  ]),
+];
