@@ -184,6 +184,8 @@ export interface SpacePressure {
   readonly releasedBytes: number;
   /** Overwritten parts of chunks, in all copies, as counted in the shards that it leads. */
   readonly hiddenBytes: number;
+  /** What its last sweep has freed. */
+  readonly lastSweptBytes: number;
   /** It may have to hold chunks back at any moment. */
   readonly short: boolean;
   /** It has held chunks back in the last seconds. */
@@ -231,6 +233,8 @@ export interface RoomMadeRecord {
   readonly epoch: number;
   /** The cluster time when that epoch was marked; 0: it is not. */
   readonly markedMs: number;
+  /** Deleted volumes destroyed for space in a row, each within an hour of the one before. */
+  readonly count?: number;
 }
 
 export interface SteadyBrick {

@@ -23,6 +23,7 @@ export const noPressure: SpacePressure = {
   storedBytes: 0,
   releasedBytes: 0,
   hiddenBytes: 0,
+  lastSweptBytes: 0,
   short: false,
   throttled: false,
   reclaiming: false,
@@ -83,11 +84,17 @@ export function writableBytesOf(brick: BrickRecord): number {
   return Math.ceil(Math.max(unusedBytes, garbageWeight * freeBytes));
 }
 
+/** Garbage waits for two or three sweeps, which differ in what they find. */
+const sweepsAheadMax = 6;
+
 /**
  * The share of the brick's capacity that is neither reserved nor held by chunks that the map names.
  * `releasedShare` is that of `garbageShares`. Negative if hidden bytes reach into the reserve.
  */
 export function unnamedShareOf(brick: BrickRecord, releasedShare: number): number {
-  const { reserveBytes, storedBytes } = brick.pressure ?? noPressure;
-  return 1 - (reserveBytes + storedBytes * (1 - releasedShare)) / Math.max(1, brick.capacityBytes);
+  const { reserveBytes, storedBytes, throttled, lastSweptBytes } = brick.pressure ?? noPressure;
+  // A released chunk may still be named elsewhere. While hosts wait, sweeps must bear the count out.
+  const provenBytes = throttled ? sweepsAheadMax * lastSweptBytes : storedBytes;
+  const namedBytes = storedBytes - Math.min(releasedShare * storedBytes, provenBytes);
+  return 1 - (reserveBytes + namedBytes) / Math.max(1, brick.capacityBytes);
 }

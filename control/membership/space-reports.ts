@@ -44,5 +44,7 @@ function hasChanged(known: SpacePressure, said: SpacePressure, capacityBytes: nu
   const sizes = ["reserveBytes", "storedBytes", "releasedBytes", "hiddenBytes"] as const;
   // A remainder below one step must not stay in the state of a cluster at rest.
   const isGone = (size: (typeof sizes)[number]) => said[size] === 0 && known[size] > 0;
+  if (said.throttled && Math.abs(known.lastSweptBytes - said.lastSweptBytes) >= stepBytes)
+    return true;
   return sizes.some((size) => Math.abs(known[size] - said[size]) >= stepBytes || isGone(size));
 }

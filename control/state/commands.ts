@@ -81,6 +81,7 @@ export const spacePressure = z.object({
   storedBytes: counter,
   releasedBytes: counter,
   hiddenBytes: counter,
+  lastSweptBytes: counter,
   short: z.boolean(),
   throttled: z.boolean(),
   reclaiming: z.boolean(),

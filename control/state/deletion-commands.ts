@@ -2,16 +2,18 @@ import {
   type ClusterState,
   type DeletedVolume,
   isHeld,
+  replicasWanted,
   type VolumeRecord,
   volumeByUuid,
   volumeNamed,
 } from "../../brick/cluster/cluster-state.ts";
+import { areBricksFull } from "../../brick/cluster/full-bricks.ts";
 import { initiatorNameOf } from "../../brick/logical-unit/iscsi-name.ts";
 import { epochsToWait } from "../../brick/upkeep/gc/epoch-demand.ts";
 import { type Applied, done, refuse } from "./command-result.ts";
 import type { CommandOf } from "./commands.ts";
 import { counted } from "./counted-text.ts";
-import { isRoomComing, isShortageCertain, isShortOfRoom } from "./free-space.ts";
+import { destroyedForSpace, isRoomComing, isShortageCertain, isShortOfRoom } from "./free-space.ts";
 import { lockText, snapshotsOf, withoutCutsOf, withoutPastOf } from "./snapshot-commands.ts";
 import { restoredUnit } from "./unit-commands.ts";
 import { archivePrefix } from "./values.ts";
@@ -135,7 +137,9 @@ export function destroyVolume(state: ClusterState, command: CommandOf<"destroyVo
   const after = destroyed(state, uuid);
   if (why !== "space") return done(after);
   const epoch = state.gcEpoch + epochsToWait;
-  return done({ ...after, roomMade: { atMs: state.clusterTimeMs, epoch, markedMs: 0 } });
+  const atMs = state.clusterTimeMs;
+  const count = destroyedForSpace(state, atMs) + 1;
+  return done({ ...after, roomMade: { atMs, epoch, markedMs: 0, count } });
 }
 
 /** The access list of a restored volume, without LUNs that were taken meanwhile. */
@@ -172,7 +176,8 @@ function oldestFirst({ deleted }: ClusterState): DeletedVolume[] {
 
 /**
  * Deleted volumes to destroy now: all that have expired, or while space is short the oldest, one at
- * a time. `shortSinceMs`: since when `isShortOfRoom` has held, in cluster time.
+ * a time. While writes wait, each step destroys as many as all steps before, because hundreds may be
+ * too small to help. `shortSinceMs`: since when `isShortOfRoom` has held, in cluster time.
  */
 export function destructionsDue(
   state: ClusterState,
@@ -184,11 +189,13 @@ export function destructionsDue(
   if (expired.length > 0) {
     return expired.map(({ uuid }) => ({ type: "destroyVolume", uuid, why: "expired" }));
   }
-  const [first] = oldest;
-  if (first === undefined || !isShortOfRoom(state)) return [];
+  if (oldest.length === 0 || !isShortOfRoom(state)) return [];
   if (!isShortageCertain(state, shortSinceMs, nowMs)) return [];
-  if (isRoomComing(state.roomMade, nowMs) || isRoomComing(state.journalRoomMade, nowMs)) return [];
-  return [{ type: "destroyVolume", uuid: first.uuid, why: "space" }];
+  const doHostsWait = areBricksFull(state, replicasWanted(state));
+  const made = [state.roomMade, state.journalRoomMade];
+  if (made.some((one) => isRoomComing(one, nowMs, doHostsWait))) return [];
+  const count = doHostsWait ? Math.max(1, destroyedForSpace(state, nowMs)) : 1;
+  return oldest.slice(0, count).map(({ uuid }) => ({ type: "destroyVolume", uuid, why: "space" }));
 }
 
 function withOrphans(

@@ -17,6 +17,8 @@ export const freeShareMin = 1 / 10;
 export const earlyFreeShareMin = 1.5 * freeShareMin;
 /** Bricks get at least this long to free space once garbage collection has marked its epochs. */
 const sweepMsMin = 30_000;
+/** The same while writes wait. Bricks then sweep at once, and say when they are done. */
+const urgentSweepMsMin = 2000;
 /** Space must be short for this long before a deleted volume is destroyed, unless writes wait. */
 const shortageMsMin = 10 * 60_000;
 /** Longest pause between two volumes destroyed for space, also if garbage collection is stuck. */
@@ -74,8 +76,22 @@ export function isGarbageUncounted({ bricks, shards }: ClusterState): boolean {
  * frees nothing before it has marked the epochs of that time. Its sweep then visits the same data
  * as the marking, so it gets as much time.
  */
-export function isRoomComing(roomMade: RoomMadeRecord | undefined, nowMs: number): boolean {
-  if (roomMade === undefined || nowMs - roomMade.atMs >= roomMadeWaitMsMax) return false;
+export function isRoomComing(
+  roomMade: RoomMadeRecord | undefined,
+  nowMs: number,
+  doHostsWait = false,
+): boolean {
+  if (!isRecent(roomMade, nowMs)) return false;
   const { atMs, markedMs } = roomMade;
-  return markedMs === 0 || nowMs - markedMs < Math.max(markedMs - atMs, sweepMsMin);
+  const leastMs = doHostsWait ? urgentSweepMsMin : sweepMsMin;
+  return markedMs === 0 || nowMs - markedMs < Math.max(markedMs - atMs, leastMs);
+}
+
+/** How many deleted volumes the present shortage has cost so far. */
+export function destroyedForSpace({ roomMade }: ClusterState, nowMs: number): number {
+  return isRecent(roomMade, nowMs) ? (roomMade.count ?? 0) : 0;
+}
+
+function isRecent(roomMade: RoomMadeRecord | undefined, nowMs: number): roomMade is RoomMadeRecord {
+  return roomMade !== undefined && nowMs - roomMade.atMs < roomMadeWaitMsMax;
 }

@@ -87,6 +87,19 @@ test("a full cluster takes new data once a volume is deleted", async () => {
   await space.fill(space.blocksFor(0.5));
 });
 
+test("a hundred empty deleted volumes do not hold a write up for long", async () => {
+  const space = await SpaceScene.begin();
+  for (let at = 100; at < 200; at += 1) {
+    await space.scene.cluster.addVolume(`v${at}`, String(at).repeat(11).slice(0, 32));
+    await space.ask((backend) => backend.volumeDelete(`v${at}`, false, false));
+  }
+  const begunMs = space.scene.cluster.world.clock.nowMs;
+  await space.overfill();
+  assert.deepEqual(space.scene.state.deleted, {});
+  const tookMs = space.scene.cluster.world.clock.nowMs - begunMs;
+  assert.ok(tookMs < 120_000, `${tookMs} ms`);
+});
+
 test("data that would fit on a brick that is down wait for it, and are not refused", async () => {
   const space = await SpaceScene.begin();
   const { scene, volume } = space;

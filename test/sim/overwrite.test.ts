@@ -1,7 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { MiB } from "../../brick/sizes.ts";
+import { grainBytes, MiB } from "../../brick/sizes.ts";
 import { blockBytes } from "./ballast.ts";
+import { pause } from "./scene.ts";
 import { volumeName } from "./sim-cluster.ts";
 import { SpaceScene } from "./testing/space-scene.ts";
 
@@ -66,6 +67,57 @@ test("so is a volume that was rolled back, once its snapshots are deleted", asyn
   }
   await space.overwrite(space.filledCount * 0.8, 4);
   await space.check();
+});
+
+test("so is a volume beside a host whose copies seem to make garbage, and make none", async () => {
+  const space = await SpaceScene.begin();
+  const { cluster } = space.scene;
+  const uuid = "e1".repeat(16);
+  await cluster.addVolume("other", uuid);
+  await space.scene.until(() => cluster.volumeAt(1, "other") !== undefined);
+  const other = cluster.volumeAt(1, "other")!;
+  const patterns = [1, 2].flatMap((byte) => Array(16).fill(Buffer.alloc(grainBytes, byte)));
+  assert.ok((await space.complete(other.write(0, patterns))).ok);
+  await space.fill(space.blocksFor(0.7));
+  let isDone = false;
+  const copyInTurn = async () => {
+    for (let copy = 0; !isDone; copy += 1) {
+      await other.copyFrom({ uuid, offsetBytes: (copy % 2) * MiB }, 2 * MiB, MiB);
+      if (copy % 25 === 0) await pause({ cluster }, 500);
+    }
+  };
+  const copying = copyInTurn();
+  await space.overwrite(space.filledCount / 2, 4);
+  isDone = true;
+  await space.complete(copying);
+  assert.ok(space.volume.slowestMs < commandMsMax, `${space.volume.slowestMs} ms`);
+});
+
+test("the same data written again are not counted as garbage", async () => {
+  const space = await SpaceScene.begin();
+  const volume = space.scene.cluster.volumeAt(1)!;
+  const write = (byte: number) => space.complete(volume.write(0, [Buffer.alloc(grainBytes, byte)]));
+  const releasedBytes = () => space.sum(({ map }) => map.counters.releasedBytes);
+  for (let time = 0; time < 10; time += 1) assert.ok((await write(1)).ok);
+  await space.scene.run(1000);
+  assert.equal(releasedBytes(), 0);
+  assert.ok((await write(2)).ok);
+  await space.scene.run(1000);
+  assert.equal(releasedBytes(), 2 * grainBytes);
+});
+
+test("a brick that takes shards over does not count hidden bytes that are split already", async () => {
+  const space = await SpaceScene.begin();
+  await space.fill(space.blocksFor(0.76));
+  await space.overwrite(space.filledCount / 2, 8);
+  await space.scene.run(20_000);
+  const usedBytes = () => space.scene.node(2).store.space().usedBytes;
+  const beforeBytes = usedBytes();
+  space.scene.crash(1);
+  for (let passedMs = 0; passedMs < 10_000; passedMs += 10) {
+    await space.scene.run(10);
+    assert.ok(usedBytes() > 0.95 * beforeBytes, `${beforeBytes} bytes, then ${usedBytes()}`);
+  }
 });
 
 test("with plenty of space, hidden bytes are counted as reclaimable and left alone", async () => {

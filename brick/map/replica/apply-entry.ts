@@ -17,7 +17,13 @@ import {
   type Unmapped,
   unmapSectors,
 } from "../table/grain.ts";
-import { hiddenInRecord, mappedInRecord, overwriteRecord, withOp } from "../table/grain-splice.ts";
+import {
+  haveSameExtents,
+  hiddenInRecord,
+  mappedInRecord,
+  overwriteRecord,
+  withOp,
+} from "../table/grain-splice.ts";
 import type { GrainKey, TableKind } from "../table/map-table-keys.ts";
 import type { Replica } from "./replica-state.ts";
 
@@ -128,7 +134,8 @@ function applyWrite(
   if (old !== undefined && recordOp(old) >= lastChange.op) return;
   const made = overwriteRecord(old, lastChange, extent);
   table.putRecord(kind, shard, incarnation, place, made);
-  if (kind === "overlay") return;
+  // A host that writes the same data again makes no garbage.
+  if (kind === "overlay" || haveSameExtents(made, old)) return;
   const more = mappedInRecord(made) - mappedInRecord(old);
   noteMapped(replica, branch, more);
   // Where a clone has no data of its own, it may cover some of its origin that nobody else reads.

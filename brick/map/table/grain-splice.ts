@@ -42,6 +42,12 @@ export function hiddenInRecord(record: Buffer | undefined): number {
   return Math.max(0, sectors);
 }
 
+/** Whether both records name the same chunks, at the same sectors and on the same bricks. */
+export function haveSameExtents(one: Buffer, other: Buffer | undefined): boolean {
+  if (one.length !== other?.length) return false;
+  return one.compare(other, recordHeaderBytes, other.length, recordHeaderBytes) === 0;
+}
+
 /** The record with the extent put in. It shares no memory with the arguments. */
 export function overwriteRecord(
   record: Buffer | undefined,

@@ -17,6 +17,8 @@ export interface GarbageTotals {
  * it would have found by then.
  */
 export class GarbageLedger {
+  /** What the last sweep has freed. */
+  lastSweptBytes = 0;
   /** Released bytes that were swept or written off up to the last sweep. */
   #settledBytes = 0;
   #sweptBytes = 0;
@@ -47,6 +49,7 @@ export class GarbageLedger {
     const foundBytes = totals.releasedBytes - this.unsweptBytes(totals);
     const dueBytes = this.#releasedBefore.get(marked - epochsToWait + 1) ?? 0;
     this.#settledBytes = Math.max(foundBytes, dueBytes);
+    this.lastSweptBytes = totals.sweptBytes - this.#sweptBytes;
     this.#sweptBytes = totals.sweptBytes;
     this.#sweepMs = sweepMs;
   }

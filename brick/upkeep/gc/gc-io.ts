@@ -165,6 +165,7 @@ export class Gc {
     return {
       ...this.#ownGarbage(),
       reserveBytes: Math.max(0, store.space().capacityBytes - gauge.limits().newBytes),
+      lastSweptBytes: this.#ledger.lastSweptBytes,
       short: gauge.isShort(),
       throttled: store.throttle.isThrottling,
       reclaiming: this.#isReclaiming(),

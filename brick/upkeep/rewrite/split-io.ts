@@ -132,11 +132,11 @@ export class Splitter {
     };
   }
 
-  #walkOf({ shard }: Replica): SplitWalk {
-    let walk = this.#walks.get(shard);
+  #walkOf(replica: Replica): SplitWalk {
+    let walk = this.#walks.get(replica.shard);
     if (walk === undefined) {
-      walk = new SplitWalk();
-      this.#walks.set(shard, walk);
+      walk = new SplitWalk(hiddenByHosts(replica));
+      this.#walks.set(replica.shard, walk);
     }
     return walk;
   }

@@ -13,7 +13,7 @@ const short: SplitSight = {
 
 /** A walk that has ended, and has left so many hidden bytes. */
 function walked(foundBytes: number, sight = short): SplitWalk {
-  const walk = new SplitWalk();
+  const walk = new SplitWalk(0);
   walk.begin(sight);
   if (foundBytes > 0) walk.noteFound(foundBytes);
   walk.advance(null);

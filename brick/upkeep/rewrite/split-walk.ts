@@ -42,7 +42,12 @@ export class SplitWalk {
   /** Found and not freed by the walk in flight. */
   #foundBytes = 0;
   /** The count as of the last whole walk, less what was freed since and hosts had hidden before. */
-  #baseBytes = 0;
+  #baseBytes: number;
+
+  /** What hosts hid before this brick led the shard does not count: it may be split by now. */
+  constructor(hiddenByHostsBytes: number) {
+    this.#baseBytes = -hiddenByHostsBytes;
+  }
 
   /**
    * The last count, with what hosts have hidden since. A walk may take long, and a brick that does
