@@ -116,6 +116,8 @@ export class Control {
   readonly #expulsion: Expulsion;
   readonly #levels: FeatureLevels;
   #machine = emptyMachine;
+  /** The last result of `loggedState`, which every HTTP request asks for. */
+  #logged: { key: string; state: ClusterState } | null = null;
   /** Size of the last snapshot made or restored. */
   #stateBytes = 0;
   #raft!: RaftPort;
@@ -232,11 +234,15 @@ export class Control {
 
   /** The state as it would be if all of this brick's log were committed. */
   loggedState(): ClusterState {
+    const { lastTerm, lastIndex } = this.logEnd();
+    const key = `${this.state().version} ${lastTerm} ${lastIndex}`;
+    if (this.#logged?.key === key) return this.#logged.state;
     let machine = this.#machine;
     for (const payload of this.#raft.unapplied()) {
       const applied = applyEntry(machine, payload);
       if (applied.ok) machine = applied.machine;
     }
+    this.#logged = { key, state: machine.cluster };
     return machine.cluster;
   }
 

@@ -1,6 +1,7 @@
 import type { BrickNumber } from "../sizes.ts";
 import { type BrickRecord, brickOf, type ClusterState, isReachable } from "./cluster-state.ts";
 import { type Crowd, clusterUsedShare, isCrowded, isLasting } from "./placement.ts";
+import { isRoomComing } from "./room-made.ts";
 
 /**
  * What the lack of space on some bricks means for the others (docs/space.md). A brick that has
@@ -59,8 +60,10 @@ export function isSpaceExhausted(state: ClusterState, copies: number): boolean {
     state.rebalance !== "off" &&
     Object.values(state.bricks).some((brick) => brick.growing && isReachable(brick));
   // The leader destroys deleted volumes for space, one after the other.
-  const isMoreComing = isBalancing || Object.keys(state.deleted).length > 0;
-  return !isMoreComing && areBricksFull(state, copies);
+  const isDestroying =
+    Object.keys(state.deleted).length > 0 ||
+    isRoomComing(state.roomMade, state.clusterTimeMs, true);
+  return !isBalancing && !isDestroying && areBricksFull(state, copies);
 }
 
 /**

@@ -56,3 +56,22 @@ export function volumesIn(state: ClusterState, shards: readonly number[]): Volum
     shardsOfFamily(state, family).some((shard) => shards.includes(shard)),
   );
 }
+
+/**
+ * How many copies all data of the volume have at least. Of a brick that was lost, nobody knows
+ * which volumes had copies there, so it counts for each of them until every copy is made again. But
+ * what an audit has found has one copy.
+ */
+export function copiesLeft(state: ClusterState, volume: VolumeRecord): number {
+  const isLost = ({ status, moving }: BrickRecord) =>
+    moving && (status === "failed" || status === "removed");
+  const lostCount = Object.values(state.bricks).filter(isLost).length;
+  const left = (volume.copiesMade ?? volume.copies) - lostCount;
+  if (left > 0) return left;
+  const isFound = (shard: number) => {
+    const loss = auditOf(state).shards[shard]?.loss;
+    const isHit = loss?.isPartial || loss?.branches.some(({ branch }) => branch === volume.branch);
+    return !isHit && !isAuditDue(state, shard) && !isShardLost(state, state.shards[shard]!);
+  };
+  return shardsOfFamily(state, volume.family).every(isFound) ? 1 : 0;
+}

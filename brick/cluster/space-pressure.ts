@@ -93,7 +93,7 @@ const sweepsAheadMax = 6;
  */
 export function unnamedShareOf(brick: BrickRecord, releasedShare: number): number {
   const { reserveBytes, storedBytes, throttled, lastSweptBytes } = brick.pressure ?? noPressure;
-  // A released chunk may still be named elsewhere. While hosts wait, sweeps must bear the count out.
+  // A released chunk may still be named elsewhere. While hosts wait, only sweeps are believed.
   const provenBytes = throttled ? sweepsAheadMax * lastSweptBytes : storedBytes;
   const namedBytes = storedBytes - Math.min(releasedShare * storedBytes, provenBytes);
   return 1 - (reserveBytes + namedBytes) / Math.max(1, brick.capacityBytes);

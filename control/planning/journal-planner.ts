@@ -4,8 +4,9 @@ import {
   volumeByUuid,
 } from "../../brick/cluster/cluster-state.ts";
 import { decodeMoments, newestMoment } from "../../brick/cluster/moments.ts";
+import { isRoomComing } from "../../brick/cluster/room-made.ts";
 import type { CommandOf } from "../state/commands.ts";
-import { earlyFreeShareMin, isRoomComing, isShortOfRoom } from "../state/free-space.ts";
+import { earlyFreeShareMin, isShortOfRoom } from "../state/free-space.ts";
 import { thinned } from "../state/journal-commands.ts";
 import { cutObstacle } from "../state/snapshot-commands.ts";
 

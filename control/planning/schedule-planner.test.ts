@@ -87,6 +87,17 @@ test("a clock that was set forward for a while stops no schedule", () => {
   assert.equal(cluster.due().length, 1);
 });
 
+test("snapshots from a clock that was ahead do not push the newest ones out", () => {
+  const cluster = new ScheduleScene([red], { hourly: 2 });
+  cluster.state = { ...cluster.state, wallTimeMs: firstWallMs + 365 * day };
+  cluster.pass(3 * hour);
+  const ahead = cluster.state.snapshots.map(({ id }) => id);
+  cluster.take("auto-now", [red], "scheduled");
+  const newest = { ...cluster.state.snapshots.at(-1)!, takenMs: firstWallMs };
+  const snapshots = cluster.state.snapshots.with(-1, newest);
+  assert.deepEqual(snapshotsExpired({ ...cluster.state, snapshots }), ahead.slice(0, 1));
+});
+
 test("schedules are spread over the hour", () => {
   const cluster = new SnapshotScene();
   const volumes = Array.from({ length: 12 }, (_, at) => {

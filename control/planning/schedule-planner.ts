@@ -61,9 +61,8 @@ export function nameAt(prefix: string, wallMs: number): string {
 export function snapshotsExpired(state: ClusterState): string[] {
   const rules = new Map<string, KeepRule>();
   for (const { uuids, keep } of state.schedules) for (const uuid of uuids) rules.set(uuid, keep);
-  const scheduled = state.snapshots
-    .filter((snapshot) => snapshot.scheduled)
-    .sort((a, b) => b.takenMs - a.takenMs);
+  // By the order in which they were taken, not by their times: the clock may have been ahead.
+  const scheduled = state.snapshots.filter((snapshot) => snapshot.scheduled).reverse();
   const byVolume = new Map<string, SnapshotRecord[]>();
   for (const snapshot of scheduled) {
     for (const uuid of Object.keys(snapshot.volumes)) {

@@ -255,6 +255,15 @@ test("a session that lost its volume does not find another one at the same LUN",
   assert.equal(isOrphaned(cluster.state, newSession, "same-lun"), false);
 });
 
+test("no volume gets a name that could be another one's uuid", () => {
+  const cluster = withDisk();
+  create(cluster, "next", 101);
+  assert.equal(
+    cluster.refused({ type: "renameVolume", uuid: uuid(101), name: disk, sessions: [] }),
+    "taken",
+  );
+});
+
 test("a session whose volume was renamed is kept from the next one of the old name", () => {
   const cluster = withDisk();
   create(cluster, "next", 101);

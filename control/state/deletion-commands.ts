@@ -8,12 +8,13 @@ import {
   volumeNamed,
 } from "../../brick/cluster/cluster-state.ts";
 import { areBricksFull } from "../../brick/cluster/full-bricks.ts";
+import { destroyedForSpace, isRoomComing } from "../../brick/cluster/room-made.ts";
 import { initiatorNameOf } from "../../brick/logical-unit/iscsi-name.ts";
 import { epochsToWait } from "../../brick/upkeep/gc/epoch-demand.ts";
 import { type Applied, done, refuse } from "./command-result.ts";
 import type { CommandOf } from "./commands.ts";
 import { counted } from "./counted-text.ts";
-import { destroyedForSpace, isRoomComing, isShortageCertain, isShortOfRoom } from "./free-space.ts";
+import { isShortageCertain, isShortOfRoom } from "./free-space.ts";
 import { lockText, snapshotsOf, withoutCutsOf, withoutPastOf } from "./snapshot-commands.ts";
 import { restoredUnit } from "./unit-commands.ts";
 import { archivePrefix } from "./values.ts";
@@ -176,8 +177,8 @@ function oldestFirst({ deleted }: ClusterState): DeletedVolume[] {
 
 /**
  * Deleted volumes to destroy now: all that have expired, or while space is short the oldest, one at
- * a time. While writes wait, each step destroys as many as all steps before, because hundreds may be
- * too small to help. `shortSinceMs`: since when `isShortOfRoom` has held, in cluster time.
+ * a time. While writes wait, each step destroys as many as all steps before, because hundreds may
+ * be too small to help. `shortSinceMs`: since when `isShortOfRoom` has held, in cluster time.
  */
 export function destructionsDue(
   state: ClusterState,

@@ -2,7 +2,6 @@ import {
   type BrickRecord,
   type ClusterState,
   isReachable,
-  type RoomMadeRecord,
   replicasWanted,
 } from "../../brick/cluster/cluster-state.ts";
 import { areBricksFull, leavingForRoom } from "../../brick/cluster/full-bricks.ts";
@@ -15,14 +14,8 @@ import { freeBytesOf } from "../../brick/cluster/space-pressure.ts";
 export const freeShareMin = 1 / 10;
 /** Journals and the snapshots of finished archives give way earlier, long before writes fail. */
 export const earlyFreeShareMin = 1.5 * freeShareMin;
-/** Bricks get at least this long to free space once garbage collection has marked its epochs. */
-const sweepMsMin = 30_000;
-/** The same while writes wait. Bricks then sweep at once, and say when they are done. */
-const urgentSweepMsMin = 2000;
 /** Space must be short for this long before a deleted volume is destroyed, unless writes wait. */
 const shortageMsMin = 10 * 60_000;
-/** Longest pause between two volumes destroyed for space, also if garbage collection is stuck. */
-const roomMadeWaitMsMax = 3_600_000;
 /** As the command line's default for new volumes. */
 const copiesDefault = 2;
 
@@ -69,29 +62,4 @@ export function isGarbageUncounted({ bricks, shards }: ClusterState): boolean {
     Object.values(bricks).some(isCounting) ||
     shards.some(({ primary }) => !isReachable(bricks[primary]))
   );
-}
-
-/**
- * Whether the last deletion that was to make room may still free some space. Garbage collection
- * frees nothing before it has marked the epochs of that time. Its sweep then visits the same data
- * as the marking, so it gets as much time.
- */
-export function isRoomComing(
-  roomMade: RoomMadeRecord | undefined,
-  nowMs: number,
-  doHostsWait = false,
-): boolean {
-  if (!isRecent(roomMade, nowMs)) return false;
-  const { atMs, markedMs } = roomMade;
-  const leastMs = doHostsWait ? urgentSweepMsMin : sweepMsMin;
-  return markedMs === 0 || nowMs - markedMs < Math.max(markedMs - atMs, leastMs);
-}
-
-/** How many deleted volumes the present shortage has cost so far. */
-export function destroyedForSpace({ roomMade }: ClusterState, nowMs: number): number {
-  return isRecent(roomMade, nowMs) ? (roomMade.count ?? 0) : 0;
-}
-
-function isRecent(roomMade: RoomMadeRecord | undefined, nowMs: number): roomMade is RoomMadeRecord {
-  return roomMade !== undefined && nowMs - roomMade.atMs < roomMadeWaitMsMax;
 }

@@ -13,10 +13,10 @@ import {
   newestMoment,
   withMoment,
 } from "../../brick/cluster/moments.ts";
+import { isRoomComing } from "../../brick/cluster/room-made.ts";
 import { epochsToWait } from "../../brick/upkeep/gc/epoch-demand.ts";
 import { type Applied, done, refuse } from "./command-result.ts";
 import type { CommandOf } from "./commands.ts";
-import { isRoomComing } from "./free-space.ts";
 import { journalsMax } from "./snapshot-schema.ts";
 
 /**

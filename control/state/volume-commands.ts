@@ -199,6 +199,7 @@ function isAskedByHolder(held: AttachmentRecord, { by }: CommandOf<"attach">): b
 /** Why no volume can have the name now; null: it can. */
 export function takenName(state: ClusterState, name: string): string | null {
   if (volumeNamed(state, name) !== undefined) return "it exists; choose another name";
+  if (/^[0-9a-f]{32}$/.test(name)) return "it could be taken for a uuid; choose another name";
   if (name !== commonName(state.clusterId)) return null;
   return "the cluster's own target has that name; choose another";
 }

@@ -89,4 +89,31 @@ export const operatorMutants: readonly Mutant[] = [
       scenario: "a shrink that is under way does not hit the next volume of that name",
     },
   ]),
+  ...inFile("control/state/deletion-commands.test.ts", [
+    {
+      name: "operator: a name may be another volume's uuid",
+      file: "control/state/volume-commands.ts",
+      text: "/^[0-9a-f]{32}$/.test(name)",
+      instead: "false",
+      scenario: "no volume gets a name that could be another one's uuid",
+    },
+  ]),
+  ...inFile("control/planning/schedule-planner.test.ts", [
+    {
+      name: "operator: snapshots from the future push the newest out",
+      file: "control/planning/schedule-planner.ts",
+      text: "snapshot.scheduled).reverse();",
+      instead: "snapshot.scheduled).sort((a, b) => b.takenMs - a.takenMs);",
+      scenario: "snapshots from a clock that was ahead do not push the newest ones out",
+    },
+  ]),
+  ...inFile("control/api/http/certificates.test.ts", [
+    {
+      name: "operator: a certificate without names ends in a stack trace",
+      file: "control/api/http/certificates.ts",
+      text: 'names.length > 0 ? names : ["localhost"]',
+      instead: "names",
+      scenario: "a certificate is made for bricks that have only loopback addresses",
+    },
+  ]),
 ];

@@ -151,4 +151,65 @@ export const spaceMutants: readonly Mutant[] = [
       scenario: "garbage that bricks forget in a power cut costs no deleted volume and no journal",
     },
   ]),
+  ...inFile("test/sim/overwrite.test.ts", [
+    {
+      name: "space: garbage that no sweep finds stops all splits",
+      file: "brick/cluster/space-pressure.ts",
+      text: "throttled ? sweepsAheadMax * lastSweptBytes : storedBytes;",
+      instead: "storedBytes;",
+      scenario: "so is a volume beside a host whose copies seem to make garbage, and make none",
+    },
+    {
+      name: "space: the same data written again count as garbage",
+      file: "brick/map/replica/apply-entry.ts",
+      text: " || haveSameExtents(made, old)) return;",
+      instead: ") return;",
+      scenario: "the same data written again are not counted as garbage",
+    },
+    {
+      name: "space: a new primary counts all bytes that were ever hidden",
+      file: "brick/upkeep/rewrite/split-walk.ts",
+      text: "this.#baseBytes = -hiddenByHostsBytes;",
+      instead: "this.#baseBytes = 0;",
+      scenario: "a brick that takes shards over does not count hidden bytes that are split already",
+    },
+  ]),
+  ...inFile("test/sim/full-cluster.test.ts", [
+    {
+      name: "space: deleted volumes go one by one while writes wait",
+      file: "control/state/deletion-commands.ts",
+      text: "doHostsWait ? Math.max(1, destroyedForSpace(state, nowMs)) : 1;",
+      instead: "1;",
+      scenario: "a hundred empty deleted volumes do not hold a write up for long",
+    },
+    {
+      name: "space: writes are refused as the last deleted volume goes",
+      file: "brick/cluster/full-bricks.ts",
+      text: "isRoomComing(state.roomMade, state.clusterTimeMs, true);",
+      instead: "false;",
+      scenario: "a write that waits for the last deleted volume is not refused as that goes",
+    },
+    {
+      name: "space: what a snapshot keeps of a trim counts as free",
+      file: "brick/map/replica/apply-entry.ts",
+      text: "if (old.generation >= generation) return false;",
+      instead: "if (old.generation >= 0) return false;",
+      scenario:
+        "a full cluster is trimmed under a snapshot, which status names as holding the space",
+    },
+    {
+      name: "space: an origin is counted only once",
+      file: "brick/upkeep/gc/visible-space-io.ts",
+      text: "if (marked !== this.#marked) this.#origins.clear();",
+      instead: "",
+      scenario: "after a rollback, a volume that is trimmed shows no used space",
+    },
+    {
+      name: "space: what snapshots hold is not counted anew after a rollback",
+      file: "brick/upkeep/gc/gc-io.ts",
+      text: 'if (release === "deleted") this.#pastSpace.noteChange();',
+      instead: "",
+      scenario: "after a rollback, a volume that is trimmed shows no used space",
+    },
+  ]),
 ];

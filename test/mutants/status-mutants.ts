@@ -179,4 +179,45 @@ export const statusMutants: readonly Mutant[] = [
       scenario: "the way out is named, says what it risks, and is refused where it is wrong",
     },
   ]),
+  ...inFile("test/sim/verbs/force-quorum.test.ts", [
+    {
+      name: "force: the risks leave out an earlier loss",
+      file: "tools/endisk/node/force-quorum.ts",
+      text: "(isRepairing ? 1 : copiesLeft(state, volume))",
+      instead: "volume.copies",
+      scenario: "the risks include data that lack a copy since an earlier loss",
+    },
+    {
+      name: "force: a brick without a quorum forgets its accounts",
+      file: "tools/endisk/brick/http-front.ts",
+      text: "control.loggedState().accounts",
+      instead: "control.state().accounts",
+      scenario: "a brick that starts without a quorum knows who may force it",
+    },
+  ]),
+  ...inFile("test/sim/lost-data.test.ts", [
+    {
+      name: "loss: volumes that are whole are said to have no copy",
+      file: "brick/cluster/losses.ts",
+      text: ".every(isFound) ? 1 : 0;",
+      instead: ".every(isFound) ? 0 : 0;",
+      scenario: "data with a single copy are unreachable with their brick, and lost without it",
+    },
+  ]),
+  ...inFile("tools/endisk/health/causes.test.ts", [
+    {
+      name: "status: a repair without space advises to wait",
+      file: "tools/endisk/health/absence-problems.ts",
+      text: "const limit = copyHindrance(facts);",
+      instead: "const limit = repairLimit(facts.state);",
+      scenario: "nobody is told to wait for a repair that has no space",
+    },
+    {
+      name: "status: a refused clone is shown by the wall clock",
+      file: "tools/endisk/health/brick-problems.ts",
+      text: "state.clusterTimeMs - event.clusterMs <",
+      instead: "state.wallTimeMs - event.wallMs <",
+      scenario: "a refused clone is forgotten after its hour, although the clock was ahead",
+    },
+  ]),
 ];

@@ -1,5 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { isSpaceExhausted } from "../../brick/cluster/full-bricks.ts";
+import { Prng } from "../../brick/host/prng.ts";
+import { MiB } from "../../brick/sizes.ts";
 import { isGarbageUncounted } from "../../control/state/free-space.ts";
 import { Ballast, blockBytes } from "./ballast.ts";
 import { volumeName } from "./sim-cluster.ts";
@@ -43,7 +46,12 @@ test("a full cluster is trimmed under a snapshot, which status names as holding 
   const space = await fullCluster();
   await space.snapshot("nightly");
   const trimmedCount = await trim(space);
-  await space.scene.run(120_000);
+  for (let second = 0; second < 10; second += 1) {
+    const { freeBytes } = await space.ask((backend) => backend.status());
+    assert.ok(freeBytes < (trimmedCount * blockBytes) / 4, `${freeBytes} bytes seem free`);
+    await space.scene.run(1000);
+  }
+  await space.scene.run(110_000);
   const problem = await problemOf(space, "space_exhausted");
   assert.match(JSON.stringify(problem), /snapshots hold data of disk0 \(nightly: \d/);
   await space.ask(({ snapshots }) => snapshots.delete({ name: "nightly", volume: "" }));
@@ -87,6 +95,44 @@ test("a full cluster takes new data once a volume is deleted", async () => {
   await space.fill(space.blocksFor(0.5));
 });
 
+test("a write that waits for the last deleted volume is not refused as that goes", async () => {
+  const space = await SpaceScene.begin();
+  const { scene } = space;
+  await scene.cluster.addVolume("old", "2".repeat(32));
+  await scene.until(() => scene.cluster.volumeAt(1, "old") !== undefined);
+  for (let at = 0; at < 24; at += 1) {
+    const data = new Prng(at).fill(Buffer.alloc(MiB));
+    assert.ok((await space.complete(scene.cluster.volumeAt(1, "old")!.write(at * MiB, [data]))).ok);
+  }
+  await space.overfill();
+  await space.ask((backend) => backend.volumeDelete("old", false, false));
+  await scene.until(() => Object.keys(scene.state.deleted).length === 0);
+  assert.equal(isSpaceExhausted(scene.state, 2), false);
+  await space.fill(space.blocksFor(0.1));
+});
+
+test("after a rollback, a volume that is trimmed shows no used space", async () => {
+  const space = await SpaceScene.begin();
+  const { scene, volume } = space;
+  const all = { first: 0, count: 1024 };
+  await space.fill(all.count);
+  await space.snapshot("kept");
+  await space.ask(({ snapshots }) =>
+    snapshots.rollback(volumeName, { snapshot: "kept", atMs: 0 }, true),
+  );
+  await scene.run(10_000);
+  const { snapshots: taken } = await space.ask(({ snapshots }) => snapshots.list(""));
+  assert.deepEqual(
+    taken.map(({ onlyBytes }) => onlyBytes),
+    [0, 0],
+  );
+  assert.equal(await space.complete(volume.unmap(all)), "good");
+  for (const { name } of taken)
+    await space.ask(({ snapshots }) => snapshots.delete({ name, volume: "" }));
+  await scene.run(130_000);
+  assert.equal((await space.ask((backend) => backend.volumeShow(volumeName))).usedBytes, 0);
+});
+
 test("a hundred empty deleted volumes do not hold a write up for long", async () => {
   const space = await SpaceScene.begin();
   for (let at = 100; at < 200; at += 1) {
@@ -118,7 +164,7 @@ test("data that would fit on a brick that is down wait for it, and are not refus
 test("garbage that bricks forget in a power cut costs no deleted volume and no journal", async () => {
   const space = await SpaceScene.begin();
   const { scene, volume } = space;
-  await space.fill(space.blocksFor(0.66));
+  await space.fill(space.blocksFor(0.63));
   const uuid = "0d".repeat(16);
   await scene.cluster.addVolume("old", uuid);
   await scene.cluster.submit({ type: "deleteVolume", uuid, keepMs: 86_400_000, sessions: [] });

@@ -212,8 +212,14 @@ test("data with a single copy are unreachable with their brick, and lost without
   assert.equal(detail, "Some volumes cannot be read or written completely.");
   assert.match(await refusalToRemove(scene, other!, holder!), /it has the only copy of some data/);
 
+  await scene.cluster.addVolume("whole", "2".repeat(32));
   await must(scene, other!, (backend) => backend.brickRemove(holder!, true, true));
   const [problem] = await untilProblems(scene, other!, ["data_lost", "brick_removed"]);
+  const { volumes } = await statusAt(scene, other!);
+  assert.deepEqual(
+    volumes.map(({ name, copiesMade }) => `${name} ${copiesMade}`),
+    ["disk0 0", "whole 1"],
+  );
   assert.equal(problem!.what, `volume disk0 has lost 64KiB for good, at ${grainOne}`);
   // Then only the cluster state tells the primary that there is something to look at.
   await restartAll(scene);

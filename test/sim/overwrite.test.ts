@@ -111,12 +111,15 @@ test("a brick that takes shards over does not count hidden bytes that are split 
   await space.fill(space.blocksFor(0.76));
   await space.overwrite(space.filledCount / 2, 8);
   await space.scene.run(20_000);
-  const usedBytes = () => space.scene.node(2).store.space().usedBytes;
-  const beforeBytes = usedBytes();
-  space.scene.crash(1);
+  const hiddenBytes = () => space.sum(({ splitter }) => splitter.hiddenBytes);
+  const beforeBytes = hiddenBytes();
+  const splitting = [...space.scene.cluster.nodes.values()].find(
+    ({ splitter }) => splitter.counters.grains > 0,
+  );
+  space.scene.crash(splitting!.number);
   for (let passedMs = 0; passedMs < 10_000; passedMs += 10) {
     await space.scene.run(10);
-    assert.ok(usedBytes() > 0.95 * beforeBytes, `${beforeBytes} bytes, then ${usedBytes()}`);
+    assert.ok(hiddenBytes() < beforeBytes + MiB, `${beforeBytes} bytes, then ${hiddenBytes()}`);
   }
 });
 

@@ -214,7 +214,19 @@ function updateGrain(
   const hidden = () => hiddenInRecord(table.getRecord(kind, shard, incarnation, key));
   const hiddenBefore = hidden();
   const replaced = -putBase(replica, key, made, old);
-  noteGarbage(replica, branch, replaced, hidden() - hiddenBefore);
+  const isKept = old !== undefined && isPreserved(replica, key, old, lastChange.generation);
+  // One sector is enough to ask for an epoch, in case the past that wanted the record is gone.
+  if (isKept) noteGarbage(replica, branch, Math.min(1, replaced), 0);
+  else noteGarbage(replica, branch, replaced, hidden() - hiddenBefore);
+}
+
+/** Whether the record that a change in this generation replaces was kept as a past record. */
+function isPreserved(replica: Replica, key: GrainKey, old: Grain, generation: number): boolean {
+  if (old.generation >= generation) return false;
+  const { table, shard, facts, mapped } = replica;
+  const past = { branch: pastBranch(key.branch), grain: key.grain, generation };
+  if (!mapped.has(past.branch)) return false;
+  return table.getRecord("base", shard, facts.incarnation, past) !== undefined;
 }
 
 /**

@@ -132,6 +132,7 @@ export class Gc {
     this.#ledger.onState(state, this.#totals(), this.#nowMs());
     const release = this.#seen && releaseBetween(this.#seen, state);
     this.#seen = state;
+    if (release === "deleted") this.#pastSpace.noteChange();
     if (release === "expired") this.#noteExpiry(state.gcEpoch);
     // Surplus copies are marked once more: by the walk that removes them from the map.
     else if (release !== null) this.#reclaim(state.gcEpoch + (release === "surplus" ? 1 : 0));

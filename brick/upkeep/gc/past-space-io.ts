@@ -7,6 +7,7 @@ import { PastSpace } from "./past-space.ts";
 
 /** The pause between two walks. */
 const everyMs = 60_000;
+const lookEveryMs = 2000;
 
 export interface PastCount {
   readonly shards: readonly number[];
@@ -19,9 +20,15 @@ export class PastSpaceWalk {
   readonly #branches = new Branches();
   /** By shard and branch, from the last whole walk of the shard. */
   readonly #counted = new Map<number, ReadonlyMap<number, PastSpace>>();
+  #dueMs = Number.NEGATIVE_INFINITY;
 
   constructor(deps: CountDeps) {
     this.#deps = deps;
+  }
+
+  /** An operator has changed who reads the past, and will look at the counts soon. */
+  noteChange(): void {
+    this.#dueMs = Number.NEGATIVE_INFINITY;
   }
 
   /** The shards led here that have been walked, and what they hold together, by branch. */
@@ -40,8 +47,11 @@ export class PastSpaceWalk {
     return { shards, branches };
   }
 
-  /** Walks all shards led here; returns how long to wait then. */
+  /** Walks all shards led here if that is due; returns how long to wait then. */
   async step(): Promise<number> {
+    const { clock } = this.#deps.host;
+    if (clock.nowMs() < this.#dueMs) return lookEveryMs;
+    this.#dueMs = Number.POSITIVE_INFINITY;
     const branches = this.#branches.pastRead(this.#deps.state());
     for (const replica of this.#deps.replicas()) {
       const space = new Map<number, PastSpace>();
@@ -52,7 +62,8 @@ export class PastSpaceWalk {
       if (isLed(this.#deps, replica)) this.#counted.set(replica.shard, space);
       else this.#counted.delete(replica.shard);
     }
-    return everyMs;
+    this.#dueMs = Math.min(this.#dueMs, clock.nowMs() + everyMs);
+    return lookEveryMs;
   }
 
   async #count(replica: Replica, branch: number): Promise<PastSpace> {

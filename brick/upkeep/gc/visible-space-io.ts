@@ -19,8 +19,9 @@ export class VisibleSpace {
   readonly #deps: CountDeps;
   /** By shard and branch: bytes, and when they were counted. */
   readonly #counted = new Map<string, { readonly bytes: number; readonly atMs: number }>();
-  /** By shard and origins, which never change: bytes. */
+  /** By shard and origins: sectors. Only garbage collection changes them. */
   readonly #origins = new Map<string, number>();
+  #marked = 0;
 
   constructor(deps: CountDeps) {
     this.#deps = deps;
@@ -61,6 +62,9 @@ export class VisibleSpace {
   /** Counts what is due; returns how long to wait then. */
   async step(): Promise<number> {
     const { clock } = this.#deps.host;
+    const { marked } = this.#deps.state().gc;
+    if (marked !== this.#marked) this.#origins.clear();
+    this.#marked = marked;
     // What comes from an archive grows all the time, and `addTo` knows its size without a count.
     const volumes = keptVolumes(this.#deps.state()).filter(
       ({ origins, restore }) => origins.length > 0 && restore === undefined,

@@ -36,7 +36,7 @@ export function makeCertificate(
   const nowMs = context.wallMs();
   const chain = selfSignedCertificate({
     keys,
-    names,
+    names: names.length > 0 ? names : ["localhost"],
     serial: context.random(16),
     // Clocks of browsers may be behind.
     fromMs: nowMs - dayMs,

@@ -1,8 +1,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { messageType } from "../../../brick/rpc/message-types.ts";
-import type { BrickNumber } from "../../../brick/sizes.ts";
+import { type BrickNumber, grainBytes } from "../../../brick/sizes.ts";
 import { ExpelledError } from "../../../control/membership/expulsion-io.ts";
+import { accountsOf } from "../../../tools/endisk/brick/http-front.ts";
 import { copyDisk, isKnownToBeOld } from "../older-copies.ts";
 import { ClusterScene } from "../rules/testing/cluster-scene.ts";
 import { volumeName } from "../sim-cluster.ts";
@@ -54,6 +55,39 @@ test("the way out is named, says what it risks, and is refused where it is wrong
   await scene.start(1, 2, 3);
   assert.equal(await scene.read(5, 1), "data");
   assert.deepEqual(eventTexts(scene, "quorum_forced"), []);
+});
+
+test("the risks include data that lack a copy since an earlier loss", async () => {
+  const scene = await ClusterScene.begin();
+  await scene.write(1, 1, "data", grainBytes);
+  scene.cluster.dismiss(3);
+  await scene.until(() => scene.isDown(3));
+  scene.lose(1, messageType.chunkCopy);
+  scene.lose(2, messageType.chunkCopy);
+  await must(scene, 1, (backend) => backend.brickRemove(3, true, true));
+  await scene.run(5000);
+  scene.crash(1);
+  await scene.run(5000);
+  assert.match(await refusal(scene, 2, [1], false), /Volume disk0 may have had all copies/);
+});
+
+test("a brick that starts without a quorum knows who may force it", async () => {
+  const scene = await ClusterScene.begin();
+  const token = {
+    hash: "a".repeat(64),
+    name: "robot",
+    role: "change",
+    endsMs: 0,
+    nowMs: 0,
+  } as const;
+  await must(scene, 1, () =>
+    accountsOf(scene.node(1)).submit({ type: "addApiToken", ...token }, "ada"),
+  );
+  await scene.run(1000);
+  scene.crash(1, 3);
+  scene.kill(2);
+  await scene.start(2);
+  assert.deepEqual(Object.keys(accountsOf(scene.node(2)).now().tokens), [token.hash]);
 });
 
 test("the survivor with the newest log leads, whichever is asked", async () => {

@@ -6,6 +6,7 @@ import {
   type VolumeRecord,
 } from "../../../brick/cluster/cluster-state.ts";
 import type { InitiatorRecord } from "../../../brick/cluster/initiator-records.ts";
+import { copiesLeft } from "../../../brick/cluster/losses.ts";
 import { machineName } from "../../../brick/cluster/machines.ts";
 import { portalAddressOf } from "../../../brick/cluster/portal-address.ts";
 import type {
@@ -170,7 +171,7 @@ export function volumeSummary(
     wwn: `0x${volume.wwn}`,
     sizeBytes,
     copies,
-    copiesMade: copiesMade(state, volume),
+    copiesMade: copiesLeft(state, volume),
     home: homeCopyOf({ state, stats }, volume),
     usedBytes,
     usedKnown: isMappedKnown(state, stats, volume.branch),
@@ -181,16 +182,6 @@ export function volumeSummary(
     access: accessSummary(volume),
     loopback: volume.loopback,
   };
-}
-
-/**
- * How many copies all data of the volume have. Of a brick that was lost, nobody knows which volumes
- * had copies there, so it counts for each of them until every copy is made again.
- */
-function copiesMade({ bricks }: ClusterState, { copies, copiesMade: made }: VolumeRecord): number {
-  const isLost = ({ status, moving }: BrickRecord) =>
-    moving && (status === "failed" || status === "removed");
-  return Math.max(0, (made ?? copies) - Object.values(bricks).filter(isLost).length);
 }
 
 /** Newest first. */

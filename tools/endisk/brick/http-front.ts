@@ -61,7 +61,7 @@ export function certificateOf(
   let opened: Certificate | null = null;
   let record: CertificateRecord | null = null;
   return () => {
-    const { certificate } = control.state();
+    const { certificate } = control.loggedState();
     if (certificate !== record) {
       record = certificate;
       const key = certificate === null ? null : openCertificateKey(clusterSecret, certificate);
@@ -73,7 +73,8 @@ export function certificateOf(
 
 export function accountsOf({ control }: BrickNode): AccountStore {
   return {
-    now: () => control.state().accounts,
+    // A brick that has started without a quorum has applied only a part of its log.
+    now: () => control.loggedState().accounts,
     certificate: () => control.state().certificate?.chain ?? null,
     submit: async (command, by) => {
       const result = await control.submit(command, by);

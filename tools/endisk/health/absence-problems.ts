@@ -18,7 +18,7 @@ import {
   processorOf,
   wallOf,
 } from "./facts.ts";
-import { copyProgress } from "./jobs.ts";
+import { copyHindrance, copyProgress } from "./jobs.ts";
 import { starvationAdvice } from "./starvation-problems.ts";
 
 /** Bricks that went down within this time of each other are told as one problem. */
@@ -110,7 +110,7 @@ function leavingProblem(facts: HealthFacts, brick: BrickRecord): Finding | null 
   if (status !== "failed" && !(status === "removed" && moving)) return null;
   const subject = `brick ${number}`;
   const isRemoved = status === "removed";
-  const limit = repairLimit(facts.state);
+  const limit = copyHindrance(facts);
   const remove = `\`endisk brick remove ${number}\``;
   const patience = isRemoved ? "wait" : `wait; when it is done, ${remove}`;
   return {

@@ -42,9 +42,10 @@ function olderCopies(facts: HealthFacts): Finding[] {
 }
 
 /** The clone has ended, so only its event tells of it. */
-function refusedClones({ events, wallMs }: HealthFacts): Finding[] {
+function refusedClones({ events, state }: HealthFacts): Finding[] {
   const recent = events.records.filter(
-    (event) => event.kind === "clone_refused" && wallMs - event.wallMs < cloneShownMs,
+    (event) =>
+      event.kind === "clone_refused" && state.clusterTimeMs - event.clusterMs < cloneShownMs,
   );
   return [...new Map(recent.map((event) => [event.subject, event])).values()].map((event) => ({
     code: "clone_refused",

@@ -171,6 +171,35 @@ test("a problem that quotes an event names the brick's machine once", () => {
   }
 });
 
+test("a refused clone is forgotten after its hour, although the clock was ahead", () => {
+  const draft = {
+    severity: "warning",
+    kind: "clone_refused",
+    subject: "brick 2",
+    text: "",
+  } as const;
+  const facts = wellFacts();
+  const events = withEvents(facts.events, [draft], { clusterMs, wallMs: 2 * wallMs });
+  assert.deepEqual(codes({ ...facts, events }), [["clone_refused"]]);
+  assert.deepEqual(
+    codes(withState({ ...facts, events }, { clusterTimeMs: clusterMs + 3_600_000 })),
+    [],
+  );
+});
+
+test("nobody is told to wait for a repair that has no space", () => {
+  const lost = withBrick(without(wellFacts(), 3), 3, {
+    status: "removed",
+    reachable: false,
+    voter: false,
+    moving: true,
+  });
+  const [problem] = problemsOf(withStats(lost, 1, { repairStuck: 2 }));
+  assert.equal(problem!.code, "brick_removed");
+  assert.match(problem!.doing, /cannot be completed: no running brick has the data, or room/);
+  assert.match(problem!.advice, /or add one$/);
+});
+
 test("nobody is told to start bricks for a short shard while all are up", () => {
   const short = { members: [1], candidates: [3], shortSinceMs };
   assert.match(problemsOf(withShards(wellFacts(), short))[0]!.advice, /^keep all bricks running/);

@@ -12,7 +12,7 @@ import { bricksText } from "../../../control/state/counted-text.ts";
 import { shareBytesOf } from "../../../control/state/growth.ts";
 import type { BrickStats } from "../node/brick-stats.ts";
 import { archiveJobs } from "./backups.ts";
-import { repairLimit } from "./copy-limit.ts";
+import { type CopyLimit, repairLimit } from "./copy-limit.ts";
 import { type HealthFacts, notedAt } from "./facts.ts";
 import { homeCopyOf } from "./home-copy.ts";
 import { isCounted } from "./safety.ts";
@@ -132,13 +132,20 @@ function moveJob(facts: HealthFacts, { number, status }: BrickRecord): JobSummar
 }
 
 /** Why copies that are due cannot be made now; "": they can. */
-function copiesWaitFor({ state, stats }: HealthFacts): string {
+function copiesWaitFor(facts: HealthFacts): string {
+  const limit = copyHindrance(facts);
+  return limit === null ? "" : `${limit.what}: ${limit.advice}`;
+}
+
+/** What keeps copies that are due from being made now; null: nothing does. */
+export function copyHindrance({ state, stats }: HealthFacts): CopyLimit | null {
   const limit = repairLimit(state);
-  if (limit !== null) return `${limit.what}: ${limit.advice}`;
   const isStuck = sumOf(stats, ({ repairStuck }) => repairStuck) > 0;
-  return isStuck && sumOf(stats, leftBytesOf) === 0
-    ? "no running brick has the data, or room for it: start the bricks that are down, or add one"
-    : "";
+  if (limit !== null || !isStuck || sumOf(stats, leftBytesOf) > 0) return limit;
+  return {
+    what: "no running brick has the data, or room for it",
+    advice: "start the bricks that are down, or add one",
+  };
 }
 
 /**

@@ -57,21 +57,25 @@ function heldBySnapshots({ state, stats }: HealthFacts): SpaceHolders | null {
     Object.entries(volumes).map(([uuid, { branch }]) => ({ name, uuid, branch })),
   );
   const byVolume = Map.groupBy(points, ({ uuid }) => uuid);
-  const held = keptVolumes(state).flatMap(({ name, uuid }) => {
+  const held = keptVolumes(state).flatMap(({ name, uuid, origins }) => {
     const own = byVolume.get(uuid) ?? [];
     const branches = [...new Set(own.map(({ branch }) => branch))];
     const bytes = branches.reduce((sum, branch) => sum + (pastBytes.get(branch) ?? 0), 0);
-    return own.length === 0 ? [] : [{ name, snapshots: own.map((point) => point.name), bytes }];
+    // After a rollback, the count includes what the volume still reads of its past.
+    const isExact = !origins.some(({ branch }) => branches.includes(branch));
+    const snapshots = own.map((point) => point.name);
+    return own.length === 0 ? [] : [{ name, snapshots, bytes, isExact }];
   });
   if (held.length === 0) return null;
   const most = held.sort((a, b) => b.bytes - a.bytes).slice(0, namedMax);
-  const texts = most.map(({ name, snapshots, bytes }) => {
-    const size = bytes === 0 ? "" : `: ${sizeText(bytes)} that the volume no longer has`;
+  const texts = most.map(({ name, snapshots, bytes, isExact }) => {
+    const size =
+      bytes === 0 || !isExact ? "" : `: ${sizeText(bytes)} that the volume no longer has`;
     return `${name} (${listText(snapshots)}${size})`;
   });
   return {
     what: `snapshots hold data of ${texts.join(", ")}`,
     advice:
-      "a trim frees nothing that a snapshot holds: `endisk snapshot list` shows what deleting each would free",
+      "a trim frees nothing that a snapshot holds: `endisk snapshot list` shows what deleting each would free; what several share is freed with the last",
   };
 }

@@ -1,6 +1,6 @@
 import { z } from "zod";
 import { type ClusterState, isRemoved, keptVolumes } from "../../../brick/cluster/cluster-state.ts";
-import { volumesIn } from "../../../brick/cluster/losses.ts";
+import { copiesLeft, volumesIn } from "../../../brick/cluster/losses.ts";
 import type { Host } from "../../../brick/host/host.ts";
 import type { Calls } from "../../../brick/rpc/calls.ts";
 import { messageType } from "../../../brick/rpc/message-types.ts";
@@ -127,8 +127,11 @@ function risksText(state: ClusterState, lost: readonly BrickNumber[]): string {
   );
   const unmapped = volumesIn(state, gone);
   const holders = lost.filter((brick) => state.bricks[brick]?.spare === false).length;
+  // Writes may have got fewer copies while bricks were away.
+  const isRepairing = Object.values(state.bricks).some(({ health }) => health.repairPending > 0);
   const thin = keptVolumes(state).filter(
-    (volume) => (volume.copiesMade ?? volume.copies) <= holders && !unmapped.includes(volume),
+    (volume) =>
+      (isRepairing ? 1 : copiesLeft(state, volume)) <= holders && !unmapped.includes(volume),
   );
   const names = (volumes: readonly { name: string }[]) => {
     const all = volumes.map(({ name }) => name);

@@ -1,0 +1,38 @@
+import type { ClusterState, RoomMadeRecord } from "./cluster-state.ts";
+
+/**
+ * What END deletes for lack of space is free only after garbage collection. Until then nothing more
+ * is deleted, and no write is refused.
+ */
+
+/** Bricks get at least this long to free space once garbage collection has marked its epochs. */
+const sweepMsMin = 30_000;
+/** The same while writes wait. Bricks then sweep at once, and say when they are done. */
+const urgentSweepMsMin = 2000;
+/** Longest pause between two volumes destroyed for space, also if garbage collection is stuck. */
+const roomMadeWaitMsMax = 3_600_000;
+
+/**
+ * Whether the last deletion that was to make room may still free some space. Garbage collection
+ * frees nothing before it has marked the epochs of that time. Its sweep then visits the same data
+ * as the marking, so it gets as much time.
+ */
+export function isRoomComing(
+  roomMade: RoomMadeRecord | undefined,
+  nowMs: number,
+  doHostsWait = false,
+): boolean {
+  if (!isRecent(roomMade, nowMs)) return false;
+  const { atMs, markedMs } = roomMade;
+  const leastMs = doHostsWait ? urgentSweepMsMin : sweepMsMin;
+  return markedMs === 0 || nowMs - markedMs < Math.max(markedMs - atMs, leastMs);
+}
+
+/** How many deleted volumes the present shortage has cost so far. */
+export function destroyedForSpace({ roomMade }: ClusterState, nowMs: number): number {
+  return isRecent(roomMade, nowMs) ? (roomMade.count ?? 0) : 0;
+}
+
+function isRecent(roomMade: RoomMadeRecord | undefined, nowMs: number): roomMade is RoomMadeRecord {
+  return roomMade !== undefined && nowMs - roomMade.atMs < roomMadeWaitMsMax;
+}
