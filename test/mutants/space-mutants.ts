@@ -166,13 +166,6 @@ export const spaceMutants: readonly Mutant[] = [
       instead: ") return;",
       scenario: "the same data written again are not counted as garbage",
     },
-    {
-      name: "space: a new primary counts all bytes that were ever hidden",
-      file: "brick/upkeep/rewrite/split-walk.ts",
-      text: "this.#baseBytes = -hiddenByHostsBytes;",
-      instead: "this.#baseBytes = 0;",
-      scenario: "a brick that takes shards over does not count hidden bytes that are split already",
-    },
   ]),
   ...inFile("test/sim/full-cluster.test.ts", [
     {
@@ -210,6 +203,15 @@ export const spaceMutants: readonly Mutant[] = [
       text: 'if (release === "deleted") this.#pastSpace.noteChange();',
       instead: "",
       scenario: "after a rollback, a volume that is trimmed shows no used space",
+    },
+  ]),
+  ...inFile("brick/upkeep/rewrite/split-walk.test.ts", [
+    {
+      name: "space: a new primary counts all bytes that were ever hidden",
+      file: "brick/upkeep/rewrite/split-walk.ts",
+      text: "this.#baseBytes = -hiddenByHostsBytes;",
+      instead: "this.#baseBytes = 0;",
+      scenario: "a new primary does not count what hosts hid while it was a backup",
     },
   ]),
 ];

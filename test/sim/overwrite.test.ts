@@ -106,23 +106,6 @@ test("the same data written again are not counted as garbage", async () => {
   assert.equal(releasedBytes(), 2 * grainBytes);
 });
 
-test("a brick that takes shards over does not count hidden bytes that are split already", async () => {
-  const space = await SpaceScene.begin();
-  await space.fill(space.blocksFor(0.76));
-  await space.overwrite(space.filledCount / 2, 8);
-  await space.scene.run(20_000);
-  const hiddenBytes = () => space.sum(({ splitter }) => splitter.hiddenBytes);
-  const beforeBytes = hiddenBytes();
-  const splitting = [...space.scene.cluster.nodes.values()].find(
-    ({ splitter }) => splitter.counters.grains > 0,
-  );
-  space.scene.crash(splitting!.number);
-  for (let passedMs = 0; passedMs < 10_000; passedMs += 10) {
-    await space.scene.run(10);
-    assert.ok(hiddenBytes() < beforeBytes + MiB, `${beforeBytes} bytes, then ${hiddenBytes()}`);
-  }
-});
-
 test("with plenty of space, hidden bytes are counted as reclaimable and left alone", async () => {
   const never = { chunksMin: 1000, wasteSectorsMin: 1000 };
   const space = await SpaceScene.begin({ defragOptions: never });

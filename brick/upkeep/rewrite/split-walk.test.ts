@@ -31,6 +31,15 @@ test("what hosts hide counts at once, and a walk corrects the count", () => {
   assert.equal(walk.hiddenBytes(45), 65);
 });
 
+test("a new primary does not count what hosts hid while it was a backup", () => {
+  const walk = new SplitWalk(5000);
+  walk.begin({ ...short, hiddenByHostsBytes: 5000 });
+  assert.equal(walk.hiddenBytes(5010), 10);
+  walk.noteFound(70);
+  walk.advance(null);
+  assert.equal(walk.hiddenBytes(5010), 80);
+});
+
 test("while space is short, a walk is due after new marks, more hidden bytes or less slack", () => {
   const walk = walked(100);
   walk.noteChange();
