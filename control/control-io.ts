@@ -234,7 +234,7 @@ export class Control {
 
   /** The state as it would be if all of this brick's log were committed. */
   loggedState(): ClusterState {
-    const { lastTerm, lastIndex } = this.logEnd();
+    const { lastTerm, lastIndex, isWhole } = this.logEnd();
     const key = `${this.state().version} ${lastTerm} ${lastIndex}`;
     if (this.#logged?.key === key) return this.#logged.state;
     let machine = this.#machine;
@@ -242,7 +242,8 @@ export class Control {
       const applied = applyEntry(machine, payload);
       if (applied.ok) machine = applied.machine;
     }
-    this.#logged = { key, state: machine.cluster };
+    // A hole in the log may be repaired at any time.
+    this.#logged = isWhole ? { key, state: machine.cluster } : null;
     return machine.cluster;
   }
 

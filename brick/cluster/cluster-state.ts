@@ -233,7 +233,7 @@ export interface RoomMadeRecord {
   readonly epoch: number;
   /** The cluster time when that epoch was marked; 0: it is not. */
   readonly markedMs: number;
-  /** Deleted volumes destroyed for space in a row, each within an hour of the one before. */
+  /** How many deleted volumes were destroyed in this shortage. */
   readonly count?: number;
 }
 

@@ -59,7 +59,7 @@ export function isSpaceExhausted(state: ClusterState, copies: number): boolean {
   const isBalancing =
     state.rebalance !== "off" &&
     Object.values(state.bricks).some((brick) => brick.growing && isReachable(brick));
-  // The leader destroys deleted volumes for space, one after the other.
+  // The leader destroys deleted volumes for space.
   const isDestroying =
     Object.keys(state.deleted).length > 0 ||
     isRoomComing(state.roomMade, state.clusterTimeMs, true);

@@ -60,7 +60,7 @@ export function volumesIn(state: ClusterState, shards: readonly number[]): Volum
 /**
  * How many copies all data of the volume have at least. Of a brick that was lost, nobody knows
  * which volumes had copies there, so it counts for each of them until every copy is made again. But
- * what an audit has found has one copy.
+ * a volume that an audit shows to be complete has at least one.
  */
 export function copiesLeft(state: ClusterState, volume: VolumeRecord): number {
   const isLost = ({ status, moving }: BrickRecord) =>

@@ -11,6 +11,8 @@ const sweepMsMin = 30_000;
 const urgentSweepMsMin = 2000;
 /** Longest pause between two volumes destroyed for space, also if garbage collection is stuck. */
 const roomMadeWaitMsMax = 3_600_000;
+/** A shortage has ended if nothing more is destroyed for this long after space has come free. */
+const shortageGapMs = 120_000;
 
 /**
  * Whether the last deletion that was to make room may still free some space. Garbage collection
@@ -22,17 +24,16 @@ export function isRoomComing(
   nowMs: number,
   doHostsWait = false,
 ): boolean {
-  if (!isRecent(roomMade, nowMs)) return false;
+  if (roomMade === undefined || nowMs - roomMade.atMs >= roomMadeWaitMsMax) return false;
   const { atMs, markedMs } = roomMade;
   const leastMs = doHostsWait ? urgentSweepMsMin : sweepMsMin;
   return markedMs === 0 || nowMs - markedMs < Math.max(markedMs - atMs, leastMs);
 }
 
 /** How many deleted volumes the present shortage has cost so far. */
-export function destroyedForSpace({ roomMade }: ClusterState, nowMs: number): number {
-  return isRecent(roomMade, nowMs) ? (roomMade.count ?? 0) : 0;
-}
-
-function isRecent(roomMade: RoomMadeRecord | undefined, nowMs: number): roomMade is RoomMadeRecord {
-  return roomMade !== undefined && nowMs - roomMade.atMs < roomMadeWaitMsMax;
+export function destroyedForSpace(
+  { roomMade }: Pick<ClusterState, "roomMade">,
+  nowMs: number,
+): number {
+  return isRoomComing(roomMade, nowMs - shortageGapMs) ? (roomMade?.count ?? 0) : 0;
 }

@@ -93,7 +93,8 @@ const sweepsAheadMax = 6;
  */
 export function unnamedShareOf(brick: BrickRecord, releasedShare: number): number {
   const { reserveBytes, storedBytes, throttled, lastSweptBytes } = brick.pressure ?? noPressure;
-  // A released chunk may still be named elsewhere. While hosts wait, only sweeps are believed.
+  // A released chunk may still be named elsewhere. So while hosts wait, released bytes count only
+  // as far as sweeps really free some. Otherwise no split would begin.
   const provenBytes = throttled ? sweepsAheadMax * lastSweptBytes : storedBytes;
   const namedBytes = storedBytes - Math.min(releasedShare * storedBytes, provenBytes);
   return 1 - (reserveBytes + namedBytes) / Math.max(1, brick.capacityBytes);

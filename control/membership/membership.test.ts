@@ -213,6 +213,13 @@ test("the time is noted when a record ends, and each minute until then", () => {
   }
 });
 
+test("the time is noted while writes may wait for the space of a destroyed volume", () => {
+  const roomMade = { atMs: 1000, epoch: 2, markedMs: 11_000 };
+  const isWorthNotingAt = (clusterTimeMs: number) =>
+    isTimeWorthNoting({ ...new TestCluster(1).state, roomMade, clusterTimeMs }, 100_000);
+  assert.deepEqual([20_000, 21_000].map(isWorthNotingAt), [true, false]);
+});
+
 test("reports count only for the present view, from those who may make them", () => {
   const cluster = new TestCluster(2, 1);
   const tracker = createTracker(defaultTiming, 0, nobody);

@@ -2,15 +2,13 @@ import { inFile, type Mutant } from "./mutant.ts";
 
 /** Each mutant stops or misleads an operator who has done nothing wrong. */
 export const operatorMutants: readonly Mutant[] = [
-  ...inFile("test/sim/verbs/brick-down.test.ts", [
-    {
-      name: "operator: a brick that is down is asked for its hosts for ever",
-      file: "tools/endisk/brick/volume-use.ts",
-      text: "clusterTimeMs - brick.downSinceMs < hostsReturnMs",
-      instead: "clusterTimeMs > 0",
-      scenario: "every verb works while the leader is killed",
-    },
-  ]),
+  {
+    name: "operator: a brick that is down is asked for its hosts for ever",
+    file: "tools/endisk/brick/volume-use.ts",
+    text: "clusterTimeMs - brick.downSinceMs < hostsReturnMs",
+    instead: "clusterTimeMs > 0",
+    caughtBy: ["test/sim/verbs/brick-down.test.ts"],
+  },
   ...inFile("test/sim/deleted-volumes.test.ts", [
     {
       name: "operator: a volume that no host ever used waits for hosts",

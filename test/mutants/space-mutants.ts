@@ -61,8 +61,8 @@ export const spaceMutants: readonly Mutant[] = [
     {
       name: "space: writes are refused while data move to a new brick",
       file: "brick/cluster/full-bricks.ts",
-      text: "const isMoreComing = isBalancing ||",
-      instead: "const isMoreComing =",
+      text: "return !isBalancing && !isDestroying",
+      instead: "return !isDestroying",
       scenario: "a full cluster takes new data once a brick is added",
     },
     {
@@ -180,7 +180,7 @@ export const spaceMutants: readonly Mutant[] = [
       file: "brick/cluster/full-bricks.ts",
       text: "isRoomComing(state.roomMade, state.clusterTimeMs, true);",
       instead: "false;",
-      scenario: "a write that waits for the last deleted volume is not refused as that goes",
+      scenario: "a write is not refused in the moment in which the last deleted volume goes",
     },
     {
       name: "space: what a snapshot keeps of a trim counts as free",
@@ -209,9 +209,18 @@ export const spaceMutants: readonly Mutant[] = [
     {
       name: "space: a new primary counts all bytes that were ever hidden",
       file: "brick/upkeep/rewrite/split-walk.ts",
-      text: "this.#baseBytes = -hiddenByHostsBytes;",
-      instead: "this.#baseBytes = 0;",
-      scenario: "a new primary does not count what hosts hid while it was a backup",
+      text: "Math.min(0, guessBytesMax - hiddenByHostsBytes);",
+      instead: "0;",
+      scenario: "a new primary counts only a part of what hosts hid while it was a backup",
+    },
+  ]),
+  ...inFile("control/membership/membership.test.ts", [
+    {
+      name: "space: time stands still while writes wait for a destroyed volume",
+      file: "control/membership/membership.ts",
+      text: "    isRoomComing(state.roomMade, clusterTimeMs, true) ||\n",
+      instead: "",
+      scenario: "the time is noted while writes may wait for the space of a destroyed volume",
     },
   ]),
 ];

@@ -213,10 +213,10 @@ export const statusMutants: readonly Mutant[] = [
       scenario: "nobody is told to wait for a repair that has no space",
     },
     {
-      name: "status: a refused clone is shown by the wall clock",
+      name: "status: a refused clone is shown until the clock has caught up",
       file: "tools/endisk/health/brick-problems.ts",
-      text: "state.clusterTimeMs - event.clusterMs <",
-      instead: "state.wallTimeMs - event.wallMs <",
+      text: "Math.abs(wallMs - event.wallMs)",
+      instead: "wallMs - event.wallMs",
       scenario: "a refused clone is forgotten after its hour, although the clock was ahead",
     },
   ]),

@@ -95,7 +95,7 @@ test("a full cluster takes new data once a volume is deleted", async () => {
   await space.fill(space.blocksFor(0.5));
 });
 
-test("a write that waits for the last deleted volume is not refused as that goes", async () => {
+test("a write is not refused in the moment in which the last deleted volume goes", async () => {
   const space = await SpaceScene.begin();
   const { scene } = space;
   await scene.cluster.addVolume("old", "2".repeat(32));
@@ -109,6 +109,15 @@ test("a write that waits for the last deleted volume is not refused as that goes
   await scene.until(() => Object.keys(scene.state.deleted).length === 0);
   assert.equal(isSpaceExhausted(scene.state, 2), false);
   await space.fill(space.blocksFor(0.1));
+});
+
+test("it is refused soon afterwards if that volume was too small", async () => {
+  const space = await fullCluster();
+  const { scene } = space;
+  await scene.cluster.addVolume("old", "2".repeat(32));
+  await space.ask((backend) => backend.volumeDelete("old", false, false));
+  await scene.until(() => Object.keys(scene.state.deleted).length === 0);
+  await scene.until(() => isSpaceExhausted(scene.state, 2), 30_000);
 });
 
 test("after a rollback, a volume that is trimmed shows no used space", async () => {

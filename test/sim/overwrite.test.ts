@@ -82,7 +82,8 @@ test("so is a volume beside a host whose copies seem to make garbage, and make n
   let isDone = false;
   const copyInTurn = async () => {
     for (let copy = 0; !isDone; copy += 1) {
-      await other.copyFrom({ uuid, offsetBytes: (copy % 2) * MiB }, 2 * MiB, MiB);
+      const from = { uuid, offsetBytes: (copy % 2) * MiB };
+      assert.ok((await other.copyFrom(from, 2 * MiB, MiB)).ok);
       if (copy % 25 === 0) await pause({ cluster }, 500);
     }
   };

@@ -215,7 +215,7 @@ function updateGrain(
   const hiddenBefore = hidden();
   const replaced = -putBase(replica, key, made, old);
   const isKept = old !== undefined && isPreserved(replica, key, old, lastChange.generation);
-  // One sector is enough to ask for an epoch, in case the past that wanted the record is gone.
+  // A snapshot keeps these sectors. It may have failed or gone, so one counts, to start an epoch.
   if (isKept) noteGarbage(replica, branch, Math.min(1, replaced), 0);
   else noteGarbage(replica, branch, replaced, hidden() - hiddenBefore);
 }

@@ -129,7 +129,8 @@ export class MapCluster {
   state(): ClusterState {
     const { shard, volumes, snapshots, journals, branchNext } = this;
     const state = { shards: [shard], shardSpan: 1, bricks: {}, volumes, snapshots, branchNext };
-    return { ...state, deleted: {}, cuts: {}, journals } as unknown as ClusterState;
+    const gc = { marked: 0 };
+    return { ...state, deleted: {}, cuts: {}, journals, gc } as unknown as ClusterState;
   }
 
   async #ask(type: number, body: Buffer[]): Promise<Buffer | null> {

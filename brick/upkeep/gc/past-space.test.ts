@@ -112,6 +112,7 @@ test("a walk counts every grain once, also those that have not changed since", a
     isClosed: () => false,
   });
   const counted = async () => {
+    walk.noteChange();
     await cluster.world.complete(walk.step());
     const { shards, branches } = walk.counted();
     return [shards.length, ...[...branches].map(([, { bytes }]) => bytes / (4 * KiB))];

@@ -11,7 +11,7 @@ import { isLeadConfirmed } from "../../map/replica/upkeep-changes.ts";
 import type { TableEntry } from "../../map/table/cached-records.ts";
 import { walkPage } from "../../map/table-walk-io.ts";
 import { messageType } from "../../rpc/message-types.ts";
-import { type BrickNumber, grainBytes } from "../../sizes.ts";
+import { type BrickNumber, grainBytes, sectorBytes } from "../../sizes.ts";
 import type { Store } from "../../store/store.ts";
 import { mayBeShared } from "../../store/upkeep/chunk-stamps.ts";
 import { writingCount } from "../../volume/chunks/chunk-context.ts";
@@ -34,6 +34,8 @@ const inFlightSeconds = 0.5;
 const sharedTimeoutMs = 2000;
 /** The sum of the shards' counts is kept this long, because the store asks for each chunk. */
 const countLastsMs = 100;
+/** Until a new primary has counted, it expects at most this share of the data to be hidden. */
+const hiddenShareGuessed = 1 / 8;
 
 interface SplitterDeps extends RewriterDeps {
   readonly store: Store;
@@ -135,7 +137,9 @@ export class Splitter {
   #walkOf(replica: Replica): SplitWalk {
     let walk = this.#walks.get(replica.shard);
     if (walk === undefined) {
-      walk = new SplitWalk(hiddenByHosts(replica));
+      const sectors = [...replica.mapped.values()].reduce((sum, more) => sum + more, 0);
+      const guessBytesMax = hiddenShareGuessed * sectors * sectorBytes * copiesIn(replica);
+      walk = new SplitWalk(hiddenByHosts(replica), guessBytesMax);
       this.#walks.set(replica.shard, walk);
     }
     return walk;
@@ -261,7 +265,12 @@ export class Splitter {
   }
 }
 
-/** What hosts have hidden in the shard, in all copies: usually as many as it has members. */
-function hiddenByHosts({ hiddenBytes, view }: Replica): number {
-  return hiddenBytes * Math.max(2, view?.members.length ?? 0);
+/** What hosts have hidden in the shard, in all copies. */
+function hiddenByHosts(replica: Replica): number {
+  return replica.hiddenBytes * copiesIn(replica);
+}
+
+/** Chunks usually have as many copies as their shard has members. */
+function copiesIn({ view }: Replica): number {
+  return Math.max(2, view?.members.length ?? 0);
 }

@@ -13,7 +13,7 @@ const short: SplitSight = {
 
 /** A walk that has ended, and has left so many hidden bytes. */
 function walked(foundBytes: number, sight = short): SplitWalk {
-  const walk = new SplitWalk(0);
+  const walk = new SplitWalk(0, 0);
   walk.begin(sight);
   if (foundBytes > 0) walk.noteFound(foundBytes);
   walk.advance(null);
@@ -31,10 +31,10 @@ test("what hosts hide counts at once, and a walk corrects the count", () => {
   assert.equal(walk.hiddenBytes(45), 65);
 });
 
-test("a new primary does not count what hosts hid while it was a backup", () => {
-  const walk = new SplitWalk(5000);
+test("a new primary counts only a part of what hosts hid while it was a backup", () => {
+  const walk = new SplitWalk(5000, 200);
   walk.begin({ ...short, hiddenByHostsBytes: 5000 });
-  assert.equal(walk.hiddenBytes(5010), 10);
+  assert.equal(walk.hiddenBytes(5010), 210);
   walk.noteFound(70);
   walk.advance(null);
   assert.equal(walk.hiddenBytes(5010), 80);

@@ -44,9 +44,12 @@ export class SplitWalk {
   /** The count as of the last whole walk, less what was freed since and hosts had hidden before. */
   #baseBytes: number;
 
-  /** What hosts hid before this brick led the shard does not count: it may be split by now. */
-  constructor(hiddenByHostsBytes: number) {
-    this.#baseBytes = -hiddenByHostsBytes;
+  /**
+   * The last primary may have split most of what hosts have hidden so far. So until the first walk
+   * has ended, at most `guessBytesMax` of that counts.
+   */
+  constructor(hiddenByHostsBytes: number, guessBytesMax: number) {
+    this.#baseBytes = Math.min(0, guessBytesMax - hiddenByHostsBytes);
   }
 
   /**

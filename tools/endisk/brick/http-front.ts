@@ -75,7 +75,7 @@ export function accountsOf({ control }: BrickNode): AccountStore {
   return {
     // A brick that has started without a quorum has applied only a part of its log.
     now: () => control.loggedState().accounts,
-    certificate: () => control.state().certificate?.chain ?? null,
+    certificate: () => control.loggedState().certificate?.chain ?? null,
     submit: async (command, by) => {
       const result = await control.submit(command, by);
       if (!result.ok) return refused(result.fault);
@@ -90,7 +90,7 @@ function isNameOf({ control, number }: BrickNode): (name: string) => boolean {
   let chain: string | null = null;
   let certificate: X509Certificate | null = null;
   return (name) => {
-    const state = control.state();
+    const state = control.loggedState();
     const brick = state.bricks[number];
     const addresses = brick === undefined ? [] : [brick.apiAddress, brick.portalAddress];
     const names = [hostname(), ...addresses.map((address) => parseAddress(address).host)];

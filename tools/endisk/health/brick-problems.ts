@@ -42,10 +42,10 @@ function olderCopies(facts: HealthFacts): Finding[] {
 }
 
 /** The clone has ended, so only its event tells of it. */
-function refusedClones({ events, state }: HealthFacts): Finding[] {
+function refusedClones({ events, wallMs }: HealthFacts): Finding[] {
+  // The clock may have been set back since.
   const recent = events.records.filter(
-    (event) =>
-      event.kind === "clone_refused" && state.clusterTimeMs - event.clusterMs < cloneShownMs,
+    (event) => event.kind === "clone_refused" && Math.abs(wallMs - event.wallMs) < cloneShownMs,
   );
   return [...new Map(recent.map((event) => [event.subject, event])).values()].map((event) => ({
     code: "clone_refused",

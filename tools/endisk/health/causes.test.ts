@@ -179,12 +179,11 @@ test("a refused clone is forgotten after its hour, although the clock was ahead"
     text: "",
   } as const;
   const facts = wellFacts();
-  const events = withEvents(facts.events, [draft], { clusterMs, wallMs: 2 * wallMs });
-  assert.deepEqual(codes({ ...facts, events }), [["clone_refused"]]);
-  assert.deepEqual(
-    codes(withState({ ...facts, events }, { clusterTimeMs: clusterMs + 3_600_000 })),
-    [],
-  );
+  const codesAfter = (agoMs: number) => {
+    const events = withEvents(facts.events, [draft], { clusterMs, wallMs: wallMs - agoMs });
+    return codes({ ...facts, events }).flat();
+  };
+  assert.deepEqual([60_000, 3_600_000, -86_400_000].map(codesAfter), [["clone_refused"], [], []]);
 });
 
 test("nobody is told to wait for a repair that has no space", () => {
