@@ -185,8 +185,8 @@ export const spaceMutants: readonly Mutant[] = [
     {
       name: "space: what a snapshot keeps of a trim counts as free",
       file: "brick/map/replica/apply-entry.ts",
-      text: "if (old.generation >= generation) return false;",
-      instead: "if (old.generation >= 0) return false;",
+      text: "if (old.generation >= generation ||",
+      instead: "if (old.generation >= 0 ||",
       scenario:
         "a full cluster is trimmed under a snapshot, which status names as holding the space",
     },

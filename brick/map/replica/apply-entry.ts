@@ -1,5 +1,10 @@
 import { assert } from "../../assert.ts";
-import { handoffBranch, isPastBranch, pastBranch } from "../../cluster/branch-numbers.ts";
+import {
+  handoffBranch,
+  isPastBranch,
+  ownBranch,
+  pastBranch,
+} from "../../cluster/branch-numbers.ts";
 import { isReturnAwaited } from "../../cluster/cluster-state.ts";
 import { sectorBytes, sectorsPerGrain } from "../../sizes.ts";
 import { changesOf, type Entry } from "../messages/entry.ts";
@@ -222,7 +227,7 @@ function updateGrain(
 
 /** Whether the record that a change in this generation replaces was kept as a past record. */
 function isPreserved(replica: Replica, key: GrainKey, old: Grain, generation: number): boolean {
-  if (old.generation >= generation) return false;
+  if (old.generation >= generation || ownBranch(key.branch) !== key.branch) return false;
   const { table, shard, facts, mapped } = replica;
   const past = { branch: pastBranch(key.branch), grain: key.grain, generation };
   if (!mapped.has(past.branch)) return false;
