@@ -84,7 +84,7 @@ export class SimCluster {
   #copiedBefore = 0;
   /** The same for what homes of volumes fetched. */
   #fetchedBefore = 0;
-  /** Whether the cluster state ever had fewer machines up than copies wanted. */
+  /** Whether the cluster state ever had fewer machines up, or with space, than copies wanted. */
   everShort = false;
   /** The version of the state in which all first bricks are up. */
   #versionMade = Number.POSITIVE_INFINITY;
@@ -131,7 +131,11 @@ export class SimCluster {
     // A starting brick replays the log from when the cluster had one brick.
     if (state.version < this.#versionMade) return;
     const up = Object.values(state.bricks).flatMap((one) => (isReachable(one) ? one.number : []));
-    if (this.machines.count(up) < this.options.copies) this.everShort = true;
+    const { copies } = this.options;
+    // While a whole machine is full, the others take several copies, and part with them later.
+    const open = up.filter((number) => !state.bricks[number]!.full);
+    const isCrowded = open.length >= copies && this.machines.count(open) < copies;
+    if (this.machines.count(up) < copies || isCrowded) this.everShort = true;
     this.machines.noteState(brick, state, this.world.clock.nowMs);
   }
 
