@@ -144,13 +144,15 @@ export class SpaceGauge {
   /** Whether a chunk is refused for lack of space, and not only delayed. */
   refuses(purpose: PutPurpose): boolean {
     if (!this.isFull()) return false;
-    const { newBytes, stepBytes } = this.limits();
+    const { newBytes, upkeepBytes, stepBytes } = this.limits();
     if (purpose === "new" || this.#isLogStuck(stepBytes)) return true;
     // An overwrite takes space for good if a snapshot keeps the old data. The estimate of garbage
     // is too rough to tell that, until hardly any is left.
     const usedBytes = this.#usedBytes();
     const isSettled = this.storedBytes() - usedBytes < stepBytes / 8;
-    return purpose === "overwrite" && isSettled && usedBytes >= newBytes + (3 / 4) * stepBytes;
+    // Upkeep that waited here in vain would keep making garbage of its copies on other bricks.
+    const endBytes = purpose === "overwrite" ? newBytes + (3 / 4) * stepBytes : upkeepBytes;
+    return isSettled && usedBytes >= endBytes;
   }
 
   /** How fast chunks of upkeep, or of hosts, may come now; infinite while nothing is awaited. */
