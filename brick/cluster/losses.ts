@@ -63,8 +63,7 @@ export function volumesIn(state: ClusterState, shards: readonly number[]): Volum
  * a volume that an audit shows to be complete has at least one.
  */
 export function copiesLeft(state: ClusterState, volume: VolumeRecord): number {
-  const isLost = ({ status, moving }: BrickRecord) =>
-    moving && (status === "failed" || status === "removed");
+  const isLost = (brick: BrickRecord) => brick.moving && !mayHoldChunks(brick);
   const lostCount = Object.values(state.bricks).filter(isLost).length;
   const left = (volume.copiesMade ?? volume.copies) - lostCount;
   if (left > 0) return left;

@@ -19,7 +19,7 @@ import type { CommandOf } from "./commands.ts";
 import { counted } from "./counted-text.ts";
 import { awaitsNobody } from "./loss-commands.ts";
 import { pendingUnknown, takePending } from "./pending-keys.ts";
-import { wrongCopies, wrongVolumeSize } from "./values.ts";
+import { clientId, wrongCopies, wrongVolumeSize } from "./values.ts";
 
 export const volumesMax = 16_384;
 
@@ -199,7 +199,7 @@ function isAskedByHolder(held: AttachmentRecord, { by }: CommandOf<"attach">): b
 /** Why no volume can have the name now; null: it can. */
 export function takenName(state: ClusterState, name: string): string | null {
   if (volumeNamed(state, name) !== undefined) return "it exists; choose another name";
-  if (/^[0-9a-f]{32}$/.test(name)) return "it could be taken for a uuid; choose another name";
+  if (clientId.safeParse(name).success) return "it could be taken for a uuid; choose another name";
   if (name !== commonName(state.clusterId)) return null;
   return "the cluster's own target has that name; choose another";
 }

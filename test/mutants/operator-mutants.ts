@@ -91,7 +91,7 @@ export const operatorMutants: readonly Mutant[] = [
     {
       name: "operator: a name may be another volume's uuid",
       file: "control/state/volume-commands.ts",
-      text: "/^[0-9a-f]{32}$/.test(name)",
+      text: "clientId.safeParse(name).success",
       instead: "false",
       scenario: "no volume gets a name that could be another one's uuid",
     },

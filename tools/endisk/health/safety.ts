@@ -135,8 +135,9 @@ export function isCounted({ state, stats }: Facts): boolean {
  * to be restored. It does not know which chunks it lacks: the next epoch of garbage collection
  * tells it.
  */
-export function mayLackChunks({ state, stats }: Facts, { number, setBack }: BrickRecord): boolean {
-  if (setBack?.isRefilled === false) return true;
+export function mayLackChunks({ state, stats }: Facts, record: BrickRecord): boolean {
+  if (isRefilling(record)) return true;
+  const { number } = record;
   const own = stats.get(number);
   if (own === undefined || !hasDamagedLog(own)) return false;
   const isMarked = (brick: BrickRecord) =>
