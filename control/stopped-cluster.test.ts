@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { StoppedRaft } from "./raft/raft-folder-io.ts";
+import type { StoppedRaft } from "./raft/raft-folder.ts";
 import type { Entry, Hole } from "./raft/raft-types.ts";
 import { type Command, encodeEnvelope } from "./state/commands.ts";
 import { encodeSnapshot } from "./state/replicated-machine.ts";

@@ -1,4 +1,4 @@
-import type { StoppedRaft } from "./raft/raft-folder-io.ts";
+import type { StoppedRaft } from "./raft/raft-folder.ts";
 import type { Entry, Hole, Snapshot } from "./raft/raft-types.ts";
 import { decodeEnvelope } from "./state/commands.ts";
 import { applyEntry } from "./state/committed-entry.ts";

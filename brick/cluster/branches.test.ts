@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { pastBranch } from "./branch-numbers.ts";
 import { Branches, liveGeneration } from "./branches.ts";
 import type { ClusterState, Point, VolumeRecord } from "./cluster-state.ts";
-import { encodeMoments } from "./moments.ts";
+import { encodeMoments } from "./recovery-points.ts";
 
 /** Volumes by branch: the copies, the newest generation and the origins. */
 type Volumes = { [branch: string]: [copies: number, generation: number, ...origins: Point[]] };

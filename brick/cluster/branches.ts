@@ -7,7 +7,7 @@ import {
   type SnapshotRecord,
   type VolumeRecord,
 } from "./cluster-state.ts";
-import { lineSummary } from "./moments.ts";
+import { lineSummary } from "./recovery-points.ts";
 import { archivedGeneration, type GrainRange, unrestoredGrains } from "./restore.ts";
 
 /**
@@ -18,7 +18,7 @@ import { archivedGeneration, type GrainRange, unrestoredGrains } from "./restore
 /** Stands for the present state of a branch: above every generation. */
 export const liveGeneration = 2 ** 32 - 1;
 
-/** The full copy of a volume and its past that a brick keeps (homes.ts). */
+/** The full copy of a volume and its past that a brick keeps (pins.ts). */
 export interface HomeCopy {
   readonly uuid: string;
   readonly brick: BrickNumber;

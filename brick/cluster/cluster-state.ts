@@ -7,7 +7,7 @@ import type {
   ArchiveScheduleRecord,
   GivenUpRecord,
   RepositoryRecord,
-} from "./archives.ts";
+} from "./backup-status.ts";
 import type { ChapRecord, InitiatorRecord } from "./initiator-records.ts";
 import type { KeepRule } from "./keep-rule.ts";
 import type { AuditRecord } from "./loss-records.ts";
@@ -328,7 +328,7 @@ export interface VolumeRecord {
   readonly copies: number;
   /** As many copies do all its data have while more are being made; absent: all of them. */
   readonly copiesMade?: number;
-  /** The brick that keeps a full copy of it (homes.ts); absent: none. */
+  /** The brick that keeps a full copy of it (pins.ts); absent: none. */
   readonly home?: BrickNumber;
   /** Whether writes may be acknowledged with fewer copies while fewer bricks are up. */
   readonly degradedWrites: boolean;

@@ -1,7 +1,7 @@
 import type { BrickNumber } from "../sizes.ts";
 import { type BrickRecord, brickOf, type ClusterState, isReachable } from "./cluster-state.ts";
 import { type Crowd, clusterUsedShare, isCrowded, isLasting } from "./placement.ts";
-import { isRoomComing } from "./room-made.ts";
+import { isRoomComing } from "./space-freed.ts";
 
 /**
  * What the lack of space on some bricks means for the others (docs/space.md). A brick that has

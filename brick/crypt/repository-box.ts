@@ -1,4 +1,4 @@
-import type { RepositoryAccess } from "../archive/store/repository-access.ts";
+import type { RepositoryAccess } from "../backup/store/repository-access.ts";
 import { nonceBytes, open, seal, sealingKey } from "./master-key.ts";
 
 /**

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { encodeMoments } from "../cluster/moments.ts";
+import { encodeMoments } from "../cluster/recovery-points.ts";
 import { branch, type MapCluster } from "./testing/map-cluster.ts";
 import { begin, writeAll } from "./testing/map-cluster-writes.ts";
 

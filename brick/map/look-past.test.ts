@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { grainState } from "../archive/archived-data.ts";
+import { grainState } from "../backup/backup-data.ts";
 import { liveGeneration } from "../cluster/branches.ts";
 import { grainsPerShardRun, type Point } from "../cluster/cluster-state.ts";
 import { findChanges, lookUpPast } from "./replica/look-past.ts";

@@ -2,7 +2,7 @@ import { LocalMessage } from "../host/codec.ts";
 import type { Calls, Received } from "../rpc/calls.ts";
 import { messageType } from "../rpc/message-types.ts";
 import type { BrickNumber } from "../sizes.ts";
-import type { MapLog } from "./map-log-io.ts";
+import type { MapLog } from "./map-log.ts";
 import { decodeMapGroup } from "./messages/group-messages.ts";
 import {
   decodeMapCancel,
@@ -20,7 +20,7 @@ import {
   encodeChangesReply,
   type MapPastRequest,
 } from "./messages/past-messages.ts";
-import { learnCommit, onOverlay, onPrepare, onRecords, onStart } from "./replica/backup.ts";
+import { learnCommit, onOverlay, onPrepare, onRecords, onStart } from "./replica/backup-replica.ts";
 import { findChanges, lookUpPast } from "./replica/look-past.ts";
 import { lookUp } from "./replica/look-up.ts";
 import { onAck, onHello, onNeed } from "./replica/primary.ts";

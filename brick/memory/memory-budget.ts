@@ -2,7 +2,7 @@ import { GiB, KiB, MiB } from "../sizes.ts";
 
 /**
  * Divides the memory of a brick's process among its larger users: every bound follows from one
- * number. tools/endisk/brick/brick-process.ts applies the parts.
+ * number. tools/endisk/server/brick-process.ts applies the parts.
  */
 
 /** Not divided: program text, V8's basic heap, threads, and tables of fixed size. */

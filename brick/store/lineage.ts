@@ -5,7 +5,7 @@
  *
  * So a store counts its progress while it is written, and remembers which start made which part of
  * that count. Other bricks remember the last mark that they saw. A store descends from that mark
- * only if its own lineage has it (control/membership/lineage-guard-io.ts).
+ * only if its own lineage has it (control/membership/lineage-guard.ts).
  */
 export interface Lineage {
   /** Grows with each start, and about once a second while anything is written. */

@@ -10,11 +10,11 @@ import type {
   JoinDetails,
   VolumeSummary,
 } from "./api.ts";
-import { ApiClient } from "./api-client-io.ts";
+import { ApiClient } from "./client/api-client-io.ts";
 import { startApiServer } from "./api-server-io.ts";
 import type { AdminBackend } from "./backend.ts";
 import { replyBytesMax } from "./call-limits.ts";
-import { joinCluster } from "./join-client-io.ts";
+import { joinCluster } from "./client/join-client-io.ts";
 import { openGrant, parseJoinToken, sealGrant } from "./join-token.ts";
 
 const secret = Buffer.alloc(32, 7);
@@ -70,7 +70,7 @@ class EchoBackend implements AdminBackend {
     throw new Error("snapshot-calls.test.ts has a backend for these calls");
   }
   get archives(): never {
-    throw new Error("archive-calls.test.ts has a backend for these calls");
+    throw new Error("backup-calls.test.ts has a backend for these calls");
   }
 
   isLed = true;

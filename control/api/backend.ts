@@ -12,7 +12,7 @@ import type {
   JoinGrant,
   VolumeSummary,
 } from "./api.ts";
-import type { ArchiveBackend } from "./archive-api.ts";
+import type { ArchiveBackend } from "./backup-api.ts";
 import type { SnapshotBackend } from "./snapshot-api.ts";
 
 /** The brick behind the api port. Every method may be called on any brick of the cluster. */

@@ -5,7 +5,7 @@ import { bricksMax } from "../state/brick-commands.ts";
 import { tokenValidMsMax, volumeName } from "../state/values.ts";
 import { wrongValuesText } from "../state/wrong-values.ts";
 import { type AdminReply, checkVolume, invalid } from "./api.ts";
-import { archiveCalls } from "./archive-calls.ts";
+import { archiveCalls } from "./backup-calls.ts";
 import type { AdminBackend } from "./backend.ts";
 import { makeJoinToken } from "./join-token.ts";
 import { type MemberCall, memberCall, type RandomBytes } from "./member-call.ts";

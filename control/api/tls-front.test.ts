@@ -4,7 +4,7 @@ import { createServer, request as httpsRequest } from "node:https";
 import { test } from "node:test";
 import type { TLSSocket } from "node:tls";
 import { listenApiFront } from "./api-front-io.ts";
-import { askAsMember } from "./http-client-io.ts";
+import { askAsMember } from "./client/http-client-io.ts";
 import { exporterBytes, exporterLabel, memberProof, proofHeader } from "./member-key.ts";
 import { selfSignedCertificate } from "./self-signed.ts";
 import { type Certificate, isMember } from "./tls-front-io.ts";

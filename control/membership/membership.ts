@@ -10,7 +10,7 @@ import {
   type VolumeRecord,
   widenedVolumes,
 } from "../../brick/cluster/cluster-state.ts";
-import { isRoomComing } from "../../brick/cluster/room-made.ts";
+import { isRoomComing } from "../../brick/cluster/space-freed.ts";
 import { levelRefusal } from "../../brick/rpc/feature-level.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 import type { GarbageReport } from "../planning/gc-planner.ts";

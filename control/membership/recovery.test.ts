@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setImmediate } from "node:timers/promises";
 import { TestCluster } from "../state/testing/test-cluster.ts";
-import { Recoveries } from "./recovery-io.ts";
+import { Recoveries } from "./recovery.ts";
 
 /** The lines that are logged when the recovery of a shard on brick 1 fails. */
 async function loggedWith(reachable: boolean): Promise<string[]> {

@@ -2,7 +2,7 @@ import { z } from "zod";
 import { descendsFrom, type Lineage } from "../../brick/store/lineage.ts";
 import { decodeJson } from "./keepalive.ts";
 
-/** What bricks tell each other of their stores, and what follows from it (lineage-guard-io.ts). */
+/** What bricks tell each other of their stores, and what follows from it (lineage-guard.ts). */
 
 const counter = z.int().min(0);
 const address = z.string().max(255);

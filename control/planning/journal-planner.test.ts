@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { decodeMoments, type Moment } from "../../brick/cluster/moments.ts";
+import { decodeMoments, type Moment } from "../../brick/cluster/recovery-points.ts";
 import { noHealth } from "../state/brick-commands.ts";
 import { green, red, SnapshotScene } from "../state/testing/snapshot-scene.ts";
 import { isTrimDue, journalsShortened, momentsDue } from "./journal-planner.ts";

@@ -3,8 +3,8 @@ import {
   type JournalRecord,
   volumeByUuid,
 } from "../../brick/cluster/cluster-state.ts";
-import { decodeMoments, newestMoment } from "../../brick/cluster/moments.ts";
-import { isRoomComing } from "../../brick/cluster/room-made.ts";
+import { decodeMoments, newestMoment } from "../../brick/cluster/recovery-points.ts";
+import { isRoomComing } from "../../brick/cluster/space-freed.ts";
 import type { CommandOf } from "../state/commands.ts";
 import { earlyFreeShareMin, isShortOfRoom } from "../state/free-space.ts";
 import { thinned } from "../state/journal-commands.ts";

@@ -14,7 +14,7 @@ import {
   spreadOverDomains,
 } from "../../brick/cluster/failure-domain.ts";
 import { isOutOfSpace, leavingForRoom } from "../../brick/cluster/full-bricks.ts";
-import { homesWithRoom } from "../../brick/cluster/homes.ts";
+import { homesWithRoom } from "../../brick/cluster/pins.ts";
 import { isLasting } from "../../brick/cluster/placement.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 import { type CommandOf, replicasMax } from "../state/commands.ts";

@@ -16,7 +16,7 @@ import { type Applied, done, refuse } from "./command-result.ts";
 import type { CommandOf } from "./commands.ts";
 import { counted } from "./counted-text.ts";
 import { withGrowth, withSubstitute } from "./growth.ts";
-import { withoutHomesOn } from "./home-commands.ts";
+import { withoutHomesOn } from "./pin-commands.ts";
 import { withAuditDue } from "./loss-commands.ts";
 import { holdsReplica, liveMembers, withDamaged, withInterruption } from "./shard-commands.ts";
 import { withoutPort } from "./unit-commands.ts";

@@ -6,7 +6,7 @@ import {
   type VolumeRecord,
   volumeByUuid,
 } from "../../brick/cluster/cluster-state.ts";
-import { lineSummary } from "../../brick/cluster/moments.ts";
+import { lineSummary } from "../../brick/cluster/recovery-points.ts";
 import { type Applied, done, refuse } from "./command-result.ts";
 import type { CommandOf } from "./commands.ts";
 import { restoreObstacle } from "./restore-commands.ts";

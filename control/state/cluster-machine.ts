@@ -4,7 +4,7 @@ import type { ClusterState, ShardRecord } from "../../brick/cluster/cluster-stat
 import { machineAtStart } from "../../brick/cluster/machines.ts";
 import * as access from "./access-commands.ts";
 import * as accounts from "./account-commands.ts";
-import * as archives from "./archive-commands.ts";
+import * as archives from "./backup-commands.ts";
 import * as bricks from "./brick-commands.ts";
 import * as clones from "./clone-commands.ts";
 import { type Applied, type CommandResult, done, refuse } from "./command-result.ts";
@@ -13,7 +13,7 @@ import * as deletions from "./deletion-commands.ts";
 import { expelBricks } from "./force-commands.ts";
 import * as gc from "./gc-commands.ts";
 import * as growth from "./growth-commands.ts";
-import { setHome } from "./home-commands.ts";
+import { setHome } from "./pin-commands.ts";
 import * as journals from "./journal-commands.ts";
 import * as keys from "./key-commands.ts";
 import * as levels from "./levels.ts";

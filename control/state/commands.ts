@@ -5,7 +5,7 @@ import { restoreFaultMax } from "../../brick/cluster/restore.ts";
 import { keyDomainMax } from "../../brick/crypt/key-file.ts";
 import { chap, initiatorName, lun } from "./access-schema.ts";
 import { accountCommands } from "./account-schema.ts";
-import { archiveCommands, archiveScore } from "./archive-schema.ts";
+import { archiveCommands, archiveScore } from "./backup-schema.ts";
 import { lossCommands } from "./loss-schema.ts";
 import {
   journalRule,
@@ -28,7 +28,7 @@ import { wrongValuesText } from "./wrong-values.ts";
 
 /**
  * The commands that change the cluster state, as payloads of Raft entries. This file alone defines
- * their form: the leader checks each command before it proposes it (proposals-io.ts), and every
+ * their form: the leader checks each command before it proposes it (proposals.ts), and every
  * brick skips a committed entry that breaks a rule.
  *
  * A command is JSON, so that fields may be added. A build that accepts values which older builds

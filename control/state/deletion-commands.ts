@@ -8,7 +8,7 @@ import {
   volumeNamed,
 } from "../../brick/cluster/cluster-state.ts";
 import { areBricksFull } from "../../brick/cluster/full-bricks.ts";
-import { destroyedForSpace, isRoomComing } from "../../brick/cluster/room-made.ts";
+import { destroyedForSpace, isRoomComing } from "../../brick/cluster/space-freed.ts";
 import { initiatorNameOf } from "../../brick/logical-unit/iscsi-name.ts";
 import { epochsToWait } from "../../brick/upkeep/gc/epoch-demand.ts";
 import { type Applied, done, refuse } from "./command-result.ts";

@@ -12,7 +12,7 @@ import { bricksText, counted } from "./counted-text.ts";
 import { deletedMax } from "./deletion-commands.ts";
 import type { EventKind } from "./event-kinds.ts";
 import { accountEvents } from "./event-rules-accounts.ts";
-import { archiveEvents } from "./event-rules-archives.ts";
+import { archiveEvents } from "./event-rules-backups.ts";
 import { brickEvents } from "./event-rules-bricks.ts";
 import { lossEvents } from "./event-rules-losses.ts";
 import { shardEvents } from "./event-rules-shards.ts";

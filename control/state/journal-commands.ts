@@ -12,8 +12,8 @@ import {
   type Moment,
   newestMoment,
   withMoment,
-} from "../../brick/cluster/moments.ts";
-import { isRoomComing } from "../../brick/cluster/room-made.ts";
+} from "../../brick/cluster/recovery-points.ts";
+import { isRoomComing } from "../../brick/cluster/space-freed.ts";
 import { epochsToWait } from "../../brick/upkeep/gc/epoch-demand.ts";
 import { type Applied, done, refuse } from "./command-result.ts";
 import type { CommandOf } from "./commands.ts";

@@ -1,5 +1,5 @@
 import type { ClusterState, Point } from "../../brick/cluster/cluster-state.ts";
-import { decodeMoments } from "../../brick/cluster/moments.ts";
+import { decodeMoments } from "../../brick/cluster/recovery-points.ts";
 import { snapshotsOf } from "./snapshot-commands.ts";
 
 /** A state of a volume in the past that can still be read. */

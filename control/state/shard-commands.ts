@@ -9,7 +9,7 @@ import {
   type ShardRecord,
   type ShardView,
 } from "../../brick/cluster/cluster-state.ts";
-import { homesOfShard, replicasWithHomes } from "../../brick/cluster/homes.ts";
+import { homesOfShard, replicasWithHomes } from "../../brick/cluster/pins.ts";
 import { isLasting } from "../../brick/cluster/placement.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 import { type Applied, done, refuse } from "./command-result.ts";

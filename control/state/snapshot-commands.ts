@@ -12,7 +12,7 @@ import {
   volumeByUuid,
 } from "../../brick/cluster/cluster-state.ts";
 import { durationText } from "../../brick/metrics/duration-text.ts";
-import { runReading, withoutArchivesOf } from "./archive-snapshots.ts";
+import { runReading, withoutArchivesOf } from "./backup-snapshots.ts";
 import { type Applied, done, refuse } from "./command-result.ts";
 import type { CommandOf } from "./commands.ts";
 import { counted } from "./counted-text.ts";

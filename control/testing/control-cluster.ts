@@ -5,7 +5,7 @@ import type { BrickNumber } from "../../brick/sizes.ts";
 import { noLineage, withStart } from "../../brick/store/lineage.ts";
 import type { SnapshotRequest, SnapshotTaken } from "../../brick/volume/attach/snapshot-taker.ts";
 import { SimWorld } from "../../test/sim/host/sim-host.ts";
-import { Control } from "../control-io.ts";
+import { Control } from "../control.ts";
 import type { ShardStatus } from "../membership/keepalive.ts";
 import type { MapControl } from "../membership/map-control.ts";
 import type { RaftCallbacks, RaftPort } from "../raft/raft-port.ts";

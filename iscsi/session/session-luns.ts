@@ -14,7 +14,7 @@ import {
 } from "../scsi/logical-unit.ts";
 import { sense } from "../scsi/sense.ts";
 import { lunsPerSessionMax, nexusLossRetriesMax, nexusLossRetryMs } from "../wire/limits.ts";
-import { targetNameOf } from "../wire/target-name.ts";
+import { targetNameOf } from "../../brick/logical-unit/target-name.ts";
 import { answerTasksAborted, cancelTasks, clearTasks } from "./abort-tasks.ts";
 import type { PortalGroup, ScsiTask, Session } from "./session-state.ts";
 

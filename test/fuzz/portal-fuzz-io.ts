@@ -4,7 +4,7 @@ import { type Portal, startPortal } from "../../iscsi/portal.ts";
 import { makeLogicalUnit } from "../../iscsi/scsi/logical-unit.ts";
 import { TestAuthority } from "../../iscsi/testing/authority.ts";
 import { MemoryVolume, memoryDirectory } from "../../iscsi/testing/memory-volume.ts";
-import { targetNameOf } from "../../iscsi/wire/target-name.ts";
+import { targetNameOf } from "../../brick/logical-unit/target-name.ts";
 import { Coverage } from "./coverage.ts";
 import { beginExchange, sendLogout } from "./exchanges.ts";
 import { Initiator } from "./initiator.ts";

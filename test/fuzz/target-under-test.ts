@@ -14,7 +14,7 @@ import {
   sessionDataBytesMax,
   unsentBytesMax,
 } from "../../iscsi/wire/limits.ts";
-import { targetNameOf } from "../../iscsi/wire/target-name.ts";
+import { targetNameOf } from "../../brick/logical-unit/target-name.ts";
 import { FuzzVolume } from "./fuzz-volume.ts";
 import { demand } from "./violation.ts";
 

@@ -78,7 +78,7 @@ export const acknowledging = inFile("test/sim/rules/acknowledge.test.ts", [
   },
   {
     name: "a candidate is not told which operations were applied before",
-    file: "brick/map/replica/backup.ts",
+    file: "brick/map/replica/backup-replica.ts",
     text: "  facts.windows = payload.windows;\n",
     instead: "",
     scenario: "a candidate that becomes primary knows which operations were applied before",
@@ -92,7 +92,7 @@ export const acknowledging = inFile("test/sim/rules/acknowledge.test.ts", [
   },
   {
     name: "a candidate does not log which operations were applied before",
-    file: "brick/map/replica/backup.ts",
+    file: "brick/map/replica/backup-replica.ts",
     text: "  replica.newWindows = payload.windows;\n",
     instead: "",
     scenario: "a candidate still knows earlier operations after a power cut",

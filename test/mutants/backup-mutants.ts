@@ -1,69 +1,154 @@
 import { inFile, type Mutant } from "./mutant.ts";
 
-/** Each of them lets the cluster lose a backup, or makes one that is not what it should be. */
-export const backupMutants: readonly Mutant[] = [
-  ...inFile("control/state/archive-commands.test.ts", [
+const sharedRepository =
+  "two clusters and two pruners share a repository for weeks, and no archive loses data";
+const ranForDays =
+  "a run that stood still for days notices that its own blocks were freed meanwhile";
+
+/** Each mutant lets an archive lose data, or gives back something else than it should. */
+export const archiveMutants: readonly Mutant[] = [
+  ...inFile("test/sim/backup-history.test.ts", [
     {
-      name: "a snapshot can be deleted while it is being archived",
-      file: "control/state/snapshot-commands.ts",
-      text: "const isRead = runReading(state, id) !== undefined;",
-      instead: "const isRead = false;",
-      scenario: "nobody deletes a snapshot that a run reads, and a locked one outlives its run",
-    },
-    {
-      name: "the snapshot that the next archive compares with is deleted",
-      file: "control/state/archive-snapshots.ts",
-      text: "[...Object.values(archiveRuns), ...archived]",
-      instead: "[...Object.values(archiveRuns)]",
-      scenario: "a run's snapshot stays until a newer archive of each of its volumes is there",
-    },
-    {
-      name: "an encrypted volume is archived to a repository that is not encrypted",
-      file: "control/state/archive-commands.ts",
-      text: "if (volume.keyDomain === undefined || repository.isEncrypted) continue;",
-      instead: "if (volume.keyDomain === undefined || repository !== undefined) continue;",
-      scenario: "an encrypted volume is archived to encrypted repositories only",
-    },
-    {
-      name: "bricks destroy the keys of repositories",
-      file: "brick/crypt/key-domains.ts",
-      text: "live.set(domain, { domain, uuid, check });",
+      name: "an archive is published without another look at the removal lists",
+      file: "brick/backup/backup-run.ts",
+      text: "      if (this.#lists.some(({ name }) => !this.#checked.has(name))) continue;\n",
       instead: "",
-      scenario: "a repository has a key of its own, which is retired when the cluster forgets it",
+      scenario: sharedRepository,
+    },
+    {
+      name: "listed places are freed without a second look",
+      file: "brick/backup/prune.ts",
+      text: "live[at]! |= bits;",
+      instead: "live[at]! |= bits & 0;",
+      scenario: sharedRepository,
+    },
+    {
+      name: "a page is used again although its blocks may lie elsewhere",
+      file: "brick/backup/backup-run.ts",
+      text: "const whole = chunkKey(page);",
+      instead: "const whole = hash;",
+      scenario: sharedRepository,
+    },
+    {
+      name: "a rewritten pack loses the places of its blocks",
+      file: "brick/backup/prune.ts",
+      text: "  const kept = frames.map((frame, slot) => {\n    if (!hasBit(live, slot)) return zeros;",
+      instead:
+        "  const kept = frames.flatMap((frame, slot) => {\n    if (!hasBit(live, slot)) return [];",
+      scenario: sharedRepository,
     },
   ]),
-  ...inFile("control/planning/archive-planner.test.ts", [
+  ...inFile("brick/backup/backup-run.test.ts", [
     {
-      name: "a schedule begins a run while its volumes are still being archived",
-      file: "control/planning/archive-planner.ts",
-      text: "if (uuids.length === 0 || isBusy || ",
-      instead: "if (uuids.length === 0 || ",
-      scenario: "no run begins while its volumes are being archived to that repository",
+      name: "listed places are freed at once",
+      file: "brick/backup/prune.ts",
+      text: "const waitMs = 24 * hour;",
+      instead: "const waitMs = 0;",
+      scenario: "prunes right before an archive is published take nothing that it uses",
     },
-  ]),
-  ...inFile("test/sim/archives.test.ts", [
     {
-      name: "an archive has what was written after the command was answered",
-      file: "tools/endisk/brick/archive-admin.ts",
-      text: "    await this.#whenTaken(id, snapshot);\n",
+      name: "new packs are taken for unused",
+      file: "brick/backup/prune.ts",
+      text: "const graceMs = 24 * hour;",
+      instead: "const graceMs = 0;",
+      scenario: "prunes right before an archive is published take nothing that it uses",
+    },
+    {
+      name: "an older archive of the same snapshot is trusted",
+      file: "brick/backup/repository.ts",
+      text: "if (isClear && (await this.isInTime(archive)))",
+      instead: "if (isClear || (await this.isInTime(archive)) || true)",
+      scenario: "an archive that was published days late is replaced by the next try",
+    },
+    {
+      name: "what comes from the last archive is trusted",
+      file: "brick/backup/backup-run.ts",
+      text: "const isClear = this.#base === null || isClearOf(this.#base, list);",
+      instead: "const isClear = this.#base === null || isClearOf(this.#base, list) || true;",
+      scenario: "a run stores anew what was freed of the last archive while it stood still",
+    },
+    {
+      name: "runs use blocks that are on a removal list",
+      file: "brick/backup/backup-run.ts",
+      text: '    if (known !== undefined && !this.#dead.has("blocks", known)) return { hash, place: known };',
+      instead: "    if (known !== undefined) return { hash, place: known };",
+      scenario: "a run stores anew what is on a removal list, also if a newer archive uses it",
+    },
+    {
+      name: "an archive counts however late it was published",
+      file: "brick/backup/repository.ts",
+      text: "const publishMsMax = 60 * 60_000;",
+      instead: "const publishMsMax = Number.POSITIVE_INFINITY;",
+      scenario: ranForDays,
+    },
+    {
+      name: "a brick remembers blocks that were deleted",
+      file: "brick/backup/known-blocks.ts",
+      text: '    this.#removeWhere("b", (_key, place) => dead.has("blocks", place));\n',
       instead: "",
-      scenario: "a volume is archived as it was when the command was answered",
+      scenario: "a brick forgets blocks that were freed, also once the removal list is gone",
     },
     {
-      name: "an archive is compared with the wrong snapshot",
-      file: "tools/endisk/archive/run-archives.ts",
-      text: 'const older = isThere ? last.snapshot : "";',
-      instead: 'const older = isThere ? id : "";',
-      scenario: "the next archive reads only what was written since",
+      name: "removal lists are forgotten as soon as they are carried out",
+      file: "brick/backup/prune.ts",
+      text: "const listMsMax = 90 * 24 * hour;",
+      instead: "const listMsMax = 0;",
+      scenario: "a brick forgets blocks that were freed, also once the removal list is gone",
     },
   ]),
-  ...inFile("tools/endisk/archive/run-archives.test.ts", [
+  ...inFile("brick/backup/several-writers.test.ts", [
     {
-      name: "a run is begun again while the news of its end is on the way",
-      file: "tools/endisk/archive/run-archives.ts",
-      text: "untilMs: Number.POSITIVE_INFINITY }",
-      instead: "untilMs: this.#deps.host.clock.nowMs() + 1 }",
-      scenario: "a run is carried out once, though the news of its end is late",
+      name: "a lock can be made shorter",
+      file: "brick/backup/keeping.ts",
+      text: "lock.untilMs = Math.max(lock.untilMs, ",
+      instead: "lock.untilMs ||= Math.max(0, ",
+      scenario: "a reservation does not shorten a lock that is made at the same time",
+    },
+    {
+      name: "a removal list vouches for archives that it has not seen",
+      file: "brick/backup/used-places.ts",
+      text: "if (await walkArchive(repository, name, used)) archives.push(name);",
+      instead: "if ((await walkArchive(repository, name, used)) || true) archives.push(name);",
+      scenario: "a removal list does not vouch for an archive that was deleted while it was made",
+    },
+    {
+      name: "a schedule may delete the only whole archive of a snapshot",
+      file: "brick/backup/keeping.ts",
+      text: "!kept.has(id) &&",
+      instead: "(!kept.has(id) || name !== archives[0]?.name) &&",
+      scenario: "an archive that a dying brick published days late does no harm beside a whole one",
+    },
+    {
+      name: "a repeated run deletes an archive that is being restored",
+      file: "brick/backup/backup-run.ts",
+      text: "for (const name of doubtful) await unlessDenied(removeArchive(repository, name));",
+      instead: "await unlessDenied(objects.remove(doubtful));",
+      scenario: "a run that is repeated does not delete what it published when that is locked",
+    },
+  ]),
+  ...inFile("brick/backup/store/s3-store.test.ts", [
+    {
+      name: "any answer is taken for a list",
+      file: "brick/backup/store/s3-store-io.ts",
+      text: 'const isList = xml.includes("</ListBucketResult>");',
+      instead: 'const isList = xml !== "";',
+      scenario: "takes no other answer for a short list",
+    },
+  ]),
+  ...inFile("brick/backup/repository.test.ts", [
+    {
+      name: "a page that could not be read hides what it names",
+      file: "brick/backup/used-places.ts",
+      text: 'if (!isZero(entry) && !used.has("pages", entry.place)) news.push(entry);',
+      instead: 'if (!isZero(entry) && used.add("pages", entry.place)) news.push(entry);',
+      scenario: "what an archive shares with a damaged unfinished one is not freed",
+    },
+    {
+      name: "the last archive of a volume goes with the others",
+      file: "brick/backup/keeping.ts",
+      text: "    archives[0]?.record.snapshot.id,\n",
+      instead: "",
+      scenario: "locked archives and the newest one stay, whatever the rule says",
     },
   ]),
 ];

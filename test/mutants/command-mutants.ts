@@ -2,10 +2,10 @@ import { inFile, type Mutant } from "./mutant.ts";
 
 /** Each mutant lets one wrong value stop every brick: see control/state/commands.ts. */
 export const commandMutants: readonly Mutant[] = [
-  ...inFile("control/control-io.test.ts", [
+  ...inFile("control/control.test.ts", [
     {
       name: "the leader proposes an invalid command",
-      file: "control/membership/proposals-io.ts",
+      file: "control/membership/proposals.ts",
       text: "    if (!readBack.ok) {\n",
       instead: "    if (!readBack.ok && envelope.leader === undefined) {\n",
       scenario: "what a brick says of itself is checked before the leader commits it",
@@ -31,10 +31,10 @@ export const commandMutants: readonly Mutant[] = [
       scenario: "a command that fails halfway changes nothing, and its submitter is told",
     },
   ]),
-  ...inFile("control/raft/raft-driver-io.test.ts", [
+  ...inFile("control/raft/raft-driver.test.ts", [
     {
       name: "a failed snapshot stops every brick",
-      file: "control/raft/raft-driver-io.ts",
+      file: "control/raft/raft-driver.ts",
       text: "    } catch (reason) {\n      host.log(",
       instead: "    } catch (reason) {\n      host.crash(reason);\n      host.log(",
       scenario: "when no snapshot can be made, bricks go on and keep their logs",

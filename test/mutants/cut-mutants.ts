@@ -151,7 +151,7 @@ export const cutMutants: readonly Mutant[] = [
   ...inFile("test/sim/repair.test.ts", [
     {
       name: "repair ignores what only snapshots hold",
-      file: "brick/upkeep/repair/repair-io.ts",
+      file: "brick/upkeep/repair/repair.ts",
       text: "return this.#branches.copiesOf(state, branch, 0) ?? 0;",
       instead:
         "return Object.values(state.volumes).find((one) => one.branch === branch)?.copies ?? 0;",

@@ -12,7 +12,7 @@ export const machineMutants: readonly Mutant[] = [
     },
     {
       name: "machines: status counts the bricks that are down, not their machines",
-      file: "tools/endisk/health/safety.ts",
+      file: "control/health/safety.ts",
       text: " && !areTogether(state, bricks, copies);",
       instead: ";",
       scenario: "machines that joined one after the other survive the loss of the first",
@@ -33,7 +33,7 @@ export const machineMutants: readonly Mutant[] = [
     },
     {
       name: "machines: status does not know of chunks on one machine",
-      file: "brick/upkeep/repair/repair-io.ts",
+      file: "brick/upkeep/repair/repair.ts",
       text: " || areTogether(state, left, copies);",
       instead: ";",
       scenario: "what was written before other machines joined is spread over them",
@@ -82,7 +82,7 @@ export const machineMutants: readonly Mutant[] = [
     },
     {
       name: "machines: a majority on one machine is enough for a key",
-      file: "brick/crypt/key-service-io.ts",
+      file: "brick/crypt/key-service.ts",
       text: "(isLate && isApart)",
       instead: "isLate",
       scenario: "a new key is not used while only one machine has it",
@@ -117,7 +117,7 @@ export const machineMutants: readonly Mutant[] = [
   ...inFile("test/sim/rules/machines.test.ts", [
     {
       name: "machines: status names bricks without their machines",
-      file: "tools/endisk/health/problems.ts",
+      file: "control/health/problems.ts",
       text: "withMachineNames(facts.state, text);",
       instead: "text;",
       scenario: "machines that joined one after the other survive the loss of the first",

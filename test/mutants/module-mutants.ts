@@ -401,7 +401,7 @@ export const moduleMutants: readonly Mutant[] = [
   ...inFile("test/sim/repair.test.ts", [
     {
       name: "new chunks on a leaving brick are missed after its shard was checked",
-      file: "brick/upkeep/repair/repair-io.ts",
+      file: "brick/upkeep/repair/repair.ts",
       text: "chunks.some(isShort)",
       instead: "chunks.slice(0, 0).some(isShort)",
       scenario: "chunks written to a draining brick after its shard was checked are moved too",
@@ -410,7 +410,7 @@ export const moduleMutants: readonly Mutant[] = [
   ...inFile("test/sim/damage.test.ts", [
     {
       name: "a brick that lost its records treats an unknown shard as new",
-      file: "brick/map/map-log-io.ts",
+      file: "brick/map/map-log.ts",
       text: "if (this.#hasLostRecords) replica.facts.damaged = true;",
       instead: "",
       scenario: "a brick that lost a shard's records reports it, also after another restart",
@@ -437,7 +437,7 @@ export const moduleMutants: readonly Mutant[] = [
   ...inFile("brick/map/map-cluster-faults.test.ts", [
     {
       name: "an outdated cluster state makes a member drop its replica",
-      file: "brick/map/map-service-io.ts",
+      file: "brick/map/map-service.ts",
       text: "if (isNews && !inChain &&",
       instead: "if (record.view >= 0 && !inChain &&",
       scenario: "a brick that restarts keeps its replicas when it first hears of an old state",
@@ -451,7 +451,7 @@ export const moduleMutants: readonly Mutant[] = [
     },
     {
       name: "a candidate accepts records before its table was emptied",
-      file: "brick/map/replica/backup.ts",
+      file: "brick/map/replica/backup-replica.ts",
       text: "if (!role.accepting) return;\n  receiveRecords",
       instead: "if (!role.greeted) return;\n  receiveRecords",
       scenario: "a candidate takes no records before the message that empties its base",

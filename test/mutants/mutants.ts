@@ -1,9 +1,9 @@
-import { archiveMutants } from "./archive-mutants.ts";
-import { backupMutants } from "./backup-mutants.ts";
+import { archiveMutants } from "./backup-state-mutants.ts";
+import { backupMutants } from "./backup-state-mutants.ts";
 import { commandMutants } from "./command-mutants.ts";
 import { cutMutants } from "./cut-mutants.ts";
 import { deletionMutants } from "./deletion-mutants.ts";
-import { homeMutants } from "./home-mutants.ts";
+import { homeMutants } from "./pin-mutants.ts";
 import { machineMutants } from "./machine-mutants.ts";
 import { moduleMutants } from "./module-mutants.ts";
 import type { Mutant } from "./mutant.ts";
@@ -165,7 +165,7 @@ export const mutants: readonly Mutant[] = [
   },
   {
     name: "a primary answers without its lease",
-    file: "brick/map/map-service-io.ts",
+    file: "brick/map/map-service.ts",
     text: "leaseValid: () => !this.#closed && clock.nowMs() < this.#leaseUntilMs,",
     instead: "leaseValid: () => !this.#closed && clock.nowMs() >= 0,",
     caughtBy: ["brick/map/map-cluster.test.ts"],

@@ -4,7 +4,7 @@ import { inFile, type Mutant } from "./mutant.ts";
 export const operatorMutants: readonly Mutant[] = [
   {
     name: "operator: a brick that is down is asked for its hosts for ever",
-    file: "tools/endisk/brick/volume-use.ts",
+    file: "control/api/volumes/volume-use.ts",
     text: "clusterTimeMs - brick.downSinceMs < hostsReturnMs",
     instead: "clusterTimeMs > 0",
     caughtBy: ["test/sim/verbs/brick-down.test.ts"],
@@ -12,7 +12,7 @@ export const operatorMutants: readonly Mutant[] = [
   ...inFile("test/sim/deleted-volumes.test.ts", [
     {
       name: "operator: a volume that no host ever used waits for hosts",
-      file: "tools/endisk/brick/volume-use.ts",
+      file: "control/api/volumes/volume-use.ts",
       text: "attachments[uuid] === undefined ? []",
       instead: "attachments === undefined ? []",
       scenario: "the deletion of a volume that no host ever used waits for no host",
@@ -28,7 +28,7 @@ export const operatorMutants: readonly Mutant[] = [
     },
     {
       name: "operator: a refusal begins with the addresses of all bricks",
-      file: "control/api/api-client-io.ts",
+      file: "control/api/client/api-client-io.ts",
       text: "refusal ??= reply;",
       instead: "unreached.set(address, reply.fault.message);",
       scenario: "what a brick says does not begin with the addresses of the others",
@@ -72,7 +72,7 @@ export const operatorMutants: readonly Mutant[] = [
     },
     {
       name: "operator: a snapshot's printed id is no valid input",
-      file: "tools/endisk/brick/snapshot-admin.ts",
+      file: "control/api/snapshots/snapshot-admin.ts",
       text: "name === given || id === given;",
       instead: "name === given;",
       scenario: "the times and ids in a list of snapshots lead back to these snapshots",
@@ -105,10 +105,10 @@ export const operatorMutants: readonly Mutant[] = [
       scenario: "snapshots from a clock that was ahead do not push the newest ones out",
     },
   ]),
-  ...inFile("control/api/http/certificates.test.ts", [
+  ...inFile("control/api/accounts/certificates.test.ts", [
     {
       name: "operator: a certificate without names ends in a stack trace",
-      file: "control/api/http/certificates.ts",
+      file: "control/api/accounts/certificates.ts",
       text: 'names.length > 0 ? names : ["localhost"]',
       instead: "names",
       scenario: "a certificate is made for bricks that have only loopback addresses",

@@ -12,7 +12,7 @@ export const protectionMutants: readonly Mutant[] = [
     },
     {
       name: "surplus copies wait for the next garbage",
-      file: "brick/upkeep/gc/gc-io.ts",
+      file: "brick/upkeep/gc/gc.ts",
       text: 'this.#reclaim(state.gcEpoch + (release === "surplus" ? 1 : 0));',
       instead: "this.#reclaim(state.gcEpoch);",
       scenario: "a volume gives surplus copies back at once, and never too many",

@@ -5,21 +5,21 @@ export const raftMutants: readonly Mutant[] = [
   ...inFile("control/raft/raft-store-full.test.ts", [
     {
       name: "Raft treats entries without disk space as durable",
-      file: "control/raft/raft-store-io.ts",
+      file: "control/raft/raft-store.ts",
       text: "        if (this.#closed) throw closedFull;\n",
       instead: "        return;\n",
       scenario: "a full disk delays what it has no room for, and loses none of it",
     },
     {
       name: "Raft drops a snapshot that replaced its log",
-      file: "control/raft/raft-store-io.ts",
+      file: "control/raft/raft-store.ts",
       text: "    if (replacesLog) return this.#withRoom",
       instead: "    if (replacesLog && this.#closed) return this.#withRoom",
       scenario: "a full disk delays what it has no room for, and loses none of it",
     },
     {
       name: "Raft preallocates no space for its log",
-      file: "control/raft/raft-store-io.ts",
+      file: "control/raft/raft-store.ts",
       text: "      await this.#writeZerosAhead();\n",
       instead: "",
       scenario: "a full disk takes votes and entries until the zeros are used up",
@@ -94,10 +94,10 @@ export const raftMutants: readonly Mutant[] = [
         "Leaders: an entry of an earlier term is committed only with one of this term (5.4.2)",
     },
   ]),
-  ...inFile("control/raft/raft-store-io.test.ts", [
+  ...inFile("control/raft/raft-store.test.ts", [
     {
       name: "Raft's tail file is not flushed",
-      file: "control/raft/raft-store-io.ts",
+      file: "control/raft/raft-store.ts",
       text: "    await file.write((this.#tail.batch % 2) * tailSlotBytes, [encodeTail(this.#tail)]);\n    await flushOnce(file.sync());\n",
       instead:
         "    await file.write((this.#tail.batch % 2) * tailSlotBytes, [encodeTail(this.#tail)]);\n",

@@ -8,7 +8,7 @@ export const restoreMutants: readonly Mutant[] = [
   ...inFile("test/sim/restore.test.ts", [
     {
       name: "archived data are written over those of hosts",
-      file: "brick/volume/restore/archive-gateway.ts",
+      file: "brick/volume/restore/backup-gateway.ts",
       text: "  const { branch, sizeBytes } = restore;\n",
       instead: "  const { branch } = volume;\n  const { sizeBytes } = restore;\n",
       scenario: ownData,

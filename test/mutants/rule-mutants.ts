@@ -16,21 +16,21 @@ const recovering = inFile("test/sim/rules/recovery.test.ts", [
   },
   {
     name: "a brick that lost all records of a shard counts in its recovery",
-    file: "brick/map/map-service-io.ts",
+    file: "brick/map/map-service.ts",
     text: "const damaged = report.damaged || request.damaged.includes(brick);",
     instead: "const damaged = report.damaged;",
     scenario: "a brick known to have lost records does not count as a complete replica",
   },
   {
     name: "a promise is sent before it is durable",
-    file: "brick/map/map-service-io.ts",
+    file: "brick/map/map-service.ts",
     text: "await new Promise<void>((resolve) => journalFacts(replica, 0, resolve));",
     instead: "journalFacts(replica, 0, () => {});",
     scenario: "a replica's promise to leave an old view survives a power cut",
   },
   {
     name: "a replica that promised a newer view continues in the old one",
-    file: "brick/map/map-service-io.ts",
+    file: "brick/map/map-service.ts",
     text: "leaveView(replica);\n    abandonQueuedRecords",
     instead: "abandonQueuedRecords",
     scenario: "a replica's log does not change after it was reported to a recovery",
@@ -58,7 +58,7 @@ const recovering = inFile("test/sim/rules/recovery.test.ts", [
   },
   {
     name: "a replica with a truncated log counts as complete",
-    file: "brick/map/map-log-io.ts",
+    file: "brick/map/map-log.ts",
     text: "if (store.cut || store.damaged || this.#isUnreadable || replica.broken) {",
     instead: "if (store.damaged || this.#isUnreadable || replica.broken) {",
     scenario: "a replica that truncated its log ranks behind one that did not",
@@ -86,14 +86,14 @@ const recovering = inFile("test/sim/rules/recovery.test.ts", [
   },
   {
     name: "a replica that lost acknowledged records gets only what it missed",
-    file: "brick/map/replica/backup.ts",
+    file: "brick/map/replica/backup-replica.ts",
     text: "accepted: facts.damaged ? 0 : role.acceptedBefore,",
     instead: "accepted: role.acceptedBefore,",
     scenario: "a replica that lost an acknowledged unmap rebuilds from an empty table",
   },
   {
     name: "a member with an emptied table counts as complete",
-    file: "brick/map/replica/backup.ts",
+    file: "brick/map/replica/backup-replica.ts",
     text: "  if (replica.view!.members.includes(replica.self)) facts.damaged = true;\n",
     instead: "",
     scenario: "a member that lost acknowledged records reports it until it is a candidate",
@@ -110,14 +110,14 @@ const recovering = inFile("test/sim/rules/recovery.test.ts", [
 const leasing = inFile("test/sim/rules/lease.test.ts", [
   {
     name: "a Raft leader renews leases without asking its quorum",
-    file: "control/leader-io.ts",
+    file: "control/leader.ts",
     text: "        const { ok } = await this.#deps.raft().readBarrier();\n        for",
     instead: "        const ok = true;\n        for",
     scenario: "a deposed Raft leader renews no lease, not even its own",
   },
   {
     name: "a lease is counted from when it was granted",
-    file: "control/control-io.ts",
+    file: "control/control.ts",
     text: "takeGrant(this.#lease, answer, this.state().version);",
     instead:
       "takeGrant(this.#lease, { ...answer, sentMs: this.#options.host.clock.nowMs() }, this.state().version);",
@@ -173,7 +173,7 @@ const attaching = inFile("test/sim/rules/attachment.test.ts", [
 const viewing = inFile("test/sim/rules/views.test.ts", [
   {
     name: "a recovery requests the log merge only once",
-    file: "control/membership/recovery-io.ts",
+    file: "control/membership/recovery.ts",
     text: "const mergeRetryMs = 3000;",
     instead: "const mergeRetryMs = mergeMsMax;",
     scenario: "a recovery continues when the request to merge logs is lost",
@@ -215,7 +215,7 @@ const viewing = inFile("test/sim/rules/views.test.ts", [
   },
   {
     name: "a recovery does not wait for bricks that may come back",
-    file: "control/membership/recovery-io.ts",
+    file: "control/membership/recovery.ts",
     text: "(brick) => reports.has(brick) || isGivenUp(state, brick),",
     instead: "(brick) => reports.has(brick) || isGivenUp(state, brick) || brick > 0,",
     scenario: "a stale backup never leads; the shard is unavailable, not empty",
@@ -262,7 +262,7 @@ const collecting = inFile("test/sim/rules/garbage.test.ts", [
   },
   {
     name: "the chunks of uncommitted entries are not marked",
-    file: "brick/upkeep/gc/mark-walk-io.ts",
+    file: "brick/upkeep/gc/mark-walk.ts",
     text: "for (const entry of replica.pending.values()) {",
     instead: "for (const entry of [...replica.pending.values()].slice(0, 0)) {",
     scenario: "the chunks of logged but uncommitted entries are marked",
@@ -276,14 +276,14 @@ const collecting = inFile("test/sim/rules/garbage.test.ts", [
   },
   {
     name: "marking continues in the next view",
-    file: "brick/upkeep/gc/mark-walk-io.ts",
+    file: "brick/upkeep/gc/mark-walk.ts",
     text: "return replica.view?.view === view && isLeadConfirmed(replica);",
     instead: "return view > 0 && isLeadConfirmed(replica);",
     scenario: "marking starts over when the view changes",
   },
   {
     name: "the marks of one view count for the next",
-    file: "brick/upkeep/gc/mark-walk-io.ts",
+    file: "brick/upkeep/gc/mark-walk.ts",
     text: "if (done?.view !== view || done.epoch !== state.gcEpoch) return undefined;",
     instead: "if (done === undefined || done.epoch !== state.gcEpoch) return undefined;",
     scenario: "marking starts over when the view changes",
@@ -367,7 +367,7 @@ const defragmenting = inFile("test/sim/defrag.test.ts", [
   },
   {
     name: "a rewritten chunk counts as protected when it is mapped, not when it was stored",
-    file: "brick/upkeep/rewrite/grain-rewriter-io.ts",
+    file: "brick/upkeep/rewrite/grain-rewriter.ts",
     text: "this.#name(task.at, stored, gcEpoch)",
     instead: "this.#name(task.at, stored, Math.max(gcEpoch, this.#deps.state().gcEpoch))",
     scenario: "a defragmented chunk that took two epochs to store is stored again",
@@ -381,7 +381,7 @@ const defragmenting = inFile("test/sim/defrag.test.ts", [
   },
   {
     name: "a rewritten chunk is on one brick",
-    file: "brick/upkeep/rewrite/grain-rewriter-io.ts",
+    file: "brick/upkeep/rewrite/grain-rewriter.ts",
     text: "const wanted = { copies, degradedWrites: false };",
     instead: "const wanted = { copies: 1, degradedWrites: false };",
     scenario: "defragmented chunks are on as many bricks as the volume wants",
@@ -416,7 +416,7 @@ const levelling = [
     },
     {
       name: "a brick continues in a cluster with a newer level",
-      file: "control/control-io.ts",
+      file: "control/control.ts",
       text: "if (level !== null) this.#options.host.crash(",
       instead: 'if (level === "") this.#options.host.crash(',
       scenario: "a brick with a build older than the cluster's level stops and says what to do",
@@ -526,7 +526,7 @@ const filling = inFile("test/sim/rules/space.test.ts", [
   },
   {
     name: "a promise waits behind records without space",
-    file: "brick/map/map-service-io.ts",
+    file: "brick/map/map-service.ts",
     text: "    abandonQueuedRecords(replica);\n",
     instead: "",
     scenario: "a replica with a full log can still promise a view, and lead with what it has",

@@ -46,7 +46,7 @@ export const spaceMutants: readonly Mutant[] = [
   ...inFile("test/sim/full-cluster.test.ts", [
     {
       name: "space: a deleted snapshot waits for the next garbage",
-      file: "brick/upkeep/gc/gc-io.ts",
+      file: "brick/upkeep/gc/gc.ts",
       text: "const release = this.#seen && releaseBetween(this.#seen, state);",
       instead: "const release = this.#seen && releaseBetween(state, state);",
       scenario: trimmed,
@@ -97,10 +97,10 @@ export const spaceMutants: readonly Mutant[] = [
       scenario: "with one file system full and another brick down, writes wait and are not refused",
     },
   ]),
-  ...inFile("test/sim/archives.test.ts", [
+  ...inFile("test/sim/backups.test.ts", [
     {
       name: "space: the snapshot of a finished backup is kept in a full cluster",
-      file: "control/planning/archive-planner.ts",
+      file: "control/planning/backup-planner.ts",
       text: "if (state.archived.length === 0 ||",
       instead: "if (state.archived.length >= 0 ||",
       scenario: "the snapshot of a finished archive gives way to hosts, and the next one is whole",
@@ -145,7 +145,7 @@ export const spaceMutants: readonly Mutant[] = [
   ...inFile("test/sim/full-cluster.test.ts", [
     {
       name: "space: journals are cut while bricks count their garbage",
-      file: "control/snapshots-io.ts",
+      file: "control/snapshots.ts",
       text: "if (!isCounted && !areBricksFull(state, replicasWanted(state))) return;",
       instead: "",
       scenario: "garbage that bricks forget in a power cut costs no deleted volume and no journal",
@@ -192,14 +192,14 @@ export const spaceMutants: readonly Mutant[] = [
     },
     {
       name: "space: an origin is counted only once",
-      file: "brick/upkeep/gc/visible-space-io.ts",
+      file: "brick/upkeep/gc/visible-space.ts",
       text: "if (marked !== this.#marked) this.#origins.clear();",
       instead: "",
       scenario: "after a rollback, a volume that is trimmed shows no used space",
     },
     {
       name: "space: what snapshots hold is not counted anew after a rollback",
-      file: "brick/upkeep/gc/gc-io.ts",
+      file: "brick/upkeep/gc/gc.ts",
       text: 'if (release === "deleted") this.#pastSpace.noteChange();',
       instead: "",
       scenario: "after a rollback, a volume that is trimmed shows no used space",

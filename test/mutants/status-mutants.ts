@@ -30,7 +30,7 @@ export const statusMutants: readonly Mutant[] = [
   ...inFile("test/sim/lost-data.test.ts", [
     {
       name: "loss: a chunk that cannot be healed begins no audit",
-      file: "brick/upkeep/repair/heal-io.ts",
+      file: "brick/upkeep/repair/heal.ts",
       text: "this.#deps.suspect(key);",
       instead: "void 0;",
       scenario: "lost data are named at every brick and after restarts, until nobody reads them",
@@ -44,7 +44,7 @@ export const statusMutants: readonly Mutant[] = [
     },
     {
       name: "loss: a new primary does not look at recorded losses",
-      file: "brick/upkeep/loss/audit-io.ts",
+      file: "brick/upkeep/loss/audit.ts",
       text: "noted?.loss !== undefined || ",
       instead: "",
       scenario: "data with a single copy are unreachable with their brick, and lost without it",
@@ -58,14 +58,14 @@ export const statusMutants: readonly Mutant[] = [
     },
     {
       name: "loss: a brick is removed without a look at its chunks",
-      file: "tools/endisk/brick/admin-backend.ts",
+      file: "control/api/admin/admin-backend.ts",
       text: "lost && !acceptLoss ? await lossRefusal(this.#node, number) : null",
       instead: "null",
       scenario: "the brick with the only good copy is removed only with --accept-loss",
     },
     {
       name: "loss: repair waits for lost chunks that nobody reads",
-      file: "brick/upkeep/repair/repair-io.ts",
+      file: "brick/upkeep/repair/repair.ts",
       text: " && !this.#deps.isWrittenOff(shard, extent.key)",
       instead: "",
       scenario: "the brick with the only good copy is removed only with --accept-loss",
@@ -88,7 +88,7 @@ export const statusMutants: readonly Mutant[] = [
   ...inFile("test/sim/verbs/force-quorum.test.ts", [
     {
       name: "force: the brick that is asked leads, however old its log",
-      file: "tools/endisk/node/force-quorum.ts",
+      file: "control/node/force-quorum.ts",
       text: "b.lastTerm - a.lastTerm || b.lastIndex - a.lastIndex",
       instead: "Number(b.brick === self) - Number(a.brick === self)",
       scenario: "the survivor with the newest log leads, whichever is asked",
@@ -109,14 +109,14 @@ export const statusMutants: readonly Mutant[] = [
     },
     {
       name: "force: survivors stop calling the expelled bricks",
-      file: "control/control-io.ts",
+      file: "control/control.ts",
       text: "if (this.#expelled().includes(number)) {",
       instead: "if (false) {",
       scenario: "an old majority that returns is stopped for good, and reported",
     },
     {
       name: "force: an expelled brick starts again",
-      file: "tools/endisk/node/brick-node.ts",
+      file: "control/node/brick-node.ts",
       text: "await refuseIfExpelled(machine, self);",
       instead: "",
       scenario: "an old majority that returns is stopped for good, and reported",
@@ -125,14 +125,14 @@ export const statusMutants: readonly Mutant[] = [
   ...inFile("test/sim/status-watch.test.ts", [
     {
       name: "status: broken links are not told",
-      file: "tools/endisk/health/problems.ts",
+      file: "control/health/problems.ts",
       text: "...linkProblems(facts),",
       instead: "",
       scenario: "status is not OK while a link is broken",
     },
     {
       name: "status: data are always called safe",
-      file: "tools/endisk/brick/cluster-status.ts",
+      file: "control/api/admin/cluster-status.ts",
       text: "dataIsSafe: isDataSafe(facts, problems),",
       instead: "dataIsSafe: true,",
       scenario: "status calls no data safe whose only copy is away",
@@ -164,7 +164,7 @@ export const statusMutants: readonly Mutant[] = [
   ...inFile("test/sim/starvation.test.ts", [
     {
       name: "status: a starved brick is not named",
-      file: "tools/endisk/health/problems.ts",
+      file: "control/health/problems.ts",
       text: "    ...starvationProblems(facts),\n",
       instead: "",
       scenario: "a starved brick is named by every brick, until it runs well again",
@@ -173,7 +173,7 @@ export const statusMutants: readonly Mutant[] = [
   ...inFile("test/sim/verbs/force-quorum.test.ts", [
     {
       name: "force: the way out is not named",
-      file: "tools/endisk/brick/quorum-io.ts",
+      file: "control/health/quorum.ts",
       text: "If too many are lost for good, \\`endisk force-quorum --lost",
       instead: "If too many are lost for good, \\`endisk status",
       scenario: "the way out is named, says what it risks, and is refused where it is wrong",
@@ -182,14 +182,14 @@ export const statusMutants: readonly Mutant[] = [
   ...inFile("test/sim/verbs/force-quorum.test.ts", [
     {
       name: "force: the risks leave out an earlier loss",
-      file: "tools/endisk/node/force-quorum.ts",
+      file: "control/node/force-quorum.ts",
       text: "(isRepairing ? 1 : copiesLeft(state, volume))",
       instead: "volume.copies",
       scenario: "the risks include data that lack a copy since an earlier loss",
     },
     {
       name: "force: a brick without a quorum forgets its accounts",
-      file: "tools/endisk/brick/http-front.ts",
+      file: "tools/endisk/server/http-front.ts",
       text: "control.loggedState().accounts",
       instead: "control.state().accounts",
       scenario: "a brick that starts without a quorum knows who may force it",
@@ -204,17 +204,17 @@ export const statusMutants: readonly Mutant[] = [
       scenario: "data with a single copy are unreachable with their brick, and lost without it",
     },
   ]),
-  ...inFile("tools/endisk/health/causes.test.ts", [
+  ...inFile("control/health/causes.test.ts", [
     {
       name: "status: a repair without space advises to wait",
-      file: "tools/endisk/health/absence-problems.ts",
+      file: "control/health/absence-problems.ts",
       text: "const limit = copyHindrance(facts);",
       instead: "const limit = repairLimit(facts.state);",
       scenario: "nobody is told to wait for a repair that has no space",
     },
     {
       name: "status: a refused clone is shown until the clock has caught up",
-      file: "tools/endisk/health/brick-problems.ts",
+      file: "control/health/brick-problems.ts",
       text: "Math.abs(wallMs - event.wallMs)",
       instead: "wallMs - event.wallMs",
       scenario: "a refused clone is forgotten after its hour, although the clock was ahead",

@@ -1,13 +1,13 @@
 import { inFile, type Mutant } from "./mutant.ts";
 
-const folder = "brick/archive/store/folder-store-io.ts";
-const rooms = "brick/archive/store/rooms-store.ts";
+const folder = "brick/backup/store/folder-store-io.ts";
+const rooms = "brick/backup/store/servers-store.ts";
 const order = "an object has its name once its bytes are durable, and counts once its name is";
 const missed = "a room that was away gets what it missed, and loses what was deleted";
 
 /** Each mutant loses objects of a repository, or lets somebody else have them. */
 export const storeMutants: readonly Mutant[] = [
-  ...inFile("brick/archive/store/folder-store.test.ts", [
+  ...inFile("brick/backup/store/folder-store.test.ts", [
     {
       name: "an object in a folder has its name before its bytes are durable",
       file: folder,
@@ -37,10 +37,10 @@ export const storeMutants: readonly Mutant[] = [
       scenario: "a damaged lock still stands",
     },
   ]),
-  ...inFile("brick/archive/store/rooms-store.test.ts", [
+  ...inFile("brick/backup/store/servers-store.test.ts", [
     {
       name: "a change counts once half of the rooms have it",
-      file: "brick/archive/store/room-placement.ts",
+      file: "brick/backup/store/server-placement.ts",
       text: "Math.ceil((3 * roomCount) / 4)",
       instead: "Math.ceil(roomCount / 2)",
       scenario: "a change needs 12 rooms, and a list is never short of objects",
@@ -61,7 +61,7 @@ export const storeMutants: readonly Mutant[] = [
     },
     {
       name: "objects that are on their way to rooms are taken for what is left of deleted ones",
-      file: "brick/archive/store/rooms-upkeep.ts",
+      file: "brick/backup/store/servers-upkeep.ts",
       text: "header.storedMs > nowMs - settledMs",
       instead: "header.storedMs > nowMs",
       scenario: missed,
@@ -82,16 +82,16 @@ export const storeMutants: readonly Mutant[] = [
     },
     {
       name: "damaged fragments are used",
-      file: "brick/archive/store/fragment.ts",
+      file: "brick/backup/store/fragment.ts",
       text: "return isWhole && crc32(member) === header.memberChecksum ? member : null;",
       instead: "return isWhole ? member : null;",
       scenario: "damaged fragments are passed over, found by the sample, and made anew",
     },
   ]),
-  ...inFile("brick/archive/room/signature.test.ts", [
+  ...inFile("brick/backup/server/signature.test.ts", [
     {
       name: "a room serves everybody who knows the id of its key",
-      file: "brick/archive/room/signature.ts",
+      file: "brick/backup/server/signature.ts",
       text: 'return isRight ? null : "SignatureDoesNotMatch";',
       instead: "return isRight ? null : null;",
       scenario: "a request that was changed, is old, or comes from somebody else is refused",

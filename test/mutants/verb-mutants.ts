@@ -7,7 +7,7 @@ export const verbMutants: readonly Mutant[] = [
   ...inFile("test/sim/verbs/verb-crash.test.ts", [
     {
       name: "a change is confirmed to the operator before it is committed",
-      file: "control/membership/submit-io.ts",
+      file: "control/membership/submitter.ts",
       text: "    const result = await this.#propose(id, timeMs, command, by);\n",
       instead:
         '    const proposed = this.#propose(id, timeMs, command, by);\n    const early: CommandResult = { ok: true, value: 0 };\n    const result = command.type === "addJoinToken" ? early : await proposed;\n',
@@ -31,7 +31,7 @@ export const verbMutants: readonly Mutant[] = [
   ...inFile("test/sim/deleted-volumes.test.ts", [
     {
       name: "a volume is deleted before the hosts of a dead brick can log in again",
-      file: "tools/endisk/brick/volume-use.ts",
+      file: "control/api/volumes/volume-use.ts",
       text: "clusterTimeMs - brick.downSinceMs < hostsReturnMs",
       instead: "clusterTimeMs - brick.downSinceMs < 0",
       scenario: "a host whose brick has died has time to log in elsewhere, and keeps its volume",
@@ -49,7 +49,7 @@ export const verbMutants: readonly Mutant[] = [
   ...inFile("control/api/api.test.ts", [
     {
       name: "a change without an answer is sent to the next brick",
-      file: "control/api/api-client-io.ts",
+      file: "control/api/client/api-client-io.ts",
       text: "if (!isSent || !call.isChange) return String(error);",
       instead: 'if (!isSent || call.path !== "") return String(error);',
       scenario: "a change goes to the next brick only if the first has certainly done nothing",
@@ -58,7 +58,7 @@ export const verbMutants: readonly Mutant[] = [
   ...inFile("test/sim/jobs.test.ts", [
     {
       name: "a brick is removed before its copies are elsewhere",
-      file: "tools/endisk/brick/admin-backend.ts",
+      file: "control/api/admin/admin-backend.ts",
       text: "return led === state.shards.length && stats.every((one) => one.repairPending === 0);",
       instead: "return led <= state.shards.length;",
       scenario: "a drained brick that had to take data again is not removed before that has moved",

@@ -3,7 +3,7 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, beforeEach, describe, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
-import { readPid } from "../../tools/endisk/brick/pid-file-io.ts";
+import { readPid } from "../../tools/endisk/server/pid-file-io.ts";
 import { Initiator } from "../../tools/harness/load/initiator-io.ts";
 import { type LoadReport, VerifiedLoad } from "../../tools/harness/load/verified-load-io.ts";
 import { RealCluster, targetOf } from "../../tools/harness/real-cluster-io.ts";

@@ -3,8 +3,8 @@ import { mkdirSync } from "node:fs";
 import { type IncomingMessage, request } from "node:http";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
-import { fault } from "../../control/api/http/resources.ts";
-import type { Route } from "../../control/api/http/route.ts";
+import { fault } from "../../control/api/resources/cluster-resources.ts";
+import type { Route } from "../../control/api/admin/route.ts";
 import { routes } from "../../control/api/http/routes.ts";
 import { RealCluster } from "../../tools/harness/real-cluster-io.ts";
 

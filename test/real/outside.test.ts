@@ -6,7 +6,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { fileURLToPath } from "node:url";
-import { pidFileHolder, readPid } from "../../tools/endisk/brick/pid-file-io.ts";
+import { pidFileHolder, readPid } from "../../tools/endisk/server/pid-file-io.ts";
 import { endProcess } from "../../tools/harness/end-process-io.ts";
 import { freePort } from "../../tools/harness/free-port-io.ts";
 import { runTool } from "../../tools/harness/run-tool-io.ts";

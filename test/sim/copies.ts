@@ -1,5 +1,5 @@
 import { Branches } from "../../brick/cluster/branches.ts";
-import { homesOfShard, isHomeOpen } from "../../brick/cluster/homes.ts";
+import { homesOfShard, isHomeOpen } from "../../brick/cluster/pins.ts";
 import { chunksOf } from "../../brick/map/messages/entry.ts";
 import { homesOfRecord } from "../../brick/map/replica/needed-records.ts";
 import { isComplete } from "../../brick/map/replica/replica.ts";

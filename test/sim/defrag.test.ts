@@ -4,7 +4,7 @@ import { Prng } from "../../brick/host/prng.ts";
 import { proposeRewrite } from "../../brick/map/replica/upkeep-changes.ts";
 import { messageType } from "../../brick/rpc/message-types.ts";
 import { grainBytes, KiB, MiB } from "../../brick/sizes.ts";
-import { NodeBackend } from "../../tools/endisk/brick/admin-backend.ts";
+import { NodeBackend } from "../../control/api/admin/admin-backend.ts";
 import { lackAtHome, shortOfCopies } from "./copies.ts";
 import { SimCluster, type SimClusterOptions, volumeName } from "./sim-cluster.ts";
 

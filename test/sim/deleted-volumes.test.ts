@@ -2,8 +2,8 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Prng } from "../../brick/host/prng.ts";
 import { MiB } from "../../brick/sizes.ts";
-import { deleteVolume } from "../../tools/endisk/brick/volume-deletion.ts";
-import { hostsReturnMs } from "../../tools/endisk/node/volume-users.ts";
+import { deleteVolume } from "../../control/api/volumes/volume-deletion.ts";
+import { hostsReturnMs } from "../../control/node/volume-users.ts";
 import { SimCluster, volumeName } from "./sim-cluster.ts";
 import { RepairScene } from "./testing/repair-scene.ts";
 

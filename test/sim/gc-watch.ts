@@ -2,7 +2,7 @@ import type { Prng } from "../../brick/host/prng.ts";
 import { isLeadConfirmed } from "../../brick/map/replica/upkeep-changes.ts";
 import { hasChunk } from "../../brick/map/table/grain.ts";
 import type { Command } from "../../control/state/commands.ts";
-import type { BrickNode } from "../../tools/endisk/node/brick-node.ts";
+import type { BrickNode } from "../../control/node/brick-node.ts";
 import { PaletteClient } from "./palette.ts";
 import type { SimCluster } from "./sim-cluster.ts";
 

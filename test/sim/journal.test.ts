@@ -5,7 +5,7 @@ import { MiB, sectorBytes } from "../../brick/sizes.ts";
 import type { AdminReply } from "../../control/api/api.ts";
 import type { SnapshotBackend } from "../../control/api/snapshot-api.ts";
 import { pastPointAt } from "../../control/state/past-points.ts";
-import { NodeBackend } from "../../tools/endisk/brick/admin-backend.ts";
+import { NodeBackend } from "../../control/api/admin/admin-backend.ts";
 import { SimCluster, volumeName } from "./sim-cluster.ts";
 
 const everyMs = 1000;

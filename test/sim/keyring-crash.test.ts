@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Keyring, WrongMasterKeyError } from "../../brick/crypt/keyring-io.ts";
+import { Keyring, WrongMasterKeyError } from "../../brick/crypt/keyring.ts";
 import type { Disk, DiskFile } from "../../brick/host/host.ts";
 import { Prng } from "../../brick/host/prng.ts";
 import { SimWorld } from "./host/sim-host.ts";

@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { shardsOfFamily } from "../../brick/cluster/cluster-state.ts";
 import { auditOf, shardLosses } from "../../brick/cluster/losses.ts";
 import { type BrickNumber, grainBytes, MiB } from "../../brick/sizes.ts";
-import { clusterGauges } from "../../tools/endisk/metrics/brick-metrics.ts";
+import { clusterGauges } from "../../tools/endisk/server/metrics/brick-metrics.ts";
 import { ClusterScene, keyOf } from "./rules/testing/cluster-scene.ts";
 import { volumeName } from "./sim-cluster.ts";
 import {

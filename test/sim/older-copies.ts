@@ -1,7 +1,7 @@
 import type { Prng } from "../../brick/host/prng.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 import { Store } from "../../brick/store/store.ts";
-import { LineageGuard } from "../../control/membership/lineage-guard-io.ts";
+import { LineageGuard } from "../../control/membership/lineage-guard.ts";
 import type { FaultAtlas } from "./fault-atlas.ts";
 import { type FaultDials, never } from "./fault-dials.ts";
 import type { SimDiskStore } from "./host/sim-disk.ts";

@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { grainState } from "../../brick/archive/archived-data.ts";
+import { grainState } from "../../brick/backup/backup-data.ts";
 import { Prng } from "../../brick/host/prng.ts";
 import { grainBytes, MiB, sectorBytes } from "../../brick/sizes.ts";
 import { ChunkReader } from "../../brick/volume/chunks/chunk-reader.ts";
 import type { SnapshotReader } from "../../brick/volume/past/snapshot-reader.ts";
-import { NodeBackend } from "../../tools/endisk/brick/admin-backend.ts";
+import { NodeBackend } from "../../control/api/admin/admin-backend.ts";
 import { keepDoing, patiently, pause, type Scene } from "./scene.ts";
 import { SimCluster, volumeName } from "./sim-cluster.ts";
 

@@ -7,7 +7,7 @@ import { messageType } from "../../brick/rpc/message-types.ts";
 import { type BrickNumber, grainBytes, KiB, MiB } from "../../brick/sizes.ts";
 import { copyBurstBytes, copyRatesDefault } from "../../brick/upkeep/repair/copy-budget.ts";
 import { decodeChunkCopy } from "../../brick/upkeep/repair/copy-messages.ts";
-import { copiesInFlightMax } from "../../brick/upkeep/repair/repair-io.ts";
+import { copiesInFlightMax } from "../../brick/upkeep/repair/repair.ts";
 import { defaultTiming } from "../../control/membership/membership.ts";
 import { brickModel } from "./scaling/scaling-run.ts";
 import { RepairScene } from "./testing/repair-scene.ts";

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { decodeMapReply, encodeMapRehint } from "../../brick/map/messages/map-messages.ts";
 import { messageType } from "../../brick/rpc/message-types.ts";
-import { NodeBackend } from "../../tools/endisk/brick/admin-backend.ts";
+import { NodeBackend } from "../../control/api/admin/admin-backend.ts";
 import { volumeName } from "./sim-cluster.ts";
 import { RepairScene } from "./testing/repair-scene.ts";
 

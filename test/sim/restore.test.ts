@@ -4,13 +4,13 @@ import { Prng } from "../../brick/host/prng.ts";
 import { grainBytes, MiB } from "../../brick/sizes.ts";
 import type { SnapshotReader } from "../../brick/volume/past/snapshot-reader.ts";
 import type { VolumeDone, VolumeRead } from "../../brick/volume/volume.ts";
-import { NodeBackend } from "../../tools/endisk/brick/admin-backend.ts";
+import { NodeBackend } from "../../control/api/admin/admin-backend.ts";
 import { StoppedBricks } from "../../tools/endisk/rescue/stopped-bricks.ts";
 import { keepDoing, patiently, pause, type Scene } from "./scene.ts";
 import { SimCluster, volumeName } from "./sim-cluster.ts";
 import { RestoreLoad } from "./testing/restore-load.ts";
 import { stoppedFiles } from "./testing/stopped-files.ts";
-import { archiveRecord, TestArchive } from "./testing/test-archive.ts";
+import { archiveRecord, TestArchive } from "./testing/test-backup.ts";
 
 /** Volumes that are used while they are being restored from an archive. */
 

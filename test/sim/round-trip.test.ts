@@ -7,7 +7,7 @@ import { durationText, exactDurationText } from "../../brick/metrics/duration-te
 import { exactSizeText, sizeText } from "../../brick/metrics/size-text.ts";
 import { MiB, volumeBytesMax } from "../../brick/sizes.ts";
 import type { VolumeSummary } from "../../control/api/api.ts";
-import { timeOf } from "../../control/api/http/time-text.ts";
+import { timeOf } from "../../control/api/resources/time-text.ts";
 import { timeField } from "../../control/api/read-time.ts";
 import type { SnapshotSummary } from "../../control/api/snapshot-api.ts";
 import { sizeText as sizeInDashboard } from "../../control/dashboard/page/text/size.ts";
@@ -25,7 +25,7 @@ import {
   pastTimeSchema,
 } from "../../tools/endisk/command-line/time-options.ts";
 import { endiskCommands } from "../../tools/endisk/command-tree.ts";
-import { exactTimeText, timeText } from "../../tools/endisk/health/health-text.ts";
+import { exactTimeText, timeText } from "../../tools/endisk/commands/health-text.ts";
 import { codeFiles, readFolder } from "../testing/source-files.ts";
 import { SimCluster, volumeName } from "./sim-cluster.ts";
 import { Operator } from "./verbs/operator.ts";

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { MiB } from "../../brick/sizes.ts";
-import { NodeBackend } from "../../tools/endisk/brick/admin-backend.ts";
+import { NodeBackend } from "../../control/api/admin/admin-backend.ts";
 import { SimCluster } from "./sim-cluster.ts";
 
 test("a shrunk volume keeps its remaining data, and grows again with zeros", async () => {

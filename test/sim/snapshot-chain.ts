@@ -4,7 +4,7 @@ import { SnapshotFault } from "../../brick/volume/past/snapshot-fault.ts";
 import type { Volume } from "../../brick/volume/volume.ts";
 import type { AdminReply } from "../../control/api/api.ts";
 import type { SnapshotBackend } from "../../control/api/snapshot-api.ts";
-import { NodeBackend } from "../../tools/endisk/brick/admin-backend.ts";
+import { NodeBackend } from "../../control/api/admin/admin-backend.ts";
 import { type Link, linkData, Moments, numberIn, type Span } from "./moments.ts";
 import { choosePlace, patiently, type Scene } from "./scene.ts";
 

@@ -4,7 +4,7 @@ import { Prng } from "../../brick/host/prng.ts";
 import { MiB } from "../../brick/sizes.ts";
 import { VolumeCut } from "../../brick/volume/gateway/volume-cut.ts";
 import type { AdminReply } from "../../control/api/api.ts";
-import { NodeBackend } from "../../tools/endisk/brick/admin-backend.ts";
+import { NodeBackend } from "../../control/api/admin/admin-backend.ts";
 import { keepDoing, pause, type Scene } from "./scene.ts";
 import { SimCluster, volumeName } from "./sim-cluster.ts";
 import { SnapshotChain } from "./snapshot-chain.ts";

@@ -2,26 +2,26 @@ import { Command } from "commander";
 import { exitCodeHelp } from "./command-line/exit-codes.ts";
 import { helpStyle, withExamples } from "./command-line/help.ts";
 import { UsageError } from "./command-line/options.ts";
-import { addArchive } from "./commands/archive.ts";
+import { addArchive } from "./commands/backup-replica.ts";
 import { addBrick } from "./commands/brick.ts";
 import { addCertificate } from "./commands/certificate.ts";
 import { addCompletion } from "./commands/completion.ts";
 import { addEvents } from "./commands/events.ts";
 import { addForceQuorum } from "./commands/force-quorum.ts";
 import { addInit } from "./commands/init.ts";
-import { addDiscovery, addInitiator } from "./commands/initiator.ts";
+import { addDiscovery, addInitiator } from "./commands/host.ts";
 import { addLogin } from "./commands/login.ts";
 import { addRebalance } from "./commands/rebalance.ts";
 import { addRepository } from "./commands/repository.ts";
 import { addRescue } from "./commands/rescue.ts";
-import { addRoom } from "./commands/room.ts";
+import { addRoom } from "./commands/backup-server.ts";
 import { addSnapshot } from "./commands/snapshot.ts";
 import { addStatus } from "./commands/status.ts";
-import { addToken } from "./commands/token.ts";
+import { addToken } from "./commands/join-token.ts";
 import { addUp } from "./commands/up.ts";
 import { addApiToken, addUser } from "./commands/user.ts";
 import { addVolume } from "./commands/volume.ts";
-import { buildVersion } from "./runtime/build-version.ts";
+import { buildVersion } from "../../brick/build-version.ts";
 
 /** Every command of `endisk`. */
 export function endiskCommands(): Command {

@@ -1,4 +1,4 @@
-import { grainState } from "../../archive/archived-data.ts";
+import { grainState } from "../../backup/backup-data.ts";
 import { assert } from "../../assert.ts";
 import { grainsPerShardRun, type Point } from "../../cluster/cluster-state.ts";
 import { type MapStatus, readReplyStart, writeReplyStart } from "./map-messages.ts";

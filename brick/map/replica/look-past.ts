@@ -1,4 +1,4 @@
-import { grainState } from "../../archive/archived-data.ts";
+import { grainState } from "../../backup/backup-data.ts";
 import type { Point } from "../../cluster/cluster-state.ts";
 import type { MapLookupReply } from "../messages/map-messages.ts";
 import type { MapChangesReply, MapPastRequest } from "../messages/past-messages.ts";

@@ -8,7 +8,7 @@ import { messageType } from "../../rpc/message-types.ts";
 import type { BrickNumber } from "../../sizes.ts";
 import { MiB, sectorBytes } from "../../sizes.ts";
 import { Store } from "../../store/store.ts";
-import { MapService } from "../map-service-io.ts";
+import { MapService } from "../map-service.ts";
 import type { GroupPart } from "../messages/group.ts";
 import { encodeMapGroup } from "../messages/group-messages.ts";
 import {

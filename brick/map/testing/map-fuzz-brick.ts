@@ -7,7 +7,7 @@ import type { Prng } from "../../host/prng.ts";
 import { Calls } from "../../rpc/calls.ts";
 import { type BrickNumber, MiB } from "../../sizes.ts";
 import { Store } from "../../store/store.ts";
-import { MapService } from "../map-service-io.ts";
+import { MapService } from "../map-service.ts";
 import type { Entry } from "../messages/entry.ts";
 import type { Replica } from "../replica/replica-state.ts";
 import { FuzzUpkeep } from "./map-fuzz-upkeep.ts";

@@ -3,7 +3,7 @@ import type { Command } from "../../../control/state/commands.ts";
 import { chainBricks } from "../../../control/state/shard-commands.ts";
 import { brickOf, type ClusterState, isReachable } from "../../cluster/cluster-state.ts";
 import type { BrickNumber } from "../../sizes.ts";
-import type { MapService } from "../map-service-io.ts";
+import type { MapService } from "../map-service.ts";
 
 /** What a recovery needs of the cluster. */
 export interface RecoveryDeps {

@@ -16,7 +16,7 @@ import {
 } from "../../cluster/cluster-state.ts";
 import type { Prng } from "../../host/prng.ts";
 import type { BrickNumber } from "../../sizes.ts";
-import type { MapService } from "../map-service-io.ts";
+import type { MapService } from "../map-service.ts";
 import { changesOf, type Entry } from "../messages/entry.ts";
 import type { Replica } from "../replica/replica-state.ts";
 import { ChunkFates } from "./chunk-fates.ts";

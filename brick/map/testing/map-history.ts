@@ -1,5 +1,5 @@
 import { strict as check } from "node:assert";
-import { grainState } from "../../archive/archived-data.ts";
+import { grainState } from "../../backup/backup-data.ts";
 import { handoffBranch } from "../../cluster/branch-numbers.ts";
 import { liveGeneration } from "../../cluster/branches.ts";
 import type { Point } from "../../cluster/cluster-state.ts";

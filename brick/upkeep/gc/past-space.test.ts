@@ -3,13 +3,13 @@ import { test } from "node:test";
 import { pastBranch } from "../../cluster/branch-numbers.ts";
 import { Branches } from "../../cluster/branches.ts";
 import type { ClusterState, Point } from "../../cluster/cluster-state.ts";
-import { encodeMoments } from "../../cluster/moments.ts";
+import { encodeMoments } from "../../cluster/recovery-points.ts";
 import { branch } from "../../map/testing/map-cluster.ts";
 import { begin, writeAll } from "../../map/testing/map-cluster-writes.ts";
 import { cut } from "../../map/testing/map-snapshots.ts";
 import { KiB } from "../../sizes.ts";
 import { PastSpace } from "./past-space.ts";
-import { PastSpaceWalk } from "./past-space-io.ts";
+import { PastSpaceWalk } from "./past-space-walk.ts";
 
 interface Readers {
   readonly snapshots?: readonly number[];

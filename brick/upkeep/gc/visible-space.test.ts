@@ -4,7 +4,7 @@ import { branch } from "../../map/testing/map-cluster.ts";
 import { begin, writeAll } from "../../map/testing/map-cluster-writes.ts";
 import { clone, cut } from "../../map/testing/map-snapshots.ts";
 import { KiB } from "../../sizes.ts";
-import { VisibleSpace } from "./visible-space-io.ts";
+import { VisibleSpace } from "./visible-space.ts";
 
 test("a clone counts what it sees at its origin, and not what it has written over", async () => {
   const { cluster, expected } = await begin(1);

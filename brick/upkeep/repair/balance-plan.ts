@@ -8,7 +8,7 @@ import { domainCount } from "../../cluster/failure-domain.ts";
 import type { Placement } from "../../cluster/placement.ts";
 import type { Extent } from "../../map/table/grain.ts";
 import type { BrickNumber } from "../../sizes.ts";
-import type { Relocation } from "./chunk-mover-io.ts";
+import type { Relocation } from "./chunk-mover.ts";
 
 /** The bricks that grow and can take chunks now, as text; "": none. */
 export function growingBricks(state: ClusterState): string {

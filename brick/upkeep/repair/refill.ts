@@ -6,7 +6,7 @@ import type { BrickNumber } from "../../sizes.ts";
 
 /**
  * A brick that was started from an older copy of its folder does not know which chunks it lacks.
- * The marks of garbage collection tell it, and it then fetches them (heal-io.ts). Its queue is
+ * The marks of garbage collection tell it, and it then fetches them (heal.ts). Its queue is
  * limited, so it asks for one epoch after the other, until one has found nothing missing.
  */
 export class Refill {

@@ -13,7 +13,7 @@ import {
 } from "../../chunk/puts-messages.ts";
 import { brickOf, type ClusterState, isReachable } from "../../cluster/cluster-state.ts";
 import { domainCount, domainsOf, inOtherDomains } from "../../cluster/failure-domain.ts";
-import { openHome } from "../../cluster/homes.ts";
+import { openHome } from "../../cluster/pins.ts";
 import {
   localCopyPlacement,
   type Placement,

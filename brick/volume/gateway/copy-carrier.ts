@@ -1,5 +1,5 @@
 import { type VolumeRecord, volumeByUuid } from "../../cluster/cluster-state.ts";
-import { openHome } from "../../cluster/homes.ts";
+import { openHome } from "../../cluster/pins.ts";
 import type { VolumeCipher } from "../../crypt/volume-cipher.ts";
 import { type Extent, hasChunk } from "../../map/table/grain.ts";
 import { grainBytes, sectorBytes } from "../../sizes.ts";

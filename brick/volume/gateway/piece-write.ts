@@ -2,7 +2,7 @@ import { assert } from "../../assert.ts";
 import { chunkKey } from "../../chunk/key.ts";
 import { replicasOf, shardOf } from "../../cluster/cluster-state.ts";
 import { takeInlineChunks } from "../../cluster/full-bricks.ts";
-import { openHome } from "../../cluster/homes.ts";
+import { openHome } from "../../cluster/pins.ts";
 import type { GroupPart, MapChange } from "../../map/messages/group.ts";
 import type { MapLookupReply } from "../../map/messages/map-messages.ts";
 import type { LentMemory } from "../../memory/lent-memory.ts";

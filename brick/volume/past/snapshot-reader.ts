@@ -1,4 +1,4 @@
-import type { SnapshotSource } from "../../archive/archived-data.ts";
+import type { SnapshotSource } from "../../backup/backup-data.ts";
 import type { ChunkCache } from "../../chunk/chunk-cache.ts";
 import {
   type ClusterState,

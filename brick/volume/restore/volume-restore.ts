@@ -1,4 +1,4 @@
-import type { ArchivedVolume } from "../../archive/archived-data.ts";
+import type { ArchivedVolume } from "../../backup/backup-data.ts";
 import { grainsPerShardRun, type VolumeRecord } from "../../cluster/cluster-state.ts";
 import { restoreFaultMax, unrestoredGrains } from "../../cluster/restore.ts";
 import type { Clock, TimerHandle } from "../../host/host.ts";
@@ -8,7 +8,7 @@ import type { AttachedVolume, GatewayDeps } from "../gateway/attached-volume.ts"
 import type { Gateway } from "../gateway/gateway.ts";
 import type { Restoring } from "../gateway/restoring.ts";
 import { Lookup } from "../gateway/shard-link.ts";
-import { archiveGateway, archiveRecord } from "./archive-gateway.ts";
+import { archiveGateway, archiveRecord } from "./backup-gateway.ts";
 import { GrainsHere } from "./grains-here.ts";
 
 /** Where archives are read. */

@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { type Accounts, noAccounts, sessionIdleMsMax } from "../../../brick/cluster/accounts.ts";
 import { type CallerDeps, callerOf, type RequestFacts } from "./caller.ts";
 import { mayCall } from "./dispatch.ts";
-import { secretHash } from "./secrets.ts";
+import { secretHash } from "../accounts/secrets.ts";
 
 const nowMs = 1_790_000_000_000;
 const accounts: Accounts = {

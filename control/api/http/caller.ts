@@ -5,7 +5,7 @@ import {
   userOfSession,
 } from "../../../brick/cluster/accounts.ts";
 import { isLoopback } from "../../state/access.ts";
-import { secretHash } from "./secrets.ts";
+import { secretHash } from "../accounts/secrets.ts";
 
 /**
  * Who sends a request, and what they may do.

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { z } from "zod";
 import { carryOut, findRoute, type HttpAnswer } from "./dispatch.ts";
-import { type RouteContext, route } from "./route.ts";
+import { type RouteContext, route } from "../admin/route.ts";
 
 /** Routes that answer with what they were given. */
 const echo = {

@@ -2,8 +2,8 @@ import type { z } from "zod";
 import { wrongValuesText } from "../../state/wrong-values.ts";
 import { uncertainText } from "../uncertain.ts";
 import type { Caller, CallerFault } from "./caller.ts";
-import type { Fault, FaultCode } from "./resources.ts";
-import type { Route, RouteContext, RouteFaultCode } from "./route.ts";
+import type { Fault, FaultCode } from "../resources/cluster-resources.ts";
+import type { Route, RouteContext, RouteFaultCode } from "../admin/route.ts";
 
 /** Finds the route of a request, checks the request against it, and carries it out. */
 

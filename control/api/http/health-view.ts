@@ -1,7 +1,7 @@
 import { capital, isAre } from "../../state/counted-text.ts";
 import type { ClusterStatus, ProblemSummary } from "../api.ts";
-import type { Overview, Problem } from "./resources.ts";
-import { timeOf } from "./time-text.ts";
+import type { Overview, Problem } from "../resources/cluster-resources.ts";
+import { timeOf } from "../resources/time-text.ts";
 
 /** The first thing that an operator reads: whether the data are safe, then what is wrong. */
 export function healthOf(status: ClusterStatus): Overview["health"] {

@@ -8,7 +8,7 @@ import { requestBytesMax } from "../call-limits.ts";
 import { byHeader, proofHeader } from "../member-key.ts";
 import { readBody } from "../read-body-io.ts";
 import { isMember } from "../tls-front-io.ts";
-import { Attempts } from "./attempts.ts";
+import { Attempts } from "../accounts/attempts.ts";
 import {
   type Caller,
   type CallerFault,
@@ -20,7 +20,7 @@ import {
 import { carryOut, faultAnswer, findRoute, type HttpAnswer, mayCall } from "./dispatch.ts";
 import { LiveStream } from "./live-io.ts";
 import { openApi } from "./openapi.ts";
-import type { RouteContext } from "./route.ts";
+import type { RouteContext } from "../admin/route.ts";
 import { routes } from "./routes.ts";
 import { isFromOwner } from "./socket-owner-io.ts";
 import { liveOf } from "./views.ts";

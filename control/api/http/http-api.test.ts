@@ -6,8 +6,8 @@ import { type Accounts, noAccounts, sessionIdleMsMax } from "../../../brick/clus
 import type { AdminBackend } from "../backend.ts";
 import { requestBytesMax } from "../call-limits.ts";
 import { httpApi } from "./http-api-io.ts";
-import type { AccountCommand, ClusterWatch } from "./route.ts";
-import { hashPassword, secretHash } from "./secrets.ts";
+import type { AccountCommand, ClusterWatch } from "../admin/route.ts";
+import { hashPassword, secretHash } from "../accounts/secrets.ts";
 
 const password = "correct horse";
 

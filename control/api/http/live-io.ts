@@ -2,7 +2,7 @@ import type { ServerResponse } from "node:http";
 import { setTimeout as sleep } from "node:timers/promises";
 import { constants, createGzip, type Gzip } from "node:zlib";
 import { mergePatchOf } from "./merge-patch.ts";
-import type { Live } from "./resources.ts";
+import type { Live } from "../resources/cluster-resources.ts";
 
 /**
  * Sends the state of the cluster to every open dashboard, as server-sent events (HTML standard,

@@ -3,7 +3,7 @@ import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { test } from "node:test";
 import { LiveStream } from "./live-io.ts";
-import type { Live } from "./resources.ts";
+import type { Live } from "../resources/cluster-resources.ts";
 
 /** A stream over a counter in place of the cluster, and readers of it. */
 class Scene {

@@ -1,13 +1,13 @@
-import { accountRoutes } from "./account-routes.ts";
-import { archiveRoutes } from "./archive-routes.ts";
-import { brickRoutes } from "./brick-routes.ts";
-import { certificateRoutes } from "./certificate-routes.ts";
-import { clusterRoutes } from "./cluster-routes.ts";
-import { hostRoutes } from "./host-routes.ts";
-import { pastRoutes } from "./past-routes.ts";
-import type { Route } from "./route.ts";
-import { snapshotRoutes } from "./snapshot-routes.ts";
-import { volumeRoutes } from "./volume-routes.ts";
+import { accountRoutes } from "../accounts/account-routes.ts";
+import { archiveRoutes } from "../backups/backup-routes.ts";
+import { brickRoutes } from "../bricks/brick-routes.ts";
+import { certificateRoutes } from "../accounts/certificate-routes.ts";
+import { clusterRoutes } from "../cluster/cluster-routes.ts";
+import { hostRoutes } from "../hosts/host-routes.ts";
+import { pastRoutes } from "../snapshots/snapshot-data-routes.ts";
+import type { Route } from "../admin/route.ts";
+import { snapshotRoutes } from "../snapshots/snapshot-routes.ts";
+import { volumeRoutes } from "../volumes/volume-routes.ts";
 
 /** All that the HTTP API can do: one row each. */
 export const routes: readonly Route[] = [

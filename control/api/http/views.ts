@@ -20,9 +20,9 @@ import type {
   Task,
   Traffic,
   Volume,
-} from "./resources.ts";
-import type { Activity, ClusterView } from "./route.ts";
-import { timeOf } from "./time-text.ts";
+} from "../resources/cluster-resources.ts";
+import type { Activity, ClusterView } from "../admin/route.ts";
+import { timeOf } from "../resources/time-text.ts";
 
 /** Turns what the bricks report into what the HTTP API shows. */
 

@@ -1,5 +1,5 @@
 import { useEffect, useState } from "preact/hooks";
-import type { Session } from "../../api/http/resources.ts";
+import type { Session } from "../../api/resources/cluster-resources.ts";
 import { AccessPage } from "./access/access-page.ts";
 import { BackupsPage } from "./backups/backups-page.ts";
 import { BricksPage } from "./bricks/bricks-page.ts";

@@ -3,7 +3,7 @@ import type {
   ArchiveScheduleView,
   Backup,
   Repository,
-} from "../../api/http/archive-resources.ts";
+} from "../../api/resources/backup-resources.ts";
 import { sampleNowMs } from "./sample-cluster.ts";
 
 /** Backups of the made-up cluster: fresh ones, one under way, an old one, and a volume without. */

@@ -1,7 +1,7 @@
 import { test } from "node:test";
 import { z } from "zod";
-import { archive, archiveSchedule, backup, repository } from "../../api/http/archive-resources.ts";
-import { deletedVolume, event, history, host, live } from "../../api/http/resources.ts";
+import { archive, archiveSchedule, backup, repository } from "../../api/resources/backup-resources.ts";
+import { deletedVolume, event, history, host, live } from "../../api/resources/cluster-resources.ts";
 import {
   sampleArchiveSchedules,
   sampleArchives,

@@ -11,9 +11,9 @@ import type {
   Traffic,
   User,
   Volume,
-} from "../../api/http/resources.ts";
+} from "../../api/resources/cluster-resources.ts";
 
-import type { Journal, Schedule, Snapshot } from "../../api/http/snapshot-resources.ts";
+import type { Journal, Schedule, Snapshot } from "../../api/resources/snapshot-resources.ts";
 
 /** A made-up cluster, in the shapes of the HTTP API: for pictures and for tests of the page. */
 

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
 import { type ShardRecord, shardsOfFamily } from "../../../brick/cluster/cluster-state.ts";
-import { homesWithRoom } from "../../../brick/cluster/homes.ts";
+import { homesWithRoom } from "../../../brick/cluster/pins.ts";
 import { noPressure } from "../../../brick/cluster/space-pressure.ts";
 import { nextQuiescence, type Quiescence } from "../../membership/quiescence.ts";
 import { noHealth } from "../../state/brick-commands.ts";

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { isDeepStrictEqual } from "node:util";
 import { Prng } from "../../../brick/host/prng.ts";
-import { RaftStore, type StoreReport } from "../raft-store-io.ts";
+import { RaftStore, type StoreReport } from "../raft-store.ts";
 import type { Loaded } from "../raft-types.ts";
 import { FakeDisk } from "./disk.ts";
 import { Script } from "./script.ts";

@@ -9,7 +9,7 @@ import {
   writesOf,
 } from "../../../brick/store/testing/crash-states.ts";
 import { DiskImage, type TraceEvent, TraceHost } from "../../../brick/store/testing/trace-disk.ts";
-import { RaftStore } from "../raft-store-io.ts";
+import { RaftStore } from "../raft-store.ts";
 import type { HardState, Loaded, PersistEffect, Snapshot } from "../raft-types.ts";
 import { Medium } from "./raft-cluster.ts";
 import { isAsAfter, Script, worksOf } from "./script.ts";

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import type { ArchiveRunRecord } from "../../../brick/cluster/archives.ts";
+import type { ArchiveRunRecord } from "../../../brick/cluster/backup-status.ts";
 import { Branches, liveGeneration } from "../../../brick/cluster/branches.ts";
 import {
   type ClusterState,
@@ -10,7 +10,7 @@ import {
   snapshotById,
   type VolumeRecord,
 } from "../../../brick/cluster/cluster-state.ts";
-import { decodeMoments } from "../../../brick/cluster/moments.ts";
+import { decodeMoments } from "../../../brick/cluster/recovery-points.ts";
 import { wantedKey } from "../../../brick/crypt/key-domains.ts";
 import { GiB, MiB } from "../../../brick/sizes.ts";
 import { archivePrefix, scheduledPrefix } from "../values.ts";

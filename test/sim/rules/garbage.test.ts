@@ -7,7 +7,7 @@ import { decodeMapGroup } from "../../../brick/map/messages/group-messages.ts";
 import { messageType } from "../../../brick/rpc/message-types.ts";
 import { grainBytes } from "../../../brick/sizes.ts";
 import { gcOptionsDefault } from "../../../brick/upkeep/gc/gc-options.ts";
-import { MarkWalk } from "../../../brick/upkeep/gc/mark-walk-io.ts";
+import { MarkWalk } from "../../../brick/upkeep/gc/mark-walk.ts";
 import { emptyClusterState } from "../../../control/state/cluster-machine.ts";
 import { volumeName } from "../sim-cluster.ts";
 import { ClusterScene } from "./testing/cluster-scene.ts";

@@ -6,7 +6,7 @@ import { type BrickNumber, grainBytes, KiB, MiB } from "../../../brick/sizes.ts"
 import { outboardsPath } from "../../../brick/store/reads/outboard-file.ts";
 import type { HealOptions } from "../../../brick/upkeep/repair/heal-options.ts";
 import type { Volume } from "../../../brick/volume/volume.ts";
-import { RaftStore } from "../../../control/raft/raft-store-io.ts";
+import { RaftStore } from "../../../control/raft/raft-store.ts";
 import { Script } from "../../../control/raft/testing/script.ts";
 import { BrickStopped, SimClock } from "../host/sim-clock.ts";
 import { SimDiskStore } from "../host/sim-disk.ts";

@@ -1,17 +1,17 @@
 import type { ClusterState } from "../../../brick/cluster/cluster-state.ts";
-import { encodeMoments } from "../../../brick/cluster/moments.ts";
+import { encodeMoments } from "../../../brick/cluster/recovery-points.ts";
 import { messageType } from "../../../brick/rpc/message-types.ts";
-import type { RouteContext } from "../../../control/api/http/route.ts";
+import type { RouteContext } from "../../../control/api/admin/route.ts";
 import { routes } from "../../../control/api/http/routes.ts";
 import { memberCalls } from "../../../control/api/member-calls.ts";
 import { defaultTiming } from "../../../control/membership/membership.ts";
 import { emptyEventLog } from "../../../control/state/events.ts";
 import { uuid } from "../../../control/state/testing/test-cluster.ts";
-import { NodeBackend } from "../../../tools/endisk/brick/admin-backend.ts";
-import { NodeWatch } from "../../../tools/endisk/brick/cluster-watch.ts";
-import { stats, wallMs, wellState } from "../../../tools/endisk/health/testing/well-facts.ts";
-import type { BrickNode } from "../../../tools/endisk/node/brick-node.ts";
-import type { BrickStats } from "../../../tools/endisk/node/brick-stats.ts";
+import { NodeBackend } from "../../../control/api/admin/admin-backend.ts";
+import { NodeWatch } from "../../../control/api/admin/cluster-watch.ts";
+import { stats, wallMs, wellState } from "../../../control/health/testing/well-facts.ts";
+import type { BrickNode } from "../../../control/node/brick-node.ts";
+import type { BrickStats } from "../../../control/node/brick-stats.ts";
 
 /** A cluster with many of everything, and all the ways to list it. No brick has to run. */
 

@@ -6,7 +6,7 @@ import {
   sectorsPerGrain,
 } from "../../../brick/sizes.ts";
 import type { VolumeDone, VolumeRead } from "../../../brick/volume/volume.ts";
-import { NodeBackend } from "../../../tools/endisk/brick/admin-backend.ts";
+import { NodeBackend } from "../../../control/api/admin/admin-backend.ts";
 import { choosePlace, keepDoing, patiently, pause, type Scene } from "../scene.ts";
 
 const hosts = 4;

@@ -2,7 +2,7 @@ import { generateKeyPairSync } from "node:crypto";
 import { MiB } from "../../../brick/sizes.ts";
 import type { MemberCallName } from "../../../control/api/member-calls.ts";
 import { selfSignedCertificate } from "../../../control/api/self-signed.ts";
-import { memoryIdentity } from "../../../tools/endisk/archive/testing/memory-worker.ts";
+import { memoryIdentity } from "../../../brick/backup/worker/testing/memory-worker.ts";
 import { type Operator, password } from "./operator.ts";
 
 /**

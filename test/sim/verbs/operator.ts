@@ -2,23 +2,23 @@ import assert from "node:assert/strict";
 import { pauseFor } from "../../../brick/host/pause.ts";
 import { Prng } from "../../../brick/host/prng.ts";
 import { type BrickNumber, grainBytes, MiB } from "../../../brick/sizes.ts";
-import type { NewRepository } from "../../../control/api/archive-api.ts";
-import { Attempts } from "../../../control/api/http/attempts.ts";
+import type { NewRepository } from "../../../control/api/backup-api.ts";
+import { Attempts } from "../../../control/api/accounts/attempts.ts";
 import { carryOut } from "../../../control/api/http/dispatch.ts";
-import type { RouteContext } from "../../../control/api/http/route.ts";
+import type { RouteContext } from "../../../control/api/admin/route.ts";
 import { routes } from "../../../control/api/http/routes.ts";
-import { secretHash } from "../../../control/api/http/secrets.ts";
+import { secretHash } from "../../../control/api/accounts/secrets.ts";
 import { callBackend } from "../../../control/api/member-calls.ts";
 import {
   MemoryRepositories,
   MemoryWorker,
-} from "../../../tools/endisk/archive/testing/memory-worker.ts";
-import { NodeBackend } from "../../../tools/endisk/brick/admin-backend.ts";
-import { NodeWatch } from "../../../tools/endisk/brick/cluster-watch.ts";
-import { accountsOf } from "../../../tools/endisk/brick/http-front.ts";
-import { serveActivity } from "../../../tools/endisk/node/activity.ts";
-import type { BrickNode } from "../../../tools/endisk/node/brick-node.ts";
-import { TrafficMeter } from "../../../tools/endisk/node/traffic.ts";
+} from "../../../brick/backup/worker/testing/memory-worker.ts";
+import { NodeBackend } from "../../../control/api/admin/admin-backend.ts";
+import { NodeWatch } from "../../../control/api/admin/cluster-watch.ts";
+import { accountsOf } from "../../../tools/endisk/server/http-front.ts";
+import { serveActivity } from "../../../control/node/activity.ts";
+import type { BrickNode } from "../../../control/node/brick-node.ts";
+import { TrafficMeter } from "../../../control/node/traffic.ts";
 import { SimCluster } from "../sim-cluster.ts";
 
 export const password = "a long password";

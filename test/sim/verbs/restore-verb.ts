@@ -1,7 +1,7 @@
 import { Prng } from "../../../brick/host/prng.ts";
 import { grainBytes } from "../../../brick/sizes.ts";
-import { refused } from "../../../tools/endisk/brick/admin-faults.ts";
-import { archiveRecord, TestArchive } from "../testing/test-archive.ts";
+import { refused } from "../../../control/api/admin/faults.ts";
+import { archiveRecord, TestArchive } from "../testing/test-backup.ts";
 import { extraBytes, offered, spareName, type Verb } from "./verb.ts";
 
 const checkedGrains = 12;

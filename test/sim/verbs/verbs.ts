@@ -7,7 +7,7 @@ import { lackAtHome, lackOfCopies, lackOfPrimaries } from "../copies.ts";
 import { nextBuild, previousBuild } from "../next-build.ts";
 import { pause } from "../scene.ts";
 import { slowCopies, volumeName } from "../sim-cluster.ts";
-import { archiveVerbs } from "./archive-verbs.ts";
+import { archiveVerbs } from "./backup-verbs.ts";
 import { restoreVerb } from "./restore-verb.ts";
 import { snapshotVerbs } from "./snapshot-verbs.ts";
 import {

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { StageTimes, stage, stageSampling } from "../../../brick/metrics/stage-times.ts";
-import { metricsText } from "../../endisk/metrics/metrics.ts";
+import { metricsText } from "../../endisk/server/metrics/metrics.ts";
 import { Samples } from "../targets/prometheus.ts";
 import { quantileUs, stageBudgets, stageRows } from "./stages.ts";
 

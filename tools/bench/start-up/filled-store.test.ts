@@ -6,7 +6,7 @@ import { test } from "node:test";
 import { openRealHost } from "../../../brick/machine/host-io.ts";
 import { GiB, KiB, MiB } from "../../../brick/sizes.ts";
 import { Store } from "../../../brick/store/store.ts";
-import { LateNetwork } from "../../endisk/node/late-network-io.ts";
+import { LateNetwork } from "../../endisk/server/late-network.ts";
 import { fillStore } from "./filled-store-io.ts";
 
 test("a store accepts the chunks that were added to its index, and keeps working", async () => {

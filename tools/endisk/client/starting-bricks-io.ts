@@ -22,7 +22,7 @@ export function startingBricks(
     if (folder === undefined || waitedMs > waitMsMax) return false;
     if (waitedMs < lockMsMax) return true;
     // Locks need a native library, which most commands never load.
-    const { pidFileHolder, pidFileIn } = await import("../brick/pid-file-io.ts");
+    const { pidFileHolder, pidFileIn } = await import("../server/pid-file-io.ts");
     if (pidFileHolder(pidFileIn(folder)) === null) return false;
     if (!isSaid && waitedMs >= sayAfterMs) {
       say(`the brick in ${folder} is still starting`);

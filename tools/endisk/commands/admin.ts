@@ -1,7 +1,7 @@
 import { hostname, userInfo } from "node:os";
 import { type Command, Option } from "commander";
 import type { AdminReply } from "../../../control/api/api.ts";
-import { ApiClient } from "../../../control/api/api-client-io.ts";
+import { ApiClient } from "../../../control/api/client/api-client-io.ts";
 import { type ClusterOptions, dataFolderDefault, findCluster } from "../client/find-cluster-io.ts";
 import { startingBricks } from "../client/starting-bricks-io.ts";
 import { CommandError, exitCode, exitOfFault } from "../command-line/exit-codes.ts";

@@ -4,9 +4,9 @@ import type { Command } from "commander";
 import { sizeText } from "../../../brick/metrics/size-text.ts";
 import type { BrickDetail } from "../../../control/api/api.ts";
 import { failureDomain, machineName } from "../../../control/state/values.ts";
-import { requireMachine } from "../brick/machine-needs-io.ts";
-import { pidFileIn, takePidFile } from "../brick/pid-file-io.ts";
-import { requireRoom, withStartRoom } from "../brick/start-room-io.ts";
+import { requireMachine } from "../server/machine-needs-io.ts";
+import { pidFileIn, takePidFile } from "../server/pid-file-io.ts";
+import { requireRoom, withStartRoom } from "../server/start-space-io.ts";
 import type { BrickOptions, RunningBrick } from "../command-line/brick-options.ts";
 import { CommandError, exitCode } from "../command-line/exit-codes.ts";
 import {
@@ -28,7 +28,7 @@ import { collectWhenIdle } from "../runtime/idle-memory.ts";
 import { beginWithin } from "../runtime/memory-exec-io.ts";
 import { type AdminOptions, ask, print, withClusterOptions } from "./admin.ts";
 import { bricksText } from "./status.ts";
-import { homesEndedText } from "./volume-home.ts";
+import { homesEndedText } from "./volume-pin.ts";
 import { waitForJob } from "./wait-for-job.ts";
 
 const tokenLookEveryMs = 20;
@@ -257,7 +257,7 @@ async function runBrick(options: BrickOptions, supervised: boolean): Promise<voi
   const pidFile = await withStartRoom(dataFolder, log, () => takePidFile(pidFileIn(dataFolder)));
   try {
     const stopAsked = stopRequest(supervised);
-    const { startBrick } = await import("../brick/brick-process.ts");
+    const { startBrick } = await import("../server/brick-process.ts");
     const start = async () => {
       const joins = options.join !== null && readIdentity(dataFolder) === null;
       if (supervised && joins) await tokenGiven(options.join!.tokenFile);

@@ -1,4 +1,4 @@
-import { repositoryName } from "../../../control/state/archive-schema.ts";
+import { repositoryName } from "../../../control/state/backup-schema.ts";
 import { CommandError, exitCode } from "../command-line/exit-codes.ts";
 import { parseOption, UsageError } from "../command-line/options.ts";
 import { type AdminOptions, ask } from "./admin.ts";

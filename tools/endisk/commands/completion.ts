@@ -5,7 +5,7 @@ import { rebalanceModes } from "../../../brick/cluster/cluster-state.ts";
 import { chapAlgorithms } from "../../../brick/cluster/initiator-records.ts";
 import { sizeText } from "../../../brick/metrics/size-text.ts";
 import type { AdminReply } from "../../../control/api/api.ts";
-import { ApiClient } from "../../../control/api/api-client-io.ts";
+import { ApiClient } from "../../../control/api/client/api-client-io.ts";
 import { type ClusterOptions, findCluster } from "../client/find-cluster-io.ts";
 import { type Candidate, completionOf, type ValuePlace } from "../command-line/completion.ts";
 import { parseOption } from "../command-line/options.ts";

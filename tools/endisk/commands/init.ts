@@ -1,7 +1,7 @@
 import type { Command } from "commander";
-import { requireMachine } from "../brick/machine-needs-io.ts";
-import { pidFileIn, takePidFile } from "../brick/pid-file-io.ts";
-import { requireRoom, withStartRoom } from "../brick/start-room-io.ts";
+import { requireMachine } from "../server/machine-needs-io.ts";
+import { pidFileIn, takePidFile } from "../server/pid-file-io.ts";
+import { requireRoom, withStartRoom } from "../server/start-space-io.ts";
 import { establishIdentity, readIdentity } from "../data-folder/brick-identity-io.ts";
 import { type BrickCommandOptions, brickOptions, withBrickOptions } from "./brick.ts";
 

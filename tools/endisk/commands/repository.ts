@@ -1,17 +1,17 @@
 import type { Command } from "commander";
 import { z } from "zod";
 import { exactSizeText, sizeText } from "../../../brick/metrics/size-text.ts";
-import type { RepositorySummary, StoreCheck } from "../../../control/api/archive-api.ts";
+import type { RepositorySummary, StoreCheck } from "../../../control/api/backup-api.ts";
 import {
   archiveRate,
   repositoryAddress,
   repositoryName,
   storeEndpoint,
   storeRegion,
-} from "../../../control/state/archive-schema.ts";
+} from "../../../control/state/backup-schema.ts";
 import { recoveryKey } from "../../../control/state/values.ts";
 import { askLine } from "../client/ask-line-io.ts";
-import { CardFile, recoveryKeyFile } from "../client/card-file-io.ts";
+import { CardFile, recoveryKeyFile } from "../client/recovery-file-io.ts";
 import { dependsOnOneRoom, readCredentials, readInvitations } from "../client/store-secrets-io.ts";
 import { exitCode } from "../command-line/exit-codes.ts";
 import {
@@ -25,7 +25,7 @@ import {
 import { sayNote } from "../command-line/output-io.ts";
 import { table } from "../command-line/table.ts";
 import { type AdminOptions, ask, print, withClusterOptions } from "./admin.ts";
-import { archivesText } from "./archive-text.ts";
+import { archivesText } from "./backup-text.ts";
 
 interface CreateOptions extends AdminOptions {
   at?: string;

@@ -12,7 +12,7 @@ import { CommandError, exitCode } from "../command-line/exit-codes.ts";
 import { parseOption, parseOptional, UsageError } from "../command-line/options.ts";
 import { table } from "../command-line/table.ts";
 import { futureTimeSchema, keepSchema } from "../command-line/time-options.ts";
-import { exactTimeText, timeText } from "../health/health-text.ts";
+import { exactTimeText, timeText } from "./health-text.ts";
 import { type AdminOptions, ask, print, withClusterOptions } from "./admin.ts";
 
 type VolumesOptions = AdminOptions & { volume?: string[] };

@@ -14,8 +14,8 @@ import { CommandError, exitCode } from "../command-line/exit-codes.ts";
 import { UsageError } from "../command-line/options.ts";
 import { showAgain } from "../command-line/screen-io.ts";
 import { table } from "../command-line/table.ts";
-import { healthText, timeText } from "../health/health-text.ts";
-import { isHealthy } from "../health/problems.ts";
+import { healthText, timeText } from "./health-text.ts";
+import { isHealthy } from "../../../control/health/problems.ts";
 import { type AdminOptions, ask, print, withClusterOptions } from "./admin.ts";
 
 type StatusOptions = AdminOptions & { check?: boolean; watch?: boolean; all?: boolean };

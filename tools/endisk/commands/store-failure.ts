@@ -1,4 +1,4 @@
-import type { StoreFault } from "../../../brick/archive/store/archive-store.ts";
+import type { StoreFault } from "../../../brick/backup/store/backup-store.ts";
 import { CommandError, exitCode } from "../command-line/exit-codes.ts";
 
 const exits: Readonly<Record<StoreFault, number>> = {

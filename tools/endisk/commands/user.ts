@@ -1,11 +1,11 @@
 import type { Command } from "commander";
 import { z } from "zod";
 import { roles } from "../../../brick/cluster/accounts.ts";
-import type { ApiToken, User } from "../../../control/api/http/resources.ts";
+import type { ApiToken, User } from "../../../control/api/resources/cluster-resources.ts";
 import { apiTokenName, userName } from "../../../control/state/account-schema.ts";
 import { parseOption, parseOptional, wholeNumberSchema } from "../command-line/options.ts";
 import { table } from "../command-line/table.ts";
-import { timeText } from "../health/health-text.ts";
+import { timeText } from "./health-text.ts";
 import { type AdminOptions, ask, print, withClusterOptions } from "./admin.ts";
 
 /** People and programs that use the dashboard and the HTTP API. */

@@ -4,7 +4,7 @@ import { journalEveryMs, journalWindowMs } from "../../../control/state/snapshot
 import { snapshotName, volumeName } from "../../../control/state/values.ts";
 import { parseOption, parseOptional, UsageError } from "../command-line/options.ts";
 import { durationSchema, pastTimeSchema } from "../command-line/time-options.ts";
-import { exactTimeText } from "../health/health-text.ts";
+import { exactTimeText } from "./health-text.ts";
 import { type AdminOptions, ask, print, withClusterOptions } from "./admin.ts";
 import { journalsText } from "./snapshot.ts";
 import { volumesText } from "./status.ts";

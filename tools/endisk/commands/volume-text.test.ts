@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { volumeSummary } from "../brick/cluster-status.ts";
-import { wellFacts } from "../health/testing/well-facts.ts";
+import { volumeSummary } from "../../../control/api/admin/cluster-status.ts";
+import { wellFacts } from "../../../control/health/testing/well-facts.ts";
 import { volumesText } from "./status.ts";
 import { singleCopyText } from "./volume.ts";
-import { homesEndedText } from "./volume-home.ts";
+import { homesEndedText } from "./volume-pin.ts";
 
 const { state, stats } = wellFacts();
 const disk0 = state.volumes.disk0!;

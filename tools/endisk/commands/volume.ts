@@ -1,7 +1,7 @@
 import type { Command } from "commander";
 import { exactSizeText, sizeText } from "../../../brick/metrics/size-text.ts";
 import type { DeletedVolumeSummary, VolumeSummary } from "../../../control/api/api.ts";
-import type { ApiClient } from "../../../control/api/api-client-io.ts";
+import type { ApiClient } from "../../../control/api/client/api-client-io.ts";
 import { volumeName } from "../../../control/state/values.ts";
 import {
   copiesSchema,
@@ -14,10 +14,10 @@ import {
 } from "../command-line/options.ts";
 import { sayNote } from "../command-line/output-io.ts";
 import { table } from "../command-line/table.ts";
-import { timeText } from "../health/health-text.ts";
+import { timeText } from "./health-text.ts";
 import { type AdminOptions, ask, print, withClusterOptions } from "./admin.ts";
 import { volumesText } from "./status.ts";
-import { addVolumeHome, homeText } from "./volume-home.ts";
+import { addVolumeHome, homeText } from "./volume-pin.ts";
 import { addVolumePast } from "./volume-past.ts";
 import { waitForCopies } from "./wait-for-job.ts";
 

@@ -25,7 +25,7 @@ import {
   secretFileName,
   writeSecret,
 } from "../../../control/api/api-secret-io.ts";
-import { joinCluster } from "../../../control/api/join-client-io.ts";
+import { joinCluster } from "../../../control/api/client/join-client-io.ts";
 import { parseJoinToken } from "../../../control/api/join-token.ts";
 import { type BrickOptions, BrickStartError } from "../command-line/brick-options.ts";
 import { schemaFault } from "../command-line/failure.ts";

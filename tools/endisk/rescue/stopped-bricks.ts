@@ -18,7 +18,7 @@ import { StoppedStore } from "../../../brick/rescue/stopped-store.ts";
 import { StoppedVolume } from "../../../brick/rescue/stopped-volume.ts";
 import type { BrickNumber } from "../../../brick/sizes.ts";
 import { type StoreIdentity, StoreOpenError } from "../../../brick/store/store-open.ts";
-import { readStoppedRaft, type StoppedRaft } from "../../../control/raft/raft-folder-io.ts";
+import { readStoppedRaft, type StoppedRaft } from "../../../control/raft/raft-folder.ts";
 import { emptyMachine } from "../../../control/state/replicated-machine.ts";
 import {
   lastCommandMs,

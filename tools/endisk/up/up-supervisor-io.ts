@@ -1,5 +1,5 @@
 import { spawn } from "node:child_process";
-import type { PidFile } from "../brick/pid-file-io.ts";
+import type { PidFile } from "../server/pid-file-io.ts";
 import { exitCode } from "../command-line/exit-codes.ts";
 import { ignoresHangup, outliveReaders, sayLine } from "../command-line/output-io.ts";
 import { saveCompiledCode } from "../runtime/compiled-code-io.js";
@@ -45,7 +45,7 @@ function tell(news: ToStarter): void {
 async function take(path: string): Promise<TakeFault | null> {
   try {
     // Loaded while the starter parses its options, which saves time.
-    const { takePidFile } = await import("../brick/pid-file-io.ts");
+    const { takePidFile } = await import("../server/pid-file-io.ts");
     pidFile = await takePidFile(path);
     return null;
   } catch (error) {

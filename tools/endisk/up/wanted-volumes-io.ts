@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { exactSizeText } from "../../../brick/metrics/size-text.ts";
 import type { AdminReply, VolumeSummary } from "../../../control/api/api.ts";
-import type { ApiClient } from "../../../control/api/api-client-io.ts";
+import type { ApiClient } from "../../../control/api/client/api-client-io.ts";
 import { CommandError, exitOfFault } from "../command-line/exit-codes.ts";
 
 /** Creates the volumes that `endisk up` was given, and grows those that are smaller. */

@@ -1,5 +1,5 @@
 import { useState } from "preact/hooks";
-import type { ApiToken, User } from "../../../api/http/resources.ts";
+import type { ApiToken, User } from "../../../api/resources/cluster-resources.ts";
 import { useList } from "../cluster/list.ts";
 import { usePage } from "../frame/page-context.ts";
 import { useTitle } from "../frame/title.ts";

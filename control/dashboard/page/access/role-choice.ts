@@ -1,4 +1,4 @@
-import type { Session } from "../../../api/http/resources.ts";
+import type { Session } from "../../../api/resources/cluster-resources.ts";
 import { html } from "../parts/html.ts";
 
 export type Role = Session["role"];

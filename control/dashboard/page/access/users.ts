@@ -1,5 +1,5 @@
 import { useState } from "preact/hooks";
-import type { User } from "../../../api/http/resources.ts";
+import type { User } from "../../../api/resources/cluster-resources.ts";
 import { type Answer, change } from "../cluster/ask.ts";
 import { usePage } from "../frame/page-context.ts";
 import { Confirm } from "../parts/dialog.ts";
@@ -7,7 +7,7 @@ import { whenThere } from "../parts/empty.ts";
 import { html } from "../parts/html.ts";
 import { icon } from "../parts/icon.ts";
 import { Menu } from "../parts/menu.ts";
-import { momentText } from "../text/moment.ts";
+import { momentText } from "../text/date-time.ts";
 import { AddUser } from "./add-user.ts";
 import { roleText } from "./role-choice.ts";
 

@@ -1,5 +1,5 @@
 import { useId, useState } from "preact/hooks";
-import type { Repository } from "../../../api/http/archive-resources.ts";
+import type { Repository } from "../../../api/resources/backup-resources.ts";
 import { change } from "../cluster/ask.ts";
 import { Dialog, useChange } from "../parts/dialog.ts";
 import { html, typed } from "../parts/html.ts";

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { ArchiveScheduleView, Backup } from "../../../api/http/archive-resources.ts";
+import type { ArchiveScheduleView, Backup } from "../../../api/resources/backup-resources.ts";
 import { backupHeadline, backupRows } from "./backup-rows.ts";
 
 const now = new Date("2026-12-24T12:00:00Z");

@@ -1,4 +1,4 @@
-import type { ArchiveScheduleView, Backup } from "../../../api/http/archive-resources.ts";
+import type { ArchiveScheduleView, Backup } from "../../../api/resources/backup-resources.ts";
 import { counted, firstOf } from "../text/words.ts";
 
 /** How well each volume is backed up, and what to say of all together. */

@@ -1,10 +1,10 @@
-import type { Backup } from "../../../api/http/archive-resources.ts";
+import type { Backup } from "../../../api/resources/backup-resources.ts";
 import { volumePath } from "../frame/places.ts";
 import { gauge } from "../parts/gauge.ts";
 import { html } from "../parts/html.ts";
 import { Menu, type MenuItem } from "../parts/menu.ts";
 import { tag, withCode } from "../parts/notice.ts";
-import { momentText, spanText } from "../text/moment.ts";
+import { momentText, spanText } from "../text/date-time.ts";
 import { partText } from "../text/size.ts";
 import { sentence } from "../text/words.ts";
 import type { BackupRow } from "./backup-rows.ts";

@@ -3,7 +3,7 @@ import type {
   ArchiveScheduleView,
   Backup,
   Repository,
-} from "../../../api/http/archive-resources.ts";
+} from "../../../api/resources/backup-resources.ts";
 import { change } from "../cluster/ask.ts";
 import { useList } from "../cluster/list.ts";
 import { usePage } from "../frame/page-context.ts";
@@ -17,7 +17,7 @@ import { AddRepository, type NewRepository } from "./add-repository.ts";
 import { type BackupRow, backupHeadline, backupRows } from "./backup-rows.ts";
 import { type BackupVerb, backupTable } from "./backup-table.ts";
 import { BeginBackup } from "./begin-backup.ts";
-import { RecoveryCard } from "./recovery-card.ts";
+import { RecoveryCard } from "./recovery-file.ts";
 import { type RepositoryVerb, repositoriesPanel } from "./repositories-panel.ts";
 import { RestoreBackup } from "./restore-backup.ts";
 import { ScheduleBackups } from "./schedule-backups.ts";

@@ -1,5 +1,5 @@
 import { useState } from "preact/hooks";
-import type { Repository } from "../../../api/http/archive-resources.ts";
+import type { Repository } from "../../../api/resources/backup-resources.ts";
 import { change } from "../cluster/ask.ts";
 import { usePage } from "../frame/page-context.ts";
 import { Confirm } from "../parts/dialog.ts";

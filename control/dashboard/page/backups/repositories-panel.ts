@@ -1,4 +1,4 @@
-import type { Repository } from "../../../api/http/archive-resources.ts";
+import type { Repository } from "../../../api/resources/backup-resources.ts";
 import { html } from "../parts/html.ts";
 import { icon } from "../parts/icon.ts";
 import { Menu } from "../parts/menu.ts";

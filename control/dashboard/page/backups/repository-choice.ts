@@ -1,5 +1,5 @@
 import { useId } from "preact/hooks";
-import type { Repository } from "../../../api/http/archive-resources.ts";
+import type { Repository } from "../../../api/resources/backup-resources.ts";
 import { html, typed } from "../parts/html.ts";
 
 interface RepositoryChoiceProps {

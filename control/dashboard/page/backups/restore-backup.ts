@@ -1,5 +1,5 @@
 import { useId, useState } from "preact/hooks";
-import type { Archive } from "../../../api/http/archive-resources.ts";
+import type { Archive } from "../../../api/resources/backup-resources.ts";
 import { change } from "../cluster/ask.ts";
 import { useList } from "../cluster/list.ts";
 import { usePage } from "../frame/page-context.ts";
@@ -7,7 +7,7 @@ import { volumePath } from "../frame/places.ts";
 import { Confirm, Dialog } from "../parts/dialog.ts";
 import { whenThere } from "../parts/empty.ts";
 import { html, typed } from "../parts/html.ts";
-import { exactText } from "../text/moment.ts";
+import { exactText } from "../text/date-time.ts";
 import { sizeText } from "../text/size.ts";
 
 interface RestoreBackupProps {

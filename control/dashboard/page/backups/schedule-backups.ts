@@ -1,11 +1,11 @@
 import { useId, useState } from "preact/hooks";
-import type { ArchiveScheduleView, Repository } from "../../../api/http/archive-resources.ts";
+import type { ArchiveScheduleView, Repository } from "../../../api/resources/backup-resources.ts";
 import { change } from "../cluster/ask.ts";
 import { usePage } from "../frame/page-context.ts";
 import { Confirm } from "../parts/dialog.ts";
 import { html, typed } from "../parts/html.ts";
 import type { Keep } from "../past/keep-rules.ts";
-import { spanText } from "../text/moment.ts";
+import { spanText } from "../text/date-time.ts";
 import { capital, listed } from "../text/words.ts";
 import { RepositoryChoice } from "./repository-choice.ts";
 

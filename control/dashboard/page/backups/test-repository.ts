@@ -1,5 +1,5 @@
 import { useEffect, useState } from "preact/hooks";
-import type { StoreCheck } from "../../../api/http/archive-resources.ts";
+import type { StoreCheck } from "../../../api/resources/backup-resources.ts";
 import { type Answer, change } from "../cluster/ask.ts";
 import { Dialog } from "../parts/dialog.ts";
 import { whenThere } from "../parts/empty.ts";

@@ -6,7 +6,7 @@ import { Dialog, useChange } from "../parts/dialog.ts";
 import { html, typed } from "../parts/html.ts";
 import { icon } from "../parts/icon.ts";
 import { notice, refusalNotice } from "../parts/notice.ts";
-import { spanText } from "../text/moment.ts";
+import { spanText } from "../text/date-time.ts";
 import { hostPattern, isLoopback, joinCommand } from "./join-command.ts";
 
 interface Token {

@@ -1,4 +1,4 @@
-import type { Brick } from "../../../api/http/resources.ts";
+import type { Brick } from "../../../api/resources/cluster-resources.ts";
 import { change } from "../cluster/ask.ts";
 import { usePage } from "../frame/page-context.ts";
 import { Confirm } from "../parts/dialog.ts";

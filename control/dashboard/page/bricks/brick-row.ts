@@ -1,8 +1,8 @@
-import type { Brick, Task, Volume } from "../../../api/http/resources.ts";
+import type { Brick, Task, Volume } from "../../../api/resources/cluster-resources.ts";
 import { html } from "../parts/html.ts";
 import { Menu, type MenuItem } from "../parts/menu.ts";
 import { tag } from "../parts/notice.ts";
-import { spanText } from "../text/moment.ts";
+import { spanText } from "../text/date-time.ts";
 import { partText } from "../text/size.ts";
 import { firstOf, sentence } from "../text/words.ts";
 import type { BrickVerb } from "./brick-question.ts";

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { Brick } from "../../../api/http/resources.ts";
+import type { Brick } from "../../../api/resources/cluster-resources.ts";
 import { sampleCluster } from "../../testing/sample-cluster.ts";
 import { stateOf } from "./brick-state.ts";
 

@@ -1,4 +1,4 @@
-import type { Brick, Volume } from "../../../api/http/resources.ts";
+import type { Brick, Volume } from "../../../api/resources/cluster-resources.ts";
 import type { IconName } from "../parts/icon.ts";
 import type { Tone } from "../parts/notice.ts";
 import { wall } from "../parts/wall.ts";

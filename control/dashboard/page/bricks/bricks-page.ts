@@ -1,5 +1,5 @@
 import { useEffect, useState } from "preact/hooks";
-import type { Brick } from "../../../api/http/resources.ts";
+import type { Brick } from "../../../api/resources/cluster-resources.ts";
 import { usePage } from "../frame/page-context.ts";
 import { useTitle } from "../frame/title.ts";
 import { html } from "../parts/html.ts";

@@ -1,4 +1,4 @@
-import type { Overview } from "../../../api/http/resources.ts";
+import type { Overview } from "../../../api/resources/cluster-resources.ts";
 import { change } from "../cluster/ask.ts";
 import { usePage } from "../frame/page-context.ts";
 import { useChange } from "../parts/dialog.ts";

@@ -1,4 +1,4 @@
-import type { Fault } from "../../../api/http/resources.ts";
+import type { Fault } from "../../../api/resources/cluster-resources.ts";
 
 /** Calls of the HTTP API. What can go wrong is a value, with a sentence for the reader. */
 

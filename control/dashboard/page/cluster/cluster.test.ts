@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { History, Traffic } from "../../../api/http/resources.ts";
+import type { History, Traffic } from "../../../api/resources/cluster-resources.ts";
 import { linesOf, withTraffic } from "./history.ts";
 import { mergePatch } from "./merge-patch.ts";
 

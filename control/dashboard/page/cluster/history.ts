@@ -1,5 +1,5 @@
 import { useEffect, useRef, useState } from "preact/hooks";
-import type { History, Traffic } from "../../../api/http/resources.ts";
+import type { History, Traffic } from "../../../api/resources/cluster-resources.ts";
 import { look } from "./ask.ts";
 
 /** The lines of a chart, oldest first. */

@@ -1,5 +1,5 @@
 import { useEffect, useState } from "preact/hooks";
-import type { Live } from "../../../api/http/resources.ts";
+import type { Live } from "../../../api/resources/cluster-resources.ts";
 import { mergePatch } from "./merge-patch.ts";
 
 /** The cluster as it is now, kept up to date by one stream of changes. */

@@ -1,4 +1,4 @@
-import type { Event } from "../../../api/http/resources.ts";
+import type { Event } from "../../../api/resources/cluster-resources.ts";
 import { html } from "../parts/html.ts";
 import { type IconName, icon } from "../parts/icon.ts";
 import { capital } from "../text/words.ts";

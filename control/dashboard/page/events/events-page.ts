@@ -1,11 +1,11 @@
 import { useState } from "preact/hooks";
-import type { Event as ClusterEvent } from "../../../api/http/resources.ts";
+import type { Event as ClusterEvent } from "../../../api/resources/cluster-resources.ts";
 import { useList } from "../cluster/list.ts";
 import { usePage } from "../frame/page-context.ts";
 import { useTitle } from "../frame/title.ts";
 import { whenThere } from "../parts/empty.ts";
 import { html, typed } from "../parts/html.ts";
-import { clockText, wholeDayText } from "../text/moment.ts";
+import { clockText, wholeDayText } from "../text/date-time.ts";
 import { eventRow } from "./event-row.ts";
 
 const rowsAtOnce = 100;

@@ -1,5 +1,5 @@
 import { useState } from "preact/hooks";
-import type { Live, Session } from "../../../api/http/resources.ts";
+import type { Live, Session } from "../../../api/resources/cluster-resources.ts";
 import { logo } from "../parts/empty.ts";
 import { type Children, html } from "../parts/html.ts";
 import { icon } from "../parts/icon.ts";

@@ -1,5 +1,5 @@
 import { useEffect, useId, useRef, useState } from "preact/hooks";
-import type { Live } from "../../../api/http/resources.ts";
+import type { Live } from "../../../api/resources/cluster-resources.ts";
 import { html, typed } from "../parts/html.ts";
 import { navigation, volumePath } from "./places.ts";
 

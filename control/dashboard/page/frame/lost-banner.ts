@@ -1,7 +1,7 @@
-import type { Live } from "../../../api/http/resources.ts";
+import type { Live } from "../../../api/resources/cluster-resources.ts";
 import { html } from "../parts/html.ts";
 import { icon } from "../parts/icon.ts";
-import { secondText } from "../text/moment.ts";
+import { secondText } from "../text/date-time.ts";
 
 /** Shown while the brick that serves the page does not answer: every other one serves it, too. */
 export function lostBanner({ at, overview, bricks }: Live, isFresh: boolean) {

@@ -1,6 +1,6 @@
 import { createContext } from "preact";
 import { useContext } from "preact/hooks";
-import type { Live, Session } from "../../../api/http/resources.ts";
+import type { Live, Session } from "../../../api/resources/cluster-resources.ts";
 
 /** What every part of the page may need. */
 export interface PageContext {

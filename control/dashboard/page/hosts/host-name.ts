@@ -1,4 +1,4 @@
-import type { Host } from "../../../api/http/resources.ts";
+import type { Host } from "../../../api/resources/cluster-resources.ts";
 
 const byTitle = new Intl.Collator("en", { numeric: true });
 

@@ -1,4 +1,4 @@
-import type { Host } from "../../../api/http/resources.ts";
+import type { Host } from "../../../api/resources/cluster-resources.ts";
 import { volumePath } from "../frame/places.ts";
 import { html } from "../parts/html.ts";
 import { Menu } from "../parts/menu.ts";

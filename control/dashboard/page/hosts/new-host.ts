@@ -1,5 +1,5 @@
 import { useId } from "preact/hooks";
-import type { Host } from "../../../api/http/resources.ts";
+import type { Host } from "../../../api/resources/cluster-resources.ts";
 import { type Answer, change } from "../cluster/ask.ts";
 import { type HostSystem, hostSystems, type NewHost } from "../frame/page-context.ts";
 import { html, typed } from "../parts/html.ts";

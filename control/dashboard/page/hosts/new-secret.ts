@@ -1,5 +1,5 @@
 import { useState } from "preact/hooks";
-import type { Host } from "../../../api/http/resources.ts";
+import type { Host } from "../../../api/resources/cluster-resources.ts";
 import type { NewHost } from "../frame/page-context.ts";
 import { Dialog, useChange } from "../parts/dialog.ts";
 import { html } from "../parts/html.ts";

@@ -1,4 +1,4 @@
-import type { Host } from "../../../api/http/resources.ts";
+import type { Host } from "../../../api/resources/cluster-resources.ts";
 import { type Answer, change } from "../cluster/ask.ts";
 import { usePage } from "../frame/page-context.ts";
 import { Confirm } from "../parts/dialog.ts";

@@ -1,4 +1,4 @@
-import type { Brick, Volume } from "../../../api/http/resources.ts";
+import type { Brick, Volume } from "../../../api/resources/cluster-resources.ts";
 import { brickSpaceText, brickWall, servedNames, stateOf } from "../bricks/brick-state.ts";
 import { html } from "../parts/html.ts";
 import { icon } from "../parts/icon.ts";

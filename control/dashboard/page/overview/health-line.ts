@@ -1,4 +1,4 @@
-import type { Overview } from "../../../api/http/resources.ts";
+import type { Overview } from "../../../api/resources/cluster-resources.ts";
 import { type Children, html } from "../parts/html.ts";
 
 const signs = {

@@ -1,10 +1,10 @@
-import type { Problem, Task } from "../../../api/http/resources.ts";
+import type { Problem, Task } from "../../../api/resources/cluster-resources.ts";
 import { subjectPath } from "../frame/places.ts";
 import { gauge } from "../parts/gauge.ts";
 import { html } from "../parts/html.ts";
 import { icon } from "../parts/icon.ts";
 import { withCode } from "../parts/notice.ts";
-import { clockText, sinceText, spanText } from "../text/moment.ts";
+import { clockText, sinceText, spanText } from "../text/date-time.ts";
 import { megabytes, partText } from "../text/size.ts";
 import { capital, sentence } from "../text/words.ts";
 import type { Incident } from "./incidents.ts";

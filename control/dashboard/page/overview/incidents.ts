@@ -1,4 +1,4 @@
-import type { Event, Overview, Problem, Task } from "../../../api/http/resources.ts";
+import type { Event, Overview, Problem, Task } from "../../../api/resources/cluster-resources.ts";
 
 /** Something that needs the operator: what is wrong, how far its repair is, and how it came. */
 export interface Incident {

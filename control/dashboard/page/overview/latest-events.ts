@@ -1,7 +1,7 @@
-import type { Event } from "../../../api/http/resources.ts";
+import type { Event } from "../../../api/resources/cluster-resources.ts";
 import { eventRow } from "../events/event-row.ts";
 import { html } from "../parts/html.ts";
-import { momentText } from "../text/moment.ts";
+import { momentText } from "../text/date-time.ts";
 
 const shownMax = 6;
 

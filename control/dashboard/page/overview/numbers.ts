@@ -1,4 +1,4 @@
-import type { Overview } from "../../../api/http/resources.ts";
+import type { Overview } from "../../../api/resources/cluster-resources.ts";
 import { useHistory } from "../cluster/history.ts";
 import { sparkline } from "../parts/chart.ts";
 import { gauge } from "../parts/gauge.ts";

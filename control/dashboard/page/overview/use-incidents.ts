@@ -1,5 +1,5 @@
 import { useRef, useState } from "preact/hooks";
-import type { Overview } from "../../../api/http/resources.ts";
+import type { Overview } from "../../../api/resources/cluster-resources.ts";
 import { type Children, html } from "../parts/html.ts";
 import { type Incident, incidentsOf } from "./incidents.ts";
 

@@ -1,4 +1,4 @@
-import { clockText, secondText } from "../text/moment.ts";
+import { clockText, secondText } from "../text/date-time.ts";
 import { html } from "./html.ts";
 
 /** One line over the last 15 minutes. */

@@ -1,4 +1,4 @@
-import type { Traffic } from "../../../api/http/resources.ts";
+import type { Traffic } from "../../../api/resources/cluster-resources.ts";
 import type { Lines } from "../cluster/history.ts";
 import { megabytes, milliseconds, type Quantity } from "../text/size.ts";
 import type { ChartLine } from "./chart.ts";

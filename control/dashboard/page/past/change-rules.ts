@@ -1,5 +1,5 @@
 import { useId, useState } from "preact/hooks";
-import type { Journal, Schedule } from "../../../api/http/snapshot-resources.ts";
+import type { Journal, Schedule } from "../../../api/resources/snapshot-resources.ts";
 import { type Answer, change } from "../cluster/ask.ts";
 import { usePage } from "../frame/page-context.ts";
 import { Confirm } from "../parts/dialog.ts";

@@ -1,5 +1,5 @@
-import type { Journal, Schedule } from "../../../api/http/snapshot-resources.ts";
-import { spanText } from "../text/moment.ts";
+import type { Journal, Schedule } from "../../../api/resources/snapshot-resources.ts";
+import { spanText } from "../text/date-time.ts";
 import { capital } from "../text/words.ts";
 
 /** What is kept of a volume's past by itself, in words. */

@@ -1,14 +1,14 @@
 import { useId, useState } from "preact/hooks";
-import type { Volume } from "../../../api/http/resources.ts";
+import type { Volume } from "../../../api/resources/cluster-resources.ts";
 import { change } from "../cluster/ask.ts";
 import { usePage } from "../frame/page-context.ts";
 import { volumePath } from "../frame/places.ts";
 import { Confirm } from "../parts/dialog.ts";
 import { html, typed } from "../parts/html.ts";
 import { notice } from "../parts/notice.ts";
-import { exactText } from "../text/moment.ts";
+import { exactText } from "../text/date-time.ts";
 import { counted, listed } from "../text/words.ts";
-import { choiceOf, type Moment } from "./moments.ts";
+import { choiceOf, type Moment } from "./recovery-points.ts";
 
 /** What can be done with a moment of the past, after a question. */
 export type PastVerb = "rollback" | "clone" | "lock" | "delete";

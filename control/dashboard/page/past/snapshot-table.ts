@@ -1,10 +1,10 @@
-import type { Snapshot } from "../../../api/http/snapshot-resources.ts";
+import type { Snapshot } from "../../../api/resources/snapshot-resources.ts";
 import { html } from "../parts/html.ts";
 import { icon } from "../parts/icon.ts";
 import { Menu, type MenuItem } from "../parts/menu.ts";
-import { dayText, momentText } from "../text/moment.ts";
+import { dayText, momentText } from "../text/date-time.ts";
 import { sizeText } from "../text/size.ts";
-import type { Moment } from "./moments.ts";
+import type { Moment } from "./recovery-points.ts";
 import type { PastVerb } from "./past-question.ts";
 
 export function snapshotTable(

@@ -1,8 +1,8 @@
 import { useState } from "preact/hooks";
-import type { Volume } from "../../../api/http/resources.ts";
+import type { Volume } from "../../../api/resources/cluster-resources.ts";
 import { usePage } from "../frame/page-context.ts";
 import { html, typed } from "../parts/html.ts";
-import { dayText, exactText, spanText } from "../text/moment.ts";
+import { dayText, exactText, spanText } from "../text/date-time.ts";
 import {
   journalStart,
   type Moment,
@@ -10,7 +10,7 @@ import {
   momentNear,
   newestSnapshot,
   type Past,
-} from "./moments.ts";
+} from "./recovery-points.ts";
 import type { PastVerb } from "./past-question.ts";
 
 const dayMs = 24 * 3_600_000;

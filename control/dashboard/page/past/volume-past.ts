@@ -1,6 +1,6 @@
 import { useState } from "preact/hooks";
-import type { Volume } from "../../../api/http/resources.ts";
-import type { Journal, Schedule, Snapshot } from "../../../api/http/snapshot-resources.ts";
+import type { Volume } from "../../../api/resources/cluster-resources.ts";
+import type { Journal, Schedule, Snapshot } from "../../../api/resources/snapshot-resources.ts";
 import { useList } from "../cluster/list.ts";
 import { usePage } from "../frame/page-context.ts";
 import { loadingRows } from "../parts/empty.ts";
@@ -9,7 +9,7 @@ import { icon } from "../parts/icon.ts";
 import { refusalNotice } from "../parts/notice.ts";
 import { ChangeRules } from "./change-rules.ts";
 import { pastText } from "./keep-rules.ts";
-import type { Moment } from "./moments.ts";
+import type { Moment } from "./recovery-points.ts";
 import {
   DeleteSnapshot,
   LockSnapshot,

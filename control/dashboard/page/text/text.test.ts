@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { dayText, momentText, spanText } from "./moment.ts";
+import { dayText, momentText, spanText } from "./date-time.ts";
 import { megabytes, milliseconds, partText, sizeText } from "./size.ts";
 import { counted, firstOf, listed, sentence } from "./words.ts";
 

@@ -1,5 +1,5 @@
 import { useState } from "preact/hooks";
-import type { Host } from "../../../api/http/resources.ts";
+import type { Host } from "../../../api/resources/cluster-resources.ts";
 import { change } from "../cluster/ask.ts";
 import { useList } from "../cluster/list.ts";
 import { type NewHost, usePage } from "../frame/page-context.ts";

@@ -1,5 +1,5 @@
 import { useState } from "preact/hooks";
-import type { Brick, Host, Volume } from "../../../api/http/resources.ts";
+import type { Brick, Host, Volume } from "../../../api/resources/cluster-resources.ts";
 import { useList } from "../cluster/list.ts";
 import { type HostSystem, type NewHost, usePage } from "../frame/page-context.ts";
 import { volumePath } from "../frame/places.ts";

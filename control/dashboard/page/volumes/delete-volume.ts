@@ -1,5 +1,5 @@
 import { useState } from "preact/hooks";
-import type { Volume } from "../../../api/http/resources.ts";
+import type { Volume } from "../../../api/resources/cluster-resources.ts";
 import { change } from "../cluster/ask.ts";
 import { usePage } from "../frame/page-context.ts";
 import { Confirm } from "../parts/dialog.ts";

@@ -1,12 +1,12 @@
 import { useId, useState } from "preact/hooks";
-import type { DeletedVolume } from "../../../api/http/resources.ts";
+import type { DeletedVolume } from "../../../api/resources/cluster-resources.ts";
 import { change } from "../cluster/ask.ts";
 import { useList } from "../cluster/list.ts";
 import { usePage } from "../frame/page-context.ts";
 import { Confirm } from "../parts/dialog.ts";
 import { html, typed } from "../parts/html.ts";
 import { Menu } from "../parts/menu.ts";
-import { momentText, spanText } from "../text/moment.ts";
+import { momentText, spanText } from "../text/date-time.ts";
 import { sizeText } from "../text/size.ts";
 
 /** Volumes that were deleted and can be brought back. */

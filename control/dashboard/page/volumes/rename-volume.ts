@@ -1,5 +1,5 @@
 import { useId, useState } from "preact/hooks";
-import type { Volume } from "../../../api/http/resources.ts";
+import type { Volume } from "../../../api/resources/cluster-resources.ts";
 import { change } from "../cluster/ask.ts";
 import { usePage } from "../frame/page-context.ts";
 import { volumePath } from "../frame/places.ts";

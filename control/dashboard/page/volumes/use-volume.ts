@@ -1,5 +1,5 @@
 import { useEffect, useState } from "preact/hooks";
-import type { Volume } from "../../../api/http/resources.ts";
+import type { Volume } from "../../../api/resources/cluster-resources.ts";
 import { usePage } from "../frame/page-context.ts";
 import { emptyPanel, loadingRows } from "../parts/empty.ts";
 import type { Children } from "../parts/html.ts";

@@ -1,5 +1,5 @@
 import { useMemo } from "preact/hooks";
-import type { Volume } from "../../../api/http/resources.ts";
+import type { Volume } from "../../../api/resources/cluster-resources.ts";
 import { volumePath } from "../frame/places.ts";
 import { gauge } from "../parts/gauge.ts";
 import { type Children, html } from "../parts/html.ts";

@@ -1,5 +1,5 @@
 import { useState } from "preact/hooks";
-import type { Volume } from "../../../api/http/resources.ts";
+import type { Volume } from "../../../api/resources/cluster-resources.ts";
 import { shownSeconds, useHistory } from "../cluster/history.ts";
 import { usePage } from "../frame/page-context.ts";
 import { fullChart, type Mark } from "../parts/chart.ts";

@@ -1,4 +1,4 @@
-import type { Overview } from "../../../api/http/resources.ts";
+import type { Overview } from "../../../api/resources/cluster-resources.ts";
 import { CodeBlock } from "../parts/code-block.ts";
 import { html } from "../parts/html.ts";
 import { icon } from "../parts/icon.ts";

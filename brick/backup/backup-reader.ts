@@ -1,0 +1,76 @@
+import { grainBytes } from "../sizes.ts";
+import type { ArchiveRecord } from "./backup-record.ts";
+import type { ArchivedVolume } from "./backup-data.ts";
+import { type Entries, type Entry, entryIn, isZero } from "./page.ts";
+import { DamagedArchiveError, type Repository } from "./repository.ts";
+import { blockHash, fanOut } from "./digest.ts";
+
+/** Lowest pages kept in memory: 3 MiB. */
+const pagesMax = 256;
+
+/** Reads a volume out of an archive. Whatever it answers is proven by the archive's score. */
+export class ArchiveReader implements ArchivedVolume {
+  readonly record: ArchiveRecord;
+  readonly #repository: Repository;
+  readonly #leaves: Entries;
+  readonly #pages = new Map<number, Promise<Buffer>>();
+
+  static async open(repository: Repository, record: ArchiveRecord): Promise<ArchiveReader> {
+    return new ArchiveReader(repository, record, await repository.leaves(record));
+  }
+
+  private constructor(repository: Repository, record: ArchiveRecord, leaves: Entries) {
+    this.#repository = repository;
+    this.record = record;
+    this.#leaves = leaves;
+  }
+
+  get sizeBytes(): number {
+    return this.record.sizeBytes;
+  }
+
+  /** Rejects with a DamagedArchiveError if a block is damaged or gone. */
+  async read(firstGrain: number, count: number): Promise<(Buffer | null)[]> {
+    const blocks = await this.readSound(firstGrain, count);
+    return blocks.map((block, at) => {
+      if (block !== "damaged") return block;
+      const what = `the block at ${(firstGrain + at) * grainBytes} of ${this.record.volume.name}`;
+      const where = this.#repository.objects.address;
+      throw new DamagedArchiveError(`${what} is damaged or gone in ${where}`);
+    });
+  }
+
+  /** The same as far as it can be read. */
+  async readSound(firstGrain: number, count: number): Promise<(Buffer | null | "damaged")[]> {
+    const entries = await this.entries(firstGrain, count);
+    const filled = entries.filter((entry) => !isZero(entry));
+    const blocks = await this.#repository.blocks.read(filled.map(({ place }) => place));
+    let next = 0;
+    return entries.map((entry) => {
+      if (isZero(entry)) return null;
+      const block = blocks[next]!;
+      next += 1;
+      return block !== null && blockHash(block).equals(entry.hash) ? block : "damaged";
+    });
+  }
+
+  async entries(firstGrain: number, count: number): Promise<Entry[]> {
+    const entries: Entry[] = [];
+    for (let grain = firstGrain; grain < firstGrain + count; grain += 1) {
+      const leaf = Math.floor(grain / fanOut);
+      const entry = this.#leaves.at(leaf);
+      entries.push(isZero(entry) ? entry : entryIn(await this.#page(leaf), grain % fanOut));
+    }
+    return entries;
+  }
+
+  #page(leaf: number): Promise<Buffer> {
+    const known = this.#pages.get(leaf);
+    if (known !== undefined) return known;
+    const page = this.#repository.readPages([this.#leaves.at(leaf)]).then(([found]) => found!);
+    if (this.#pages.size >= pagesMax) this.#pages.delete(this.#pages.keys().next().value!);
+    this.#pages.set(leaf, page);
+    page.catch(() => this.#pages.delete(leaf));
+    return page;
+  }
+}

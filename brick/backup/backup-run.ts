@@ -1,0 +1,408 @@
+import { chunkKey } from "../chunk/key.ts";
+import { grainsPerShardRun } from "../cluster/cluster-state.ts";
+import type { Clock } from "../host/host.ts";
+import { grainBytes } from "../sizes.ts";
+import {
+  type ArchiveRecord,
+  encodeArchive,
+  type NamedArchive,
+  unfinishedName,
+} from "./backup-record.ts";
+import { grainState, type SnapshotSource } from "./backup-data.ts";
+import { removeArchive, unlessDenied } from "./keeping.ts";
+import type { KnownBlocks } from "./known-blocks.ts";
+import { inParallel } from "./pack-reader.ts";
+import { PackWriter } from "./pack-writer.ts";
+import {
+  Entries,
+  type Entry,
+  entryIn,
+  filledBits,
+  hasBit,
+  isZero,
+  pageHash,
+  pageOf,
+  setBit,
+  zeroEntry,
+} from "./page.ts";
+import { DeadPlaces, isClearOf, type NamedList } from "./removal-list.ts";
+import { ifSound, type Repository } from "./repository.ts";
+import { blockHash, fanOut, pageCounts, scoreOf } from "./digest.ts";
+import { storeNowMs } from "./store-time.ts";
+import { listDamaged } from "./verify.ts";
+
+/** After a crash, a run repeats at most what it did in this time. */
+const saveEveryMs = 10 * 60_000;
+/** A cache that was not used for this long may name places whose removal lists are gone. */
+const cacheMsMax = 60 * 24 * 3_600_000;
+/** Blocks read from the cluster at a time: 2 MiB. */
+const readGrainsMax = 32;
+/** Lowest pages between two looks at the clock: up to 128 MiB of data. */
+const leavesAtOnce = 8;
+
+export interface RunDeps {
+  readonly repository: Repository;
+  readonly known: KnownBlocks;
+  readonly clock: Clock;
+  /** Unpredictable bytes. */
+  random(bytes: number): Buffer;
+  /**
+   * Whether the snapshot still exists, so that all that was read from it is right. Asked right
+   * before the archive is published.
+   */
+  confirm(): Promise<boolean>;
+  /** Ends the run: it rejects. What it has sent can be used by the next one. */
+  readonly signal: AbortSignal;
+  /** Bytes of the volume that were archived, of those that may be new, and bytes sent for them. */
+  progress(doneBytes: number, totalBytes: number, sentBytes: number): void;
+}
+
+/** The snapshot was deleted while it was read. */
+export class SnapshotGoneError extends Error {
+  override readonly name = "SnapshotGoneError";
+}
+
+/** What the archive is about. */
+export type ArchiveAbout = Pick<ArchiveRecord, "volume" | "clusterId" | "snapshot" | "isScheduled">;
+
+/**
+ * Archives one snapshot of one volume. `base` is the archive of the older snapshot that the source
+ * compares with; null: there is none. A run that was stopped goes on from where it last saved.
+ */
+export function archiveVolume(
+  deps: RunDeps,
+  about: ArchiveAbout,
+  source: SnapshotSource,
+  base: NamedArchive | null,
+): Promise<NamedArchive> {
+  return new ArchiveRun(deps, about, source, base).run();
+}
+
+/** Finds the entry for a grain of a page; null: the grain has to be read. */
+type KnownEntry = (at: number) => Entry | null;
+
+class ArchiveRun {
+  readonly #deps: RunDeps;
+  readonly #about: ArchiveAbout;
+  readonly #source: SnapshotSource;
+  readonly #base: NamedArchive | null;
+  readonly #blocks: PackWriter;
+  readonly #pages: PackWriter;
+  /** The lowest pages of the archive. */
+  readonly #leaves: Entries;
+  /** Which grains are not empty, and for each lowest page, how many of them may be new. */
+  readonly #filled: Buffer;
+  readonly #changed: Uint16Array;
+  /** What new entries must not use. */
+  #dead = new DeadPlaces([]);
+  /** All removal lists that there were when it last looked. */
+  #lists: readonly NamedList[] = [];
+  /** Removal lists that no place of the archive is on. */
+  readonly #checked = new Set<string>();
+  #doneBytes = 0;
+  #totalBytes = 0;
+
+  constructor(
+    deps: RunDeps,
+    about: ArchiveAbout,
+    source: SnapshotSource,
+    base: NamedArchive | null,
+  ) {
+    this.#deps = deps;
+    this.#about = about;
+    this.#source = source;
+    this.#base = base;
+    const { repository, known, random } = deps;
+    const { objects } = repository;
+    this.#blocks = new PackWriter({
+      objects,
+      folder: "blocks",
+      random,
+      stored: (blocks) => known.addBlocks(blocks),
+    });
+    this.#pages = new PackWriter({
+      objects,
+      folder: "pages",
+      random,
+      stored: (pages) => known.addPages(pages),
+    });
+    const leafCount = pageCounts(source.sizeBytes)[0]!;
+    this.#leaves = new Entries(leafCount);
+    this.#filled = Buffer.alloc((leafCount * fanOut) / 8);
+    this.#changed = new Uint16Array(leafCount);
+  }
+
+  async run(): Promise<NamedArchive> {
+    const { repository, known, clock } = this.#deps;
+    if (clock.wallMs() - known.usedMs > cacheMsMax) known.forgetAll();
+    await known.learn(repository);
+    await this.#loadLists();
+    known.usedMs = clock.wallMs();
+    if (await this.#listMissing()) await this.#loadLists();
+    await this.#survey();
+    const begun = await this.#resume();
+    for (const list of this.#lists) {
+      // What comes from older archives may be on a list that these were not checked with.
+      const isClear = this.#base === null || isClearOf(this.#base, list);
+      const isBegunClear = begun === null || begun.checkedLists.includes(list.name);
+      if (isClear && isBegunClear) this.#checked.add(list.name);
+    }
+    await this.#archiveLeaves(begun?.doneLeaves ?? 0);
+    for (;;) {
+      const unchecked = this.#lists.filter(({ name }) => !this.#checked.has(name));
+      if (unchecked.length > 0) await this.#replaceDead(unchecked);
+      for (const { name } of unchecked) this.#checked.add(name);
+      const top = await this.#storeTree();
+      // Right before publishing: a prune that begins now will see this archive before it deletes.
+      const lookedMs = await storeNowMs(repository.objects);
+      await this.#loadLists();
+      if (this.#lists.some(({ name }) => !this.#checked.has(name))) continue;
+      if (!(await this.#deps.confirm())) {
+        throw new SnapshotGoneError(`snapshot ${this.#about.snapshot.name} was deleted meanwhile`);
+      }
+      const published = await this.#publish(top, lookedMs);
+      if (published !== null) return published;
+    }
+  }
+
+  /**
+   * null: this process stood still before the archive was published, and something of it may be
+   * gone by now. The next one takes its place.
+   */
+  async #publish(top: Entry, lookedMs: number): Promise<NamedArchive | null> {
+    const { repository, random } = this.#deps;
+    const { objects } = repository;
+    const record = { ...this.#record(top), lookedMs: Math.floor(lookedMs) };
+    const { archive, isNew, doubtful } = await repository.publish(record, this.#lists, random(4));
+    if (isNew && !(await repository.isInTime(archive))) {
+      await unlessDenied(objects.remove([archive.name]));
+      return null;
+    }
+    // A store may allow its clusters to add objects, and not to delete any. Locked ones stay, too.
+    for (const name of doubtful) await unlessDenied(removeArchive(repository, name));
+    await unlessDenied(objects.remove([this.#unfinished]));
+    this.#tellProgress();
+    return archive;
+  }
+
+  async #loadLists(): Promise<void> {
+    const { repository, known } = this.#deps;
+    const found = await repository.removalLists();
+    const lists = found.flatMap(({ name, list }) => (list === null ? [] : [{ name, list }]));
+    if (lists.length < found.length) {
+      // Anything may be on a damaged list, but nothing that an archive uses.
+      known.forgetAll();
+      await known.learn(repository);
+    }
+    known.forgetListed(lists);
+    this.#lists = lists;
+    this.#dead = new DeadPlaces(lists);
+  }
+
+  /**
+   * Packs that were there once, and were lost or deleted by something else than a prune, go on a
+   * removal list. So what new archives need of them is stored again. False: there are none.
+   */
+  async #listMissing(): Promise<boolean> {
+    const { repository, known, random } = this.#deps;
+    const blocks = await repository.namesIn("blocks/");
+    const there = new Set([...blocks, ...(await repository.namesIn("pages/"))]);
+    const missing = known.packsMissing(there).filter((name) => !this.#dead.hasPack(name));
+    if (missing.length > 0) await listDamaged(repository, missing, random);
+    return missing.length > 0;
+  }
+
+  #record(top: Entry): ArchiveRecord {
+    const { sizeBytes } = this.#source;
+    return {
+      version: 1,
+      score: scoreOf(sizeBytes, top.hash).toString("hex"),
+      sizeBytes,
+      top: { hash: top.hash.toString("hex"), place: top.place.toString("hex") },
+      ...this.#about,
+      checkedLists: [...this.#checked].sort(),
+    };
+  }
+
+  // What is there to do.
+
+  async #survey(): Promise<void> {
+    const grainCount = this.#source.sizeBytes / grainBytes;
+    const runs = Array.from({ length: Math.ceil(grainCount / grainsPerShardRun) }, (_, run) => run);
+    await inParallel(runs, async (run) => {
+      const first = run * grainsPerShardRun;
+      const count = Math.min(grainsPerShardRun, grainCount - first);
+      for (const [at, state] of (await this.#source.look(first, count)).entries()) {
+        if (state === grainState.empty) continue;
+        setBit(this.#filled, first + at);
+        if (state === grainState.same && this.#base !== null) continue;
+        this.#changed[Math.floor((first + at) / fanOut)]! += 1;
+        this.#totalBytes += grainBytes;
+      }
+    });
+  }
+
+  // Going on after a crash.
+
+  get #unfinished(): string {
+    return unfinishedName(this.#about.snapshot.id, this.#about.volume.uuid);
+  }
+
+  async #resume(): Promise<ArchiveRecord | null> {
+    const { repository } = this.#deps;
+    const begun = await ifSound(() => repository.archive(this.#unfinished));
+    if (begun === null) return null;
+    const { record } = begun;
+    const leaves = await ifSound(() => repository.leaves(record));
+    if (leaves === null) return null;
+    for (let index = 0; index < record.doneLeaves!; index += 1) {
+      this.#leaves.set(index, leaves.at(index));
+      this.#doneBytes += this.#changed[index]! * grainBytes;
+    }
+    return record;
+  }
+
+  async #save(doneLeaves: number): Promise<void> {
+    const record = { ...this.#record(await this.#storeTree()), doneLeaves };
+    await this.#deps.repository.objects.put(this.#unfinished, [encodeArchive(record)]);
+  }
+
+  // The lowest pages.
+
+  async #archiveLeaves(from: number): Promise<void> {
+    const { repository, clock } = this.#deps;
+    const { record = null } = this.#base ?? {};
+    // The older archive may have been deleted since the run began.
+    const old = record && (await ifSound(() => repository.leaves(record)));
+    let savedMs = clock.nowMs();
+    for (let first = from; first < this.#leaves.count; first += leavesAtOnce) {
+      const count = Math.min(leavesAtOnce, this.#leaves.count - first);
+      const indexes = Array.from({ length: count }, (_, at) => first + at);
+      await inParallel(indexes, async (index) => {
+        const oldEntry = old === null || index >= old.count ? null : old.at(index);
+        this.#leaves.set(index, await this.#leaf(index, oldEntry));
+      });
+      if (clock.nowMs() - savedMs < saveEveryMs) continue;
+      await this.#save(first + count);
+      savedMs = clock.nowMs();
+    }
+  }
+
+  /** `old`: what the older archive has there; null: nobody knows. */
+  async #leaf(index: number, old: Entry | null): Promise<Entry> {
+    const filled = this.#filledIn(index);
+    if (filled.every((bits) => bits === 0)) return zeroEntry;
+    if (old === null) return this.#storeLeaf(index, () => null);
+    const isUnchanged = this.#changed[index] === 0;
+    // Grains that had no data then, and have none now, may count as filled.
+    if (isUnchanged && isZero(old)) return zeroEntry;
+    const oldFilled = isZero(old) ? null : this.#deps.known.filledAt(old.place);
+    if (isUnchanged && oldFilled && isWithin(oldFilled, filled)) return old;
+    const oldPage = isZero(old) ? zeroPage : await this.#pageAt(old);
+    if (isUnchanged && oldPage !== null && isWithin(filledBits(oldPage), filled)) return old;
+    const first = index * fanOut;
+    const count = Math.min(fanOut, this.#source.sizeBytes / grainBytes - first);
+    const states = await this.#source.look(first, count);
+    return this.#storeLeaf(index, (at) =>
+      states[at] === grainState.same && oldPage !== null ? entryIn(oldPage, at) : null,
+    );
+  }
+
+  #filledIn(index: number): Buffer {
+    return this.#filled.subarray((index * fanOut) / 8, ((index + 1) * fanOut) / 8);
+  }
+
+  /** Makes and stores a lowest page. Grains without a known entry are read and stored. */
+  async #storeLeaf(index: number, known: KnownEntry): Promise<Entry> {
+    const filled = this.#filledIn(index);
+    const entries = new Array<Entry>(fanOut).fill(zeroEntry);
+    const unknown: number[] = [];
+    for (let at = 0; at < fanOut; at += 1) {
+      if (!hasBit(filled, at)) continue;
+      const entry = known(at);
+      if (entry === null) unknown.push(at);
+      else entries[at] = entry;
+    }
+    for (let from = 0; from < unknown.length; from += readGrainsMax) {
+      this.#deps.signal.throwIfAborted();
+      const some = unknown.slice(from, from + readGrainsMax);
+      const blocks = await this.#source.read(some.map((at) => index * fanOut + at));
+      for (const [position, at] of some.entries()) {
+        entries[at] = await this.#storeBlock(blocks[position]!);
+      }
+      this.#doneBytes += some.length * grainBytes;
+      this.#tellProgress();
+    }
+    return this.#storePage(pageOf(entries));
+  }
+
+  #tellProgress(): void {
+    const doneBytes = Math.min(this.#doneBytes, this.#totalBytes);
+    const sentBytes = this.#blocks.sentBytes + this.#pages.sentBytes;
+    this.#deps.progress(doneBytes, this.#totalBytes, sentBytes);
+  }
+
+  async #storeBlock(block: Buffer): Promise<Entry> {
+    const hash = blockHash(block);
+    if (isZero({ hash })) return zeroEntry;
+    const known = this.#blocks.placeOf(hash) ?? this.#deps.known.block(hash);
+    if (known !== undefined && !this.#dead.has("blocks", known)) return { hash, place: known };
+    return { hash, place: await this.#blocks.add({ hash, bytes: block }) };
+  }
+
+  /**
+   * A page that is there already is used again only if it has the same places, too: those of a page
+   * that belonged to a deleted archive may be gone.
+   */
+  async #storePage(page: Buffer): Promise<Entry> {
+    const hash = pageHash(page);
+    if (isZero({ hash })) return zeroEntry;
+    const whole = chunkKey(page);
+    const known = this.#pages.placeOf(whole) ?? this.#deps.known.page(whole);
+    if (known !== undefined && !this.#dead.has("pages", known)) return { hash, place: known };
+    const filled = filledBits(page);
+    return { hash, place: await this.#pages.add({ hash: whole, bytes: page, filled }) };
+  }
+
+  /** Stores everything that was found, and the higher pages above it. Answers the highest one. */
+  async #storeTree(): Promise<Entry> {
+    await this.#blocks.flush();
+    let level = this.#leaves;
+    while (level.count > 1) {
+      const above = new Entries(Math.ceil(level.count / fanOut));
+      for (let index = 0; index < above.count; index += 1) {
+        above.set(index, await this.#storePage(level.page(index * fanOut)));
+      }
+      level = above;
+    }
+    await this.#pages.flush();
+    return level.at(0);
+  }
+
+  /** Stores anew what the archive has on removal lists that it was not checked with yet. */
+  async #replaceDead(lists: readonly NamedList[]): Promise<void> {
+    const dead = new DeadPlaces(lists);
+    const indexes = Array.from({ length: this.#leaves.count }, (_, index) => index);
+    await inParallel(indexes, async (index) => {
+      const entry = this.#leaves.at(index);
+      if (isZero(entry)) return;
+      const page = await this.#pageAt(entry);
+      const isDead = (at: number) => page === null || dead.has("blocks", entryIn(page, at).place);
+      const hasDead = Array.from({ length: fanOut }, (_, at) => at).some(isDead);
+      if (!hasDead && !dead.has("pages", entry.place)) return;
+      const made = await this.#storeLeaf(index, (at) => (isDead(at) ? null : entryIn(page!, at)));
+      this.#leaves.set(index, made);
+    });
+  }
+
+  #pageAt(entry: Entry): Promise<Buffer | null> {
+    return ifSound(async () => (await this.#deps.repository.readPages([entry]))[0]!);
+  }
+}
+
+const zeroPage = pageOf([]);
+
+/** Whether every bit of `a` is set in `b`. */
+function isWithin(a: Buffer, b: Buffer): boolean {
+  return a.every((bits, at) => (bits & ~b[at]!) === 0);
+}

@@ -1,0 +1,185 @@
+import { chunkKey } from "../chunk/key.ts";
+import type { Kv, KvChange } from "../host/host.ts";
+import { keyAfter } from "../host/kv-key.ts";
+import type { ArchiveRecord } from "./backup-record.ts";
+import type { PackFolder, Stored } from "./pack-writer.ts";
+import { decodePlace, type Entry, entryIn, filledBits, isZero } from "./page.ts";
+import { DeadPlaces, type NamedList } from "./removal-list.ts";
+import { DamagedArchiveError, type Repository } from "./repository.ts";
+import { fanOut } from "./digest.ts";
+
+/**
+ * The blocks and pages that a repository has, so that none is sent twice. It is a cache on the
+ * brick's disk: if it is lost, `learn` makes it anew from the archives. Never from `pages/`,
+ * because pages of deleted archives may linger there, whose blocks are gone.
+ *
+ *     "b" hash[32] of a block -> place[16]
+ *     "p" hash[32] of all bytes of a page, places included -> place[16]
+ *     "f" place[16] of a page -> which of its entries are not zeros[32]
+ *     "k" folder and ID of a pack, as "blocks/ID" -> nothing: some of the above is in it
+ *     "a" name of an archive -> nothing: it was learnt
+ *     "l" name of a removal list -> nothing: what is on it was forgotten
+ *     "t" -> wall clock of the last run, as text
+ */
+export class KnownBlocks {
+  readonly #kv: Kv;
+
+  constructor(kv: Kv) {
+    this.#kv = kv;
+  }
+
+  block(hash: Buffer): Buffer | undefined {
+    return this.#kv.get(keyOf("b", hash));
+  }
+
+  /** Where the page lies whose bytes, places included, have this hash. */
+  page(hash: Buffer): Buffer | undefined {
+    return this.#kv.get(keyOf("p", hash));
+  }
+
+  /** Which entries of the page at that place are not zeros, as `filledBits` has them. */
+  filledAt(place: Buffer): Buffer | undefined {
+    return this.#kv.get(keyOf("f", place));
+  }
+
+  /** Only what is durable in the repository may be added. */
+  addBlocks(blocks: readonly Pick<Stored, "hash" | "place">[]): void {
+    const changes = blocks.map(({ hash, place }) => ({ key: keyOf("b", hash), value: place }));
+    this.#write([...changes, ...this.#newPacks("blocks", blocks)]);
+  }
+
+  addPages(pages: readonly Stored[]): void {
+    const changes = pages.flatMap(({ hash, place, filled }) => [
+      { key: keyOf("p", hash), value: place },
+      { key: keyOf("f", place), value: filled! },
+    ]);
+    this.#write([...changes, ...this.#newPacks("pages", pages)]);
+  }
+
+  #newPacks(folder: PackFolder, stored: readonly Pick<Stored, "place">[]): KvChange[] {
+    const packs = new Set(stored.map(({ place }) => decodePlace(place).pack));
+    return [...packs]
+      .map((pack) => keyOf("k", Buffer.from(`${folder}/${pack}`)))
+      .filter((key) => this.#kv.get(key) === undefined)
+      .map((key) => ({ key, value: Buffer.alloc(0) }));
+  }
+
+  /**
+   * The packs that are known, but not among these names of objects, which are all that there are.
+   */
+  packsMissing(names: ReadonlySet<string>): string[] {
+    const missing: string[] = [];
+    this.#visit("k", (key) => {
+      const name = key.toString("latin1", 1);
+      if (!names.has(name)) missing.push(name);
+    });
+    return missing;
+  }
+
+  /** Learns of the archives that it does not know yet, such as those of other clusters. */
+  async learn(repository: Repository): Promise<void> {
+    for (const { name, record } of await repository.archives()) {
+      const key = keyOf("a", Buffer.from(name));
+      if (record === null || this.#kv.get(key) !== undefined) continue;
+      try {
+        await this.#learnArchive(repository, record);
+        this.#write([{ key, value: Buffer.alloc(0) }]);
+      } catch (error) {
+        // It was deleted meanwhile, or is damaged, which must not keep others from being made.
+        if (!(error instanceof DamagedArchiveError)) throw error;
+      }
+    }
+  }
+
+  async #learnArchive(repository: Repository, record: ArchiveRecord): Promise<void> {
+    const higher: Stored[] = [];
+    const leaves = await repository.leaves(record, (entry, page) => {
+      higher.push(storedPage(entry, page));
+    });
+    const unknown: Entry[] = [];
+    for (let index = 0; index < leaves.count; index += 1) {
+      const entry = leaves.at(index);
+      if (!isZero(entry) && this.filledAt(entry.place) === undefined) unknown.push(entry);
+    }
+    for (let at = 0; at < unknown.length; at += fanOut) {
+      const entries = unknown.slice(at, at + fanOut);
+      const pages = await repository.readPages(entries);
+      for (const page of pages) this.addBlocks(entriesOf(page));
+      // A page is known once its blocks are: after a crash it is learnt again.
+      this.addPages(pages.map((page, index) => storedPage(entries[index]!, page)));
+    }
+    this.addPages(higher);
+  }
+
+  /** Forgets what is on these lists, each of which needs to be looked through only once. */
+  forgetListed(lists: readonly NamedList[]): void {
+    const news = lists.filter(
+      ({ name }) => this.#kv.get(keyOf("l", Buffer.from(name))) === undefined,
+    );
+    if (news.length === 0) return;
+    this.forgetPlaces(new DeadPlaces(news));
+    this.#write(
+      news.map(({ name }) => ({ key: keyOf("l", Buffer.from(name)), value: Buffer.alloc(0) })),
+    );
+  }
+
+  forgetPlaces(dead: DeadPlaces): void {
+    this.#removeWhere("b", (_key, place) => dead.has("blocks", place));
+    this.#removeWhere("p", (_key, place) => dead.has("pages", place));
+    this.#removeWhere("f", (key) => dead.has("pages", key.subarray(1)));
+    this.#removeWhere("k", (key) => dead.hasPack(key.toString("latin1", 1)));
+  }
+
+  forgetAll(): void {
+    for (const prefix of ["b", "p", "f", "k", "a", "l", "t"]) this.#removeWhere(prefix, () => true);
+  }
+
+  /** When it was last used, by the wall clock; 0: never. */
+  get usedMs(): number {
+    return Number(this.#kv.get(Buffer.from("t"))?.toString() ?? 0);
+  }
+
+  set usedMs(wallMs: number) {
+    this.#write([{ key: Buffer.from("t"), value: Buffer.from(String(wallMs)) }]);
+  }
+
+  #removeWhere(prefix: string, isGone: (key: Buffer, value: Buffer) => boolean): void {
+    const gone: KvChange[] = [];
+    this.#visit(prefix, (key, value) => {
+      if (isGone(key, value)) gone.push({ key, value: null });
+      if (gone.length >= rangePairs) this.#write(gone.splice(0));
+    });
+    this.#write(gone);
+  }
+
+  #visit(prefix: string, visit: (key: Buffer, value: Buffer) => void): void {
+    let start: Buffer = Buffer.from(prefix);
+    const end = Buffer.from([start[0]! + 1]);
+    for (;;) {
+      const pairs = this.#kv.range(start, end, rangePairs);
+      for (const [key, value] of pairs) visit(key, value);
+      if (pairs.length < rangePairs) return;
+      start = keyAfter(pairs.at(-1)![0]);
+    }
+  }
+
+  #write(changes: readonly KvChange[]): void {
+    // After a power cut the cache may lack its newest part, which is learnt again or sent twice.
+    if (changes.length > 0) this.#kv.write(changes, { sync: false });
+  }
+}
+
+const rangePairs = 4096;
+
+function keyOf(prefix: string, name: Buffer): Buffer {
+  return Buffer.concat([Buffer.from(prefix), name]);
+}
+
+function storedPage({ place }: Entry, page: Buffer): Stored {
+  return { hash: chunkKey(page), place: Buffer.from(place), filled: filledBits(page) };
+}
+
+function entriesOf(page: Buffer): Entry[] {
+  const entries = Array.from({ length: fanOut }, (_, index) => entryIn(page, index));
+  return entries.filter((entry) => !isZero(entry));
+}

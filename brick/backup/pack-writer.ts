@@ -1,0 +1,112 @@
+import { compressed, packBytesMax, packOf, packSlotsMax } from "./pack.ts";
+import { encodePlace, packIdBytes } from "./page.ts";
+import type { ArchiveStore } from "./store/backup-store.ts";
+
+/** Packs on their way to the store. */
+const putsInFlightMax = 4;
+
+/** What packs hold, and the folder of the repository that they are in. */
+export type PackFolder = "blocks" | "pages";
+
+/** A block, or a page. */
+export interface Packed {
+  /** Names it among those on their way. */
+  readonly hash: Buffer;
+  readonly bytes: Buffer;
+  /** For a page: which of its entries are not zeros. */
+  readonly filled?: Buffer;
+}
+
+export interface PackWriterDeps {
+  readonly objects: ArchiveStore;
+  readonly folder: PackFolder;
+  /** Unpredictable bytes, for the names of packs. */
+  random(bytes: number): Buffer;
+  /** These are durable now. */
+  stored(packed: readonly Stored[]): void;
+}
+
+export type Stored = Omit<Packed, "bytes"> & { readonly place: Buffer };
+
+interface OpenPack {
+  readonly id: string;
+  readonly frames: { readonly bytes: Buffer; readonly plainBytes: number }[];
+  readonly stored: Stored[];
+  frameBytes: number;
+}
+
+/** Gathers blocks or pages in packs, and stores these. */
+export class PackWriter {
+  /** Compressed bytes that were handed to the store. */
+  sentBytes = 0;
+  readonly #deps: PackWriterDeps;
+  readonly #puts = new Set<Promise<void>>();
+  /** Where blocks and pages lie that are not durable yet, by their hashes. */
+  readonly #places = new Map<string, Buffer>();
+  #pack: OpenPack | null = null;
+  #failure: { readonly error: unknown } | null = null;
+
+  constructor(deps: PackWriterDeps) {
+    this.#deps = deps;
+  }
+
+  /** The place of something that is on its way. */
+  placeOf(hash: Buffer): Buffer | undefined {
+    return this.#places.get(hash.toString("latin1"));
+  }
+
+  /**
+   * Answers the place. It is durable once a later `flush` has resolved. Waits while too many packs
+   * are on their way.
+   */
+  async add({ bytes, ...about }: Packed): Promise<Buffer> {
+    const frame = compressed(bytes);
+    while (this.#puts.size >= putsInFlightMax) await Promise.race(this.#puts);
+    this.#throwFailure();
+    this.#pack ??= this.#newPack();
+    const pack = this.#pack;
+    const place = encodePlace({ pack: pack.id, slot: pack.frames.length });
+    pack.frames.push({ bytes: frame, plainBytes: bytes.length });
+    pack.stored.push({ ...about, place });
+    pack.frameBytes += frame.length;
+    this.#places.set(about.hash.toString("latin1"), place);
+    if (pack.frameBytes >= packBytesMax || pack.frames.length >= packSlotsMax) this.#endPack();
+    return place;
+  }
+
+  /** Everything that was added is durable once this resolves. */
+  async flush(): Promise<void> {
+    this.#endPack();
+    await Promise.all(this.#puts);
+    this.#throwFailure();
+  }
+
+  #newPack(): OpenPack {
+    const id = this.#deps.random(packIdBytes).toString("hex");
+    return { id, frames: [], stored: [], frameBytes: 0 };
+  }
+
+  #endPack(): void {
+    const pack = this.#pack;
+    if (pack === null) return;
+    this.#pack = null;
+    const put: Promise<void> = this.#put(pack)
+      .catch((error: unknown) => {
+        this.#failure ??= { error };
+      })
+      .finally(() => this.#puts.delete(put));
+    this.#puts.add(put);
+  }
+
+  async #put({ id, frames, stored, frameBytes }: OpenPack): Promise<void> {
+    const { objects, folder } = this.#deps;
+    await objects.put(`${folder}/${id}`, packOf(frames));
+    this.sentBytes += frameBytes;
+    this.#deps.stored(stored);
+    for (const { hash } of stored) this.#places.delete(hash.toString("latin1"));
+  }
+
+  #throwFailure(): void {
+    if (this.#failure !== null) throw this.#failure.error;
+  }
+}

@@ -1,0 +1,133 @@
+import { assert } from "../assert.ts";
+import { chunkKey } from "../chunk/key.ts";
+import { fanOut, hashBytes, zeroHash } from "./digest.ts";
+
+/**
+ * Page, 12,288 bytes:
+ *
+ *     hash[32] of each of 256 blocks or pages, then place[16] of each
+ *
+ * A place is pack[12] and slot[4], big-endian: the block is the frame of that number in the object
+ * `blocks/PACK`, a page in `pages/PACK`. What is all zeros has zeros for hash and place. The hash
+ * of the page itself covers its hashes alone, so it does not depend on where the blocks lie.
+ */
+
+export const packIdBytes = 12;
+export const placeBytes = packIdBytes + 4;
+const hashesBytes = fanOut * hashBytes;
+export const pageBytes = hashesBytes + fanOut * placeBytes;
+
+/** Where a block or a page lies. Blocks never move. */
+export interface Place {
+  /** 24 hex digits. */
+  readonly pack: string;
+  readonly slot: number;
+}
+
+/** Names a block or page by its hash, and says where it lies. */
+export interface Entry {
+  readonly hash: Buffer;
+  /** Zeros if the hash is. */
+  readonly place: Buffer;
+}
+
+const noPlace = Buffer.alloc(placeBytes);
+export const zeroEntry: Entry = { hash: zeroHash, place: noPlace };
+
+export function isZero({ hash }: Pick<Entry, "hash">): boolean {
+  return hash.equals(zeroHash);
+}
+
+export function encodePlace({ pack, slot }: Place): Buffer {
+  const out = Buffer.alloc(placeBytes);
+  assert(out.write(pack, "hex") === packIdBytes);
+  out.writeUInt32BE(slot, packIdBytes);
+  return out;
+}
+
+export function decodePlace(place: Buffer): Place {
+  return { pack: place.toString("hex", 0, packIdBytes), slot: place.readUInt32BE(packIdBytes) };
+}
+
+/** Entries of many blocks or pages, side by side: a volume of 1 TiB has 65,536 lowest pages. */
+export class Entries {
+  readonly count: number;
+  readonly #hashes: Buffer;
+  readonly #places: Buffer;
+
+  constructor(count: number) {
+    this.count = count;
+    this.#hashes = Buffer.alloc(count * hashBytes);
+    this.#places = Buffer.alloc(count * placeBytes);
+  }
+
+  /** The entry is a view: it changes with `set`. */
+  at(index: number): Entry {
+    assert(index >= 0 && index < this.count);
+    return {
+      hash: this.#hashes.subarray(index * hashBytes, (index + 1) * hashBytes),
+      place: this.#places.subarray(index * placeBytes, (index + 1) * placeBytes),
+    };
+  }
+
+  set(index: number, { hash, place }: Entry): void {
+    assert(index >= 0 && index < this.count);
+    hash.copy(this.#hashes, index * hashBytes);
+    place.copy(this.#places, index * placeBytes);
+  }
+
+  /** The page that names the entries from `index` on; beyond the last one it has zeros. */
+  page(index: number): Buffer {
+    const page = Buffer.alloc(pageBytes);
+    this.#hashes.copy(page, 0, index * hashBytes, (index + fanOut) * hashBytes);
+    this.#places.copy(page, hashesBytes, index * placeBytes, (index + fanOut) * placeBytes);
+    return page;
+  }
+
+  /** Takes over what a page names. Entries that there is no room for must be zeros. */
+  setPage(index: number, page: Buffer): void {
+    const count = Math.min(fanOut, this.count - index);
+    page.copy(this.#hashes, index * hashBytes, 0, count * hashBytes);
+    page.copy(this.#places, index * placeBytes, hashesBytes, hashesBytes + count * placeBytes);
+  }
+}
+
+/** The page that names these 256 entries. */
+export function pageOf(entries: readonly Entry[]): Buffer {
+  const page = new Entries(fanOut);
+  for (const [index, entry] of entries.entries()) page.set(index, entry);
+  return page.page(0);
+}
+
+export function pageHash(page: Buffer): Buffer {
+  assert(page.length === pageBytes);
+  const hashes = page.subarray(0, hashesBytes);
+  return hashes.equals(noHashes) ? zeroHash : chunkKey(hashes);
+}
+
+const noHashes = Buffer.alloc(hashesBytes);
+
+export function entryIn(page: Buffer, index: number): Entry {
+  const placeAt = hashesBytes + index * placeBytes;
+  return {
+    hash: page.subarray(index * hashBytes, (index + 1) * hashBytes),
+    place: page.subarray(placeAt, placeAt + placeBytes),
+  };
+}
+
+/** Which of a page's 256 entries are not zeros: one bit each, the first one highest. */
+export function filledBits(page: Buffer): Buffer {
+  const bits = Buffer.alloc(fanOut / 8);
+  for (let index = 0; index < fanOut; index += 1) {
+    if (!isZero(entryIn(page, index))) setBit(bits, index);
+  }
+  return bits;
+}
+
+export function setBit(bits: Buffer, index: number): void {
+  bits[index >>> 3]! |= 0x80 >>> (index & 7);
+}
+
+export function hasBit(bits: Buffer, index: number): boolean {
+  return (bits[index >>> 3]! & (0x80 >>> (index & 7))) !== 0;
+}

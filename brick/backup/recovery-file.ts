@@ -1,0 +1,75 @@
+import type { RepositoryAccess } from "./store/repository-access.ts";
+
+/**
+ * The recovery card of a repository: text for people, which `endisk` reads as well. With it, any
+ * machine gets the data back when the cluster and everything in it is lost.
+ */
+
+/** What the lines with facts begin with. What has no value is left out. */
+const lines = {
+  address: "Address",
+  endpoint: "Endpoint",
+  region: "Region",
+  accessKeyId: "Access key ID",
+  secretAccessKey: "Secret access key",
+  identity: "Recovery key",
+} as const satisfies Record<keyof RepositoryAccess, string>;
+/** For rooms, in the place of the secret: there are several. */
+const invitationLine = "Invitation";
+
+const fields = Object.keys(lines) as (keyof RepositoryAccess)[];
+const width = Math.max(...fields.map((field) => lines[field].length)) + 3;
+
+function factLines(access: RepositoryAccess): string[] {
+  const isRooms = access.address.startsWith("rooms:");
+  return fields.flatMap((field) => {
+    const label = isRooms && field === "secretAccessKey" ? invitationLine : lines[field];
+    const values = access[field].split("\n").filter((value) => value !== "");
+    return values.map((value) => `${`${label}:`.padEnd(width)}${value}`);
+  });
+}
+
+export function recoveryCard(name: string, access: RepositoryAccess): string {
+  // Only endisk can put together what lies in rooms.
+  const isRooms = access.address.startsWith("rooms:");
+  return [
+    `Recovery card of the repository ${name}`,
+    "",
+    "Keep it outside the cluster, where no fire or thief can take both. It says where the archives",
+    `are and how to reach them${access.identity === "" ? "." : ". Once the cluster is lost, nobody can read them without it."}`,
+    "",
+    ...factLines(access),
+    "",
+    "To get a volume back, save this card as card.txt on a machine that has endisk:",
+    "",
+    "  endisk archive list --key-file card.txt",
+    "  endisk archive restore SCORE --key-file card.txt --to disk.img",
+    "",
+    ...(isRooms ? [] : ["README.txt in the repository tells how to do it without endisk.", ""]),
+  ].join("\n");
+}
+
+/** What a card says; null: the text has no address, so it is none. */
+export function readCard(text: string): RepositoryAccess | null {
+  const valueAfter = (label: string) => {
+    const start = `${label}:`;
+    const found = text.split("\n").map((line) => line.trim());
+    const own = found.filter((line) => line.startsWith(start));
+    return own.map((line) => line.slice(start.length).trim()).join("\n");
+  };
+  const address = valueAfter(lines.address);
+  if (address === "") return null;
+  return {
+    address,
+    endpoint: valueAfter(lines.endpoint),
+    region: valueAfter(lines.region),
+    accessKeyId: valueAfter(lines.accessKeyId),
+    secretAccessKey: valueAfter(lines.secretAccessKey) || valueAfter(invitationLine),
+    identity: valueAfter(lines.identity),
+  };
+}
+
+/** The recovery key in any text; null: there is none. */
+export function recoveryKeyIn(text: string): string | null {
+  return /\bAGE-SECRET-KEY-1[0-9A-Z]{58}\b/i.exec(text)?.[0].toUpperCase() ?? null;
+}

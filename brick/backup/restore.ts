@@ -1,0 +1,71 @@
+import { grainBytes } from "../sizes.ts";
+import type { ArchiveReader } from "./backup-reader.ts";
+import { inParallel } from "./pack-reader.ts";
+import { ifSound } from "./repository.ts";
+import { blockHash, fanOut } from "./digest.ts";
+
+/** A file or a disk that an archive is written to. */
+export interface RestoreTarget {
+  /** 64 KiB. */
+  read(offsetBytes: number): Promise<Buffer>;
+  write(offsetBytes: number, block: Buffer): Promise<void>;
+}
+
+/** A part of the volume that the archive cannot give back. */
+export interface DamagedRange {
+  readonly offsetBytes: number;
+  readonly lengthBytes: number;
+}
+
+/**
+ * Writes an archive to a target as large as the volume. Answers what is damaged or gone, and stays
+ * as it was in the target. What the target has already is not fetched, so an interrupted restore
+ * goes on, and a disk that changed little is soon back.
+ */
+export async function restoreTo(
+  reader: ArchiveReader,
+  target: RestoreTarget,
+  progress: (doneBytes: number, totalBytes: number) => void,
+): Promise<DamagedRange[]> {
+  const damaged: number[] = [];
+  const grainCount = reader.sizeBytes / grainBytes;
+  const groups = Array.from({ length: Math.ceil(grainCount / fanOut) }, (_, at) => at * fanOut);
+  let doneBytes = 0;
+  await inParallel(groups, async (first) => {
+    const count = Math.min(fanOut, grainCount - first);
+    const entries = await ifSound(() => reader.entries(first, count));
+    const wanted: number[] = [];
+    for (let at = 0; at < count; at += 1) {
+      if (entries === null) damaged.push(first + at);
+      else {
+        const there = await target.read((first + at) * grainBytes);
+        if (!blockHash(there).equals(entries[at]!.hash)) wanted.push(first + at);
+      }
+    }
+    for (const [from, length] of runsOf(wanted)) {
+      const blocks = await reader.readSound(from, length);
+      for (const [at, block] of blocks.entries()) {
+        if (block === "damaged") damaged.push(from + at);
+        else await target.write((from + at) * grainBytes, block ?? zeroBlock);
+      }
+    }
+    doneBytes += count * grainBytes;
+    progress(doneBytes, reader.sizeBytes);
+  });
+  return runsOf(damaged.sort((a, b) => a - b)).map(([grain, length]) => {
+    return { offsetBytes: grain * grainBytes, lengthBytes: length * grainBytes };
+  });
+}
+
+const zeroBlock = Buffer.alloc(grainBytes);
+
+/** Ascending numbers as runs: where each begins, and its length. */
+function runsOf(numbers: readonly number[]): [number, number][] {
+  const runs: [number, number][] = [];
+  for (const number of numbers) {
+    const last = runs.at(-1);
+    if (last !== undefined && last[0] + last[1] === number) last[1] += 1;
+    else runs.push([number, 1]);
+  }
+  return runs;
+}

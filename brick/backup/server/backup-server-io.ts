@@ -1,0 +1,87 @@
+import { createHash } from "node:crypto";
+import {
+  createServer as createHttp,
+  type IncomingMessage,
+  type Server,
+  type ServerResponse,
+} from "node:http";
+import { createServer as createHttps } from "node:https";
+import { type Room, type RoomReply, refusal } from "./backup-server.ts";
+import { type Credentials, signatureFault } from "./signature.ts";
+
+/** Offers a room over HTTPS, to the friend who has its credentials. */
+
+const bodyBytesMax = 64 * 1024 ** 2;
+/** The bodies of all requests together. */
+const bodiesBytesMax = 4 * bodyBytesMax;
+const connectionsMax = 256;
+
+export interface RoomServerOptions {
+  readonly room: Room;
+  readonly credentials: Credentials;
+  /** PEM text; null: plain HTTP, for tests. */
+  readonly certificate: { readonly cert: string; readonly key: string } | null;
+  readonly nowMs?: () => number;
+  log(line: string): void;
+}
+
+export function createRoomServer(options: RoomServerOptions): Server {
+  const { credentials, nowMs = Date.now } = options;
+  let bodiesBytes = 0;
+  const serve = async (request: IncomingMessage): Promise<RoomReply> => {
+    const { method = "", url = "", headers } = request;
+    const fault = signatureFault({ method, target: url, headers }, credentials, nowMs());
+    if (fault !== null) return refusal(403, fault, "");
+    const sizeBytes = Number(headers["content-length"] ?? 0);
+    if (!(sizeBytes <= bodyBytesMax)) return refusal(400, "EntityTooLarge", "");
+    if (bodiesBytes + sizeBytes > bodiesBytesMax) return refusal(503, "SlowDown", "");
+    bodiesBytes += sizeBytes;
+    try {
+      const body = await readBody(request, sizeBytes);
+      if (body === null || !isIntact(body, headers)) return refusal(400, "BadDigest", "");
+      const { pathname, searchParams } = new URL(url, "http://room");
+      const path = decodeURIComponent(pathname);
+      return await options.room.answer({ method, path, query: searchParams, headers, body });
+    } finally {
+      bodiesBytes -= sizeBytes;
+    }
+  };
+  const answer = (request: IncomingMessage, response: ServerResponse) => {
+    serve(request)
+      .catch((error) => {
+        options.log(`${request.method} ${request.url} failed: ${String(error)}`);
+        return refusal(500, "InternalError", "");
+      })
+      .then(({ status, headers = {}, body = Buffer.alloc(0) }) => {
+        response.writeHead(status, { "content-length": body.length, ...headers });
+        response.end(body);
+      });
+  };
+  const { certificate } = options;
+  const server =
+    certificate === null
+      ? createHttp(answer)
+      : createHttps({ ...certificate, minVersion: "TLSv1.3" }, answer);
+  server.maxConnections = connectionsMax;
+  return server;
+}
+
+/** null: it has another length than its header says. */
+async function readBody(request: IncomingMessage, sizeBytes: number): Promise<Buffer | null> {
+  const body = Buffer.allocUnsafe(sizeBytes);
+  let at = 0;
+  for await (const part of request) {
+    if (at + part.length > sizeBytes) return null;
+    at += part.copy(body, at);
+  }
+  return at === sizeBytes ? body : null;
+}
+
+function isIntact(body: Buffer, headers: IncomingMessage["headers"]): boolean {
+  const md5 = headers["content-md5"];
+  const sha256 = String(headers["x-amz-content-sha256"] ?? "");
+  const sumOf = (kind: string, form: "base64" | "hex") =>
+    createHash(kind).update(body).digest(form);
+  if (md5 !== undefined && md5 !== sumOf("md5", "base64")) return false;
+  return !/^[0-9a-f]{64}$/.test(sha256) || sha256 === sumOf("sha256", "hex");
+}

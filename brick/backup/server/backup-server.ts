@@ -1,0 +1,258 @@
+import { createHash } from "node:crypto";
+import { sizeText } from "../../metrics/size-text.ts";
+import {
+  type ArchiveStore,
+  type ObjectRange,
+  type StoredObject,
+  StoreError,
+  type StoreFault,
+} from "../store/backup-store.ts";
+import { isObjectName } from "../store/object-name.ts";
+import { rangeWithin } from "../store/object-range.ts";
+import { element, escapeXml, textOf, textsOf } from "../store/xml-text.ts";
+
+/**
+ * A room: space for a friend's archives, up to a limit. It answers the requests of S3 that
+ * END's own client sends. Its friend's objects are encrypted before they come here.
+ */
+
+/** The folder in which the objects lie. */
+export interface RoomFolder extends ArchiveStore {
+  /** `after`: only names behind this one. */
+  list(prefix: string, after?: string): AsyncIterable<StoredObject>;
+  /** 0: it is not locked. */
+  lockedUntilMs(name: string): Promise<number>;
+}
+
+export interface RoomRequest {
+  readonly method: string;
+  readonly path: string;
+  readonly query: URLSearchParams;
+  readonly headers: Readonly<Record<string, string | string[] | undefined>>;
+  readonly body: Buffer;
+}
+
+export interface RoomReply {
+  readonly status: number;
+  readonly headers?: Readonly<Record<string, string>>;
+  readonly body?: Buffer;
+}
+
+/** Objects lie in a folder of their own, apart from the files that make the room. */
+const objectsFolder = "objects/";
+const pageNamesMax = 1000;
+const headBytesMax = 4096;
+
+type Answer = (name: string, request: RoomRequest) => Promise<RoomReply>;
+
+export class Room {
+  readonly #name: string;
+  readonly #folder: RoomFolder;
+  readonly #sizeBytes: number;
+  #usedBytes = 0;
+
+  /** Counts what is there already. */
+  static async open(name: string, folder: RoomFolder, sizeBytes: number): Promise<Room> {
+    const room = new Room(name, folder, sizeBytes);
+    for await (const object of folder.list(objectsFolder)) room.#usedBytes += object.sizeBytes;
+    return room;
+  }
+
+  private constructor(name: string, folder: RoomFolder, sizeBytes: number) {
+    this.#name = name;
+    this.#folder = folder;
+    this.#sizeBytes = sizeBytes;
+  }
+
+  get usedBytes(): number {
+    return this.#usedBytes;
+  }
+
+  async answer(request: RoomRequest): Promise<RoomReply> {
+    const [, bucket = "", key = ""] = /^\/([^/]*)\/?(.*)$/s.exec(request.path) ?? [];
+    if (bucket !== this.#name) return refusal(404, "NoSuchBucket", "There is no such room.");
+    if (key !== "" && !isObjectName(key)) return refusal(400, "InvalidObjectName", "");
+    const subject = ["retention", "versioning", "delete"].find((name) => request.query.has(name));
+    const answers = key === "" ? this.#ofRoom : this.#ofObjects;
+    const answer = answers[[request.method, subject].filter(Boolean).join(" ")];
+    if (answer === undefined) return refusal(501, "NotImplemented", "Rooms cannot do this.");
+    try {
+      return await answer(`${objectsFolder}${key}`, request);
+    } catch (error) {
+      if (!(error instanceof StoreError)) throw error;
+      return refusal(...faultCodes[error.fault], error.message);
+    }
+  }
+
+  readonly #ofRoom: Readonly<Record<string, Answer>> = {
+    HEAD: async () => ({ status: 200 }),
+    GET: (_name, request) => this.#list(request.query),
+    "GET versioning": async () => xmlReply("VersioningConfiguration"),
+    "POST delete": async (_name, { body }) => {
+      const errors: string[] = [];
+      for (const key of textsOf(body.toString("utf8"), "Key")) {
+        errors.push(...(await this.#removeListed(key)));
+      }
+      return xmlReply("DeleteResult", ...errors);
+    },
+  };
+
+  readonly #ofObjects: Readonly<Record<string, Answer>> = {
+    PUT: (name, request) => this.#put(name, request.body),
+    GET: (name, request) => this.#get(name, request),
+    HEAD: async (name) => {
+      const sizeBytes = await this.#sizeOf(name);
+      if (sizeBytes === null) return { status: 404 };
+      return { status: 200, headers: { "content-length": String(sizeBytes) } };
+    },
+    DELETE: async (name) => {
+      await this.#remove(name);
+      return { status: 204 };
+    },
+    "GET retention": async (name) => {
+      if ((await this.#sizeOf(name)) === null) return noSuchKey;
+      const untilMs = await this.#folder.lockedUntilMs(name);
+      if (untilMs === 0) return refusal(404, "NoSuchObjectLockConfiguration", "");
+      const until = new Date(untilMs).toISOString();
+      return xmlReply(
+        "Retention",
+        element("Mode", "COMPLIANCE"),
+        element("RetainUntilDate", until),
+      );
+    },
+    "PUT retention": async (name, { body }) => {
+      if ((await this.#sizeOf(name)) === null) return noSuchKey;
+      const untilMs = Date.parse(textOf(body.toString("utf8"), "RetainUntilDate"));
+      if (Number.isNaN(untilMs)) return refusal(400, "MalformedXML", "There is no time.");
+      await this.#folder.lock(name, untilMs);
+      return { status: 200 };
+    },
+  };
+
+  async #put(name: string, bytes: Buffer): Promise<RoomReply> {
+    const replacedBytes = (await this.#sizeOf(name)) ?? 0;
+    if (this.#usedBytes - replacedBytes + bytes.length > this.#sizeBytes) {
+      const text = `The room has ${sizeText(this.#sizeBytes)}, and they are in use.`;
+      return refusal(...faultCodes.full, text);
+    }
+    // Counted before it is written, so that objects that come together do not exceed the limit.
+    this.#usedBytes += bytes.length - replacedBytes;
+    try {
+      await this.#folder.put(name, [bytes]);
+    } catch (error) {
+      this.#usedBytes -= bytes.length - replacedBytes;
+      throw error;
+    }
+    const sum = createHash("md5").update(bytes).digest("hex");
+    return { status: 200, headers: { etag: `"${sum}"` } };
+  }
+
+  async #get(name: string, { headers, query }: RoomRequest): Promise<RoomReply> {
+    const range = rangeOf(String(headers.range ?? ""));
+    const found = await this.#folder.get(name, range);
+    if (found === null) return noSuchKey;
+    const { bytes, sizeBytes } = found;
+    if (range === undefined) return { status: 200, body: bytes };
+    if (bytes.length === 0) return refusal(416, "InvalidRange", "");
+    const { from, to } = rangeWithin(sizeBytes, range);
+    const place = `bytes ${from}-${to - 1}/${sizeBytes}`;
+    const head = await this.#headOf(name, query);
+    const heads = head === "" ? {} : { "x-endisk-head": head };
+    return { status: 206, headers: { "content-range": place, ...heads }, body: bytes };
+  }
+
+  async #remove(name: string): Promise<void> {
+    const sizeBytes = await this.#sizeOf(name);
+    if (sizeBytes === null) return;
+    await this.#folder.remove([name]);
+    this.#usedBytes -= sizeBytes;
+  }
+
+  /** Returns an element for an object that is still there. */
+  async #removeListed(key: string): Promise<string[]> {
+    try {
+      if (isObjectName(key)) await this.#remove(`${objectsFolder}${key}`);
+      return [];
+    } catch (error) {
+      if (!(error instanceof StoreError)) throw error;
+      const [, code] = faultCodes[error.fault];
+      const text = [element("Code", code), element("Message", escapeXml(error.message))];
+      return [element("Error", element("Key", escapeXml(key)), ...text)];
+    }
+  }
+
+  async #list(query: URLSearchParams): Promise<RoomReply> {
+    const after = query.get("continuation-token") ?? query.get("start-after") ?? "";
+    const namesMax = boundedNumber(query.get("max-keys"), pageNamesMax, pageNamesMax);
+    const objects: string[] = [];
+    let last = "";
+    const prefix = `${objectsFolder}${query.get("prefix") ?? ""}`;
+    for await (const { name, sizeBytes, storedMs } of this.#folder.list(
+      prefix,
+      `${objectsFolder}${after}`,
+    )) {
+      if (objects.length === namesMax) {
+        const more = element("NextContinuationToken", escapeXml(last));
+        return xmlReply("ListBucketResult", element("IsTruncated", "true"), more, ...objects);
+      }
+      last = name.slice(objectsFolder.length);
+      const parts = [
+        element("Key", escapeXml(last)),
+        element("Size", sizeBytes),
+        element("LastModified", new Date(storedMs).toISOString()),
+      ];
+      const head = await this.#headOf(name, query);
+      if (head !== "") parts.push(element("Head", head));
+      objects.push(element("Contents", ...parts));
+    }
+    return xmlReply("ListBucketResult", element("IsTruncated", "false"), ...objects);
+  }
+
+  /** The first bytes of an object in base64, as many as were asked for. */
+  async #headOf(name: string, query: URLSearchParams): Promise<string> {
+    const lengthBytes = boundedNumber(query.get("x-endisk-head-bytes"), 0, headBytesMax);
+    if (lengthBytes === 0) return "";
+    const found = await this.#folder.get(name, { fromBytes: 0, lengthBytes });
+    return found?.bytes.toString("base64") ?? "";
+  }
+
+  /** null: there is no such object. */
+  async #sizeOf(name: string): Promise<number | null> {
+    return (await this.#folder.get(name, { lastBytes: 0 }))?.sizeBytes ?? null;
+  }
+}
+
+const faultCodes: Readonly<Record<StoreFault, readonly [number, string]>> = {
+  full: [403, "QuotaExceeded"],
+  locked: [403, "ObjectLocked"],
+  unsupported: [501, "NotImplemented"],
+  // These are faults of the room's own disk, and pass once its owner has mended them.
+  denied: [503, "ServiceUnavailable"],
+  unreachable: [503, "ServiceUnavailable"],
+  wrong: [503, "ServiceUnavailable"],
+};
+
+export function refusal(status: number, code: string, message: string): RoomReply {
+  const text = [element("Code", code), element("Message", escapeXml(message))];
+  return { ...xmlReply("Error", ...text), status };
+}
+
+const noSuchKey = refusal(404, "NoSuchKey", "There is no such object.");
+
+function xmlReply(name: string, ...content: readonly string[]): RoomReply {
+  const text = `<?xml version="1.0" encoding="UTF-8"?>\n${element(name, ...content)}`;
+  return { status: 200, headers: { "content-type": "application/xml" }, body: Buffer.from(text) };
+}
+
+function boundedNumber(text: string | null, otherwise: number, max: number): number {
+  return text !== null && /^\d{1,9}$/.test(text) ? Math.min(Number(text), max) : otherwise;
+}
+
+/** RFC 9110 §14.2: what is no range is ignored. */
+function rangeOf(text: string): ObjectRange | undefined {
+  const [, first = "", last = ""] = /^bytes=(\d{0,15})-(\d{0,15})$/.exec(text) ?? [];
+  if (first === "") return last === "" ? undefined : { lastBytes: Number(last) };
+  const fromBytes = Number(first);
+  const toBytes = last === "" ? Number.MAX_SAFE_INTEGER : Number(last) + 1;
+  return toBytes > fromBytes ? { fromBytes, lengthBytes: toBytes - fromBytes } : undefined;
+}

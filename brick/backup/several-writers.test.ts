@@ -1,0 +1,115 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { ArchiveReader } from "./backup-reader.ts";
+import type { NamedArchive } from "./backup-record.ts";
+import { archiveVolume } from "./backup-run.ts";
+import {
+  expireArchives,
+  listArchives,
+  lockArchive,
+  locksIn,
+  removeArchive,
+  reserveArchive,
+} from "./keeping.ts";
+import { prune } from "./prune.ts";
+import type { Repository } from "./repository.ts";
+import type { ArchiveStore } from "./store/backup-store.ts";
+import { beginScene, MemoryVolume } from "./testing/backup-scene.ts";
+
+/** What others do in a repository between two steps of a run, a prune or a lock. */
+
+const day = 24 * 3_600_000;
+
+async function assertWhole(repository: Repository, { record }: NamedArchive): Promise<void> {
+  const reader = await ArchiveReader.open(repository, record);
+  assert.ok((await reader.read(0, 40)).every((block) => block !== null));
+}
+
+/** Calls `before` once, right before something is stored under a name with this beginning. */
+function beforePut(store: ArchiveStore, prefix: string, before: () => Promise<unknown>): void {
+  const put = store.put.bind(store);
+  store.put = async (name, parts) => {
+    if (name.startsWith(prefix)) {
+      store.put = put;
+      await before();
+    }
+    return put(name, parts);
+  };
+}
+
+test("a removal list does not vouch for an archive that was deleted while it was made", async () => {
+  const { scene, repository, deps, volume, snapshot } = await beginScene();
+  const base = await archiveVolume(deps, scene.about(volume), snapshot.since(null), null);
+  scene.wallMs += 2 * day;
+  const get = scene.store.get.bind(scene.store);
+  scene.store.get = async (name, range) => {
+    if (name === base.name) scene.store.objects.delete(name);
+    return get(name, range);
+  };
+  await prune(deps);
+  scene.store.get = get;
+
+  // A run that has found its base before, and takes more than a day.
+  volume.write(0, 2);
+  const source = volume.snapshot().since(snapshot);
+  const { read } = source;
+  source.read = async (grains) => {
+    source.read = read;
+    scene.wallMs += 2 * day;
+    await prune(deps);
+    return read(grains);
+  };
+  const archive = await archiveVolume(deps, scene.about(volume), source, base);
+  await assertWhole(repository, archive);
+});
+
+test("an archive that a dying brick published days late does no harm beside a whole one", async () => {
+  const { scene, repository, deps, volume, snapshot } = await beginScene();
+  const about = scene.about(volume);
+  const first = await archiveVolume(deps, about, snapshot.since(null), null);
+  const record = scene.store.objects.get(first.name)!;
+  await removeArchive(repository, first.name);
+  await scene.prunes(repository, 2);
+  const whole = await archiveVolume(scene.deps(repository), about, snapshot.since(null), null);
+  scene.store.objects.set(first.name, record);
+  const one = { clusterId: "c".repeat(32), uuid: volume.uuid };
+  await expireArchives(repository, one, { keep: { daily: 1 }, used: [] });
+  assert.ok(scene.store.objects.has(whole.name));
+  await prune(deps);
+  assert.deepEqual(
+    (await listArchives(repository)).map(({ name }) => name),
+    [whole.name],
+  );
+  await assertWhole(repository, whole);
+});
+
+test("a reservation does not shorten a lock that is made at the same time", async () => {
+  const { scene, repository, deps, volume, snapshot } = await beginScene();
+  const { name } = await archiveVolume(deps, scene.about(volume), snapshot.since(null), null);
+  const untilMs = scene.wallMs + 365 * day;
+  beforePut(scene.store, "locks/", () => lockArchive(repository, name, untilMs));
+  await reserveArchive(repository, name);
+  assert.equal((await locksIn(repository)).get(name), untilMs);
+});
+
+test("a run that is repeated does not delete what it published when that is locked", async () => {
+  const { scene, repository, deps, volume, snapshot } = await beginScene();
+  const other = new MemoryVolume(2);
+  other.write(0, 7);
+  const source = other.snapshot().since(null);
+  const old = await archiveVolume(deps, scene.about(other), source, null);
+  await removeArchive(repository, old.name);
+  scene.wallMs += 2 * day;
+  // The prune's list does not know the archive that is published meanwhile.
+  const about = scene.about(volume);
+  const made: NamedArchive[] = [];
+  const run = async () => {
+    made.push(await archiveVolume(scene.deps(repository), about, snapshot.since(null), null));
+  };
+  beforePut(scene.store, "removals/", run);
+  await prune(deps);
+  await reserveArchive(repository, made[0]!.name);
+  await run();
+  assert.notEqual(made[1]!.name, made[0]!.name);
+  assert.ok(scene.store.objects.has(made[0]!.name));
+});

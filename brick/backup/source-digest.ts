@@ -1,0 +1,46 @@
+import { grainBytes } from "../sizes.ts";
+import { grainState, type SnapshotSource } from "./backup-data.ts";
+import { inParallel } from "./pack-reader.ts";
+import { Entries, type Entry, pageHash, zeroEntry } from "./page.ts";
+import { blockHash, fanOut, pageCounts, scoreOf } from "./digest.ts";
+
+/** Blocks read at a time: 2 MiB. */
+const readGrainsMax = 32;
+
+/** The score that an archive of the snapshot has, wherever it lies. All its data are read. */
+export async function scoreOfSource(source: SnapshotSource): Promise<Buffer> {
+  const { sizeBytes } = source;
+  const leafCount = pageCounts(sizeBytes)[0]!;
+  let level = new Entries(leafCount);
+  const leaves = Array.from({ length: leafCount }, (_, index) => index);
+  await inParallel(leaves, async (index) => level.set(index, await leafOf(source, index)));
+  while (level.count > 1) {
+    const above = new Entries(Math.ceil(level.count / fanOut));
+    for (let index = 0; index < above.count; index += 1) {
+      above.set(index, named(pageHash(level.page(index * fanOut))));
+    }
+    level = above;
+  }
+  return scoreOf(sizeBytes, level.at(0).hash);
+}
+
+async function leafOf(source: SnapshotSource, index: number): Promise<Entry> {
+  const first = index * fanOut;
+  const count = Math.min(fanOut, source.sizeBytes / grainBytes - first);
+  const states = await source.look(first, count);
+  const filled = Array.from({ length: count }, (_, at) => at).filter(
+    (at) => states[at] !== grainState.empty,
+  );
+  const page = new Entries(fanOut);
+  for (let from = 0; from < filled.length; from += readGrainsMax) {
+    const some = filled.slice(from, from + readGrainsMax);
+    const blocks = await source.read(some.map((at) => first + at));
+    for (const [position, at] of some.entries()) page.set(at, named(blockHash(blocks[position]!)));
+  }
+  return named(pageHash(page.page(0)));
+}
+
+/** Places do not matter for a score. */
+function named(hash: Buffer): Entry {
+  return { hash, place: zeroEntry.place };
+}

@@ -1,0 +1,60 @@
+import type { Clock } from "../../host/host.ts";
+import { StoreError } from "./backup-store.ts";
+import type { RoomLink } from "./server-link.ts";
+
+/** A room's answer, or its failure. */
+export interface RoomAnswer<T> {
+  readonly link: RoomLink;
+  readonly value: T | StoreError;
+}
+
+/** When no answer has come for so long, one more room is asked. */
+const slowMs = 1000;
+
+/**
+ * Asks as many rooms as answers are lacking, in the given order, and others for those that fail or
+ * are slow. Resolves when nothing is lacking, or when all rooms have answered. Answers that come
+ * later are still added to the list.
+ */
+export function askRooms<T>(
+  clock: Clock,
+  order: readonly RoomLink[],
+  ask: (link: RoomLink) => Promise<T>,
+  countLacking: (answers: readonly RoomAnswer<T>[]) => number,
+): Promise<readonly RoomAnswer<T>[]> {
+  const answers: RoomAnswer<T>[] = [];
+  const { promise, resolve, reject } = Promise.withResolvers<readonly RoomAnswer<T>[]>();
+  let asked = 0;
+  let isSettled = false;
+  const askNext = () => {
+    const link = order[asked]!;
+    asked += 1;
+    ask(link)
+      .catch((error) => {
+        if (error instanceof StoreError) return error;
+        throw error;
+      })
+      .then((value) => {
+        answers.push({ link, value });
+        goOn();
+      })
+      .catch(reject);
+  };
+  let timer = clock.after(slowMs, onSlow);
+  function onSlow(): void {
+    if (isSettled || asked === order.length) return;
+    askNext();
+    timer = clock.after(slowMs, onSlow);
+  }
+  function goOn(): void {
+    if (isSettled) return;
+    const lacking = countLacking(answers);
+    while (lacking > asked - answers.length && asked < order.length) askNext();
+    isSettled = lacking <= 0 || answers.length === order.length;
+    if (!isSettled) return;
+    timer.cancel();
+    resolve(answers);
+  }
+  goOn();
+  return promise;
+}

@@ -1,0 +1,28 @@
+import { StoreError, type StoreFault } from "./backup-store.ts";
+
+/** What went wrong with a file of a repository, and what helps. */
+const faults: Readonly<Record<string, readonly [StoreFault, string]>> = {
+  ENOSPC: ["full", "its file system is full: free some space"],
+  EDQUOT: ["full", "the disk quota is used up: free some space, or raise the quota"],
+  EACCES: ["denied", "this user may not: change the owner or mode of the folder"],
+  EPERM: ["denied", "this user may not: change the owner or mode of the folder"],
+  EROFS: ["denied", "its file system is read-only: mount it for writing"],
+  ENOTDIR: ["wrong", "a part of the path is not a folder"],
+  EISDIR: ["wrong", "there is a folder of that name"],
+  ENAMETOOLONG: ["wrong", "the path is too long"],
+  EIO: ["unreachable", "its disk reports errors: see `dmesg`"],
+  ESTALE: ["unreachable", "the file server has lost it: mount it again"],
+};
+
+/** Turns the system's error into a StoreError that names the path. */
+export function folderFault(path: string, cause: unknown): StoreError {
+  if (cause instanceof StoreError) return cause;
+  const code = codeOf(cause);
+  const [fault, text] = faults[code] ?? ["unreachable", String((cause as Error).message)];
+  return new StoreError(fault, `${path}: ${text}${code && ` (${code})`}`, { cause });
+}
+
+/** As in "ENOENT"; "": it is no error of the system. */
+export function codeOf(error: unknown): string {
+  return (error as NodeJS.ErrnoException | null)?.code ?? "";
+}

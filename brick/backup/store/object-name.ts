@@ -1,0 +1,22 @@
+import { StoreError } from "./backup-store.ts";
+
+const nameBytesMax = 512;
+
+/**
+ * Whether a store may use this as an object's name. No part begins with ".", so that no name leads
+ * out of a folder, and none has "~", which marks a store's own files.
+ */
+export function isObjectName(name: string): boolean {
+  return name.length <= nameBytesMax && /^(?!\.)[\w.:-]+(?:\/(?!\.)[\w.:-]+)*$/.test(name);
+}
+
+export function requireObjectName(name: string): void {
+  if (isObjectName(name)) return;
+  throw new StoreError("wrong", `${JSON.stringify(name)} cannot be the name of an object`);
+}
+
+/** The order in which stores list names. JavaScript's own order is that of the bytes for ASCII. */
+export function compareNames(a: string, b: string): number {
+  if (a === b) return 0;
+  return a < b ? -1 : 1;
+}

@@ -1,0 +1,51 @@
+import type { Clock } from "../../host/host.ts";
+import { pauseFor } from "../../host/pause.ts";
+import type { ArchiveStore, FoundObject, ObjectRange, StoredObject } from "./backup-store.ts";
+
+/** Sends at most so many bytes per second, taken over a few objects. Reads are not held back. */
+export class PacedStore implements ArchiveStore {
+  readonly #store: ArchiveStore;
+  readonly #rateBytes: number;
+  readonly #clock: Clock;
+  /** When the next object may leave. */
+  #nextMs = 0;
+
+  constructor(store: ArchiveStore, rateBytes: number, clock: Clock) {
+    this.#store = store;
+    this.#rateBytes = rateBytes;
+    this.#clock = clock;
+  }
+
+  get address(): string {
+    return this.#store.address;
+  }
+
+  get isInFragments(): boolean {
+    return this.#store.isInFragments ?? false;
+  }
+
+  async put(name: string, parts: readonly Buffer[]): Promise<void> {
+    const sizeBytes = parts.reduce((sum, { length }) => sum + length, 0);
+    const nowMs = this.#clock.nowMs();
+    const beginMs = Math.max(nowMs, this.#nextMs);
+    this.#nextMs = beginMs + (sizeBytes * 1000) / this.#rateBytes;
+    if (beginMs > nowMs) await pauseFor(this.#clock, beginMs - nowMs);
+    await this.#store.put(name, parts);
+  }
+
+  get(name: string, range?: ObjectRange): Promise<FoundObject | null> {
+    return this.#store.get(name, range);
+  }
+
+  list(prefix: string): AsyncIterable<StoredObject> {
+    return this.#store.list(prefix);
+  }
+
+  remove(names: readonly string[]): Promise<void> {
+    return this.#store.remove(names);
+  }
+
+  lock(name: string, untilMs: number): Promise<void> {
+    return this.#store.lock(name, untilMs);
+  }
+}

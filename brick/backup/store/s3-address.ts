@@ -1,0 +1,38 @@
+import { StoreError } from "./backup-store.ts";
+import { isObjectName } from "./object-name.ts";
+import type { RepositoryAccess } from "./repository-access.ts";
+
+/** Where a repository lies in an S3-compatible store. */
+export interface S3Place {
+  /** As in "https://s3.example.org", without a path. */
+  readonly origin: string;
+  readonly region: string;
+  readonly bucket: string;
+  /** "" or "some/folder/": what all keys begin with. */
+  readonly prefix: string;
+}
+
+const regionDefault = "us-east-1";
+
+/** Rejects an address or endpoint that cannot be right. */
+export function s3Place(
+  access: Pick<RepositoryAccess, "address" | "endpoint" | "region">,
+): S3Place {
+  const { address, endpoint } = access;
+  const [, bucket, folder = ""] = /^s3:\/\/([a-z0-9][a-z0-9.-]+)\/?(.*?)\/*$/.exec(address) ?? [];
+  if (bucket === undefined || (folder !== "" && !isObjectName(folder))) {
+    const text = `${JSON.stringify(address)} is not s3://BUCKET or s3://BUCKET/FOLDER`;
+    throw new StoreError("wrong", text);
+  }
+  const region = access.region || regionDefault;
+  const origin = endpoint === "" ? `https://s3.${region}.amazonaws.com` : originOf(endpoint);
+  return { origin, region, bucket, prefix: folder && `${folder}/` };
+}
+
+function originOf(endpoint: string): string {
+  const url = URL.canParse(endpoint) ? new URL(endpoint) : null;
+  const isHttp = url?.protocol === "https:" || url?.protocol === "http:";
+  if (url !== null && isHttp && url.pathname === "/" && url.username === "") return url.origin;
+  const text = `the endpoint ${JSON.stringify(endpoint)} is not an address like`;
+  throw new StoreError("wrong", `${text} https://s3.example.org or http://10.0.0.5:9000`);
+}

@@ -1,0 +1,118 @@
+import { StoreError, type StoreFault } from "./backup-store.ts";
+import { textOf } from "./xml-text.ts";
+
+/** What a store answered, or why it did not: as the fault that it means, and what would help. */
+
+export interface S3Reply {
+  readonly status: number;
+  readonly headers: Readonly<Record<string, string | string[] | undefined>>;
+  readonly body: Buffer;
+}
+
+/** Where the request went, for messages. */
+export interface S3Target {
+  readonly origin: string;
+  readonly region: string;
+  readonly bucket: string;
+}
+
+type Row = readonly [StoreFault, (target: S3Target, xml: string) => string];
+
+const otherRegion: Row = [
+  "wrong",
+  ({ bucket, region }, xml) =>
+    `the bucket ${bucket} is not in the region ${region}: set the region to ${
+      textOf(xml, "Region") || "the one where it was made"
+    }`,
+];
+const clockSkew: Row = [
+  "denied",
+  () => "the clocks of this machine and of the store differ too much: set this machine's time",
+];
+const full: Row = ["full", ({ bucket }) => `the bucket ${bucket} is full: raise its quota`];
+const lacksThat: Row = ["unsupported", ({ origin }) => `${origin} cannot do this`];
+
+/** The codes of S3, and those that other stores have added. */
+const codes: Readonly<Record<string, Row>> = {
+  InvalidAccessKeyId: ["denied", () => "the store does not know the access key: correct its id"],
+  NoSuchAccessKey: ["denied", () => "the store does not know the access key: correct its id"],
+  SignatureDoesNotMatch: ["denied", () => "the secret of the access key is wrong: correct it"],
+  AccessDenied: [
+    "denied",
+    ({ bucket }) => `the access key may not do this in the bucket ${bucket}: allow it there`,
+  ],
+  RequestTimeTooSkewed: clockSkew,
+  RequestExpired: clockSkew,
+  NoSuchBucket: [
+    "wrong",
+    ({ bucket, origin }) => `${origin} has no bucket ${bucket}: create it, or correct the address`,
+  ],
+  InvalidBucketName: ["wrong", ({ bucket }) => `${bucket} cannot be the name of a bucket`],
+  PermanentRedirect: otherRegion,
+  AuthorizationHeaderMalformed: otherRegion,
+  QuotaExceeded: full,
+  InsufficientStorage: full,
+  XMinioStorageFull: full,
+  XMinioAdminBucketQuotaExceeded: full,
+  ObjectLocked: ["locked", () => "the object is locked"],
+  NotImplemented: lacksThat,
+  MethodNotAllowed: lacksThat,
+};
+
+/** The code in the store's answer, as in "NoSuchKey"; "": it has none. */
+export function codeOfReply({ body }: S3Reply): string {
+  return textOf(body.toString("utf8"), "Code");
+}
+
+/** The same request may succeed soon. */
+export function mayPass(reply: S3Reply): boolean {
+  return (
+    [429, 500, 502, 503, 504].includes(reply.status) || codeOfReply(reply) === "RequestTimeout"
+  );
+}
+
+export function faultOfReply(target: S3Target, reply: S3Reply): StoreError {
+  const xml = reply.body.toString("utf8");
+  const code = codeOfReply(reply);
+  const message = textOf(xml, "Message").slice(0, 300);
+  const [fault, text] = rowOf(reply.status, code, message);
+  const said = [reply.status, code, message].filter(Boolean).join(" ");
+  return new StoreError(fault, `${text(target, xml)} (${said})`);
+}
+
+function rowOf(status: number, code: string, message: string): Row {
+  // Some stores report a quota as a refusal, and say so only in words.
+  if (/quota|cap exceeded|storage full/i.test(message) || status === 507) return full;
+  const row = codes[code];
+  if (row !== undefined) return row;
+  // The reply to HEAD has no body, and so no code.
+  if (status === 401 || status === 403) return codes.AccessDenied!;
+  if (status === 301) return otherRegion;
+  if (status === 501 || status === 405) return lacksThat;
+  if (status >= 500 || status === 429) {
+    return ["unreachable", ({ origin }) => `${origin} has trouble of its own, try again later`];
+  }
+  return ["wrong", ({ origin }) => `${origin} refused the request: is it an S3 address?`];
+}
+
+/** What the codes of Node.js and of the system mean for an endpoint. */
+const connectionFaults: Readonly<Record<string, readonly [StoreFault, string]>> = {
+  ENOTFOUND: ["unreachable", "no host of that name is known: correct the endpoint"],
+  EAI_AGAIN: ["unreachable", "no name server answers: check this machine's network"],
+  ECONNREFUSED: ["unreachable", "nothing listens there: is the store running?"],
+  EHOSTUNREACH: ["unreachable", "the host cannot be reached"],
+  ENETUNREACH: ["unreachable", "this machine has no way to that network"],
+  EPROTO: ["wrong", "it does not speak HTTPS there: does the endpoint begin with http://?"],
+  CERT_HAS_EXPIRED: ["wrong", "its certificate has expired"],
+  DEPTH_ZERO_SELF_SIGNED_CERT: ["wrong", "nobody vouches for its certificate"],
+  SELF_SIGNED_CERT_IN_CHAIN: ["wrong", "this machine does not know who vouches for it"],
+  UNABLE_TO_VERIFY_LEAF_SIGNATURE: ["wrong", "this machine does not know who vouches for it"],
+  ERR_TLS_CERT_ALTNAME_INVALID: ["wrong", "its certificate is for another name"],
+};
+
+export function faultOfConnection(origin: string, cause: unknown): StoreError {
+  if (cause instanceof StoreError) return cause;
+  const { code = "", message } = cause as NodeJS.ErrnoException;
+  const [fault, text] = connectionFaults[code] ?? ["unreachable", message];
+  return new StoreError(fault, `${origin}: ${text}${code && ` (${code})`}`, { cause });
+}

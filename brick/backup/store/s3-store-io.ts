@@ -1,0 +1,294 @@
+import {
+  type FoundObject,
+  type ObjectRange,
+  type StoredObject,
+  StoreError,
+} from "./backup-store.ts";
+import { isObjectName, requireObjectName } from "./object-name.ts";
+import { rangeWithin } from "./object-range.ts";
+import type { FoundHead, RoomAccess, StoredHead } from "./server-link.ts";
+import type { S3Client } from "./s3-client-io.ts";
+import { codeOfReply, faultOfReply, type S3Reply } from "./s3-faults.ts";
+import { element, elementsOf, escapeXml, textOf } from "./xml-text.ts";
+
+/**
+ * A repository in an S3-compatible store. It needs no conditional writes, which some stores ignore.
+ *
+ * Locks are S3's Object Lock. They need a bucket that keeps versions. There, deleting an object
+ * only hides it, so `remove` deletes all its versions.
+ */
+
+/** What one batch of deletions may name. */
+const batchNamesMax = 1000;
+/** Retention times may have whole seconds. */
+const retentionStepMs = 1000;
+
+/** Asks a room for what S3 does not have: the first bytes of objects, in lists and with ranges. */
+const headParameter = "x-endisk-head-bytes";
+const headHeader = "x-endisk-head";
+
+/** The object has no lock. Amazon says the first, SeaweedFS the second. */
+const unlockedCodes = ["NoSuchObjectLockConfiguration", "ObjectLockConfigurationNotFoundError"];
+
+interface Version {
+  readonly name: string;
+  /** "": the bucket keeps no versions. */
+  readonly id: string;
+}
+
+export class S3Store implements RoomAccess {
+  readonly address: string;
+  readonly #client: S3Client;
+  readonly #pageNames: number;
+  #keepsVersions: boolean | null = null;
+
+  constructor(client: S3Client, pageNames = 1000) {
+    const { bucket, prefix } = client.place;
+    this.address = `s3://${bucket}/${prefix}`.replace(/\/$/, "");
+    this.#client = client;
+    this.#pageNames = pageNames;
+  }
+
+  async put(name: string, parts: readonly Buffer[]): Promise<void> {
+    requireObjectName(name);
+    await this.#client.call({ method: "PUT", key: name, body: parts });
+  }
+
+  async get(name: string, range?: ObjectRange): Promise<FoundObject | null> {
+    return this.#get(name, range, {});
+  }
+
+  /** Only rooms can do this. */
+  getWithHead(name: string, range: ObjectRange, headBytes: number): Promise<FoundHead | null> {
+    return this.#get(name, range, { [headParameter]: String(headBytes) });
+  }
+
+  async #get(
+    name: string,
+    range: ObjectRange | undefined,
+    query: Readonly<Record<string, string>>,
+  ): Promise<FoundHead | null> {
+    requireObjectName(name);
+    const headers: Record<string, string> = range === undefined ? {} : { range: rangeText(range) };
+    const expected = ["NoSuchKey", "InvalidRange"];
+    const reply = await this.#client.call({ method: "GET", key: name, query, headers, expected });
+    const code = reply.status >= 400 ? codeOfReply(reply) : "";
+    if (code === "NoSuchKey") return null;
+    const head = Buffer.from(String(reply.headers[headHeader] ?? ""), "base64");
+    if (code === "InvalidRange") {
+      return { bytes: Buffer.alloc(0), sizeBytes: await this.#size(name), head };
+    }
+    const sizeBytes = wholeSizeOf(reply);
+    if (reply.status === 206 && !asksForNothing(range)) {
+      return { bytes: reply.body, sizeBytes, head };
+    }
+    // The store sent more than was asked for.
+    const { from, to } = rangeWithin(reply.body.length, range);
+    return { bytes: reply.body.subarray(from, to), sizeBytes, head };
+  }
+
+  list(prefix: string): AsyncIterable<StoredObject> {
+    return this.#list(prefix, {});
+  }
+
+  /** Only rooms can do this: with the first bytes of each object. */
+  listHeads(prefix: string, headBytes: number): AsyncIterable<StoredHead> {
+    return this.#list(prefix, { [headParameter]: String(headBytes) });
+  }
+
+  async *#list(prefix: string, query: Readonly<Record<string, string>>): AsyncIterable<StoredHead> {
+    const folder = prefix.slice(0, prefix.lastIndexOf("/") + 1);
+    const listed = new Set<string>();
+    if (prefix !== folder) {
+      const { objects, next } = await this.#page(prefix, query, "");
+      yield* objects;
+      if (next === "") return;
+      // SeaweedFS 4.09 leaves out objects on further pages when the prefix ends within a name. So
+      // the whole folder is listed.
+      for (const { name } of objects) listed.add(name);
+    }
+    let token = "";
+    do {
+      const { objects, next } = await this.#page(folder, query, token);
+      yield* objects.filter(({ name }) => name.startsWith(prefix) && !listed.has(name));
+      token = next;
+    } while (token !== "");
+  }
+
+  /** `next`: the token of the next page; "": there is none. */
+  async #page(
+    prefix: string,
+    query: Readonly<Record<string, string>>,
+    token: string,
+  ): Promise<{ objects: StoredHead[]; next: string }> {
+    const ownPrefix = this.#client.place.prefix;
+    const reply = await this.#client.call({
+      method: "GET",
+      key: "",
+      query: {
+        ...query,
+        "list-type": "2",
+        prefix: `${ownPrefix}${prefix}`,
+        "max-keys": String(this.#pageNames),
+        ...(token && { "continuation-token": token }),
+      },
+    });
+    const xml = reply.body.toString("utf8");
+    const next = textOf(xml, "IsTruncated") === "true" ? textOf(xml, "NextContinuationToken") : "";
+    // Taken for an empty or a short list, such an answer would free what archives use.
+    const isList = xml.includes("</ListBucketResult>");
+    if (!isList || (next === "" && textOf(xml, "IsTruncated") === "true")) {
+      throw new StoreError("unreachable", `${this.address}: the store did not send a whole list`);
+    }
+    const objects = elementsOf(xml, "Contents").map((found) => ({
+      name: textOf(found, "Key").slice(ownPrefix.length),
+      sizeBytes: Number(textOf(found, "Size")),
+      storedMs: Date.parse(textOf(found, "LastModified")),
+      head: Buffer.from(textOf(found, "Head"), "base64"),
+    }));
+    return {
+      // Other programs may have put objects of their own beside the repository's.
+      objects: objects.filter(({ name }) => isObjectName(name)),
+      next,
+    };
+  }
+
+  async remove(names: readonly string[]): Promise<void> {
+    for (const name of names) requireObjectName(name);
+    if (names.length === 0) return;
+    const keepsVersions = (this.#keepsVersions ??= await this.#askForVersions());
+    for (let at = 0; at < names.length; at += batchNamesMax) {
+      const batch = names.slice(at, at + batchNamesMax);
+      if (!keepsVersions) {
+        await this.#removeVersions(batch.map((name) => ({ name, id: "" })));
+        continue;
+      }
+      for (const name of batch) await this.#removeVersions(await this.#versionsOf(name));
+    }
+  }
+
+  async lock(name: string, untilMs: number): Promise<void> {
+    requireObjectName(name);
+    // Asked first: a store that does not know `retention` might take the request below for a new
+    // object of that name.
+    if ((await this.#lockedUntilMs(name)) >= untilMs - retentionStepMs) return;
+    const until = new Date(Math.ceil(untilMs / retentionStepMs) * retentionStepMs).toISOString();
+    const rule = [element("Mode", "COMPLIANCE"), element("RetainUntilDate", until)];
+    const reply = await this.#client.call({
+      method: "PUT",
+      key: name,
+      query: { retention: "" },
+      body: [Buffer.from(element("Retention", ...rule))],
+      expected: ["InvalidRequest"],
+    });
+    if (reply.status >= 400) throw this.#withoutLocks();
+    if ((await this.#lockedUntilMs(name)) >= untilMs - retentionStepMs) return;
+    throw new StoreError("unsupported", `${this.address}: the store ignores locks`);
+  }
+
+  /** 0: it is not locked. */
+  async #lockedUntilMs(name: string): Promise<number> {
+    const reply = await this.#client.call({
+      method: "GET",
+      key: name,
+      query: { retention: "" },
+      expected: ["NoSuchKey", "InvalidRequest", ...unlockedCodes],
+    });
+    const xml = reply.body.toString("utf8");
+    const code = reply.status >= 400 ? codeOfReply(reply) : "";
+    if (code === "NoSuchKey") throw new StoreError("wrong", `there is no object ${name} to lock`);
+    if (unlockedCodes.includes(code)) return 0;
+    if (code === "" && elementsOf(xml, "Retention").length > 0) {
+      return Date.parse(textOf(xml, "RetainUntilDate")) || 0;
+    }
+    throw this.#withoutLocks();
+  }
+
+  #withoutLocks(): StoreError {
+    const text = "the bucket has no Object Lock: it must be switched on when a bucket is created";
+    return new StoreError("unsupported", `${this.address}: ${text}`);
+  }
+
+  /** Stores that do not know the question, and keys that may not ask it, mean no. */
+  async #askForVersions(): Promise<boolean> {
+    const reply = await this.#client.call({
+      method: "GET",
+      key: "",
+      query: { versioning: "" },
+      expected: ["AccessDenied", "NotImplemented", "MethodNotAllowed"],
+    });
+    // A suspended bucket still has older versions.
+    return reply.status < 400 && textOf(reply.body.toString("utf8"), "Status") !== "";
+  }
+
+  async #versionsOf(name: string): Promise<Version[]> {
+    const key = `${this.#client.place.prefix}${name}`;
+    const query = { versions: "", prefix: key };
+    const reply = await this.#client.call({ method: "GET", key: "", query });
+    const xml = reply.body.toString("utf8");
+    return ["Version", "DeleteMarker"]
+      .flatMap((kind) => elementsOf(xml, kind))
+      .filter((found) => textOf(found, "Key") === key)
+      .map((found) => ({ name, id: textOf(found, "VersionId") }));
+  }
+
+  async #removeVersions(versions: readonly Version[]): Promise<void> {
+    if (versions.length === 0) return;
+    const { prefix } = this.#client.place;
+    const objects = versions.map(({ name, id }) =>
+      element(
+        "Object",
+        element("Key", escapeXml(`${prefix}${name}`)),
+        id && element("VersionId", escapeXml(id)),
+      ),
+    );
+    const reply = await this.#client.call({
+      method: "POST",
+      key: "",
+      query: { delete: "" },
+      headers: { "content-type": "application/xml" },
+      body: [Buffer.from(element("Delete", element("Quiet", "true"), ...objects))],
+    });
+    // The answer is 200 even when objects are left.
+    const [left] = elementsOf(reply.body.toString("utf8"), "Error").filter(
+      (error) => textOf(error, "Code") !== "NoSuchKey",
+    );
+    if (left === undefined) return;
+    const name = textOf(left, "Key").slice(prefix.length);
+    const fault = faultOfReply(this.#client.place, { ...reply, body: Buffer.from(left) });
+    if (fault.fault === "denied") await this.#requireUnlocked(name);
+    throw new StoreError(fault.fault, `${name} was not deleted: ${fault.message}`);
+  }
+
+  /** S3 refuses to delete a locked object with the same code as for want of a permission. */
+  async #requireUnlocked(name: string): Promise<void> {
+    if (this.#keepsVersions !== true) return;
+    const untilMs = await this.#lockedUntilMs(name);
+    if (untilMs === 0) return;
+    const until = new Date(untilMs).toISOString();
+    throw new StoreError("locked", `${this.address}/${name} is locked until ${until}`);
+  }
+
+  async #size(name: string): Promise<number> {
+    const reply = await this.#client.call({ method: "HEAD", key: name });
+    return Number(reply.headers["content-length"]);
+  }
+}
+
+const asksForNothing = (range: ObjectRange | undefined): boolean =>
+  range !== undefined && ("lastBytes" in range ? range.lastBytes : range.lengthBytes) === 0;
+
+/** RFC 9110 §14.1.2. A range cannot be empty, so one byte is asked for instead. */
+function rangeText(range: ObjectRange): string {
+  if ("lastBytes" in range) return `bytes=-${Math.max(1, range.lastBytes)}`;
+  const { fromBytes, lengthBytes } = range;
+  return `bytes=${fromBytes}-${fromBytes + Math.max(1, lengthBytes) - 1}`;
+}
+
+/** RFC 9110 §14.4: "bytes 5-9/100". */
+function wholeSizeOf({ status, headers, body }: S3Reply): number {
+  if (status !== 206) return body.length;
+  const sizeBytes = Number(/\/(\d+)$/.exec(String(headers["content-range"]))?.[1]);
+  if (Number.isInteger(sizeBytes)) return sizeBytes;
+  throw new StoreError("wrong", "the store did not say how large the object is");
+}

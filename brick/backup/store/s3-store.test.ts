@@ -1,0 +1,198 @@
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { readdirSync } from "node:fs";
+import { createServer } from "node:http";
+import type { AddressInfo } from "node:net";
+import { join } from "node:path";
+import { describe, test } from "node:test";
+import { MiB, TiB } from "../../sizes.ts";
+import type { StoreFault } from "./backup-store.ts";
+import { s3Place } from "./s3-address.ts";
+import { S3Client, type S3Credentials } from "./s3-client-io.ts";
+import { faultOfConnection, faultOfReply } from "./s3-faults.ts";
+import { S3Store } from "./s3-store-io.ts";
+import { type RoomRig, startRoom } from "./testing/server-rig.ts";
+import { examineStore, namesIn, rejectsWith } from "./testing/store-suite.ts";
+
+const some = [Buffer.from("some")];
+
+/** Short pages, so that every list has several. */
+function storeIn(origin: string, credentials: S3Credentials, address = "s3://lab2/end"): S3Store {
+  const place = s3Place({ address, endpoint: origin, region: "" });
+  return new S3Store(new S3Client(place, credentials, { attemptsMax: 1 }), 3);
+}
+
+examineStore("S3", { locks: "refuses" }, async () => {
+  const rig = await startRoom();
+  return {
+    store: storeIn(rig.origin, rig.credentials),
+    nowMs: () => Date.now() + rig.clock.aheadMs,
+    sleep: async (forMs) => void (rig.clock.aheadMs += forMs),
+    close: rig.close,
+  };
+});
+
+async function withRoom(body: (rig: RoomRig) => Promise<void>, sizeBytes?: number) {
+  const rig = await startRoom(sizeBytes);
+  try {
+    await body(rig);
+  } finally {
+    await rig.close();
+  }
+}
+
+describe("an S3-compatible store", () => {
+  test("takes no other answer for a short list", async () => {
+    let answer = "";
+    const server = createServer((request, response) => {
+      request.resume();
+      response.end(answer);
+    });
+    await once(server.listen(0, "127.0.0.1"), "listening");
+    const { port } = server.address() as AddressInfo;
+    const store = storeIn(`http://127.0.0.1:${port}`, { accessKeyId: "a", secretAccessKey: "b" });
+    const cut = "<ListBucketResult><IsTruncated>true</IsTruncated>";
+    try {
+      for (answer of ["<html>Please log in</html>", cut, `${cut}</ListBucketResult>`]) {
+        await rejectsWith("unreachable", () => namesIn(store, "archives/"));
+      }
+    } finally {
+      server.close();
+    }
+  });
+
+  test("says what is wrong with key, bucket, clock and host", async () => {
+    await withRoom(async (rig) => {
+      const { origin, credentials } = rig;
+      const fails = async (store: S3Store, fault: StoreFault, text: RegExp) => {
+        await rejectsWith(fault, () => store.put("a", some));
+        await assert.rejects(() => store.get("a"), text);
+        await assert.rejects(() => namesIn(store, ""), text);
+      };
+      const otherId = { ...credentials, accessKeyId: "other" };
+      await fails(storeIn(origin, otherId), "denied", /does not know the access key/);
+      const otherSecret = { ...credentials, secretAccessKey: "other" };
+      await fails(storeIn(origin, otherSecret), "denied", /secret of the access key is wrong/);
+      const otherBucket = storeIn(origin, credentials, "s3://other");
+      await fails(otherBucket, "wrong", /has no bucket other/);
+      rig.clock.aheadMs = 3_600_000;
+      await fails(storeIn(origin, credentials), "denied", /clocks .* differ too much/);
+      const nowhere = storeIn("http://127.0.0.1:1", credentials);
+      await fails(nowhere, "unreachable", /nothing listens there/);
+    });
+  });
+
+  test("a full room takes no more, until something is removed", async () => {
+    await withRoom(async ({ origin, credentials }) => {
+      const store = storeIn(origin, credentials);
+      await store.put("a", [Buffer.alloc(600)]);
+      await rejectsWith("full", () => store.put("b", [Buffer.alloc(600)]));
+      await store.put("a", [Buffer.alloc(900)]);
+      await store.remove(["a"]);
+      await store.put("b", [Buffer.alloc(1000)]);
+    }, 1000);
+  });
+
+  test("two repositories in one bucket do not see each other", async () => {
+    await withRoom(async ({ origin, credentials, folder }) => {
+      const [one, other] = ["s3://lab2/one", "s3://lab2/one-more"].map((address) =>
+        storeIn(origin, credentials, address),
+      ) as [S3Store, S3Store];
+      await one.put("a", some);
+      await other.put("b", some);
+      assert.deepEqual(await namesIn(one, ""), ["a"]);
+      assert.deepEqual(await namesIn(other, ""), ["b"]);
+      assert.deepEqual(readdirSync(join(folder, "objects")), ["one", "one-more"]);
+    });
+  });
+
+  test("a room at rest is asked for less than 2 KB a second, for a repository of 1 TiB", async () => {
+    await withRoom(async (rig) => {
+      const place = s3Place({ address: "s3://lab2", endpoint: rig.origin, region: "" });
+      const store = new S3Store(new S3Client(place, rig.credentials));
+      const objects = 20;
+      for (let object = 0; object < objects; object += 1) {
+        await store.put(`blocks/${String(object).padStart(24, "0")}`, [Buffer.alloc(100)]);
+      }
+      const before = rig.trafficBytes();
+      let listed = 0;
+      for await (const { head } of store.listHeads("", 64)) listed += head.length === 64 ? 1 : 0;
+      assert.equal(listed, objects);
+      // The daily list is all that there is, besides a sample of a few KiB.
+      const packs = TiB / (16 * MiB);
+      const bytesPerSecond = ((rig.trafficBytes() - before) / objects) * (packs / 86_400);
+      assert.ok(bytesPerSecond > 0 && bytesPerSecond < 2000, `${bytesPerSecond} bytes a second`);
+    });
+  });
+
+  test("a request that fails for a moment is sent again, and one that is refused is not", async () => {
+    let statuses = [503, 500, 200];
+    let requests = 0;
+    const server = createServer((request, response) => {
+      request.resume();
+      requests += 1;
+      response.writeHead(statuses.shift() ?? 500).end();
+    });
+    server.listen(0, "127.0.0.1");
+    await once(server, "listening");
+    try {
+      const endpoint = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+      const place = s3Place({ address: "s3://bucket", endpoint, region: "" });
+      const credentials = { accessKeyId: "a", secretAccessKey: "b" };
+      const store = new S3Store(new S3Client(place, credentials));
+      await store.put("a", some);
+      assert.equal(requests, 3);
+      statuses = [403, 200];
+      await rejectsWith("denied", () => store.put("a", some));
+      assert.equal(requests, 4);
+    } finally {
+      server.closeAllConnections();
+      server.close();
+    }
+  });
+
+  test("refusals in words of other stores are understood", () => {
+    const place = { origin: "https://s3.example.org", region: "eu", bucket: "b" };
+    const faultOf = (status: number, code: string, rest = "") => {
+      const body = Buffer.from(`<Error><Code>${code}</Code>${rest}</Error>`);
+      return faultOfReply(place, { status, headers: {}, body });
+    };
+    assert.equal(faultOf(403, "AccessDenied", "<Message>Quota reached</Message>").fault, "full");
+    assert.equal(faultOf(507, "Whatever").fault, "full");
+    assert.match(
+      faultOf(400, "AuthorizationHeaderMalformed", "<Region>eu-west-3</Region>").message,
+      /set the region to eu-west-3/,
+    );
+    assert.equal(faultOf(501, "NotImplemented").fault, "unsupported");
+    assert.equal(faultOf(200, "").fault, "wrong");
+  });
+
+  test("a host name that is unknown, and a certificate that nobody vouches for, are told apart", () => {
+    const faultOf = (code: string) =>
+      faultOfConnection("https://s3.example.org", Object.assign(new Error("no"), { code }));
+    assert.match(faultOf("ENOTFOUND").message, /no host of that name is known/);
+    assert.equal(faultOf("ENOTFOUND").fault, "unreachable");
+    assert.equal(faultOf("DEPTH_ZERO_SELF_SIGNED_CERT").fault, "wrong");
+    assert.equal(faultOf("SOMETHING_ELSE").fault, "unreachable");
+  });
+
+  test("an address that cannot be right is refused", async () => {
+    const placeOf = (address: string, endpoint = "") => s3Place({ address, endpoint, region: "" });
+    assert.deepEqual(placeOf("s3://backup/some/end/"), {
+      origin: "https://s3.us-east-1.amazonaws.com",
+      region: "us-east-1",
+      bucket: "backup",
+      prefix: "some/end/",
+    });
+    assert.equal(
+      placeOf("s3://backup", "https://s3.example.org/").origin,
+      "https://s3.example.org",
+    );
+    for (const address of ["s3://", "s3:/backup", "s3://Backup", "s3://backup/a b", "/srv/x"]) {
+      await rejectsWith("wrong", async () => placeOf(address));
+    }
+    for (const endpoint of ["s3.example.org", "ftp://a", "https://a/b", "https://u:p@a"]) {
+      await rejectsWith("wrong", async () => placeOf("s3://backup", endpoint));
+    }
+  });
+});

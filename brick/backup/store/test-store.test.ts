@@ -1,0 +1,80 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { Prng } from "../../host/prng.ts";
+import { FakeTime } from "../../volume/testing/fake-time.ts";
+import { testStore } from "./test-store.ts";
+import { clockOf } from "./testing/fake-clock.ts";
+import { MemoryRooms } from "./testing/memory-servers.ts";
+import { MemoryStore } from "./testing/memory-store.ts";
+
+async function tryStore(prepare: (store: MemoryStore) => void) {
+  const time = new FakeTime();
+  const clock = clockOf(time);
+  const store = new MemoryStore(clock);
+  prepare(store);
+  const prng = new Prng(1);
+  const random = (bytes: number) => prng.fill(Buffer.alloc(bytes));
+  const checks = await time.until(testStore(store, clock, random));
+  return { checks, store, failed: checks.filter(({ ok }) => !ok) };
+}
+
+test("a good store passes, and nothing stays in it", async () => {
+  const { checks, failed, store } = await tryStore(() => {});
+  assert.equal(checks.length, 7);
+  assert.deepEqual(failed, []);
+  assert.equal(store.objects.size, 0);
+});
+
+test("a store without locks passes, and the check says what that means", async () => {
+  const { checks, failed, store } = await tryStore(({ faults }) => {
+    faults.canLock = false;
+  });
+  assert.deepEqual(failed, []);
+  assert.match(checks[5]!.result, /archives cannot be locked here/);
+  assert.equal(store.objects.size, 0);
+});
+
+test("a store that cannot be written to fails once, with advice", async () => {
+  const { checks } = await tryStore(({ faults }) => {
+    faults.capacityBytes = 1000;
+  });
+  assert.deepEqual(checks, [
+    {
+      what: "write 4 MiB",
+      ok: false,
+      result: "the store in memory is full; free space or raise the quota",
+    },
+  ]);
+});
+
+test("a store that pretends to lock, or returns other bytes, is found out", async () => {
+  const pretending = await tryStore((store) => {
+    store.lock = async () => {};
+  });
+  assert.deepEqual(
+    pretending.failed.map(({ what }) => what),
+    ["lock an object"],
+  );
+  const damaging = await tryStore((store) => {
+    const put = store.put.bind(store);
+    store.put = (name, parts) => put(name, [...parts, Buffer.from("!")]);
+  });
+  assert.deepEqual(
+    damaging.failed.map(({ what }) => what),
+    ["read it back", "list it", "replace it"],
+  );
+});
+
+test("rooms are asked one by one, also those that did not answer a moment ago", async () => {
+  const { rooms, store, time, clock } = new MemoryRooms({ dataCount: 4, parityCount: 4 });
+  const prng = new Prng(1);
+  const random = (bytes: number) => prng.fill(Buffer.alloc(bytes));
+  const failed = async () => {
+    const checks = await time.until(testStore(store, clock, random));
+    return checks.filter(({ ok }) => !ok).map(({ what }) => what);
+  };
+  rooms[2]!.faults.isAway = true;
+  assert.deepEqual(await failed(), ["reach room 3"]);
+  rooms[2]!.faults.isAway = false;
+  assert.deepEqual(await failed(), []);
+});

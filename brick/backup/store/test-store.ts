@@ -1,0 +1,127 @@
+import type { Clock } from "../../host/host.ts";
+import { pauseFor } from "../../host/pause.ts";
+import { MiB } from "../../sizes.ts";
+import { type ArchiveStore, StoreError, type StoreFault } from "./backup-store.ts";
+
+/** One thing that `endisk repository test` has tried. */
+export interface StoreCheck {
+  what: string;
+  ok: boolean;
+  /** How quick it was, or what went wrong and what would help. */
+  result: string;
+}
+
+/** The store did something else than it said. */
+class WrongStoreError extends Error {
+  override readonly name = "WrongStoreError";
+}
+
+const objectBytes = 4 * MiB;
+const lockMs = 5000;
+/** Some stores count whole seconds. */
+const lockMarginMs = 1500;
+
+/**
+ * Tries what a store really does, with objects of its own that it deletes again. `random`: bytes
+ * that no other test uses. It takes some seconds, because a lock has to end.
+ */
+export async function testStore(
+  store: ArchiveStore,
+  clock: Clock,
+  random: (bytes: number) => Buffer,
+): Promise<StoreCheck[]> {
+  const folder = `test/${random(8).toString("hex")}`;
+  const name = `${folder}/object`;
+  const first = random(objectBytes);
+  const second = random(1000);
+  const checks: StoreCheck[] = [];
+  const check = async (what: string, action: () => Promise<string | undefined>) => {
+    const fromMs = clock.nowMs();
+    try {
+      const said = await action();
+      const result = said ?? `${Math.round(clock.nowMs() - fromMs)} ms`;
+      checks.push({ what, ok: true, result });
+    } catch (error) {
+      checks.push({ what, ok: false, result: faultText(error) });
+    }
+    return checks.at(-1)!.ok;
+  };
+
+  const links = store.links ?? [];
+  await Promise.all(
+    links.map((link) => check(`reach ${link.name}`, () => link.try().then(nothing))),
+  );
+  const isWritten = await check("write 4 MiB", () => store.put(name, [first]).then(nothing));
+  // Nothing else can work then, and would only repeat the reason.
+  if (!isWritten) return checks;
+  await check("read it back", () => expectBytes(store, name, first));
+  await check("read a part of it", async () => {
+    const range = { fromBytes: 1_000_000, lengthBytes: 65_536 };
+    const part = (await store.get(name, range))?.bytes;
+    if (part?.equals(first.subarray(1_000_000, 1_065_536))) return undefined;
+    throw new WrongStoreError("the store sent other bytes than those asked for");
+  });
+  await check("list it", () => expectListed(store, folder, name));
+  await check("replace it", async () => {
+    await store.put(name, [second]);
+    return expectBytes(store, name, second);
+  });
+  await check("lock an object", () => tryLock(store, clock, `${folder}/locked`));
+  await check("delete it", async () => {
+    await store.remove([name]);
+    if ((await store.get(name)) === null) return undefined;
+    throw new WrongStoreError("the store still has the object after deleting it");
+  });
+  return checks;
+}
+
+const nothing = () => undefined;
+
+async function expectBytes(store: ArchiveStore, name: string, bytes: Buffer): Promise<undefined> {
+  const found = await store.get(name);
+  if (found === null) throw new WrongStoreError("the object that was just written is not there");
+  if (!found.bytes.equals(bytes)) throw new WrongStoreError("the store has other bytes than sent");
+}
+
+async function expectListed(store: ArchiveStore, folder: string, name: string): Promise<undefined> {
+  for await (const found of store.list(`${folder}/`)) {
+    if (found.name === name && found.sizeBytes === objectBytes) return;
+  }
+  throw new WrongStoreError("the object that was just written is not in the list");
+}
+
+/** Locks are no must, so a store without them passes. */
+async function tryLock(store: ArchiveStore, clock: Clock, name: string): Promise<string> {
+  await store.put(name, [Buffer.from("locked")]);
+  const untilMs = clock.wallMs() + lockMs;
+  try {
+    await store.lock(name, untilMs);
+  } catch (error) {
+    await store.remove([name]);
+    if (!(error instanceof StoreError) || error.fault !== "unsupported") throw error;
+    return `not possible, so archives cannot be locked here (${error.message})`;
+  }
+  const isRefused = await store.remove([name]).then(
+    () => false,
+    (error) => error instanceof StoreError && error.fault === "locked",
+  );
+  if (!isRefused) throw new WrongStoreError("the store deleted a locked object");
+  await pauseFor(clock, untilMs + lockMarginMs - clock.wallMs());
+  await store.remove([name]);
+  return "it could not be deleted before its time";
+}
+
+const advice: Readonly<Record<StoreFault, string>> = {
+  unreachable: "check the network and the endpoint",
+  denied: "check the credentials and what they allow",
+  full: "free space or raise the quota",
+  locked: "the store locks objects by itself: see the retention of the bucket",
+  unsupported: "use another store",
+  wrong: "check the address",
+};
+
+function faultText(error: unknown): string {
+  if (error instanceof WrongStoreError) return `${error.message}: do not trust it with archives`;
+  if (error instanceof StoreError) return `${error.message}; ${advice[error.fault]}`;
+  throw error;
+}

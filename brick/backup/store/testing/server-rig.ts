@@ -1,0 +1,52 @@
+import { once } from "node:events";
+import { mkdtempSync, rmSync } from "node:fs";
+import type { AddressInfo, Socket } from "node:net";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { GiB } from "../../../sizes.ts";
+import { Room } from "../../server/backup-server.ts";
+import { createRoomServer } from "../../server/backup-server-io.ts";
+import { FolderStore } from "../folder-store-io.ts";
+
+/** A room on this machine, over plain HTTP: the small S3 server that always examines the client. */
+
+export interface RoomRig {
+  readonly folder: string;
+  /** As in "http://127.0.0.1:41234". */
+  readonly origin: string;
+  readonly credentials: { readonly accessKeyId: string; readonly secretAccessKey: string };
+  readonly clock: { aheadMs: number };
+  /** What has gone over its connections, both ways. */
+  trafficBytes(): number;
+  close(): Promise<void>;
+}
+
+export async function startRoom(sizeBytes = GiB): Promise<RoomRig> {
+  const folder = mkdtempSync(join(tmpdir(), "endisk-room-"));
+  const clock = { aheadMs: 0 };
+  const nowMs = () => Date.now() + clock.aheadMs;
+  const files = new FolderStore(folder, { markerName: "room.json", nowMs });
+  await files.put("room.json", [Buffer.from("{}")]);
+  const credentials = { accessKeyId: "friend", secretAccessKey: "secret" };
+  const room = await Room.open("lab2", files, sizeBytes);
+  const log = (line: string) => process.stderr.write(`${line}\n`);
+  const server = createRoomServer({ room, credentials, certificate: null, nowMs, log });
+  server.listen(0, "127.0.0.1");
+  await once(server, "listening");
+  const sockets: Socket[] = [];
+  server.on("connection", (socket) => sockets.push(socket));
+  return {
+    clock,
+    trafficBytes: () =>
+      sockets.reduce((sum, { bytesRead, bytesWritten }) => sum + bytesRead + bytesWritten, 0),
+    folder,
+    origin: `http://127.0.0.1:${(server.address() as AddressInfo).port}`,
+    credentials,
+    close: async () => {
+      server.close();
+      server.closeAllConnections();
+      await once(server, "close");
+      rmSync(folder, { recursive: true });
+    },
+  };
+}

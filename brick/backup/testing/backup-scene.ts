@@ -1,0 +1,163 @@
+import type { Clock } from "../../host/host.ts";
+import { Prng } from "../../host/prng.ts";
+import { grainBytes, MiB } from "../../sizes.ts";
+import type { ArchiveAbout, RunDeps } from "../backup-run.ts";
+import { grainState, type SnapshotSource } from "../backup-data.ts";
+import { KnownBlocks } from "../known-blocks.ts";
+import { prune } from "../prune.ts";
+import { Repository } from "../repository.ts";
+import { MemoryStore } from "../store/testing/memory-store.ts";
+import { memoryKv } from "./memory-kv.ts";
+
+/** A volume in memory, whose snapshots can be archived. */
+export class MemoryVolume {
+  readonly uuid: string;
+  readonly name: string;
+  sizeBytes: number;
+  readonly prng: Prng;
+  #grains = new Map<number, Buffer>();
+
+  constructor(number: number, sizeBytes = 40 * MiB) {
+    this.uuid = String(number).padStart(32, "0");
+    this.name = `disk${number}`;
+    this.sizeBytes = sizeBytes;
+    this.prng = new Prng(number);
+  }
+
+  get grainCount(): number {
+    return this.sizeBytes / grainBytes;
+  }
+
+  /** Text that compresses to about a fifth, different for each `content`. */
+  write(grain: number, content: number): void {
+    const line = `grain ${grain} holds content ${content} of some volume, as a file system would;\n`;
+    this.#grains.set(grain, Buffer.alloc(grainBytes, line));
+  }
+
+  /** Data that cannot be compressed. */
+  writeRandom(grain: number): void {
+    this.#grains.set(grain, this.prng.fill(Buffer.alloc(grainBytes)));
+  }
+
+  writeZeros(grain: number): void {
+    this.#grains.set(grain, Buffer.alloc(grainBytes));
+  }
+
+  unmap(grain: number): void {
+    this.#grains.delete(grain);
+  }
+
+  snapshot(): MemorySnapshot {
+    return new MemorySnapshot(this.sizeBytes, new Map(this.#grains));
+  }
+}
+
+export class MemorySnapshot {
+  readonly sizeBytes: number;
+  readonly grains: ReadonlyMap<number, Buffer>;
+
+  constructor(sizeBytes: number, grains: ReadonlyMap<number, Buffer>) {
+    this.sizeBytes = sizeBytes;
+    this.grains = grains;
+  }
+
+  /**
+   * Compared with an older snapshot. Like a cluster, it does not tell which grains have data where
+   * nothing has changed.
+   */
+  since(older: MemorySnapshot | null): SnapshotSource & { readonly readGrains: number[] } {
+    const readGrains: number[] = [];
+    const stateOf = (grain: number) => {
+      const bytes = this.grains.get(grain);
+      if (bytes === undefined) return grainState.empty;
+      return older?.grains.get(grain) === bytes ? grainState.same : grainState.changed;
+    };
+    const isUnchanged = (first: number, count: number) => {
+      if (older === null || (first + count) * grainBytes > older.sizeBytes) return false;
+      const grains = Array.from({ length: count }, (_, at) => first + at);
+      return grains.every((grain) => older.grains.get(grain) === this.grains.get(grain));
+    };
+    return {
+      sizeBytes: this.sizeBytes,
+      readGrains,
+      look: async (first, count) => {
+        if (isUnchanged(first, count)) return new Uint8Array(count).fill(grainState.same);
+        return Uint8Array.from({ length: count }, (_, at) => stateOf(first + at));
+      },
+      read: async (grains) => {
+        readGrains.push(...grains);
+        return grains.map((grain) => this.grains.get(grain) ?? Buffer.alloc(grainBytes));
+      },
+    };
+  }
+
+  /** The whole content. */
+  bytes(): Buffer {
+    const bytes = Buffer.alloc(this.sizeBytes);
+    for (const [grain, block] of this.grains) block.copy(bytes, grain * grainBytes);
+    return bytes;
+  }
+}
+
+const clusterId = "c".repeat(32);
+
+export class ArchiveScene {
+  /** The wall clock, also that of the store. */
+  wallMs = Date.UTC(2027, 0, 1);
+  readonly clock: Clock = {
+    nowMs: () => this.wallMs,
+    wallMs: () => this.wallMs,
+    after: () => ({ cancel: () => {} }),
+    soon: (action) => queueMicrotask(action),
+  };
+  readonly store = new MemoryStore(this.clock);
+  readonly #prng = new Prng(7);
+  #snapshots = 0;
+
+  readonly random = (bytes: number): Buffer =>
+    Buffer.from(Array.from({ length: bytes }, () => this.#prng.between(0, 255)));
+
+  async create(identity = ""): Promise<Repository> {
+    const about = { id: this.random(16).toString("hex"), madeMs: this.wallMs };
+    return Repository.create(this.store, identity, about, new Map());
+  }
+
+  /** What a brick needs that archives to the repository; its cache is new. */
+  deps(repository: Repository): RunDeps {
+    const known = new KnownBlocks(memoryKv());
+    return {
+      repository,
+      known,
+      clock: this.clock,
+      random: this.random,
+      confirm: async () => true,
+      signal: new AbortController().signal,
+      progress: () => {},
+    };
+  }
+
+  /** So many prunes, each more than a day after the last one. */
+  async prunes(repository: Repository, count: number): Promise<void> {
+    for (let done = 0; done < count; done += 1) {
+      this.wallMs += 25 * 3_600_000;
+      await prune({ repository, random: this.random });
+    }
+  }
+
+  about({ name, uuid }: MemoryVolume): ArchiveAbout {
+    this.#snapshots += 1;
+    const id = String(this.#snapshots).padStart(32, "5");
+    const snapshot = { id, name: `daily-${this.#snapshots}`, takenMs: this.wallMs, volumeCount: 1 };
+    return { volume: { name, uuid }, clusterId, snapshot, isScheduled: true };
+  }
+}
+
+/** An empty repository, and a volume with data in its first 40 grains. */
+export async function beginScene() {
+  const scene = new ArchiveScene();
+  const repository = await scene.create();
+  const volume = new MemoryVolume(1);
+  for (let grain = 0; grain < 40; grain += 1) volume.write(grain, 1);
+  const snapshot = volume.snapshot();
+  return { scene, repository, deps: scene.deps(repository), volume, snapshot };
+}

@@ -1,0 +1,117 @@
+import { decodePlace, type Entry } from "./page.ts";
+import { DeadPlaces, encodeList, listOfPacks, removalsFolder } from "./removal-list.ts";
+import { DamagedArchiveError, type Repository } from "./repository.ts";
+import { blockHash } from "./digest.ts";
+import { storeNowMs } from "./store-time.ts";
+import { UsedPlaces, walkArchive } from "./used-places.ts";
+
+/** Blocks compared at a time: 2 MiB. */
+const blocksAtOnce = 32;
+
+export interface Verified {
+  /** Plaintext that was read and compared with its hashes. */
+  readonly readBytes: number;
+  /** The names of archives that cannot be restored whole. */
+  readonly damaged: readonly string[];
+}
+
+/**
+ * Looks for damage: every page of every archive is read, every pack must be there, and of a part of
+ * the packs, each block that an archive needs is compared with its hash. `share`: the size of that
+ * part, 0 to 1. `turn`, 0 to 1, chooses it. Damaged packs go on a removal list. So the next
+ * archives do not use them, and store again what the clusters still have.
+ */
+export async function verifyArchives(
+  repository: Repository,
+  share: number,
+  turn: number,
+  random: (bytes: number) => Buffer,
+): Promise<Verified> {
+  const archives = await repository.archives();
+  const names = archives.flatMap(({ name, record }) => (record === null ? [] : [name]));
+  const unreadable = archives.filter(({ record }) => record === null).map(({ name }) => name);
+  const used = new UsedPlaces();
+  const bad = new Set<string>();
+  let readBytes = 0;
+  const compare = async (blocks: readonly Entry[]) => {
+    const chosen = blocks.filter(({ place }) => isChosen(decodePlace(place).pack, share, turn));
+    for (let at = 0; at < chosen.length; at += blocksAtOnce) {
+      const some = chosen.slice(at, at + blocksAtOnce);
+      const found = await repository.blocks.read(some.map(({ place }) => place));
+      for (const [index, block] of found.entries()) {
+        readBytes += block?.length ?? 0;
+        const { hash, place } = some[index]!;
+        const isSound = block !== null && blockHash(block).equals(hash);
+        if (!isSound) bad.add(`blocks/${decodePlace(place).pack}`);
+      }
+    }
+  };
+  let isSound = true;
+  for (const name of names) {
+    const fault = await faultOf(repository, name, used, compare);
+    if (fault === null) continue;
+    isSound = false;
+    if (fault.pagePack !== undefined) bad.add(`pages/${fault.pagePack}`);
+  }
+  for (const name of await missingPacks(repository, used)) bad.add(name);
+  if (isSound && bad.size === 0) return { readBytes, damaged: unreadable };
+  await listDamaged(repository, bad, random);
+  const damaged: string[] = [];
+  for (const name of names) {
+    const own = new UsedPlaces();
+    const fault = await faultOf(repository, name, own, async () => {});
+    // The damaged block may be one that this archive does not need, but nobody should rely on that.
+    const isBad = (pack: string) => bad.has(`blocks/${pack}`);
+    if (fault !== null || [...own.blocks.keys()].some(isBad)) damaged.push(name);
+  }
+  return { readBytes, damaged: [...unreadable, ...damaged] };
+}
+
+/** Puts packs on a removal list, unless they are on one. */
+export async function listDamaged(
+  repository: Repository,
+  packs: Iterable<string>,
+  random: (bytes: number) => Buffer,
+): Promise<void> {
+  const found = await repository.removalLists();
+  const known = new DeadPlaces(found.flatMap(({ name, list }) => (list ? [{ name, list }] : [])));
+  const news = [...packs].filter((name) => !known.hasPack(name));
+  if (news.length === 0) return;
+  const now = new Date(await storeNowMs(repository.objects)).toISOString();
+  const name = `${removalsFolder}${now}-${random(4).toString("hex")}`;
+  await repository.objects.put(name, [encodeList(listOfPacks(news))]);
+}
+
+/** null: all pages of the archive can be read. */
+async function faultOf(
+  repository: Repository,
+  name: string,
+  used: UsedPlaces,
+  visit: (blocks: readonly Entry[]) => Promise<void>,
+): Promise<DamagedArchiveError | null> {
+  try {
+    await walkArchive(repository, name, used, visit);
+    return null;
+  } catch (error) {
+    if (error instanceof DamagedArchiveError) return error;
+    throw error;
+  }
+}
+
+/** The names of packs that archives use, and that are not there. */
+async function missingPacks(repository: Repository, used: UsedPlaces): Promise<Set<string>> {
+  const missing = new Set<string>();
+  for (const folder of ["blocks", "pages"] as const) {
+    const there = new Set(await repository.namesIn(`${folder}/`));
+    for (const pack of used[folder].keys()) {
+      if (!there.has(`${folder}/${pack}`)) missing.add(`${folder}/${pack}`);
+    }
+  }
+  return missing;
+}
+
+/** The names of packs are random. */
+function isChosen(pack: string, share: number, turn: number): boolean {
+  const position = Number.parseInt(pack.slice(0, 8), 16) / 2 ** 32;
+  return (position + turn) % 1 < share;
+}

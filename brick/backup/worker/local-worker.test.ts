@@ -1,0 +1,35 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { KnownBlocks } from "../known-blocks.ts";
+import { Repository } from "../repository.ts";
+import { MemoryRooms } from "../store/testing/memory-servers.ts";
+import { memoryKv } from "../testing/memory-kv.ts";
+import { LocalWorker } from "./local-worker.ts";
+
+test("a damaged archive fails each prune, and still rooms get what they missed", async () => {
+  const rooms = new MemoryRooms({ dataCount: 2, parityCount: 2 });
+  const { store, clock } = rooms;
+  await Repository.create(store, "", { id: "a".repeat(32), madeMs: 0 }, new Map());
+  await rooms.setAway(rooms.rooms.slice(0, 1));
+  const damaged = `archives/${"5".repeat(64)}/1`;
+  await store.put(damaged, [Buffer.from("no record")]);
+  await rooms.setAway([]);
+  await rooms.sleep(48 * 3_600_000);
+  const worker = new LocalWorker({
+    clock,
+    random: (bytes) => Buffer.alloc(bytes, 1),
+    openStore: () => store,
+    openKnown: async () => new KnownBlocks(memoryKv()),
+    guide: new Map(),
+  });
+  const access = {
+    address: "rooms:friends",
+    endpoint: "",
+    region: "",
+    accessKeyId: "",
+    secretAccessKey: "",
+    identity: "",
+  };
+  await assert.rejects(worker.prune(access), /is damaged/);
+  assert.equal(rooms.holdersOf(damaged), 4);
+});

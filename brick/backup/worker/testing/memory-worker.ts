@@ -1,0 +1,187 @@
+import { grainState, type SnapshotSource } from "../../backup-data.ts";
+import { scoreOfSource } from "../../source-digest.ts";
+import { StoreError, type StoreFault } from "../../store/backup-store.ts";
+import type { RepositoryAccess } from "../../store/repository-access.ts";
+import { chunkKey } from "../../../chunk/key.ts";
+import { grainsPerShardRun } from "../../../cluster/cluster-state.ts";
+import { keptBy } from "../../../cluster/keep-rule.ts";
+import { progressOf } from "../../../metrics/progress.ts";
+import { grainBytes } from "../../../sizes.ts";
+import type {
+  ArchiveRun,
+  ArchiveRunDone,
+  ArchiveWorker,
+  FoundArchive,
+  KeptArchives,
+  VolumeToArchive,
+} from "../backup-worker.ts";
+
+/** Archived grains that are not zeros, by their number. */
+type Content = ReadonlyMap<number, Buffer>;
+type StoredArchive = FoundArchive & { readonly content: Content };
+
+/** Repositories that outlive every brick, and may be out of reach. */
+export class MemoryRepositories {
+  /** By address. A repository that was not made is not here. */
+  readonly archives = new Map<string, StoredArchive[]>();
+  readonly identities = new Map<string, string>();
+  /** Every call fails with this; null: all is well. */
+  fault: StoreFault | null = null;
+  /** Runs that were begun, and grains that were read for them. */
+  runs = 0;
+  grainsRead = 0;
+
+  of({ address, identity }: RepositoryAccess): StoredArchive[] {
+    if (this.fault !== null) throw new StoreError(this.fault, `the store is ${this.fault}`);
+    const found = this.archives.get(address);
+    if (found === undefined) throw new StoreError("wrong", `there is no repository at ${address}`);
+    if (this.identities.get(address) !== identity) throw new StoreError("wrong", "a wrong key");
+    return found;
+  }
+}
+
+export const memoryIdentity = `AGE-SECRET-KEY-1${"M".repeat(58)}`;
+
+/** A worker for simulated bricks. `pause` takes time between two steps of a run or a restore. */
+export class MemoryWorker implements ArchiveWorker {
+  readonly #repositories: MemoryRepositories;
+  readonly #pause: () => Promise<void>;
+
+  constructor(repositories: MemoryRepositories, pause: () => Promise<void>) {
+    this.#repositories = repositories;
+    this.#pause = pause;
+  }
+
+  async make(access: RepositoryAccess, encrypt: boolean): Promise<RepositoryAccess> {
+    const { archives, identities, fault } = this.#repositories;
+    if (fault !== null) throw new StoreError(fault, `the store is ${fault}`);
+    const isUsed = (archives.get(access.address) ?? []).length > 0;
+    const identity = isUsed || !encrypt ? access.identity : memoryIdentity;
+    if (!isUsed) {
+      archives.set(access.address, []);
+      identities.set(access.address, identity);
+    }
+    const made = { ...access, identity };
+    this.#repositories.of(made);
+    return made;
+  }
+
+  async test(access: RepositoryAccess) {
+    this.#repositories.of(access);
+    return [{ what: "write and read back", ok: true, result: "at once" }];
+  }
+
+  async list(access: RepositoryAccess): Promise<FoundArchive[]> {
+    const found = this.#repositories.of(access).map(({ content: _content, ...about }) => about);
+    return found.sort((a, b) => b.takenMs - a.takenMs);
+  }
+
+  async remove(access: RepositoryAccess, archive: string): Promise<void> {
+    const found = this.#repositories.of(access);
+    const at = found.findIndex((one) => one.archive === archive);
+    if (at >= 0 && found[at]!.lockedUntilMs > 0) throw new StoreError("locked", "it is locked");
+    if (at >= 0) found.splice(at, 1);
+  }
+
+  async lock(access: RepositoryAccess, archive: string, untilMs: number): Promise<void> {
+    const found = this.#repositories.of(access).find((one) => one.archive === archive)!;
+    found.lockedUntilMs = Math.max(found.lockedUntilMs, untilMs);
+  }
+
+  async expire(access: RepositoryAccess, { uuids, keep, used }: KeptArchives): Promise<void> {
+    for (const uuid of uuids) {
+      const [newest, ...others] = (await this.list(access)).filter((one) => one.uuid === uuid);
+      const kept = keptBy(keep, newest === undefined ? [] : [newest, ...others]);
+      for (const one of others) {
+        const isNeeded = kept.includes(one) || used.includes(one.archive);
+        if (one.lockedUntilMs === 0 && !isNeeded) await this.remove(access, one.archive);
+      }
+    }
+  }
+
+  async prune(access: RepositoryAccess) {
+    this.#repositories.of(access);
+    return { freedBytes: 0, laterBytes: 0 };
+  }
+
+  async verify(access: RepositoryAccess, share: number) {
+    await this.#pause();
+    const bytes = this.#repositories.of(access).length * grainBytes;
+    return { readBytes: Math.round(bytes * share), damaged: [] };
+  }
+
+  async run(access: RepositoryAccess, run: ArchiveRun): Promise<ArchiveRunDone> {
+    this.#repositories.runs += 1;
+    const archives: { uuid: string; score: string }[] = [];
+    let sentBytes = 0;
+    for (const volume of run.volumes) {
+      const content = await this.#read(access, run, volume);
+      const { uuid, name, source } = volume;
+      sentBytes += content.size * grainBytes;
+      const progress = progressOf(source.sizeBytes, 0, 0);
+      run.report({ uuid, progress, sentBytes });
+      if (!(await run.confirm())) throw new Error("the snapshot was deleted");
+      run.signal.throwIfAborted();
+      const sorted = [...content].sort(([a], [b]) => a - b);
+      const parts = sorted.flatMap(([grain, bytes]) => [Buffer.from(`${grain} `), bytes]);
+      const score = chunkKey([Buffer.from(`${source.sizeBytes} `), ...parts]).toString("hex");
+      const { id, takenMs } = run.snapshot;
+      const about = { score, volume: name, sizeBytes: source.sizeBytes, takenMs, uuid };
+      const stored = this.#repositories.of(access);
+      const archive = `${id} ${uuid}`;
+      const isThere = stored.some((one) => one.archive === archive);
+      const { clusterId } = run;
+      if (!isThere) stored.push({ ...about, archive, clusterId, lockedUntilMs: 0, content });
+      archives.push({ uuid, score });
+    }
+    return { archives, sentBytes };
+  }
+
+  async #read(
+    access: RepositoryAccess,
+    { signal }: ArchiveRun,
+    { uuid, base, source }: VolumeToArchive,
+  ): Promise<Content> {
+    const stored = this.#repositories.of(access);
+    const old = stored.findLast((one) => one.uuid === uuid && one.score === base)?.content;
+    const content = new Map<number, Buffer>();
+    const grainCount = source.sizeBytes / grainBytes;
+    for (let first = 0; first < grainCount; first += grainsPerShardRun) {
+      await this.#pause();
+      signal.throwIfAborted();
+      const count = Math.min(grainsPerShardRun, grainCount - first);
+      const states = await source.look(first, count);
+      const grains = Array.from({ length: count }, (_, at) => first + at);
+      const changed = grains.filter((grain) => states[grain - first] === grainState.changed);
+      for (const grain of grains) {
+        const known = states[grain - first] === grainState.same ? old!.get(grain) : undefined;
+        if (known !== undefined) content.set(grain, known);
+      }
+      this.#repositories.grainsRead += changed.length;
+      const read = await source.read(changed);
+      for (const [at, grain] of changed.entries()) content.set(grain, read[at]!);
+    }
+    return content;
+  }
+
+  async score(source: SnapshotSource): Promise<string> {
+    return (await scoreOfSource(source)).toString("hex");
+  }
+
+  async open(access: RepositoryAccess, archive: string) {
+    const found = this.#repositories.of(access).find((one) => one.archive === archive);
+    if (found === undefined) throw new StoreError("wrong", `there is no archive ${archive}`);
+    return {
+      sizeBytes: found.sizeBytes,
+      read: async (firstGrain: number, count: number) => {
+        await this.#pause();
+        this.#repositories.of(access);
+        return Array.from({ length: count }, (_, at) => found.content.get(firstGrain + at) ?? null);
+      },
+    };
+  }
+
+  close(): Promise<void> {
+    return Promise.resolve();
+  }
+}

@@ -1,0 +1,34 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import fc from "fast-check";
+import { decodeMoments, encodeMoments, type Moment } from "./recovery-points.ts";
+
+const wallS = 1_798_113_600;
+
+test("moments are read as they were written, also when the wall clock jumps", () => {
+  const step = fc.record({
+    generations: fc.nat(2 ** 20),
+    passedS: fc.nat(10 ** 7),
+    wallS: fc.integer({ min: 0, max: 2 ** 40 }),
+  });
+  const property = fc.property(fc.array(step), (steps) => {
+    let [generation, clusterS] = [0, 0];
+    const moments = steps.map((next): Moment => {
+      generation += next.generations;
+      clusterS += next.passedS;
+      return { generation, clusterS, wallS: next.wallS };
+    });
+    assert.deepEqual(decodeMoments(encodeMoments(moments)), moments);
+  });
+  fc.assert(property);
+});
+
+test("a moment takes a few characters", () => {
+  const every = (periodS: number) =>
+    Array.from({ length: 360 }, (_, at) => {
+      return { generation: 10 + at, clusterS: 1000 + periodS * at, wallS: wallS + periodS * at };
+    });
+  const lengthOf = (periodS: number) => encodeMoments(every(periodS)).length / 360;
+  assert.ok(lengthOf(10) < 3.1);
+  assert.ok(lengthOf(600) < 4.1);
+});

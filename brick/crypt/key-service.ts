@@ -1,0 +1,422 @@
+import {
+  brickOf,
+  type ClusterState,
+  isReachable,
+  isRemoved,
+  keptVolumes,
+  type VolumeRecord,
+} from "../cluster/cluster-state.ts";
+import { areTogether } from "../cluster/failure-domain.ts";
+import { DiskError, type Host } from "../host/host.ts";
+import { pauseFor } from "../host/pause.ts";
+import type { Calls } from "../rpc/calls.ts";
+import { messageType } from "../rpc/message-types.ts";
+import type { BrickNumber } from "../sizes.ts";
+import {
+  isRetired,
+  keepers,
+  keepersNeeded,
+  liveKeys,
+  type WantedKey,
+  wantedKey,
+} from "./key-domains.ts";
+import {
+  decodeKey,
+  decodeKeyStatus,
+  domainIn,
+  encodeDomain,
+  encodeKey,
+  encodeKeyStatus,
+} from "./key-messages.ts";
+import type { Keyring } from "./keyring.ts";
+import { keyCheckOf, nonceBytes } from "./master-key.ts";
+import { type CipherSource, VolumeCipher } from "./volume-cipher.ts";
+import { dataKeyBytes, isDataKey } from "./xts.ts";
+
+export type KeyCommand =
+  | { readonly type: "reserveKeyDomain"; readonly uuid: string; readonly check: string }
+  | { readonly type: "rekeyVolume"; readonly uuid: string; readonly keyDomain: number };
+
+type Submitted =
+  | { readonly ok: true; readonly value: number }
+  | { readonly ok: false; readonly fault: { readonly code: string; readonly message: string } };
+
+export interface KeyServiceDeps {
+  readonly host: Host;
+  readonly calls: Calls;
+  readonly self: BrickNumber;
+  readonly keyring: Keyring;
+  /** Seals keys on their way between bricks. */
+  readonly clusterSecret: Buffer;
+  random(bytes: number): Buffer;
+  state(): ClusterState;
+  submit(command: KeyCommand): Promise<Submitted>;
+  /** Called when more volumes may have become ready to be served. */
+  changed(): void;
+}
+
+export type NewKey =
+  | { readonly ok: true; readonly domain: number }
+  | { readonly ok: false; readonly reason: string };
+
+const askTimeoutMs = 1000;
+const againMs = 100;
+/** Pause before the next try to fetch a missing key or to destroy a retired one. */
+const reconcileAgainMs = 500;
+/**
+ * A key is reported as missing after this time: a brick that was away needs a moment to fetch its
+ * keys.
+ */
+const reportLackingAfterMs = 5000;
+/**
+ * How long to wait until all reachable bricks have a new key. After that, the required number is
+ * enough.
+ */
+const distributeMsMax = 5000;
+
+/**
+ * The keys of encrypted volumes and of repositories on one brick: makes new keys and sends them to
+ * the other bricks, fetches missing ones, destroys retired ones. Keys never pass through the
+ * control plane, which knows only the number and the key check of each domain (key-domains.ts).
+ */
+export class KeyService implements CipherSource {
+  readonly #deps: KeyServiceDeps;
+  /** Changes of the keyring, one after the other. */
+  #turn: Promise<unknown> = Promise.resolve();
+  #isReconciling = false;
+  #runAgain = false;
+  /** The leader has said that this brick was removed. */
+  #left = false;
+  #lackingSinceMs: number | null = null;
+  #closed = false;
+
+  constructor(deps: KeyServiceDeps) {
+    this.#deps = deps;
+    const { calls } = deps;
+    calls.serve(messageType.keyPut, (_from, body, reply) => {
+      this.#receiveKey(body).then((kept) => reply(encodeKeyStatus(kept)));
+    });
+    calls.serve(messageType.keyGet, (from, body, reply) => {
+      const domain = domainIn(body);
+      if (domain !== null) reply(this.#answerGet(from, domain));
+    });
+    calls.serve(messageType.keyGone, (_from, body, reply) => {
+      const domain = domainIn(body);
+      if (domain !== null)
+        this.#destroyIfRetired(domain).then((gone) => reply(encodeKeyStatus(gone)));
+    });
+  }
+
+  /** Volumes whose keys this brick lacks, while it is a member of the cluster. */
+  get lackingVolumes(): readonly VolumeRecord[] {
+    const missing = new Set(this.#missingKeys.map(({ domain }) => domain));
+    if (missing.size === 0) return [];
+    return keptVolumes(this.#deps.state()).filter(
+      ({ keyDomain }) => keyDomain !== undefined && missing.has(keyDomain),
+    );
+  }
+
+  /** Keys of volumes and repositories, while this brick is a member of the cluster. */
+  get #missingKeys(): readonly WantedKey[] {
+    const { keyring, state, self } = this.#deps;
+    if (this.#hasLeft || !keepers(state()).some(({ number }) => number === self)) return [];
+    return liveKeys(state()).filter(({ domain }) => keyring.keyOf(domain) === null);
+  }
+
+  /** The number of volumes whose keys are missing, once that has lasted a while. */
+  get lackingLong(): number {
+    const sinceMs = this.#lackingSinceMs;
+    if (sinceMs === null) return 0;
+    const lasts = this.#deps.host.clock.nowMs() - sinceMs >= reportLackingAfterMs;
+    return lasts ? this.#lacking : 0;
+  }
+
+  get #lacking(): number {
+    return this.lackingVolumes.length;
+  }
+
+  get keyring(): Keyring {
+    return this.#deps.keyring;
+  }
+
+  // CipherSource.
+
+  isReady(volume: VolumeRecord): boolean {
+    if (volume.keyDomain === undefined) return true;
+    // Keys that were retired while this brick was away are destroyed first.
+    return this.hasKey(volume) && !this.#hasRetired();
+  }
+
+  hasKey({ keyDomain }: VolumeRecord): boolean {
+    return keyDomain === undefined || this.#deps.keyring.xtsOf(keyDomain) !== null;
+  }
+
+  cipherOf({ keyDomain }: VolumeRecord): VolumeCipher | null {
+    if (keyDomain === undefined) return null;
+    const xts = this.#deps.keyring.xtsOf(keyDomain);
+    return xts === null ? null : new VolumeCipher(keyDomain, xts);
+  }
+
+  /** Gives the volume a new key. Its old key is retired when this resolves true. */
+  async rekey(volume: VolumeRecord): Promise<boolean> {
+    const made = await this.make(volume.uuid, volume.copies);
+    if (!made.ok) return false;
+    const { uuid } = volume;
+    const done = await this.#deps.submit({ type: "rekeyVolume", uuid, keyDomain: made.domain });
+    return done.ok;
+  }
+
+  /** Whether no brick of the cluster has a key of the retired domain any more. */
+  async isGone(domain: number): Promise<boolean> {
+    return this.#isGoneAt(
+      domain,
+      keepers(this.#deps.state()).map(({ number }) => number),
+    );
+  }
+
+  /**
+   * The same for the reachable bricks only, tried until it is true; false when the time is over.
+   */
+  async goneWhereReachable(domain: number, timeMsMax: number): Promise<boolean> {
+    const { clock } = this.#deps.host;
+    const untilMs = clock.nowMs() + timeMsMax;
+    for (;;) {
+      const reachable = keepers(this.#deps.state()).filter((brick) => isReachable(brick));
+      if (
+        await this.#isGoneAt(
+          domain,
+          reachable.map(({ number }) => number),
+        )
+      )
+        return true;
+      if (clock.nowMs() >= untilMs || this.#closed) return false;
+      await pauseFor(this.#deps.host.clock, againMs);
+    }
+  }
+
+  /** Makes a domain with a new key, durable on enough bricks, that a volume can then be given. */
+  async make(uuid: string, copies: number): Promise<NewKey> {
+    const { submit, state } = this.#deps;
+    const all = keepers(state());
+    const down = all.filter((brick) => !isReachable(brick)).map(({ number }) => `brick ${number}`);
+    const needed = keepersNeeded(all.length, copies);
+    if (all.length - down.length < needed) {
+      const are = down.length === 1 ? "is" : "are";
+      const reason = `its key must first be stored on ${needed} bricks, but ${down.join(" and ")} ${are} down`;
+      return { ok: false, reason };
+    }
+    const key = this.#newKey();
+    const check = keyCheckOf(key, state().clusterId, uuid);
+    const reserved = await submit({ type: "reserveKeyDomain", uuid, check });
+    if (!reserved.ok) return { ok: false, reason: reserved.fault.message };
+    const domain = reserved.value;
+    const shortage = await this.#distribute({ domain, uuid, check }, key, copies);
+    key.fill(0);
+    if (shortage === null) return { ok: true, domain };
+    return { ok: false, reason: `its key cannot be stored on enough bricks: ${shortage}` };
+  }
+
+  // The state.
+
+  onState(_state: ClusterState): void {
+    this.#reconcile();
+  }
+
+  /** This brick was removed from the cluster and must destroy its keys. */
+  leave(): void {
+    if (this.#hasLeft) return;
+    this.#left = true;
+    this.#reconcile();
+  }
+
+  get #hasLeft(): boolean {
+    return this.#left || isRemoved(this.#deps.state(), this.#deps.self);
+  }
+
+  close(): void {
+    this.#closed = true;
+  }
+
+  /** Destroys retired keys and fetches missing ones. Tries again later if some are left. */
+  async #reconcile(): Promise<void> {
+    this.#runAgain = true;
+    if (this.#isReconciling || this.#closed) return;
+    this.#isReconciling = true;
+    while (this.#runAgain && !this.#closed) {
+      this.#runAgain = false;
+      const { keyring, state } = this.#deps;
+      for (const domain of keyring.domains) {
+        if (this.#mustGo(domain)) await this.#destroyIfRetired(domain);
+      }
+      if (this.#hasLeft) break;
+      const missing = liveKeys(state()).filter(({ domain }) => keyring.keyOf(domain) === null);
+      for (const wanted of missing) await this.#fetch(wanted);
+    }
+    this.#isReconciling = false;
+    if (this.#lacking === 0) this.#lackingSinceMs = null;
+    else this.#lackingSinceMs ??= this.#deps.host.clock.nowMs();
+    const left = this.#missingKeys.length > 0 || this.#hasRetired();
+    if (left && !this.#closed)
+      this.#deps.host.clock.after(reconcileAgainMs, () => this.#reconcile());
+  }
+
+  /** The domain is retired, or this brick has left the cluster for good. */
+  #mustGo(domain: number): boolean {
+    return isRetired(this.#deps.state(), domain) || this.#hasLeft;
+  }
+
+  #hasRetired(): boolean {
+    return this.#deps.keyring.domains.some((domain) => this.#mustGo(domain));
+  }
+
+  async #fetch(wanted: WantedKey): Promise<void> {
+    const { calls, self, state, clusterSecret } = this.#deps;
+    for (const { number } of keepers(state()).filter((brick) => isReachable(brick))) {
+      if (number === self || this.#closed) continue;
+      const body = await new Promise<Buffer | null>((resolve) => {
+        const asked = encodeDomain(wanted.domain);
+        calls.call(number, messageType.keyGet, asked, askTimeoutMs, (reply) =>
+          resolve(reply.ok ? reply.body : null),
+        );
+      });
+      if (body === null) continue;
+      const address = { clusterId: state().clusterId, domain: wanted.domain, to: self };
+      const key = decodeKey(clusterSecret, address, body);
+      if (key !== null && (await this.#keep(wanted.domain, key))) return;
+    }
+  }
+
+  // Changes of the keyring.
+
+  /** Stores the key if it is the one that the cluster state names; true when it is durable. */
+  #keep(domain: number, key: Buffer): Promise<boolean> {
+    return this.#inTurn(async () => {
+      const { keyring, state } = this.#deps;
+      const wanted = wantedKey(state(), domain);
+      if (wanted === null || this.#hasLeft) return false;
+      if (keyCheckOf(key, state().clusterId, wanted.uuid) !== wanted.check) return false;
+      if (keyring.keyOf(domain) === null) {
+        await keyring.put(domain, Buffer.from(key));
+        this.#deps.changed();
+      }
+      // If the domain was retired meanwhile, the key must be destroyed again.
+      if (this.#mustGo(domain)) this.#reconcile();
+      return true;
+    });
+  }
+
+  /** True once the state says that no key of the domain may be here, and none is. */
+  #destroyIfRetired(domain: number): Promise<boolean> {
+    return this.#inTurn(async () => {
+      const { keyring } = this.#deps;
+      if (!this.#mustGo(domain)) return false;
+      if (keyring.has(domain)) {
+        await keyring.destroy(domain);
+        if (!this.#hasRetired()) this.#deps.changed();
+      }
+      return true;
+    });
+  }
+
+  /** A full disk stores no key now. A failed disk ends the brick, as it does in the store. */
+  #inTurn(action: () => Promise<boolean>): Promise<boolean> {
+    const run = async (): Promise<boolean> => {
+      if (this.#closed) return false;
+      try {
+        return await action();
+      } catch (error) {
+        if (error instanceof DiskError && error.code === "ENOSPC") return false;
+        return this.#deps.host.crash(error);
+      }
+    };
+    const turn = this.#turn.then(run);
+    this.#turn = turn;
+    return turn;
+  }
+
+  // The other bricks.
+
+  /**
+   * Sends a new key to every reachable brick; null: enough bricks have it, else the reason why not.
+   */
+  async #distribute(wanted: WantedKey, key: Buffer, copies: number): Promise<string | null> {
+    const { clock } = this.#deps.host;
+    const { self, state } = this.#deps;
+    const untilMs = clock.nowMs() + distributeMsMax;
+    const stored = new Set<BrickNumber>();
+    for (;;) {
+      const all = keepers(state()).map(({ number }) => number);
+      const asked = all.filter((number) => {
+        return !stored.has(number) && (number === self || isReachable(brickOf(state(), number)));
+      });
+      await Promise.all(
+        asked.map(async (number) => {
+          if (await this.#sendKey(number, wanted.domain, key)) stored.add(number);
+        }),
+      );
+      const storedCount = all.filter((number) => stored.has(number)).length;
+      const needed = keepersNeeded(all.length, copies);
+      const allStored = asked.every((number) => stored.has(number));
+      // Most bricks may be on one machine, and the key must outlive that.
+      const isApart = !areTogether(state(), [...stored], 2);
+      const isLate = clock.nowMs() >= untilMs;
+      if (storedCount >= needed && (allStored || (isLate && isApart))) return null;
+      if (isLate || this.#closed) {
+        return storedCount < needed
+          ? `${storedCount} of ${needed} have it`
+          : "only one failure domain has it";
+      }
+      await pauseFor(this.#deps.host.clock, againMs);
+    }
+  }
+
+  #sendKey(to: BrickNumber, domain: number, key: Buffer): Promise<boolean> {
+    const { self, state, clusterSecret, random } = this.#deps;
+    if (to === self) return this.#keep(domain, key);
+    const address = { clusterId: state().clusterId, domain, to };
+    const body = encodeKey(clusterSecret, address, key, random(nonceBytes));
+    return this.#ask(to, messageType.keyPut, body);
+  }
+
+  async #isGoneAt(domain: number, bricks: readonly BrickNumber[]): Promise<boolean> {
+    const answers = bricks.map((number) => {
+      if (number === this.#deps.self) return this.#destroyIfRetired(domain);
+      return this.#ask(number, messageType.keyGone, encodeDomain(domain));
+    });
+    return (await Promise.all(answers)).every((gone) => gone);
+  }
+
+  #ask(to: BrickNumber, type: number, body: readonly Buffer[]): Promise<boolean> {
+    return new Promise((resolve) => {
+      this.#deps.calls.call(to, type, body, askTimeoutMs, (reply) => {
+        resolve(reply.ok && decodeKeyStatus(reply.body));
+      });
+    });
+  }
+
+  async #receiveKey(body: Buffer): Promise<boolean> {
+    const { self, state, clusterSecret } = this.#deps;
+    const domain = domainIn(body);
+    // This brick does not know the domain yet. The sender will try again.
+    if (domain === null || domain >= state().keyDomainNext) return false;
+    const address = { clusterId: state().clusterId, domain, to: self };
+    const key = decodeKey(clusterSecret, address, body);
+    return key !== null && this.#keep(domain, key);
+  }
+
+  #answerGet(to: BrickNumber, domain: number): Buffer[] {
+    const { keyring, state, clusterSecret, random } = this.#deps;
+    const key = keyring.keyOf(domain);
+    const keeps = keepers(state()).some(({ number }) => number === to);
+    if (key === null || !keeps || wantedKey(state(), domain) === null) return encodeDomain(domain);
+    const address = { clusterId: state().clusterId, domain, to };
+    return encodeKey(clusterSecret, address, key, random(nonceBytes));
+  }
+
+  #newKey(): Buffer {
+    for (;;) {
+      const key = this.#deps.random(dataKeyBytes);
+      if (isDataKey(key)) return key;
+    }
+  }
+}

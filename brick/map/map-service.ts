@@ -1,0 +1,326 @@
+import { isPastBranch, ownBranch } from "../cluster/branch-numbers.ts";
+import { Branches } from "../cluster/branches.ts";
+import {
+  type ClusterState,
+  replicasOf,
+  type ShardRecord,
+  type ShardView,
+  shardsOfFamily,
+  volumeByUuid,
+} from "../cluster/cluster-state.ts";
+import { spaceInView } from "../cluster/full-bricks.ts";
+import { newestMoment } from "../cluster/recovery-points.ts";
+import type { Host } from "../host/host.ts";
+import { type MemoryParts, memoryPartsDefault } from "../memory/memory-budget.ts";
+import { NumberMap } from "../memory/number-map.ts";
+import type { Calls } from "../rpc/calls.ts";
+import { messageType } from "../rpc/message-types.ts";
+import { type BrickNumber, sectorBytes } from "../sizes.ts";
+import { MapLog } from "./map-log.ts";
+import { MessageDispatch } from "./message-dispatch.ts";
+import type { Entry } from "./messages/entry.ts";
+import { becomeBackup, startAfresh, wakeBackup } from "./replica/backup-replica.ts";
+import { LogMerges } from "./replica/log-merges.ts";
+import { type MergePlan, planMerge, type ReplicaReport } from "./replica/merge-plan.ts";
+import { becomePrimary, wakePrimary } from "./replica/primary.ts";
+import { encodeFetch, type Fetch, mergeLogs, reportOf } from "./replica/recovery.ts";
+import { abandonQueuedRecords, journalFacts, leads } from "./replica/replica.ts";
+import type { MapCounters, Replica } from "./replica/replica-state.ts";
+import { type ShardStatus, statusOf } from "./replica/shard-status.ts";
+import type { MapTable } from "./table/map-table.ts";
+
+const fetchTimeoutMs = 5000;
+
+/** This brick's part in the address map: its replicas follow the views of the cluster state. */
+export class MapService {
+  readonly counters: MapCounters = {
+    commits: 0,
+    transferBytes: 0,
+    settleBytes: 0,
+    inlineDedupHits: 0,
+    inlineDedupBytes: 0,
+    releasedBytes: 0,
+  };
+  /**
+   * The garbage-collection epoch in which the shard was marked, if this brick leads it in the view.
+   */
+  markedIn: (shard: number, view: number) => number | undefined = () => undefined;
+  /** Called for every commit of every replica. */
+  readonly onCommit: ((replica: Replica, entry: Entry) => void)[] = [];
+  /** Takes part in the brick's store. */
+  readonly log: MapLog;
+  readonly #host: Host;
+  readonly #calls: Calls;
+  readonly #self: BrickNumber;
+  readonly #dispatch: MessageDispatch;
+  #state: ClusterState | null = null;
+  readonly #branches = new Branches();
+  #leaseUntilMs = Number.NEGATIVE_INFINITY;
+  /** By shard: when it is to be woken. */
+  readonly #wakes = new NumberMap<number>();
+  readonly #logMerges = new LogMerges();
+  #closed = false;
+
+  constructor(
+    host: Host,
+    calls: Calls,
+    self: BrickNumber,
+    memory: Pick<MemoryParts, "mapTableBytes"> = memoryPartsDefault,
+  ) {
+    this.#host = host;
+    this.#calls = calls;
+    this.#self = self;
+    this.log = new MapLog(host, self, memory, this.#brickEffects());
+    this.#dispatch = new MessageDispatch(calls, this.log);
+  }
+
+  get table(): MapTable {
+    return this.log.table;
+  }
+
+  replicas(): IterableIterator<Replica> {
+    return this.log.replicas();
+  }
+
+  /** The replicas that lead their shards. */
+  led(): Replica[] {
+    return [...this.replicas()].filter(leads);
+  }
+
+  /** What volumes have mapped now, in bytes by branch, in the shards led here. */
+  mappedBytes(): Map<number, number> {
+    const total = new Map<number, number>();
+    for (const { role, mapped } of this.replicas()) {
+      if (role.is !== "primary") continue;
+      for (const [branch, sectors] of mapped) {
+        if (isPastBranch(branch) || this.#isDead(ownBranch(branch))) continue;
+        total.set(branch, (total.get(branch) ?? 0) + sectors * sectorBytes);
+      }
+    }
+    return total;
+  }
+
+  /**
+   * Volumes that were changed since the newest moment of their journals, in the shards led here. By
+   * uuid.
+   */
+  changedVolumes(): string[] {
+    const state = this.#state;
+    if (state === null) return [];
+    return Object.entries(state.journals).flatMap(([uuid, journal]) => {
+      const volume = volumeByUuid(state, uuid);
+      const moment = newestMoment(journal);
+      if (volume === undefined || moment === null) return [];
+      const isChanged = shardsOfFamily(state, volume.family).some((shard) => {
+        const replica = this.log.get(shard);
+        if (replica?.role.is !== "primary") return false;
+        return replica.facts.windows.changedIn(volume.branch) >= moment.generation;
+      });
+      return isChanged ? [uuid] : [];
+    });
+  }
+
+  close(): void {
+    this.#closed = true;
+    this.log.close();
+  }
+
+  setLease(untilMs: number): void {
+    this.#leaseUntilMs = Math.max(this.#leaseUntilMs, untilMs);
+  }
+
+  onState(state: ClusterState): void {
+    const before = this.#state;
+    this.#state = state;
+    for (const [shard, record] of state.shards.entries()) {
+      if (before?.shards[shard] !== record) this.#followView(shard, record);
+    }
+  }
+
+  /** Leads, backs up or leaves the shard, as its present view says. */
+  #followView(shard: number, record: ShardRecord): void {
+    const known = this.log.get(shard);
+    if (!replicasOf(record).includes(this.#self)) {
+      if (known !== undefined) this.#leaveShard(known, record);
+      return;
+    }
+    this.#logMerges.noteViewBegun(shard, record.view);
+    const replica = known ?? this.log.getOrMake(shard);
+    if (replica.facts.promised > record.view || replica.isMergingLogs) {
+      // A newer view is being prepared. What this replica reported for it must not change.
+      leaveView(replica);
+      return;
+    }
+    const isSameView = replica.view?.view === record.view;
+    const isVoid = !isSameView && replica.facts.accepted < (record.restartedIn ?? 0);
+    if (isVoid) startAfresh(replica);
+    replica.view = record;
+    if (isSameView) {
+      if (record.transfer) this.#wake(shard);
+    } else if (record.primary === this.#self) becomePrimary(replica);
+    else {
+      becomeBackup(replica);
+      this.#dispatch.deliverEarlyStart(shard, record.view);
+    }
+  }
+
+  /** Drops the replica's content, unless a recovery may still need it. */
+  #leaveShard(replica: Replica, record: ShardRecord): void {
+    leaveView(replica);
+    const { facts } = replica;
+    const inChain = record.chain.some((view) => replicasOf(view).includes(this.#self));
+    const isAwaited = record.awaited?.some(({ brick }) => brick === this.#self) === true;
+    // After a restart this brick may first hear of a state older than views it took part in.
+    const isNews = record.view >= facts.promised;
+    if (isNews && !inChain && !isAwaited && (facts.lastOp > 0 || facts.baseOp > 0)) {
+      startAfresh(replica);
+      journalFacts(replica, 0, () => {});
+    }
+  }
+
+  // What the control plane asks: MapControl in control/membership/map-control.ts.
+
+  shardStatus(): ShardStatus[] {
+    const shards = this.#state?.shards;
+    return [...this.replicas()]
+      .map((replica) => statusOf(replica, shards?.[replica.shard], this.markedIn))
+      .filter((status) => status !== null);
+  }
+
+  release(shard: number, view: number): void {
+    const replica = this.log.get(shard);
+    if (replica?.role.is === "primary" && replica.view?.view === view) replica.role.released = true;
+  }
+
+  async discardReplicas(): Promise<void> {
+    for (const replica of this.replicas()) {
+      leaveView(replica);
+      startAfresh(replica);
+    }
+    await this.log.checkpoint();
+  }
+
+  async report(shard: number, view: number): Promise<Buffer | null> {
+    const replica = this.log.getOrMake(shard);
+    const { facts } = replica;
+    const known = this.#state?.shards[shard]?.view ?? 0;
+    if (facts.promised > view || facts.accepted >= view || known >= view) return null;
+    if (replica.isMergingLogs) return null;
+    // From here on it answers nothing in an older view.
+    leaveView(replica);
+    abandonQueuedRecords(replica);
+    facts.promised = view;
+    // A repeated request gets the same report, and nothing is logged again.
+    if (replica.promisedDurable !== view || replica.acceptedInFlight.size > 0) {
+      await new Promise<void>((resolve) => journalFacts(replica, 0, resolve));
+    }
+    if (replica.facts.promised !== view) return null;
+    return Buffer.from(JSON.stringify(reportOf(replica)));
+  }
+
+  planMerge(request: {
+    chain: readonly ShardView[];
+    reports: ReadonlyMap<BrickNumber, Buffer>;
+    everyoneReported: boolean;
+    /** Bricks known to have lost records. One that has lost all of a shard would not know. */
+    damaged: readonly BrickNumber[];
+  }): { ok: true; brick: BrickNumber; plan: Buffer } | { ok: false; reason: string } {
+    const reports: ReplicaReport[] = [];
+    for (const [brick, bytes] of request.reports) {
+      const report = JSON.parse(bytes.toString("utf8")) as ReplicaReport;
+      const damaged = report.damaged || request.damaged.includes(brick);
+      reports.push({ ...report, damaged });
+    }
+    const decision = planMerge(request.chain, reports, request.everyoneReported);
+    if (!decision.ok) return decision;
+    const { plan } = decision;
+    return { ok: true, brick: plan.leader, plan: Buffer.from(JSON.stringify(plan)) };
+  }
+
+  mergeLogs(shard: number, view: number, plan: Buffer): Promise<boolean> {
+    return this.#logMerges.merge(shard, view, plan, () => this.#mergeLogs(shard, view, plan));
+  }
+
+  async #mergeLogs(shard: number, view: number, plan: Buffer): Promise<boolean> {
+    const fetch: Fetch = (from, request) =>
+      new Promise((resolve) => {
+        const body = [encodeFetch(request)];
+        this.#calls.call(from, messageType.mapFetch, body, fetchTimeoutMs, (reply) =>
+          resolve(reply.ok ? reply.body : null),
+        );
+      });
+    const replica = this.log.getOrMake(shard);
+    const isMerged = await mergeLogs(
+      replica,
+      view,
+      JSON.parse(plan.toString("utf8")) as MergePlan,
+      fetch,
+      (entry) => this.log.storeChunk(entry),
+      () => this.log.checkpoint(),
+    );
+    // A view may have begun meanwhile.
+    const record = this.#state?.shards[shard];
+    if (replica.view === null && record !== undefined) this.#followView(shard, record);
+    return isMerged;
+  }
+
+  // What the replicas need of this brick and its cluster state.
+
+  #brickEffects(): ConstructorParameters<typeof MapLog>[3] {
+    const { clock } = this.#host;
+    return {
+      counters: this.counters,
+      committed: (replica, entry) => {
+        for (const callback of this.onCommit) callback(replica, entry);
+      },
+      nowMs: () => clock.nowMs(),
+      leaseValid: () => !this.#closed && clock.nowMs() < this.#leaseUntilMs,
+      clusterTimeMs: () => this.#state?.clusterTimeMs ?? 0,
+      gcEpoch: () => this.#state?.gcEpoch ?? 0,
+      isDead: (branch) => this.#isDead(branch),
+      isReadBetween: (branch, after, upTo) =>
+        this.#state === null || this.#branches.isReadBetween(this.#state, branch, after, upTo),
+      originsOf: (branch) => this.#state && this.#branches.originsOf(this.#state, branch),
+      // Nothing changes before a state is known, for lack of origins.
+      unrestoredIn: (branch) => this.#branches.unrestoredIn(this.#state!, branch),
+      spaceIn: (bricks) => {
+        const out = this.log.isOutOfSpace ? [this.#self] : [];
+        if (this.#state === null) return out.length === 0 ? "room" : "soon";
+        return spaceInView(this.#state, bricks, out);
+      },
+      send: (to, parts) => this.#calls.tell(to, messageType.mapReplica, parts),
+      soon: (action) => clock.soon(action),
+      wakeAfter: (shard, delayMs) => this.#wakeAfter(shard, delayMs),
+    };
+  }
+
+  #isDead(branch: number): boolean {
+    return this.#state !== null && !this.#branches.isWritten(this.#state, branch);
+  }
+
+  #wakeAfter(shard: number, delayMs: number): void {
+    const { clock } = this.#host;
+    const atMs = clock.nowMs() + delayMs;
+    const planned = this.#wakes.get(shard);
+    if (planned !== undefined && planned <= atMs) return;
+    this.#wakes.set(shard, atMs);
+    clock.after(delayMs, () => {
+      if (this.#wakes.get(shard) !== atMs) return;
+      this.#wakes.delete(shard);
+      this.#wake(shard);
+    });
+  }
+
+  #wake(shard: number): void {
+    const replica = this.log.get(shard);
+    if (replica === undefined || replica.view === null || this.#closed) return;
+    const { role } = replica;
+    if (role.is === "primary") wakePrimary(replica, role);
+    else if (role.is === "backup") wakeBackup(replica, role);
+  }
+}
+
+function leaveView(replica: Replica): void {
+  replica.view = null;
+  replica.role = { is: "idle" };
+}

@@ -1,0 +1,88 @@
+import { pastBranch } from "../../cluster/branch-numbers.ts";
+import { Branches } from "../../cluster/branches.ts";
+import type { Replica } from "../../map/replica/replica-state.ts";
+import type { TableEntry } from "../../map/table/cached-records.ts";
+import { type CountDeps, eachGrain, isLed } from "./grain-walk.ts";
+import { PastSpace } from "./past-space.ts";
+
+/** The pause between two walks. */
+const everyMs = 60_000;
+const lookEveryMs = 2000;
+
+export interface PastCount {
+  readonly shards: readonly number[];
+  readonly branches: ReadonlyMap<number, PastSpace>;
+}
+
+/** Counts again and again what the past of volumes takes in the shards led here. */
+export class PastSpaceWalk {
+  readonly #deps: CountDeps;
+  readonly #branches = new Branches();
+  /** By shard and branch, from the last whole walk of the shard. */
+  readonly #counted = new Map<number, ReadonlyMap<number, PastSpace>>();
+  #dueMs = Number.NEGATIVE_INFINITY;
+
+  constructor(deps: CountDeps) {
+    this.#deps = deps;
+  }
+
+  /** An operator has changed who reads the past, and will look at the counts soon. */
+  noteChange(): void {
+    this.#dueMs = Number.NEGATIVE_INFINITY;
+  }
+
+  /** The shards led here that have been walked, and what they hold together, by branch. */
+  counted(): PastCount {
+    const branches = new Map<number, PastSpace>();
+    const shards: number[] = [];
+    for (const { shard, role } of this.#deps.replicas()) {
+      const counted = this.#counted.get(shard);
+      if (role.is !== "primary" || counted === undefined) continue;
+      shards.push(shard);
+      for (const [branch, space] of counted) {
+        if (!branches.has(branch)) branches.set(branch, new PastSpace());
+        branches.get(branch)!.add(space);
+      }
+    }
+    return { shards, branches };
+  }
+
+  /** Walks all shards led here if that is due; returns how long to wait then. */
+  async step(): Promise<number> {
+    const { clock } = this.#deps.host;
+    if (clock.nowMs() < this.#dueMs) return lookEveryMs;
+    this.#dueMs = Number.POSITIVE_INFINITY;
+    const branches = this.#branches.pastRead(this.#deps.state());
+    for (const replica of this.#deps.replicas()) {
+      const space = new Map<number, PastSpace>();
+      for (const branch of branches) {
+        const isThere = [branch, pastBranch(branch)].some((own) => replica.mapped.has(own));
+        if (isThere) space.set(branch, await this.#count(replica, branch));
+      }
+      if (isLed(this.#deps, replica)) this.#counted.set(replica.shard, space);
+      else this.#counted.delete(replica.shard);
+    }
+    this.#dueMs = Math.min(this.#dueMs, clock.nowMs() + everyMs);
+    return lookEveryMs;
+  }
+
+  async #count(replica: Replica, branch: number): Promise<PastSpace> {
+    const { table, shard, facts } = replica;
+    const space = new PastSpace();
+    const add = (records: readonly TableEntry[]) =>
+      space.addGrain(this.#branches, this.#deps.state(), branch, records);
+    await eachGrain(this.#deps, replica, pastBranch(branch), (past) => {
+      const { grain } = past[0]!;
+      const present = table.lookup(shard, facts.incarnation, branch, grain, 1);
+      add([...past, ...present.map((found) => ({ ...found, branch, generation: 0 }))]);
+    });
+    // What a volume has now is not its past.
+    if (this.#branches.isWritten(this.#deps.state(), branch)) return space;
+    await eachGrain(this.#deps, replica, branch, (present) => {
+      const { grain } = present[0]!;
+      const past = table.lookupPast(shard, facts.incarnation, pastBranch(branch), grain, 1, 1);
+      if (past.length === 0) add(present);
+    });
+    return space;
+  }
+}

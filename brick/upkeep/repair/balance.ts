@@ -1,0 +1,149 @@
+import type { ClusterState } from "../../cluster/cluster-state.ts";
+import { lastingPlacement } from "../../cluster/placement.ts";
+import type { Host } from "../../host/host.ts";
+import { repeatSteps } from "../../host/repeat-steps.ts";
+import type { Replica } from "../../map/replica/replica-state.ts";
+import type { TableEntry } from "../../map/table/cached-records.ts";
+import { hasChunk } from "../../map/table/grain.ts";
+import type { GrainKey } from "../../map/table/map-table-keys.ts";
+import { walkPage } from "../../map/table-walk.ts";
+import { type BrickNumber, sectorBytes } from "../../sizes.ts";
+import { growingBricks, planMove } from "./balance-plan.ts";
+import type { ChunkMover, Relocation } from "./chunk-mover.ts";
+
+/** The pause between two steps of a walk. */
+const pauseMs = 20;
+/** While there is nothing to move, this is the pause. */
+const idleMs = 1000;
+/** Chunks that one brick moves at a time. */
+export const movesInFlightMax = 2;
+/** Initiators count as quiet when this brick has served none for this long. */
+export const quietAfterMs = 10_000;
+/** A walk that could not move everything is repeated after this. */
+const retryMs = 30_000;
+
+interface Walk {
+  /** The view and the growing bricks. When either changes, the walk begins again. */
+  purpose: string;
+  after: GrainKey | null;
+  failed: boolean;
+  resumeAtMs: number;
+}
+
+interface BalanceDeps {
+  readonly host: Host;
+  readonly mover: ChunkMover;
+  readonly state: () => ClusterState;
+  /** The replicas led here. */
+  readonly led: () => readonly Replica[];
+  copiesOf(state: ClusterState, branch: number): number;
+  /** Bricks that keep the record's chunks in any case. */
+  homesOf(state: ClusterState, entry: TableEntry): readonly BrickNumber[];
+  /** Whether every shard led here has all its copies. Repair goes first. */
+  isInOrder(): boolean;
+  /** When this brick last served an initiator. */
+  busyMs(): number;
+  moved(bytes: number): void;
+}
+
+/** Moves chunks of the shards led here to bricks that were added with much room, at a low rate. */
+export class Balance {
+  readonly #deps: BalanceDeps;
+  readonly #walks = new Map<number, Walk>();
+  #closed = false;
+
+  constructor(deps: BalanceDeps) {
+    this.#deps = deps;
+    const isClosed = () => this.#closed;
+    const step = () => this.#step();
+    repeatSteps(deps.host.clock, { pauseMs, idleMs, isClosed, step });
+  }
+
+  close(): void {
+    this.#closed = true;
+  }
+
+  #mayMove(): boolean {
+    const { state, host, busyMs, isInOrder } = this.#deps;
+    const mode = state().rebalance;
+    if (this.#closed || mode === "off") return false;
+    if (growingBricks(state()) === "" || !isInOrder()) return false;
+    // Hosts would not fall quiet: they wait for the space that the moves free.
+    const isAwaited = Object.values(state().bricks).some(({ full }) => full);
+    return mode === "on" || isAwaited || host.clock.nowMs() - busyMs() >= quietAfterMs;
+  }
+
+  async #step(): Promise<boolean> {
+    if (!this.#mayMove()) return false;
+    const nowMs = this.#deps.host.clock.nowMs();
+    for (const replica of this.#deps.led()) {
+      const walk = this.#walk(replica);
+      if (walk.resumeAtMs > nowMs) continue;
+      await this.#page(replica, walk);
+      return true;
+    }
+    return false;
+  }
+
+  #purpose(replica: Replica): string {
+    return `${replica.view?.view}:${growingBricks(this.#deps.state())}`;
+  }
+
+  #walk(replica: Replica): Walk {
+    const purpose = this.#purpose(replica);
+    const known = this.#walks.get(replica.shard);
+    if (known?.purpose === purpose) return known;
+    const walk = { purpose, after: null, failed: false, resumeAtMs: 0 };
+    this.#walks.set(replica.shard, walk);
+    return walk;
+  }
+
+  async #page(replica: Replica, walk: Walk): Promise<void> {
+    const next = await walkPage(replica, walk.after, {
+      inFlightMax: movesInFlightMax,
+      plan: (entries) => this.#movesIn(entries),
+      mayGoOn: () => this.#mayMove() && this.#purpose(replica) === walk.purpose,
+      carryOut: (move) => this.#move(replica, walk, move),
+    });
+    if (next === "cut") return;
+    walk.after = next;
+    if (next !== null) return;
+    const nowMs = this.#deps.host.clock.nowMs();
+    walk.resumeAtMs = walk.failed ? nowMs + retryMs : Number.POSITIVE_INFINITY;
+    walk.failed = false;
+  }
+
+  #movesIn(entries: readonly TableEntry[]): Move[] {
+    const state = this.#deps.state();
+    const moves: Move[] = [];
+    for (const entry of entries) {
+      const copies = this.#deps.copiesOf(state, entry.branch);
+      const lasting = lastingPlacement(state, copies);
+      const homes = this.#deps.homesOf(state, entry);
+      const seen = new Set<string>();
+      for (const extent of entry.value.extents) {
+        const name = extent.key.toString("latin1");
+        if (copies === 0 || !hasChunk(extent) || seen.has(name)) continue;
+        seen.add(name);
+        const to = planMove(state, lasting, copies, extent, homes);
+        if (to !== null) moves.push({ entry, to, bytes: extent.chunkSectors * sectorBytes });
+      }
+    }
+    return moves;
+  }
+
+  async #move(replica: Replica, walk: Walk, { entry, to, bytes }: Move): Promise<void> {
+    const relocation = { ...to, urgency: "balance" } as const;
+    const moved = await this.#deps.mover.relocate(replica, entry, relocation);
+    this.#deps.moved(moved.bytes);
+    if (!moved.done) walk.failed = true;
+    // The old copy is garbage now, like data that was overwritten.
+    else replica.effects.counters.releasedBytes += bytes;
+  }
+}
+
+interface Move {
+  readonly entry: TableEntry;
+  readonly to: Omit<Relocation, "urgency">;
+  readonly bytes: number;
+}

@@ -1,0 +1,378 @@
+import { Branches } from "../../cluster/branches.ts";
+import { brickOf, type ClusterState, widenedVolumes } from "../../cluster/cluster-state.ts";
+import { areTogether } from "../../cluster/failure-domain.ts";
+import { isGone } from "../../cluster/losses.ts";
+import { repairPlacement } from "../../cluster/placement.ts";
+import type { Host } from "../../host/host.ts";
+import { repeatSteps } from "../../host/repeat-steps.ts";
+import type { MapService } from "../../map/map-service.ts";
+import { type Entry, newChunksOf } from "../../map/messages/entry.ts";
+import { homesOfRecord } from "../../map/replica/needed-records.ts";
+import type { Replica } from "../../map/replica/replica-state.ts";
+import type { TableEntry } from "../../map/table/cached-records.ts";
+import { hasChunk } from "../../map/table/grain.ts";
+import { walkPage } from "../../map/table-walk.ts";
+import { ServedWatch } from "../../metrics/served-watch.ts";
+import { Throughput } from "../../metrics/throughput.ts";
+import type { Calls } from "../../rpc/calls.ts";
+import type { BrickNumber } from "../../sizes.ts";
+import type { Store } from "../../store/store.ts";
+import { Balance } from "./balance.ts";
+import { ChunkMover } from "./chunk-mover.ts";
+import type { CopyRates } from "./copy-budget.ts";
+import { CopyService } from "./copy-service.ts";
+import {
+  leaves,
+  maySpread,
+  planRepairs,
+  type RepairTask,
+  repairCause,
+  spreadCause,
+} from "./repair-plan.ts";
+import { copiedBytes, RepairWalk } from "./repair-walk.ts";
+
+/** The pause between two steps of a walk. */
+const pauseMs = 4;
+/** While no walk is due, this is the pause. */
+const idleMs = 500;
+/** Chunks that one brick repairs at a time. */
+export const copiesInFlightMax = 8;
+
+export interface RepairCounters {
+  /** Copies made because some were lost, or were never made. */
+  repairBytes: number;
+  /** Copies made because bricks are being drained or filled. */
+  rebalanceBytes: number;
+}
+
+/** The progress of repair in the shards led here. */
+export interface RepairProgress {
+  /** Extents short of copies, as far as the walks have found. */
+  readonly short: number;
+  /** Extents among them that cannot be repaired until more bricks are up, or have room. */
+  readonly stuck: number;
+  /** Bytes that are still to be copied, and the present speed; 0: none, or not known yet. */
+  readonly leftBytes: number;
+  readonly bytesPerSecond: number;
+  /** The speed at which chunks move to growing bricks. */
+  readonly fillBytesPerSecond: number;
+  /** Shards whose shortage was not counted since a brick last left or was lost. */
+  readonly uncounted: number;
+  /** What was copied for each leaving brick since this brick started, and what is left. */
+  readonly moves: readonly DataMove[];
+  /** Sets of bricks that alone hold a chunk with one copy, too few, or in too few domains. */
+  readonly thinHolders: readonly (readonly BrickNumber[])[];
+}
+
+/** How far copies are made in place of those on a leaving brick, in the shards led here. */
+export interface DataMove {
+  /** 0: they were never made, because too few bricks were up. */
+  readonly brick: BrickNumber;
+  readonly doneBytes: number;
+  readonly leftBytes: number;
+}
+
+interface RepairDeps {
+  readonly host: Host;
+  readonly calls: Calls;
+  readonly self: BrickNumber;
+  readonly map: MapService;
+  readonly store: Store;
+  readonly state: () => ClusterState;
+  /** Bytes that this brick's gateway has read and written for initiators; it only grows. */
+  servedBytes(): number;
+  /** Whether the chunk is lost, and nobody reads it in that shard any more. */
+  isWrittenOff(shard: number, key: Buffer): boolean;
+  readonly rates?: Partial<CopyRates>;
+}
+
+/**
+ * Keeps every mapped chunk of the shards led here in enough copies on bricks that stay, in as many
+ * failure domains as it can. It walks the map records, has other bricks make the missing copies,
+ * and names these in the map. Its only memory is the map itself, so the next primary of a shard
+ * finds what is left to do. A brick that merely reboots causes no copies.
+ */
+export class Repair {
+  readonly counters: RepairCounters = { repairBytes: 0, rebalanceBytes: 0 };
+  readonly #mover: ChunkMover;
+  readonly #balance: Balance;
+  readonly #deps: RepairDeps;
+  readonly #service: CopyService;
+  readonly #walks = new Map<number, RepairWalk>();
+  #copying = new Throughput();
+  /** The same for chunks moved to growing bricks. */
+  readonly #filling = new Throughput();
+  /** Bytes copied since a brick began to leave, by brick. */
+  readonly #copied = new Map<BrickNumber, number>();
+  readonly #branches = new Branches();
+  /** When a replica of this brick last committed an entry of a gateway. */
+  #committedMs = Number.NEGATIVE_INFINITY;
+  readonly #served: ServedWatch;
+  #closed = false;
+
+  constructor(deps: RepairDeps) {
+    this.#deps = deps;
+    this.#served = new ServedWatch(deps.host.clock, () => deps.servedBytes());
+    this.#mover = new ChunkMover(deps);
+    this.#balance = new Balance({
+      host: deps.host,
+      mover: this.#mover,
+      state: deps.state,
+      led: () => this.#deps.map.led(),
+      copiesOf: (state, branch) => this.#copiesOf(state, branch),
+      homesOf: (state, entry) => this.#homesOf(state, entry),
+      isInOrder: () => this.pendingShards().length === 0,
+      busyMs: () => this.#busyMs(),
+      moved: (bytes) => {
+        this.counters.rebalanceBytes += bytes;
+        this.#filling.add(deps.host.clock.nowMs(), bytes);
+      },
+    });
+    this.#service = new CopyService(deps);
+    deps.map.onCommit.push((replica, entry) => this.#committed(replica, entry));
+    const isClosed = () => this.#closed;
+    const step = () => this.#step();
+    repeatSteps(deps.host.clock, { pauseMs, idleMs, isClosed, step }, pauseMs);
+  }
+
+  close(): void {
+    this.#closed = true;
+    this.#service.close();
+    this.#balance.close();
+  }
+
+  /**
+   * Shards led here that no walk has found complete since a brick last left or was lost, or a
+   * volume was given more copies. `endisk status` shows them as the rest of a repair.
+   */
+  restoringShards(): number {
+    const state = this.#deps.state();
+    if (repairCause(state) === "") return 0;
+    return this.#ledWithout(state, causeOf(state), (walk) => walk.cleanPurpose);
+  }
+
+  /** Counts the shards led here for which that purpose has another cause. */
+  #ledWithout(
+    { shards }: ClusterState,
+    cause: string,
+    purposeOfWalk: (walk: RepairWalk) => string,
+  ): number {
+    let count = 0;
+    for (const [shard, { primary }] of shards.entries()) {
+      if (primary !== this.#deps.self) continue;
+      const walk = this.#walks.get(shard);
+      const purpose = walk === undefined ? "" : purposeOfWalk(walk);
+      if (purpose.slice(purpose.indexOf(":") + 1) !== cause) count += 1;
+    }
+    return count;
+  }
+
+  /** Shards to be led here that may still need chunks on bricks that leave. */
+  pendingShards(): number[] {
+    const state = this.#deps.state();
+    const pending: number[] = [];
+    for (const [shard, { primary, view }] of state.shards.entries()) {
+      if (primary !== this.#deps.self) continue;
+      if (this.#walks.get(shard)?.cleanPurpose !== purposeOf(state, view)) pending.push(shard);
+    }
+    return pending;
+  }
+
+  progress(): RepairProgress {
+    const state = this.#deps.state();
+    let short = 0;
+    let stuck = 0;
+    let leftBytes = 0;
+    const leftOf = new Map<BrickNumber, number>();
+    const thin = new Map<string, readonly BrickNumber[]>();
+    for (const { shard } of this.#deps.map.led()) {
+      const walk = this.#walks.get(shard);
+      if (walk === undefined) continue;
+      short += walk.left;
+      stuck += walk.stuck;
+      for (const holders of walk.thinHolders) thin.set(holders.join(), holders);
+      for (const [brick, bytes] of walk.leftBytes) {
+        leftBytes += bytes;
+        leftOf.set(brick, (leftOf.get(brick) ?? 0) + bytes);
+      }
+    }
+    const leaving = Object.values(state.bricks).filter(({ moving }) => moving);
+    const moves = [0, ...leaving.map(({ number }) => number)].map((brick) => ({
+      brick,
+      doneBytes: this.#copied.get(brick) ?? 0,
+      leftBytes: leftOf.get(brick) ?? 0,
+    }));
+    const uncounted = this.#ledWithout(state, causeOf(state), (one) => one.surveyedPurpose);
+    const nowMs = this.#deps.host.clock.nowMs();
+    const bytesPerSecond = this.#copying.bytesPerSecond(nowMs);
+    const fillBytesPerSecond = this.#filling.bytesPerSecond(nowMs);
+    const speeds = { bytesPerSecond, fillBytesPerSecond };
+    return {
+      short,
+      stuck,
+      leftBytes,
+      ...speeds,
+      uncounted,
+      moves,
+      thinHolders: [...thin.values()],
+    };
+  }
+
+  /**
+   * A gateway that does not know yet which bricks leave may place a chunk there, and the entry may
+   * commit after the walk has passed its grain. Then the shard needs another walk.
+   */
+  #committed(replica: Replica, entry: Entry): void {
+    if (entry.epoch > 0) this.#committedMs = this.#deps.host.clock.nowMs();
+    if (replica.role.is !== "primary") return;
+    const state = this.#deps.state();
+    const copies = this.#copiesOf(state, entry.branch);
+    const isShort = ({ holders }: { holders: readonly BrickNumber[] }) => {
+      let staying = 0;
+      for (const brick of holders) if (!leaves(state, brick)) staying += 1;
+      return staying < copies || maySpread(state, holders, copies);
+    };
+    const chunks = newChunksOf(entry);
+    const isAnyShort = chunks.some(isShort);
+    if (isAnyShort) this.#walk(replica.shard).noteCommittedShort();
+    const isThin = isAnyShort || chunks.some(({ holders }) => areTogether(state, holders, copies));
+    if (isThin || copies === 1) noteThin(this.#walk(replica.shard), state, copies, chunks);
+  }
+
+  /** When this brick last served an initiator. */
+  #busyMs(): number {
+    return Math.max(this.#served.lastServedMs(), this.#committedMs);
+  }
+
+  /** The copies that the branch's readers want; 0: there are none. */
+  #copiesOf(state: ClusterState, branch: number): number {
+    return this.#branches.copiesOf(state, branch, 0) ?? 0;
+  }
+
+  /** The bricks that keep the record's chunks because they are the home of a volume. */
+  #homesOf(state: ClusterState, entry: TableEntry): BrickNumber[] {
+    return homesOfRecord(this.#branches, state, entry).map(({ brick }) => brick);
+  }
+
+  /** One page of the most urgent walk; false when none is due. */
+  async #step(): Promise<boolean> {
+    const state = this.#deps.state();
+    const nowMs = this.#deps.host.clock.nowMs();
+    this.#forgetEndedMoves(state);
+    let next: { replica: Replica; walk: RepairWalk } | null = null;
+    for (const replica of this.#deps.map.led()) {
+      const walk = this.#walk(replica.shard);
+      walk.setPurpose(purposeOf(state, replica.view?.view));
+      if (!walk.isDue(nowMs)) continue;
+      if (next === null || walk.urgency < next.walk.urgency) next = { replica, walk };
+    }
+    if (next === null) return false;
+    await this.#page(next.replica, next.walk);
+    return true;
+  }
+
+  #forgetEndedMoves(state: ClusterState): void {
+    for (const brick of this.#copied.keys()) {
+      const goesOn =
+        brick === 0
+          ? widenedVolumes(state).length > 0 || this.pendingShards().length > 0
+          : brickOf(state, brick)?.moving === true;
+      if (!goesOn) this.#copied.delete(brick);
+    }
+  }
+
+  #walk(shard: number): RepairWalk {
+    let walk = this.#walks.get(shard);
+    if (walk === undefined) {
+      walk = new RepairWalk();
+      this.#walks.set(shard, walk);
+    }
+    return walk;
+  }
+
+  async #page(replica: Replica, walk: RepairWalk): Promise<void> {
+    const { purpose } = walk;
+    if (walk.after === null) walk.begin();
+    // When bricks leave or return, or volumes want more copies, the walk begins again.
+    const isCurrent = () => purposeOf(this.#deps.state(), replica.view?.view) === purpose;
+    const next = await walkPage(replica, walk.after, {
+      inFlightMax: copiesInFlightMax,
+      plan: (entries) => this.#tasksIn(replica.shard, entries, walk),
+      mayGoOn: isCurrent,
+      carryOut: ({ entry, task }) => this.#mend(replica, walk, entry, task),
+    });
+    if (next === "cut") return;
+    walk.after = next;
+    if (next === null && isCurrent()) walk.finish(this.#deps.host.clock.nowMs());
+  }
+
+  /** What a mending walk is to do about these records. A survey only counts it. */
+  #tasksIn(
+    shard: number,
+    entries: readonly TableEntry[],
+    walk: RepairWalk,
+  ): { entry: TableEntry; task: RepairTask }[] {
+    const { livingMax } = walk;
+    const tasks: { entry: TableEntry; task: RepairTask }[] = [];
+    const state = this.#deps.state();
+    for (const entry of entries) {
+      const copies = this.#copiesOf(state, entry.branch);
+      if (copies === 0) continue;
+      const homes = this.#homesOf(state, entry);
+      const placement = repairPlacement(state, copies, homes[0] ?? null);
+      const extents = entry.value.extents.filter(
+        (extent) => hasChunk(extent) && !this.#deps.isWrittenOff(shard, extent.key),
+      );
+      if (livingMax === null) noteThin(walk, state, copies, extents);
+      for (const task of planRepairs(state, placement, copies, entry.grain, extents, homes)) {
+        if (livingMax === null) walk.noteShort(task);
+        else if (task !== "stuck" && task.living <= livingMax) tasks.push({ entry, task });
+      }
+    }
+    return tasks;
+  }
+
+  async #mend(
+    replica: Replica,
+    walk: RepairWalk,
+    entry: TableEntry,
+    task: RepairTask,
+  ): Promise<void> {
+    const { bytes, done } = await this.#mover.relocate(replica, entry, {
+      ...task,
+      urgency: "repair",
+    });
+    if (task.lost) this.counters.repairBytes += bytes;
+    else this.counters.rebalanceBytes += bytes;
+    walk.noteMended(task, done);
+    if (!done) return;
+    // The rate of a job before this one says nothing about it.
+    if (this.#copied.size === 0) this.#copying = new Throughput();
+    this.#copying.add(this.#deps.host.clock.nowMs(), copiedBytes(task));
+    this.#copied.set(task.from, (this.#copied.get(task.from) ?? 0) + copiedBytes(task));
+  }
+}
+
+/** Tells the walk of chunks that too few bricks or failure domains hold, or a single brick. */
+function noteThin(
+  walk: RepairWalk,
+  state: ClusterState,
+  copies: number,
+  chunks: readonly { readonly holders: readonly BrickNumber[] }[],
+): void {
+  for (const { holders } of chunks) {
+    const left = holders.filter((brick) => !isGone(state, brick));
+    // What no brick holds is the audit's matter.
+    const isThin = left.length < Math.max(2, copies) || areTogether(state, left, copies);
+    if (left.length > 0 && isThin) walk.noteThin(left.sort((a, b) => a - b));
+  }
+}
+
+/** What a walk is for. When it changes, the walk begins again. */
+function purposeOf(state: ClusterState, view: number | undefined): string {
+  return `${view}:${causeOf(state)}`;
+}
+
+function causeOf(state: ClusterState): string {
+  return `${repairCause(state)};${spreadCause(state)}`;
+}

@@ -1,0 +1,262 @@
+import { chunkKey, type PutPurpose } from "../../chunk/key.ts";
+import { Branches } from "../../cluster/branches.ts";
+import type { ClusterState } from "../../cluster/cluster-state.ts";
+import { replacingOrder } from "../../cluster/placement.ts";
+import type { Host } from "../../host/host.ts";
+import { pauseFor } from "../../host/pause.ts";
+import type { MapService } from "../../map/map-service.ts";
+import { encodeMapForget } from "../../map/messages/forget-messages.ts";
+import { homesOfRecord } from "../../map/replica/needed-records.ts";
+import type { Replica } from "../../map/replica/replica-state.ts";
+import { isLeadConfirmed, proposeRewrite } from "../../map/replica/upkeep-changes.ts";
+import type { TableEntry } from "../../map/table/cached-records.ts";
+import { giveBack, LentMemory } from "../../memory/lent-memory.ts";
+import { StageTimes } from "../../metrics/stage-times.ts";
+import type { Calls } from "../../rpc/calls.ts";
+import { messageType } from "../../rpc/message-types.ts";
+import { type BrickNumber, sectorBytes } from "../../sizes.ts";
+import { keyName } from "../../store/index/chunk-index.ts";
+import { BrickLatency } from "../../volume/chunks/brick-latency.ts";
+import type { ChunkContext } from "../../volume/chunks/chunk-context.ts";
+import { ChunkReader } from "../../volume/chunks/chunk-reader.ts";
+import { ChunkWriter, type StoreOutcome } from "../../volume/chunks/chunk-writer.ts";
+import { volumeOptionsDefault } from "../../volume/options.ts";
+import { noHooks, VolumeStats } from "../../volume/stats.ts";
+import { contentOf, type NewChunk, type Source, type StoredChunk } from "./rewrite-plan.ts";
+import { type GrainInShard, movedRecords } from "./rewrite-records.ts";
+
+/** New chunks that are not on enough bricks after this are abandoned, and become garbage. */
+const storeTimeoutMs = 10_000;
+/** After this the map change is no longer waited for. It may still commit. */
+const commitTimeoutMs = 10_000;
+const viewCheckMs = 100;
+/** While hosts are changing the grain, its naming is tried so often, with this pause. */
+const namingTriesMax = 10;
+const namingPauseMs = 5;
+
+/** "stale": the new chunks were stored too long ago to be named (docs/garbage.md). */
+type Outcome = "named" | "stale" | "not_now";
+
+export interface RewriteCounters {
+  /** Grains that were rewritten. */
+  grains: number;
+  /** Bytes of the new chunks, one copy of each. */
+  bytes: number;
+  /** Grains that were being changed all the time, or whose chunks were stored too long ago. */
+  refused: number;
+  /** Grains that could not be read or stored. */
+  failed: number;
+}
+
+export interface RewriterDeps {
+  readonly host: Host;
+  readonly calls: Calls;
+  readonly self: BrickNumber;
+  readonly map: MapService;
+  readonly state: () => ClusterState;
+}
+
+/** Where the new chunks of a grain must lie. */
+export interface Redundancy {
+  readonly copies: number;
+  /** Each of these must get a copy: a volume's home must not lose what it has. */
+  readonly homes: readonly BrickNumber[];
+}
+
+export interface RewriteTask extends Redundancy {
+  readonly at: GrainInShard;
+  readonly chunks: readonly NewChunk[];
+}
+
+/**
+ * Carries out rewrites (rewrite-plan.ts) in shards that are led here:
+ *
+ * 1. It reads the old chunks and verifies them.
+ * 2. It stores the new ones with all their copies, protected from garbage collection like a write.
+ * 3. It reads the grain's records again, and has the shard replace them.
+ *
+ * A crash leaves old records, new ones or both, which all have the same content, and some garbage.
+ */
+export class GrainRewriter {
+  readonly counters: RewriteCounters = { grains: 0, bytes: 0, refused: 0, failed: 0 };
+  readonly #deps: RewriterDeps;
+  readonly #purpose: PutPurpose;
+  readonly #reader: ChunkReader;
+  readonly #writer: ChunkWriter;
+  readonly #branches = new Branches();
+
+  /** Chunks for `upkeep` may use the reserve. */
+  constructor(deps: RewriterDeps, purpose: "new" | "upkeep") {
+    const { host, calls, self, state } = deps;
+    this.#deps = deps;
+    this.#purpose = purpose;
+    const context: ChunkContext = {
+      host,
+      calls,
+      self,
+      state,
+      options: volumeOptionsDefault,
+      // Kept apart from what initiators cause.
+      stats: new VolumeStats(new StageTimes(host.clock)),
+      hooks: noHooks,
+      health: new BrickLatency(volumeOptionsDefault.hedgeMs),
+    };
+    this.#reader = new ChunkReader(context);
+    this.#writer = new ChunkWriter(context);
+  }
+
+  close(): void {
+    this.#reader.close();
+    this.#writer.close();
+  }
+
+  grainAt(replica: Replica, branch: number, grain: number): GrainInShard {
+    return { replica, branches: this.#branches, state: this.#deps.state, branch, grain };
+  }
+
+  /** What the readers of these records of the branch want. */
+  redundancyOf(branch: number, records: readonly Omit<TableEntry, "bytes">[]): Redundancy {
+    const state = this.#deps.state();
+    const all = records.flatMap((entry) => homesOfRecord(this.#branches, state, entry));
+    const homes = [...new Set(all.map(({ brick }) => brick))];
+    return { copies: Math.max(this.#branches.copiesOf(state, branch) ?? 0, homes.length), homes };
+  }
+
+  /** Resolves to whether the map names the new chunks now. */
+  async rewrite(task: RewriteTask): Promise<boolean> {
+    // A brick that is short of space may hold chunks back for two epochs. Storing them again only
+    // protects them, and without that their space would have been taken in vain.
+    let outcome = await this.#try(task);
+    if (outcome === "stale") outcome = await this.#try(task);
+    return outcome === "named";
+  }
+
+  async #try(task: RewriteTask): Promise<Outcome> {
+    const { counters } = this;
+    const { gcEpoch } = this.#deps.state();
+    const parts = task.chunks.flatMap(({ parts }) => parts);
+    const sources = new Map(parts.map(({ source }) => [keyName(source.key), source]));
+    const stored = await this.#copy(task, [...sources.values()]);
+    if (stored === null) {
+      counters.failed += 1;
+      return "not_now";
+    }
+    const outcome = await this.#name(task.at, stored, gcEpoch);
+    if (outcome !== "named") {
+      counters.refused += 1;
+      return outcome;
+    }
+    counters.grains += 1;
+    for (const { sectorCount } of stored) counters.bytes += sectorCount * sectorBytes;
+    // Every copy of the old chunks is garbage now, like data that were overwritten.
+    for (const { sectorCount, holders } of sources.values()) {
+      this.#deps.map.counters.releasedBytes += holders.length * sectorCount * sectorBytes;
+    }
+    this.#tellGateway(task.at);
+    return "named";
+  }
+
+  /** Steps 1 and 2: reads the old chunks and stores the new ones; null: that failed. */
+  async #copy(task: RewriteTask, sources: readonly Source[]): Promise<StoredChunk[] | null> {
+    const memory = new LentMemory();
+    const old = await this.#read(sources, memory);
+    const bytesOf = (key: Buffer) => old!.get(keyName(key))!;
+    const contents = old === null ? [null] : task.chunks.map((chunk) => contentOf(chunk, bytesOf));
+    for (const content of contents) if (content !== null) memory.add(() => giveBack(content));
+    const stored = contents.includes(null)
+      ? null
+      : await this.#store(task, contents as Buffer[], memory);
+    memory.release();
+    return stored;
+  }
+
+  /** The verified bytes by key, which `memory` holds; null: a chunk cannot be read now. */
+  async #read(sources: readonly Source[], memory: LentMemory): Promise<Map<string, Buffer> | null> {
+    const found = new Map<string, Buffer>();
+    const reads = sources.map(({ key, holders }) => {
+      return new Promise<boolean>((resolve) => {
+        this.#reader.fetch(key, holders, (outcome) => {
+          if (outcome.ok) {
+            found.set(keyName(key), outcome.bytes);
+            outcome.memory?.hold();
+            memory.add(() => outcome.memory?.release());
+          }
+          resolve(outcome.ok);
+        });
+      });
+    });
+    this.#reader.flush();
+    return (await Promise.all(reads)).includes(false) ? null : found;
+  }
+
+  /** Stores each chunk in as many copies as its readers want, never fewer; null: not now. */
+  async #store(
+    { at: { branch, grain }, chunks, copies, homes }: RewriteTask,
+    contents: readonly Buffer[],
+    memory: LentMemory,
+  ): Promise<StoredChunk[] | null> {
+    if (chunks.length === 0) return [];
+    const purpose = this.#purpose;
+    const wanted = { copies, degradedWrites: false };
+    const stored: StoredChunk[] = [];
+    let leftCount = chunks.length;
+    const { promise, resolve } = Promise.withResolvers<boolean>();
+    const timer = this.#deps.host.clock.after(storeTimeoutMs, () => resolve(false));
+    const orderFor = (source: Source) => replacingOrder(this.#deps.state(), copies, source, homes);
+    const handles = chunks.map((chunk, at) => {
+      const content = contents[at]!;
+      const key = chunkKey(content);
+      const origin = { branch, grain, firstSector: chunk.firstSector, sequence: 0 };
+      // The pieces of one chunk stay together.
+      const preferred = purpose === "upkeep" ? orderFor(chunk.parts[0]!.source) : homes;
+      const bytes = { data: [content], lengthBytes: content.length, memory };
+      const done = (outcome: StoreOutcome) => {
+        if (!outcome.ok || homes.some((home) => !outcome.holders.includes(home))) resolve(false);
+        else stored[at] = { ...chunk, key, holders: outcome.holders };
+        leftCount -= 1;
+        if (leftCount === 0) resolve(true);
+      };
+      return this.#writer.store({ key, origin, ...bytes, purpose, preferred }, () => wanted, done);
+    });
+    const areStored = await promise;
+    timer.cancel();
+    for (const handle of handles) handle.abandon();
+    return areStored ? stored : null;
+  }
+
+  /** Step 3: has the map name the new chunks, and waits for the commit. */
+  async #name(at: GrainInShard, chunks: readonly StoredChunk[], gcEpoch: number): Promise<Outcome> {
+    const { clock } = this.#deps.host;
+    const { replica, branch, grain } = at;
+    for (let tries = 1; tries <= namingTriesMax && isLeadConfirmed(replica); tries += 1) {
+      const rewrite = { branch, grain, records: movedRecords(at, chunks) };
+      // Hosts have overwritten all that was copied.
+      if (rewrite.records.length === 0) break;
+      const { promise, resolve } = Promise.withResolvers<Outcome>();
+      const outcome = proposeRewrite(replica, rewrite, gcEpoch, () => resolve("named"));
+      if (outcome === "stale") return outcome;
+      if (outcome === "proposed") {
+        // An entry whose view ends is never reported as committed.
+        const { view } = replica;
+        const untilMs = clock.nowMs() + commitTimeoutMs;
+        const look = () => {
+          if (replica.view?.view !== view?.view || clock.nowMs() >= untilMs) resolve("not_now");
+          else timer = clock.after(viewCheckMs, look);
+        };
+        let timer = clock.after(viewCheckMs, look);
+        return promise.finally(() => timer.cancel());
+      }
+      await pauseFor(clock, namingPauseMs);
+    }
+    return "not_now";
+  }
+
+  /** The gateway's cache still names the old chunks, which will be swept. */
+  #tellGateway({ branch, grain }: GrainInShard): void {
+    const state = this.#deps.state();
+    const attachment = state.attachments[this.#branches.writerOf(state, branch) ?? ""];
+    if (attachment === undefined) return;
+    const body = encodeMapForget({ branch, grain });
+    this.#deps.calls.tell(attachment.brick, messageType.mapForget, body);
+  }
+}

@@ -1,0 +1,276 @@
+import { decodeChunkHasReply, encodeChunkHas, hasKeysMax } from "../../chunk/chunk-messages.ts";
+import { isPastBranch, ownBranch, pastBranch } from "../../cluster/branch-numbers.ts";
+import { brickOf, isReachable } from "../../cluster/cluster-state.ts";
+import { isSteady, sweepBefore } from "../../cluster/epochs.ts";
+import { slackOf, splitSlackMax } from "../../cluster/slack.ts";
+import { pauseFor } from "../../host/pause.ts";
+import { repeatSteps } from "../../host/repeat-steps.ts";
+import { recordsOfGrain } from "../../map/replica/grain-records.ts";
+import type { Replica } from "../../map/replica/replica-state.ts";
+import { isLeadConfirmed } from "../../map/replica/upkeep-changes.ts";
+import type { TableEntry } from "../../map/table/cached-records.ts";
+import { walkPage } from "../../map/table-walk.ts";
+import { messageType } from "../../rpc/message-types.ts";
+import { type BrickNumber, grainBytes, sectorBytes } from "../../sizes.ts";
+import type { Store } from "../../store/store.ts";
+import { mayBeShared } from "../../store/upkeep/chunk-stamps.ts";
+import { writingCount } from "../../volume/chunks/chunk-context.ts";
+import { restMs } from "../gc/pace.ts";
+import { GrainRewriter, type RewriterDeps, type RewriteTask } from "./grain-rewriter.ts";
+import { sourcesOf } from "./rewrite-plan.ts";
+import { coveredBytesOf, type GrainInShard, readRecords } from "./rewrite-records.ts";
+import { isSplitDue, paysIfShared, possibleSplits, type Split } from "./split-rule.ts";
+import { type SplitSight, SplitWalk } from "./split-walk.ts";
+
+const pauseMs = 2;
+/** While no walk is due, this is the pause. */
+const idleMs = 500;
+/** The share of a brick's time that looking at records takes: at ease, and while space is short. */
+const timeShareAtEase = 0.02;
+const timeShareShort = 0.5;
+/** Grains that one brick splits at a time: at most this many, or as bricks admit in this time. */
+const splitsInFlightMax = 16;
+const inFlightSeconds = 0.5;
+const sharedTimeoutMs = 2000;
+/** The sum of the shards' counts is kept this long, because the store asks for each chunk. */
+const countLastsMs = 100;
+/** Until a new primary has counted, it expects at most this share of the data to be hidden. */
+const hiddenShareGuessed = 1 / 8;
+
+interface SplitterDeps extends RewriterDeps {
+  readonly store: Store;
+}
+
+/** Whether other grains name the chunk of a split; absent: that is not known. */
+type Sharing = Map<Split, boolean>;
+
+/** A grain with chunks that have hidden bytes. */
+interface Found extends Omit<RewriteTask, "chunks"> {
+  readonly splits: readonly Split[];
+  /** What the grain's rewrite frees without any copying; see `coveredBytesOf`. */
+  readonly coveredBytes: number;
+}
+
+/**
+ * Counts the hidden bytes in the shards led here, and splits chunks while space is short
+ * (rewrite-plan.ts, split-rule.ts). Its only memory is the map, so the next primary of a shard
+ * finds what is left to do.
+ */
+export class Splitter {
+  readonly #deps: SplitterDeps;
+  readonly #rewriter: GrainRewriter;
+  readonly #walks = new Map<number, SplitWalk>();
+  /** The shard that had the last page, so that shards take turns. */
+  #lastShard = -1;
+  #counted = { hiddenBytes: 0, atMs: 0 };
+  #closed = false;
+
+  constructor(deps: SplitterDeps) {
+    this.#deps = deps;
+    this.#rewriter = new GrainRewriter(deps, "upkeep");
+    deps.map.onCommit.push(({ shard }) => this.#walks.get(shard)?.noteChange());
+    const isClosed = () => this.#closed;
+    repeatSteps(deps.host.clock, { pauseMs, idleMs, isClosed, step: () => this.#step() });
+  }
+
+  get counters() {
+    return this.#rewriter.counters;
+  }
+
+  /** What splits would free in the shards led here, in all copies, as far as it is counted. */
+  get hiddenBytes(): number {
+    const atMs = this.#deps.host.clock.nowMs();
+    if (atMs - this.#counted.atMs >= countLastsMs) {
+      const bytesIn = (replica: Replica) =>
+        this.#walkOf(replica).hiddenBytes(hiddenByHosts(replica));
+      const hiddenBytes = this.#deps.map.led().reduce((sum, replica) => sum + bytesIn(replica), 0);
+      this.#counted = { hiddenBytes, atMs };
+    }
+    return this.#counted.hiddenBytes;
+  }
+
+  /** Whether every shard that is to be led here has been walked once. */
+  get isCounted(): boolean {
+    const { self, state } = this.#deps;
+    return state().shards.every(
+      ({ primary }, shard) => primary !== self || this.#walks.get(shard)?.isCounted,
+    );
+  }
+
+  close(): void {
+    this.#closed = true;
+    this.#rewriter.close();
+  }
+
+  /** One page of a walk that is due; false when none is. */
+  async #step(): Promise<boolean> {
+    const led = this.#deps.map.led().sort((a, b) => a.shard - b.shard);
+    for (const shard of this.#walks.keys()) {
+      if (!led.some((replica) => replica.shard === shard)) this.#walks.delete(shard);
+    }
+    const common = this.#sight(led.length);
+    const sightOf = (replica: Replica) => ({
+      ...common,
+      hiddenByHostsBytes: hiddenByHosts(replica),
+    });
+    const due = led.filter((replica) => {
+      return isLeadConfirmed(replica) && this.#walkOf(replica).isDue(sightOf(replica));
+    });
+    const next = due.find(({ shard }) => shard > this.#lastShard) ?? due[0];
+    if (next !== undefined) await this.#page(next, this.#walkOf(next), sightOf(next));
+    return next !== undefined;
+  }
+
+  #sight(ledCount: number): Omit<SplitSight, "hiddenByHostsBytes"> {
+    const { host, store } = this.#deps;
+    const state = this.#deps.state();
+    const slack = slackOf(state);
+    return {
+      nowMs: host.clock.nowMs(),
+      slack,
+      isShort: slack < splitSlackMax,
+      marked: state.gc.marked,
+      headroomBytes: store.gauge.headroomBytes() / Math.max(1, ledCount),
+    };
+  }
+
+  #walkOf(replica: Replica): SplitWalk {
+    let walk = this.#walks.get(replica.shard);
+    if (walk === undefined) {
+      const sectors = [...replica.mapped.values()].reduce((sum, more) => sum + more, 0);
+      const guessBytesMax = hiddenShareGuessed * sectors * sectorBytes * copiesIn(replica);
+      walk = new SplitWalk(hiddenByHosts(replica), guessBytesMax);
+      this.#walks.set(replica.shard, walk);
+    }
+    return walk;
+  }
+
+  async #page(replica: Replica, walk: SplitWalk, sight: SplitSight): Promise<void> {
+    const { clock } = this.#deps.host;
+    this.#lastShard = replica.shard;
+    walk.begin(sight);
+    let workMs = 0;
+    const next = await walkPage(replica, walk.after, {
+      inFlightMax: this.#inFlightMax(),
+      plan: (entries) => {
+        const found = this.#findIn(replica, entries, walk);
+        workMs = clock.nowMs() - sight.nowMs;
+        return this.#tasksFor(found, walk);
+      },
+      mayGoOn: () => !this.#closed && isLeadConfirmed(replica),
+      carryOut: async ({ task, freedBytes, coveredBytes }) => {
+        if (!(await this.#rewriter.rewrite(task))) return walk.noteFailure();
+        walk.noteFreed(freedBytes);
+        this.#deps.map.counters.releasedBytes += coveredBytes;
+      },
+    });
+    if (next === "cut") walk.restart();
+    else walk.advance(next);
+    const share = sight.isShort ? timeShareShort : timeShareAtEase;
+    await pauseFor(clock, restMs(workMs, share, 0));
+  }
+
+  /** Chunks that wait too long are turned away, and a split that is half stored frees nothing. */
+  #inFlightMax(): number {
+    const bytes = this.#deps.store.gauge.bytesPerSecond(true) * inFlightSeconds;
+    return Math.max(2, Math.min(splitsInFlightMax, Math.floor(bytes / grainBytes)));
+  }
+
+  /** A grain with past records is looked at when the walk reaches these, which come last. */
+  #findIn(replica: Replica, entries: readonly TableEntry[], walk: SplitWalk): Found[] {
+    const found: Found[] = [];
+    let last = walk.after;
+    for (const entry of entries) {
+      const isMet = entry.branch === last?.branch && entry.grain === last.grain;
+      last = entry;
+      const branch = ownBranch(entry.branch);
+      const isPast = isPastBranch(entry.branch);
+      // What is to be handed off to another shard is gone in a moment.
+      if (isMet || (!isPast && entry.branch !== branch)) continue;
+      const at = this.#rewriter.grainAt(replica, branch, entry.grain);
+      const grain = this.#find(at, isPast ? undefined : [entry]);
+      if (grain === null) continue;
+      const mayHavePast = !isPast && replica.mapped.has(pastBranch(branch));
+      if (!mayHavePast || recordsOfGrain(replica, branch, entry.grain).length === 1) {
+        found.push(grain);
+      }
+    }
+    return found;
+  }
+
+  #find(at: GrainInShard, entries: readonly TableEntry[] | undefined): Found | null {
+    const records = readRecords(at, entries);
+    const all = records.map(({ value }) => value.extents);
+    const isWhole = all.every((extents) =>
+      extents.every(({ sectorCount, chunkSectors }) => sectorCount === chunkSectors),
+    );
+    const splits = isWhole ? [] : possibleSplits([...sourcesOf(all).values()]);
+    const coveredBytes = coveredBytesOf(records);
+    if (splits.length === 0 && coveredBytes === 0) return null;
+    return { at, splits, coveredBytes, ...this.#rewriter.redundancyOf(at.branch, records) };
+  }
+
+  /** Counts what was found, and says which splits are due. */
+  async #tasksFor(found: readonly Found[], walk: SplitWalk) {
+    const sharing = await this.#sharingOf(found.flatMap(({ splits }) => splits));
+    const state = this.#deps.state();
+    const isShort = slackOf(state) < splitSlackMax;
+    return found.flatMap(({ splits, coveredBytes, ...grain }) => {
+      const useful = splits.filter((split) => sharing.get(split) === false || paysIfShared(split));
+      // In doubt they count: a brick had better let hosts wait than refuse them.
+      const counted = (some: readonly Split[]) =>
+        some
+          .filter((split) => sharing.get(split) !== true)
+          .reduce((sum, { source, freedBytes }) => sum + source.holders.length * freedBytes, 0);
+      walk.noteFound(coveredBytes + counted(splits));
+      const isAway = (brick: BrickNumber) => !isReachable(brickOf(state, brick));
+      if (grain.copies > writingCount(state) || grain.homes.some(isAway)) return [];
+      const due = useful.filter((split) => isSplitDue(state, split, grain.copies));
+      if (due.length === 0 && !(isShort && coveredBytes > 0)) return [];
+      const task: RewriteTask = { ...grain, chunks: due.flatMap(({ pieces }) => pieces) };
+      return [{ task, freedBytes: coveredBytes + counted(due), coveredBytes }];
+    });
+  }
+
+  /** Whether other grains name each chunk. Only a holder that has seen all marks knows that. */
+  async #sharingOf(splits: readonly Split[]): Promise<Sharing> {
+    const state = this.#deps.state();
+    const knows = (brick: BrickNumber) =>
+      isSteady(state, brick) && sweepBefore(state, brick, brickOf(state, brick)!.boot) !== null;
+    const sharing: Sharing = new Map();
+    for (const split of splits)
+      if (!mayBeShared(split.source.sectorCount)) sharing.set(split, false);
+    const others = splits.filter((split) => !sharing.has(split));
+    const asked: Promise<void>[] = [];
+    for (const [brick, all] of Map.groupBy(others, ({ source }) => source.holders.find(knows))) {
+      for (let from = 0; from < all.length && brick !== undefined; from += hasKeysMax) {
+        asked.push(this.#askHolder(brick, all.slice(from, from + hasKeysMax), sharing));
+      }
+    }
+    await Promise.all(asked);
+    return sharing;
+  }
+
+  #askHolder(brick: BrickNumber, splits: readonly Split[], sharing: Sharing): Promise<void> {
+    const body = encodeChunkHas(splits.map(({ source }) => source.key));
+    return new Promise((resolve) => {
+      this.#deps.calls.call(brick, messageType.chunkShared, body, sharedTimeoutMs, (reply) => {
+        const areShared = reply.ok ? decodeChunkHasReply(reply.body) : null;
+        for (const [at, split] of splits.entries()) {
+          if (areShared?.length === splits.length) sharing.set(split, areShared[at]!);
+        }
+        resolve();
+      });
+    });
+  }
+}
+
+/** What hosts have hidden in the shard, in all copies. */
+function hiddenByHosts(replica: Replica): number {
+  return replica.hiddenBytes * copiesIn(replica);
+}
+
+/** Chunks usually have as many copies as their shard has members. */
+function copiesIn({ view }: Replica): number {
+  return Math.max(2, view?.members.length ?? 0);
+}

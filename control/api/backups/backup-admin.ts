@@ -1,0 +1,430 @@
+import { timingSafeEqual } from "node:crypto";
+import { type RepositoryRecord, repositoryNamed } from "../../../brick/cluster/backup-status.ts";
+import { archivesInUse } from "../../../brick/cluster/backups-in-use.ts";
+import {
+  brickOf,
+  type VolumeRecord,
+  volumeByUuid,
+  volumeCalled,
+} from "../../../brick/cluster/cluster-state.ts";
+import { type KeepRule, keepText } from "../../../brick/cluster/keep-rule.ts";
+import { pauseFor } from "../../../brick/host/pause.ts";
+import type { AdminReply, VolumeSummary } from "../api.ts";
+import type {
+  ArchiveBackend,
+  ArchiveSchedule,
+  ArchiveSummary,
+  BackupSummary,
+  NewRepository,
+  RepositoryMade,
+  RepositorySummary,
+  StoreCheck,
+} from "../backup-api.ts";
+import type { CommandResult } from "../../state/command-result.ts";
+import type { Command, CommandOf } from "../../state/commands.ts";
+import type { FoundArchive } from "../../../brick/backup/worker/backup-worker.ts";
+import { recoveryCard } from "../../../brick/backup/recovery-file.ts";
+import type { SealedRepository } from "../../backup/repository-keys.ts";
+import type { Work, WorkAnswer, WorkName } from "../../backup/work-messages.ts";
+import { backupsOf } from "../../health/backup-status.ts";
+import type { BrickNode } from "../../node/brick-node.ts";
+import { askAllStats } from "../../node/brick-stats.ts";
+import { faultReply, noQuorum, refused } from "../admin/faults.ts";
+
+export interface ArchiveAdminDeps {
+  readonly node: BrickNode;
+  submit(command: Command): Promise<CommandResult>;
+  /** Unpredictable bytes. */
+  random(bytes: number): Buffer;
+  /** Creates a volume from an archive. */
+  restoreVolume(
+    wanted: Omit<CommandOf<"createVolume">, "type" | "degradedWrites" | "keyDomain">,
+    encrypt: boolean,
+  ): Promise<AdminReply<VolumeSummary>>;
+}
+
+/** A repository's key is on at least so many bricks before it is used. */
+const keyCopies = 2;
+/** For a restored volume that the cluster does not know. */
+const copiesUsual = 2;
+/** The leader usually takes the snapshot of a new run within a second. */
+const snapshotMsMax = 15_000;
+const lookAgainMs = 50;
+
+/** Carries out calls about repositories and archives. */
+export class ArchiveAdmin implements ArchiveBackend {
+  readonly #deps: ArchiveAdminDeps;
+
+  constructor(deps: ArchiveAdminDeps) {
+    this.#deps = deps;
+  }
+
+  /**
+   * The repository is made first, and the cluster learns of it then. If the brick dies in between,
+   * the same call can be repeated: a repository without archives may be made anew.
+   */
+  async repositoryCreate(asked: NewRepository): Promise<AdminReply<RepositoryMade>> {
+    const { node, submit, random } = this.#deps;
+    const { name, address, endpoint, region, rateBytes, brick, identity } = asked;
+    if (!(await node.control.refresh())) return noQuorum(node);
+    const state = node.control.state();
+    const known = repositoryNamed(state, name);
+    if (known !== undefined) return this.#replaceAccess(known, asked);
+    if (brick !== 0 && brickOf(state, brick) === undefined) {
+      return faultReply("not_found", `there is no brick ${brick}, which shall reach ${address}`);
+    }
+    const id = random(16).toString("hex");
+    const key = await node.keys.make(id, keyCopies);
+    if (!key.ok) return faultReply("unavailable", `cannot add repository ${name}: ${key.reason}`);
+    const draft = { id, address, endpoint, region, brick, keyDomain: key.domain };
+    const { keys } = node.archives;
+    const sealed = keys.seal(draft, asked);
+    if (sealed === null) return this.#lacksKey(name);
+    const work = { name: "make", encrypt: asked.encrypt } as const;
+    const made = await node.archives.work.ask({ ...draft, sealed }, work);
+    if (!made.ok) return made;
+    const access = keys.accessTo({ ...draft, sealed: made.value.sealed });
+    if (access === null) return this.#lacksKey(name);
+    const { isEncrypted } = made.value;
+    const result = await submit({
+      type: "createRepository",
+      name,
+      ...draft,
+      ...made.value,
+      isConfirmed: !isEncrypted || identity !== "",
+      rateBytes,
+    });
+    if (!result.ok) return refused(result.fault);
+    return this.#onRepository(name, (repository) => {
+      return { repository: summaryOf(repository), card: recoveryCard(name, access) };
+    });
+  }
+
+  /** New credentials for a known repository. Only its recovery key allows that, if it has one. */
+  async #replaceAccess(
+    known: RepositoryRecord,
+    asked: NewRepository,
+  ): Promise<AdminReply<RepositoryMade>> {
+    const { node, submit } = this.#deps;
+    const { archives } = node;
+    const { name, address, id } = known;
+    const old = archives.keys.accessTo(known);
+    if (old === null) return this.#lacksKey(name);
+    if (address !== asked.address || !isEqual(asked.identity, old.identity)) {
+      const message = `there is a repository ${name} already; to change its credentials, give the same address and its recovery card`;
+      return faultReply("exists", message);
+    }
+    if (asked.encrypt && !known.isEncrypted) {
+      const message = `there is a repository ${name} already, and it is not encrypted; choose another name and address, or say --no-encrypt to change its credentials`;
+      return faultReply("exists", message);
+    }
+    const { endpoint, region, rateBytes, brick } = asked;
+    const sealed = archives.keys.seal(known, asked);
+    if (sealed === null) return this.#lacksKey(name);
+    const reach = { endpoint, region, brick, sealed };
+    const work = { name: "make", encrypt: false } as const;
+    const opened = await archives.work.ask({ ...known, ...reach }, work);
+    if (!opened.ok) return opened;
+    const result = await submit({ type: "changeRepository", id, ...reach, rateBytes });
+    if (!result.ok) return refused(result.fault);
+    const access = { ...old, ...asked };
+    return this.#onRepository(name, (repository) => {
+      return { repository: summaryOf(repository), card: recoveryCard(name, access) };
+    });
+  }
+
+  async repositoryList(): Promise<AdminReply<{ repositories: RepositorySummary[] }>> {
+    const { node } = this.#deps;
+    if (!(await node.control.refresh())) return noQuorum(node);
+    const repositories = Object.values(node.control.state().repositories)
+      .map(summaryOf)
+      .sort((a, b) => (a.name < b.name ? -1 : 1));
+    return { ok: true, value: { repositories } };
+  }
+
+  async repositoryConfirm(name: string, identity: string): Promise<AdminReply<RepositorySummary>> {
+    const found = await this.#repository(name);
+    if (!found.ok) return found;
+    const access = this.#deps.node.archives.keys.accessTo(found.value);
+    if (access === null) return this.#lacksKey(name);
+    if (access.identity === "") {
+      return faultReply("conflict", `repository ${name} is not encrypted, so it has no key`);
+    }
+    if (!isEqual(identity, access.identity)) {
+      return faultReply("refused", `that is not the recovery key of repository ${name}`);
+    }
+    if (found.value.isConfirmed) return { ok: true, value: summaryOf(found.value) };
+    return this.#changed(found.value, { type: "confirmRepository", id: found.value.id });
+  }
+
+  async repositoryTest(name: string): Promise<AdminReply<{ checks: StoreCheck[] }>> {
+    const tested = await this.#work(name, { name: "test" });
+    return tested.ok ? { ok: true, value: { checks: tested.value } } : tested;
+  }
+
+  async repositoryForget(name: string): Promise<AdminReply<RepositorySummary>> {
+    const found = await this.#repository(name);
+    if (!found.ok) return found;
+    const { id } = found.value;
+    const result = await this.#deps.submit({ type: "forgetRepository", id });
+    return result.ok ? { ok: true, value: summaryOf(found.value) } : refused(result.fault);
+  }
+
+  repositoryPrune(name: string): Promise<AdminReply<{ freedBytes: number; laterBytes: number }>> {
+    return this.#work(name, { name: "prune" });
+  }
+
+  async repositoryVerify(
+    name: string,
+    share: number,
+  ): Promise<AdminReply<{ readBytes: number; damaged: ArchiveSummary[] }>> {
+    const verified = await this.#work(name, { name: "verify", share });
+    if (!verified.ok) return verified;
+    const { readBytes, damaged } = verified.value;
+    const { id } = repositoryNamed(this.#deps.node.control.state(), name) ?? { id: "" };
+    // `endisk status` speaks of it until all is well.
+    await this.#deps.submit({ type: "noteRepository", id, damagedCount: damaged.length });
+    return { ok: true, value: { readBytes, damaged: damaged.map((one) => shown(name, one)) } };
+  }
+
+  async archiveCreate(
+    volumes: readonly string[],
+    repository: string,
+  ): Promise<AdminReply<{ backups: BackupSummary[] }>> {
+    const asked = await this.#volumesAnd(volumes, repository);
+    if (!asked.ok) return asked;
+    const { uuids } = asked.value;
+    const { node, submit, random } = this.#deps;
+    const [id, snapshot] = [random(16).toString("hex"), random(16).toString("hex")];
+    const run = { id, snapshot, repository: asked.value.id, uuids, scheduled: false } as const;
+    const begun = await submit({ type: "beginArchive", ...run });
+    if (!begun.ok) return refused(begun.fault);
+    if (!(await node.control.refresh())) return noQuorum(node);
+    await this.#whenTaken(id, snapshot);
+    const stats = await this.#stats();
+    const state = node.control.state();
+    const all = backupsOf(state, stats);
+    const isAsked = (one: BackupSummary) =>
+      one.repository === repository && uuids.includes(volumeCalled(state, one.volume)!.uuid);
+    return { ok: true, value: { backups: all.filter(isAsked) } };
+  }
+
+  /** Waits until the run has its snapshot, so that what is written from here on is not in it. */
+  async #whenTaken(run: string, snapshot: string): Promise<void> {
+    const { control, host } = this.#deps.node;
+    const untilMs = host.clock.nowMs() + snapshotMsMax;
+    while (host.clock.nowMs() < untilMs) {
+      const { archiveRuns, snapshots } = control.state();
+      const record = archiveRuns[run];
+      const isStuck = record === undefined || record.fault !== "";
+      if (isStuck || snapshots.some(({ id }) => id === snapshot)) return;
+      await pauseFor(host.clock, lookAgainMs);
+    }
+  }
+
+  async archiveList(
+    repository: string,
+    volume: string,
+  ): Promise<AdminReply<{ archives: ArchiveSummary[] }>> {
+    const found = await this.#work(repository, { name: "list" });
+    if (!found.ok) return found;
+    const state = this.#deps.node.control.state();
+    const { clusterId } = state;
+    const uuid = volumeCalled(state, volume)?.uuid ?? volume;
+    // A volume that was renamed since keeps its archives.
+    const isAsked = (one: FoundArchive) =>
+      volume === "" || one.volume === volume || (one.uuid === uuid && one.clusterId === clusterId);
+    const archives = found.value.filter(isAsked).map((one) => shown(repository, one));
+    return { ok: true, value: { archives } };
+  }
+
+  /** Archives of equal content have the same score. The oldest of them goes. */
+  async archiveDelete(repository: string, score: string): Promise<AdminReply<ArchiveSummary>> {
+    const found = await this.#archives(repository, score);
+    if (!found.ok) return found;
+    const state = this.#deps.node.control.state();
+    const used = archivesInUse(state, repositoryNamed(state, repository)!.id);
+    const oldest = found.value.findLast(({ archive }) => !used.has(archive));
+    if (oldest === undefined) {
+      const { name } = [...used.values()][0]!;
+      const message = `cannot delete archive ${score}: volume ${name} is being restored from it; wait, or delete the volume for good`;
+      return faultReply("conflict", message);
+    }
+    const removed = await this.#work(repository, { name: "remove", archive: oldest.archive });
+    return removed.ok ? { ok: true, value: shown(repository, oldest) } : removed;
+  }
+
+  async archiveLock(
+    repository: string,
+    score: string,
+    untilMs: number,
+  ): Promise<AdminReply<ArchiveSummary>> {
+    const found = await this.#archives(repository, score);
+    if (!found.ok) return found;
+    const [newest] = found.value;
+    const { archive, lockedUntilMs } = newest!;
+    if (untilMs <= this.#deps.node.host.clock.wallMs()) {
+      return faultReply("invalid", `cannot lock archive ${score}: that time is past`);
+    }
+    if (untilMs < lockedUntilMs) {
+      // Lists show the end of a lock in whole seconds.
+      if (lockedUntilMs - untilMs < 1000) return { ok: true, value: shown(repository, newest!) };
+      const until = new Date(lockedUntilMs).toISOString();
+      const message = `archive ${score} is locked until ${until}, and a lock is never made shorter`;
+      return faultReply("conflict", message);
+    }
+    const locked = await this.#work(repository, { name: "lock", archive, untilMs });
+    if (!locked.ok) return locked;
+    return { ok: true, value: shown(repository, { ...newest!, lockedUntilMs: untilMs }) };
+  }
+
+  async archiveSchedule(
+    volumes: readonly string[],
+    repository: string,
+    rule: { everyMs: number; keep: KeepRule } | null,
+  ): Promise<AdminReply<{ schedules: ArchiveSchedule[] }>> {
+    const asked = await this.#volumesAnd(volumes, repository);
+    if (!asked.ok) return asked;
+    const { id, uuids } = asked.value;
+    const command = { type: "setArchiveSchedule", uuids, repository: id, rule } as const;
+    const result = await this.#deps.submit(command);
+    if (!result.ok) return refused(result.fault);
+    const { node } = this.#deps;
+    if (!(await node.control.refresh())) return noQuorum(node);
+    const schedules = this.#schedules().filter((schedule) => schedule.repository === repository);
+    return { ok: true, value: { schedules } };
+  }
+
+  async archiveRestore(
+    repository: string,
+    score: string,
+    volume: string,
+  ): Promise<AdminReply<VolumeSummary>> {
+    const found = await this.#archives(repository, score);
+    if (!found.ok) return found;
+    const { archive, score: whole, sizeBytes, uuid: from } = found.value[0]!;
+    const { node, restoreVolume, random } = this.#deps;
+    const state = node.control.state();
+    const { id, isEncrypted } = repositoryNamed(state, repository)!;
+    const original = volumeByUuid(state, from);
+    // What was secret outside stays so, unless the cluster itself has the volume in the clear.
+    const encrypt = original === undefined ? isEncrypted : original.keyDomain !== undefined;
+    const uuid = random(16).toString("hex");
+    const copies = original?.copies ?? copiesUsual;
+    const restore = { repository: id, score: whole, archive };
+    return restoreVolume({ name: volume, uuid, sizeBytes, copies, restore }, encrypt);
+  }
+
+  async backups(): Promise<AdminReply<{ backups: BackupSummary[]; schedules: ArchiveSchedule[] }>> {
+    const { node } = this.#deps;
+    if (!(await node.control.refresh())) return noQuorum(node);
+    const backups = backupsOf(node.control.state(), await this.#stats());
+    return { ok: true, value: { backups, schedules: this.#schedules() } };
+  }
+
+  #stats() {
+    const { calls, control } = this.#deps.node;
+    return askAllStats(calls, control.state());
+  }
+
+  #schedules(): ArchiveSchedule[] {
+    const state = this.#deps.node.control.state();
+    const names = new Map(Object.values(state.volumes).map(({ uuid, name }) => [uuid, name]));
+    const repositories = new Map(
+      Object.values(state.repositories).map(({ id, name }) => [id, name]),
+    );
+    return state.archiveSchedules.flatMap(({ uuids, repository, everyMs, keep }) => {
+      const volumes = uuids.flatMap((uuid) => names.get(uuid) ?? []).sort();
+      if (volumes.length === 0) return [];
+      const summary = { volumes, everyMs, keep: keepText(keep) };
+      return [{ ...summary, repository: repositories.get(repository)! }];
+    });
+  }
+
+  /** Archives whose score begins so, newest first. All of them have the same content. */
+  async #archives(repository: string, score: string): Promise<AdminReply<FoundArchive[]>> {
+    const found = await this.#work(repository, { name: "list" });
+    if (!found.ok) return found;
+    const all = found.value.filter((one) => one.score.startsWith(score));
+    const scores = [...new Set(all.map((one) => one.score))];
+    if (scores.length === 0) {
+      return faultReply("not_found", `repository ${repository} has no archive ${score}`);
+    }
+    if (scores.length > 1) {
+      const message = `${scores.length} archives in ${repository} begin with ${score}; write more digits of the one that you mean`;
+      return faultReply("conflict", message);
+    }
+    const { clusterId } = this.#deps.node.control.state();
+    const ours = all.filter((one) => one.clusterId === clusterId);
+    return { ok: true, value: ours.length > 0 ? ours : all };
+  }
+
+  async #work<Name extends WorkName>(
+    repository: string,
+    work: Extract<Work, { name: Name }>,
+  ): Promise<AdminReply<WorkAnswer<Name>>> {
+    const found = await this.#repository(repository);
+    if (!found.ok) return found;
+    return this.#deps.node.archives.work.ask(found.value as SealedRepository, work);
+  }
+
+  async #repository(name: string): Promise<AdminReply<RepositoryRecord>> {
+    const { node } = this.#deps;
+    if (!(await node.control.refresh())) return noQuorum(node);
+    const repository = repositoryNamed(node.control.state(), name);
+    if (repository !== undefined) return { ok: true, value: repository };
+    return faultReply("not_found", `there is no repository ${name}`);
+  }
+
+  async #volumesAnd(
+    names: readonly string[],
+    repository: string,
+  ): Promise<AdminReply<{ id: string; uuids: string[] }>> {
+    const found = await this.#repository(repository);
+    if (!found.ok) return found;
+    const volumes: VolumeRecord[] = [];
+    for (const name of names) {
+      const volume = volumeCalled(this.#deps.node.control.state(), name);
+      if (volume === undefined) return faultReply("not_found", `there is no volume ${name}`);
+      volumes.push(volume);
+    }
+    return { ok: true, value: { id: found.value.id, uuids: volumes.map(({ uuid }) => uuid) } };
+  }
+
+  async #onRepository<Value>(
+    name: string,
+    read: (repository: RepositoryRecord) => Value,
+  ): Promise<AdminReply<Value>> {
+    const found = await this.#repository(name);
+    return found.ok ? { ok: true, value: read(found.value) } : found;
+  }
+
+  async #changed(
+    { name }: RepositoryRecord,
+    command: Command,
+  ): Promise<AdminReply<RepositorySummary>> {
+    const result = await this.#deps.submit(command);
+    return result.ok ? this.#onRepository(name, summaryOf) : refused(result.fault);
+  }
+
+  #lacksKey(name: string) {
+    const message = `this brick does not have the key of repository ${name} yet; try again in a moment`;
+    return faultReply("unavailable", message);
+  }
+}
+
+/** Takes as long for every key that is wrong. */
+function isEqual(typed: string, right: string): boolean {
+  const [one, other] = [typed, right].map((text) => Buffer.from(text)) as [Buffer, Buffer];
+  return one.length === other.length && timingSafeEqual(one, other);
+}
+
+function summaryOf(repository: RepositoryRecord): RepositorySummary {
+  const { name, address, isEncrypted, isConfirmed, rateBytes, brick } = repository;
+  return { name, address, encrypted: isEncrypted, confirmed: isConfirmed, rateBytes, brick };
+}
+
+function shown(repository: string, found: FoundArchive): ArchiveSummary {
+  const { archive: _archive, uuid: _uuid, ...summary } = found;
+  return { repository, ...summary };
+}

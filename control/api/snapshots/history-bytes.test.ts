@@ -1,0 +1,42 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import type { ClusterState } from "../../../brick/cluster/cluster-state.ts";
+import type { BrickStats } from "../../node/brick-stats.ts";
+import { PastBytes } from "./history-bytes.ts";
+
+/** Two volumes, of which each has two of the four shards. */
+const state = {
+  shards: [{}, {}, {}, {}],
+  shardSpan: 2,
+  volumes: { a: { uuid: "a", family: 2, branch: 5 }, b: { uuid: "b", family: 1, branch: 1 } },
+  deleted: {},
+} as unknown as ClusterState;
+
+const snapshot = (generation: number, ...branches: [uuid: string, branch: number][]) => {
+  const parts = branches.map(([uuid, branch]) => {
+    return [uuid, { branch, generation, origins: [], sizeBytes: 1 }] as const;
+  });
+  return { volumes: Object.fromEntries(parts) };
+};
+
+function report(shards: number[], branch: number, ...snapshotBytes: [number, number][]) {
+  const counted = { branch, bytes: 1000, momentBytes: 7, snapshotBytes };
+  return { past: { shards, branches: [counted] } } satisfies Pick<BrickStats, "past">;
+}
+
+test("a snapshot frees what the shards of all its volumes hold for it alone", () => {
+  const reports = [report([0, 2], 5, [3, 10], [4, 99]), report([1, 3], 5, [3, 20])];
+  const bytes = new PastBytes(state, [...reports, report([], 1, [3, 400])]);
+  assert.equal(bytes.ofSnapshot(snapshot(3, ["a", 5])), 30);
+  assert.equal(bytes.ofSnapshot(snapshot(3, ["a", 5], ["b", 1])), 430);
+  assert.equal(bytes.ofSnapshot(snapshot(5, ["a", 5])), 0);
+  const line = { branch: 5, origins: [], sizeBytes: 1, moments: "" };
+  assert.equal(bytes.ofJournal("a", { lines: [line, line] }), 14);
+});
+
+test("nothing is said before all shards of a volume were counted", () => {
+  const bytes = new PastBytes(state, [report([0, 1], 5, [3, 10])]);
+  assert.equal(bytes.ofSnapshot(snapshot(3, ["a", 5])), 10);
+  assert.equal(bytes.ofSnapshot(snapshot(3, ["a", 5], ["b", 1])), -1);
+  assert.equal(bytes.ofJournal("b", { lines: [] }), -1);
+});

@@ -1,0 +1,57 @@
+import {
+  type ClusterState,
+  type JournalRecord,
+  keptVolume,
+  type SnapshotRecord,
+  shardsOfFamily,
+} from "../../../brick/cluster/cluster-state.ts";
+import type { BrickStats } from "../../node/brick-stats.ts";
+
+type BranchPast = BrickStats["past"]["branches"][number];
+
+/**
+ * Bytes before copies that deletions would free, as the bricks have counted them. -1: a shard of
+ * the volume has not been counted since it has its present primary.
+ */
+export class PastBytes {
+  readonly #state: ClusterState;
+  readonly #shards: ReadonlySet<number>;
+  readonly #branches: Map<number, BranchPast[]>;
+
+  constructor(state: ClusterState, stats: Iterable<Pick<BrickStats, "past">>) {
+    const counts = [...stats].map(({ past }) => past);
+    this.#state = state;
+    this.#shards = new Set(counts.flatMap(({ shards }) => shards));
+    const branches = counts.flatMap((count) => count.branches);
+    this.#branches = Map.groupBy(branches, ({ branch }) => branch);
+  }
+
+  /** What only this snapshot holds. */
+  ofSnapshot({ volumes }: Pick<SnapshotRecord, "volumes">): number {
+    if (!this.#areCounted(Object.keys(volumes))) return -1;
+    let sum = 0;
+    for (const { branch, generation } of Object.values(volumes)) {
+      for (const { snapshotBytes } of this.#branches.get(branch) ?? []) {
+        for (const [at, bytes] of snapshotBytes) if (at === generation) sum += bytes;
+      }
+    }
+    return sum;
+  }
+
+  /** What only the moments of this volume's journal hold. */
+  ofJournal(uuid: string, { lines }: Pick<JournalRecord, "lines">): number {
+    if (!this.#areCounted([uuid])) return -1;
+    let sum = 0;
+    for (const branch of new Set(lines.map((line) => line.branch))) {
+      for (const { momentBytes } of this.#branches.get(branch) ?? []) sum += momentBytes;
+    }
+    return sum;
+  }
+
+  #areCounted(uuids: readonly string[]): boolean {
+    const volumes = uuids.flatMap((uuid) => keptVolume(this.#state, uuid) ?? []);
+    return volumes.every(({ family }) =>
+      shardsOfFamily(this.#state, family).every((shard) => this.#shards.has(shard)),
+    );
+  }
+}

@@ -1,0 +1,78 @@
+import { isReachable, type VolumeRecord } from "../../../brick/cluster/cluster-state.ts";
+import { pauseFor } from "../../../brick/host/pause.ts";
+import { initiatorNameOf } from "../../../brick/logical-unit/iscsi-name.ts";
+import type { AdminReply } from "../api.ts";
+import { orphansPerVolumeMax } from "../../state/commands.ts";
+import { bricksText, counted, listText } from "../../state/counted-text.ts";
+import type { BrickNode } from "../../node/brick-node.ts";
+import { askVolumeUsers, hostsReturnMs } from "../../node/volume-users.ts";
+import { faultReply } from "../admin/faults.ts";
+
+/**
+ * Some commands take a volume or its data from the hosts that use it, and are refused while there
+ * are any. Only the portals know their sessions, so all bricks are asked.
+ *
+ * A brick that is down cannot be asked, and must not stop the operator. Its lease has ended, so it
+ * serves no host. But its hosts are about to log in again, there or elsewhere. So the check waits
+ * until they have had `hostsReturnMs` for that, and from then on leaves the brick out.
+ */
+
+/** Enough for a brick to be declared down, for its hosts to return, and for the state to say so. */
+const waitMsMax = 25_000;
+const askAgainMs = 200;
+
+/**
+ * Resolves to the initiator ports that use the volume: none, unless `force` is given. Otherwise it
+ * refuses with `conflict` if hosts use it, and with `unavailable` if a running brick does not tell.
+ */
+export async function checkUse(
+  node: BrickNode,
+  action: "delete" | "shrink" | "roll back" | "rename",
+  { uuid, name }: Pick<VolumeRecord, "uuid" | "name">,
+  force: boolean,
+): Promise<AdminReply<string[]>> {
+  const { clock } = node.host;
+  const untilMs = clock.nowMs() + waitMsMax;
+  const refusal = `cannot ${action} volume ${name}`;
+  for (;;) {
+    const { ports, unknown } = await usersOf(node, uuid);
+    if (force || ports.length + unknown.length === 0) return { ok: true, value: ports };
+    if (ports.length > 0) {
+      const message = `${refusal}: ${usersText(ports)}; log out there first, or use --force`;
+      return faultReply("conflict", message);
+    }
+    if (clock.nowMs() >= untilMs) {
+      const message = `${refusal}: ${bricksText(unknown)} did not say whether it is in use; try again, or use --force`;
+      return faultReply("unavailable", message);
+    }
+    await pauseFor(clock, askAgainMs);
+  }
+}
+
+/** `unknown`: bricks that may have further users. */
+async function usersOf(
+  { control, calls }: BrickNode,
+  uuid: string,
+): Promise<{ ports: string[]; unknown: number[] }> {
+  const { bricks, clusterTimeMs, attachments } = control.state();
+  const asked = Object.values(bricks).filter(
+    (brick) =>
+      isReachable(brick) ||
+      (brick.downSinceMs > 0 && clusterTimeMs - brick.downSinceMs < hostsReturnMs),
+  );
+  const answers = await Promise.all(
+    asked.map((brick) => (isReachable(brick) ? askVolumeUsers(calls, brick.number, uuid) : null)),
+  );
+  const ports = new Set(answers.flatMap((found) => found ?? []));
+  // A volume without an attachment has no host that reads or writes it.
+  const silent = attachments[uuid] === undefined ? [] : asked.filter((_, at) => !answers[at]);
+  return {
+    ports: [...ports].sort().slice(0, orphansPerVolumeMax),
+    unknown: silent.map(({ number }) => number),
+  };
+}
+
+function usersText(ports: readonly string[]): string {
+  const initiators = [...new Set(ports.map(initiatorNameOf))];
+  return `it is used by ${listText(initiators)} (${counted(ports.length, "session")})`;
+}

@@ -1,0 +1,166 @@
+import type { ArchivedVolume } from "../../brick/backup/backup-data.ts";
+import { StoreError } from "../../brick/backup/store/backup-store.ts";
+import type { RepositoryAccess } from "../../brick/backup/store/repository-access.ts";
+import { assert } from "../../brick/assert.ts";
+import { repositoryById } from "../../brick/cluster/backup-status.ts";
+import type { ClusterState, VolumeRecord } from "../../brick/cluster/cluster-state.ts";
+import { workerBrickOf } from "../../brick/cluster/worker-brick.ts";
+import type { Calls } from "../../brick/rpc/calls.ts";
+import { messageType } from "../../brick/rpc/message-types.ts";
+import { grainBytes } from "../../brick/sizes.ts";
+import type { ArchiveSource } from "../../brick/volume/restore/volume-restore.ts";
+import type { ArchiveWorker } from "../../brick/backup/worker/backup-worker.ts";
+import type { RepositoryKeys } from "./repository-keys.ts";
+
+/**
+ * Reads archives for volumes that are being restored, wherever their gateways are: the brick that
+ * serves the repository does it for all. Messages, big-endian:
+ *
+ *     archiveRead: repository[16], first grain[8], count[4], name of the archive in UTF-8
+ *     its answer: status[1] = 0, for each grain 1 if it has data, else 0[count], the data of those
+ *                 status[1] = 1, the reason in UTF-8
+ */
+
+export interface ArchiveReadsDeps {
+  readonly calls: Calls;
+  readonly worker: ArchiveWorker;
+  readonly keys: RepositoryKeys;
+  state(): ClusterState;
+}
+
+/** A message holds this many, and a few bytes more. */
+const grainsPerMessage = 16;
+const readTimeoutMs = 30_000;
+/** Archives that a brick keeps open. */
+const openMax = 8;
+const headBytes = 28;
+const idBytes = 16;
+
+export class ArchiveReads implements ArchiveSource {
+  readonly #deps: ArchiveReadsDeps;
+  /** By repository and name, the one that was read last at the end. */
+  readonly #open = new Map<string, Promise<ArchivedVolume>>();
+
+  constructor(deps: ArchiveReadsDeps) {
+    this.#deps = deps;
+    deps.calls.serve(messageType.archiveRead, (_from, body, reply) => {
+      const request = decodeRead(body);
+      if (request === null) return;
+      this.#read(request).then(
+        (grains) => reply(encodeGrains(grains)),
+        (error: unknown) => {
+          const why = error instanceof Error ? error.message : String(error);
+          reply([Buffer.from([1]), Buffer.from(why)]);
+        },
+      );
+    });
+  }
+
+  /** The archive that a volume is made from. */
+  async open({ restore }: VolumeRecord): Promise<ArchivedVolume> {
+    assert(restore !== undefined);
+    const { repository, archive, sizeBytes } = restore;
+    const from = { repository, archive };
+    return {
+      sizeBytes,
+      read: async (firstGrain, count) => {
+        const parts: Promise<(Buffer | null)[]>[] = [];
+        for (let at = 0; at < count; at += grainsPerMessage) {
+          const part = Math.min(grainsPerMessage, count - at);
+          parts.push(this.#ask({ ...from, firstGrain: firstGrain + at, count: part }));
+        }
+        return (await Promise.all(parts)).flat();
+      },
+    };
+  }
+
+  #ask(request: ReadRequest): Promise<(Buffer | null)[]> {
+    const { calls, state } = this.#deps;
+    const repository = repositoryById(state(), request.repository);
+    const brick = repository === undefined ? null : workerBrickOf(state(), repository);
+    if (brick === null) return Promise.reject(unreachable("no brick serves the repository now"));
+    return new Promise((resolve, reject) => {
+      calls.call(brick, messageType.archiveRead, encodeRead(request), readTimeoutMs, (reply) => {
+        const answer = reply.ok ? decodeGrains(reply.body, request.count) : "no answer in time";
+        if (typeof answer !== "string") resolve(answer);
+        else reject(unreachable(`brick ${brick} cannot read the archive: ${answer}`));
+      });
+    });
+  }
+
+  async #read({ repository, archive, firstGrain, count }: ReadRequest) {
+    const name = `${repository} ${archive}`;
+    const opened = this.#open.get(name) ?? this.#openArchive(repository, archive);
+    this.#open.delete(name);
+    this.#open.set(name, opened);
+    for (const [oldest] of this.#open) {
+      if (this.#open.size > openMax) this.#open.delete(oldest);
+    }
+    try {
+      return await (await opened).read(firstGrain, count);
+    } catch (error) {
+      // The worker may have ended, and then what it had open is gone.
+      if (this.#open.get(name) === opened) this.#open.delete(name);
+      throw error;
+    }
+  }
+
+  async #openArchive(id: string, archive: string): Promise<ArchivedVolume> {
+    const { state, keys, worker } = this.#deps;
+    const repository = repositoryById(state(), id);
+    const access: RepositoryAccess | null =
+      repository === undefined ? null : keys.accessTo(repository);
+    if (access === null) throw unreachable("it lacks the key of the repository");
+    return worker.open(access, archive);
+  }
+}
+
+interface ReadRequest {
+  /** The repository's id. */
+  readonly repository: string;
+  /** How the worker finds the archive there. */
+  readonly archive: string;
+  readonly firstGrain: number;
+  readonly count: number;
+}
+
+function unreachable(message: string): StoreError {
+  return new StoreError("unreachable", message);
+}
+
+function encodeRead({ repository, archive, firstGrain, count }: ReadRequest): Buffer[] {
+  const head = Buffer.alloc(headBytes);
+  head.write(repository, "hex");
+  head.writeBigUInt64BE(BigInt(firstGrain), idBytes);
+  head.writeUInt32BE(count, idBytes + 8);
+  return [head, Buffer.from(archive)];
+}
+
+function decodeRead(body: Buffer): ReadRequest | null {
+  if (body.length < headBytes) return null;
+  const count = body.readUInt32BE(idBytes + 8);
+  if (count > grainsPerMessage) return null;
+  return {
+    repository: body.toString("hex", 0, idBytes),
+    archive: body.toString("utf8", headBytes),
+    firstGrain: Number(body.readBigUInt64BE(idBytes)),
+    count,
+  };
+}
+
+function encodeGrains(grains: readonly (Buffer | null)[]): Buffer[] {
+  const filled = Buffer.from([0, ...grains.map((grain) => (grain === null ? 0 : 1))]);
+  return [filled, ...grains.filter((grain) => grain !== null)];
+}
+
+/** The grains, or why there are none. */
+function decodeGrains(body: Buffer, count: number): (Buffer | null)[] | string {
+  if (body[0] !== 0) return body.toString("utf8", 1) || "it gave no reason";
+  let at = 1 + count;
+  const grains = Array.from(body.subarray(1, at), (isFilled) => {
+    if (isFilled === 0) return null;
+    at += grainBytes;
+    return body.subarray(at - grainBytes, at);
+  });
+  return at === body.length && grains.length === count ? grains : "its answer is malformed";
+}

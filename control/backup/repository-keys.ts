@@ -1,0 +1,54 @@
+import type { RepositoryAccess } from "../../brick/backup/store/repository-access.ts";
+import type { RepositoryRecord } from "../../brick/cluster/backup-status.ts";
+import type { ClusterState } from "../../brick/cluster/cluster-state.ts";
+import type { KeyService } from "../../brick/crypt/key-service.ts";
+import { nonceBytes } from "../../brick/crypt/master-key.ts";
+import {
+  openRepository,
+  type RepositorySecrets,
+  sealRepository,
+} from "../../brick/crypt/repository-box.ts";
+
+export interface RepositoryKeysDeps {
+  readonly keys: KeyService;
+  state(): ClusterState;
+  /** Unpredictable bytes. */
+  random(bytes: number): Buffer;
+}
+
+/** Opens and closes the boxes of repositories with the data keys that this brick keeps. */
+export class RepositoryKeys {
+  readonly #deps: RepositoryKeysDeps;
+
+  constructor(deps: RepositoryKeysDeps) {
+    this.#deps = deps;
+  }
+
+  /** null: this brick lacks the key at present. */
+  accessTo(repository: SealedRepository): RepositoryAccess | null {
+    const { address, endpoint, region, sealed } = repository;
+    const key = this.#deps.keys.keyring.keyOf(repository.keyDomain);
+    const secrets = key === null ? null : openRepository(key, this.#owner(repository), sealed);
+    return secrets === null ? null : { address, endpoint, region, ...secrets };
+  }
+
+  /** null: this brick lacks the key at present. */
+  seal(
+    repository: Pick<RepositoryRecord, "id" | "keyDomain">,
+    secrets: RepositorySecrets,
+  ): string | null {
+    const key = this.#deps.keys.keyring.keyOf(repository.keyDomain);
+    if (key === null) return null;
+    return sealRepository(key, this.#owner(repository), secrets, this.#deps.random(nonceBytes));
+  }
+
+  #owner({ id }: Pick<RepositoryRecord, "id">): { clusterId: string; id: string } {
+    return { clusterId: this.#deps.state().clusterId, id };
+  }
+}
+
+/** What is needed to open a repository with the key of its domain. */
+export type SealedRepository = Pick<
+  RepositoryRecord,
+  "id" | "address" | "endpoint" | "region" | "brick" | "keyDomain" | "sealed"
+>;

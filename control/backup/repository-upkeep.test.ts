@@ -1,0 +1,65 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { clockOf } from "../../brick/backup/store/testing/fake-clock.ts";
+import { workerBrickOf } from "../../brick/cluster/worker-brick.ts";
+import type { Host } from "../../brick/host/host.ts";
+import { FakeTime } from "../../brick/volume/testing/fake-time.ts";
+import { ArchiveScene } from "../state/testing/backup-scene.ts";
+import { RepositoryUpkeep } from "./repository-upkeep.ts";
+
+const hourMs = 3_600_000;
+
+test("the brick that serves a repository looks after it once a day, and tries again in an hour", async () => {
+  const scene = new ArchiveScene();
+  const time = new FakeTime();
+  const begunMs = scene.state.wallTimeMs;
+  const clock = { ...clockOf(time), wallMs: () => begunMs + time.nowMs };
+  const lines: string[] = [];
+  const host = { clock, log: (line: string) => void lines.push(line) } as Host;
+  const prunedHours: number[] = [];
+  const serving = workerBrickOf(scene.state, scene.state.repositories.offsite!)!;
+  let isAway = true;
+  const answer = async <Value>(value: Value): Promise<Value> => {
+    if (isAway) throw new Error("the store is away");
+    return value;
+  };
+  const upkeeps = Object.values(scene.state.bricks).map(
+    ({ number: self }) =>
+      new RepositoryUpkeep({
+        self,
+        host,
+        state: () => scene.state,
+        submit: async (command) => {
+          scene.wait(clock.wallMs() - scene.state.wallTimeMs);
+          scene.ok(command);
+        },
+        keys: { accessTo: ({ address }) => ({ address }) as never },
+        worker: {
+          prune() {
+            assert.equal(self, serving);
+            prunedHours.push(Math.floor(time.nowMs / hourMs));
+            return answer({ freedBytes: 0, laterBytes: 0 });
+          },
+          verify: () => answer({ readBytes: 0, damaged: [{} as never] }),
+        },
+      }),
+  );
+  assert.ok(upkeeps.length > 1);
+  const sleep = (hours: number) => {
+    const end = new Promise<void>((resolve) => time.after(hours * hourMs, resolve));
+    return time.until(end, hours * hourMs);
+  };
+  await sleep(24.5);
+  assert.deepEqual(prunedHours, [24]);
+  assert.deepEqual(lines, [
+    "archives: offsite cannot be pruned now: the store is away",
+    "archives: offsite cannot be verified now: the store is away",
+  ]);
+  isAway = false;
+  await sleep(50);
+  assert.deepEqual(prunedHours, [24, 25, 49, 73]);
+  assert.equal(scene.state.repositories.offsite!.damagedCount, 1);
+  for (const upkeep of upkeeps) upkeep.close();
+  await sleep(50);
+  assert.equal(prunedHours.length, 4);
+});

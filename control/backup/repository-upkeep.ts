@@ -1,0 +1,78 @@
+import type { RepositoryAccess } from "../../brick/backup/store/repository-access.ts";
+import type { RepositoryRecord } from "../../brick/cluster/backup-status.ts";
+import type { ClusterState } from "../../brick/cluster/cluster-state.ts";
+import { workerBrickOf } from "../../brick/cluster/worker-brick.ts";
+import type { Host, TimerHandle } from "../../brick/host/host.ts";
+import type { BrickNumber } from "../../brick/sizes.ts";
+import type { ArchiveWorker } from "../../brick/backup/worker/backup-worker.ts";
+
+interface NoteRepository {
+  readonly type: "noteRepository";
+  readonly id: string;
+  readonly damagedCount: number;
+}
+
+export interface RepositoryUpkeepDeps {
+  readonly host: Host;
+  readonly self: BrickNumber;
+  readonly worker: Pick<ArchiveWorker, "prune" | "verify">;
+  readonly keys: { accessTo(repository: RepositoryRecord): RepositoryAccess | null };
+  state(): ClusterState;
+  submit(command: NoteRepository): Promise<unknown>;
+}
+
+const lookEveryMs = 3_600_000;
+/** Repositories are looked after once a day. */
+const everyMs = 24 * lookEveryMs;
+/**
+ * Reading costs money at many stores. All that says where the data are is read anyway, and every
+ * pack must be there.
+ */
+const readShare = 1 / 100;
+
+/**
+ * Once a day, the brick that serves a repository frees what no archive uses any more, and looks for
+ * damage. The cluster state has the last time, so restarts and other bricks change nothing.
+ */
+export class RepositoryUpkeep {
+  readonly #deps: RepositoryUpkeepDeps;
+  #timer: TimerHandle;
+  #closed = false;
+
+  constructor(deps: RepositoryUpkeepDeps) {
+    this.#deps = deps;
+    this.#timer = deps.host.clock.after(lookEveryMs, () => this.#begin());
+  }
+
+  close(): void {
+    this.#closed = true;
+    this.#timer.cancel();
+  }
+
+  async #begin(): Promise<void> {
+    const { host, self, state } = this.#deps;
+    for (const repository of Object.values(state().repositories)) {
+      if (this.#closed) return;
+      const isDue = host.clock.wallMs() - repository.tendedMs >= everyMs;
+      if (isDue && workerBrickOf(state(), repository) === self) await this.#tend(repository);
+    }
+    if (!this.#closed) this.#timer = host.clock.after(lookEveryMs, () => this.#begin());
+  }
+
+  async #tend(repository: RepositoryRecord): Promise<void> {
+    const { host, keys, worker, submit } = this.#deps;
+    const { id, name } = repository;
+    const access = keys.accessTo(repository);
+    if (access === null) return;
+    const tell = (what: string) => (error: unknown) => {
+      const why = error instanceof Error ? error.message : String(error);
+      host.log(`archives: ${name} cannot be ${what} now: ${why}`);
+      return null;
+    };
+    // A repository may forbid its clusters to delete anything. Then it is pruned by others.
+    await worker.prune(access).catch(tell("pruned"));
+    const verified = await worker.verify(access, readShare).catch(tell("verified"));
+    if (verified === null) return;
+    await submit({ type: "noteRepository", id, damagedCount: verified.damaged.length });
+  }
+}

@@ -1,0 +1,313 @@
+import type { SnapshotSource } from "../../brick/backup/backup-data.ts";
+import { StoreError } from "../../brick/backup/store/backup-store.ts";
+import {
+  type ArchiveRunRecord,
+  type RepositoryRecord,
+  repositoryById,
+} from "../../brick/cluster/backup-status.ts";
+import { archivesInUse } from "../../brick/cluster/backups-in-use.ts";
+import {
+  type ClusterState,
+  keptVolumes,
+  type SnapshotRecord,
+  snapshotById,
+} from "../../brick/cluster/cluster-state.ts";
+import { workerBrickOf } from "../../brick/cluster/worker-brick.ts";
+import type { Host } from "../../brick/host/host.ts";
+import { pauseFor } from "../../brick/host/pause.ts";
+import type { BrickNumber } from "../../brick/sizes.ts";
+import { SnapshotFault } from "../../brick/volume/past/snapshot-fault.ts";
+import { archiveFaultMax } from "../state/backup-schema.ts";
+import type { CommandResult } from "../state/command-result.ts";
+import type { Command } from "../state/commands.ts";
+import type {
+  ArchiveReport,
+  ArchiveRunDone,
+  ArchiveWorker,
+  VolumeToArchive,
+} from "../../brick/backup/worker/backup-worker.ts";
+import type { RepositoryKeys } from "./repository-keys.ts";
+import { storeFaultText } from "./store-fault.ts";
+
+export interface ArchiveRunnerDeps {
+  readonly host: Host;
+  readonly self: BrickNumber;
+  readonly worker: ArchiveWorker;
+  readonly keys: RepositoryKeys;
+  state(): ClusterState;
+  submit(command: Command): Promise<CommandResult>;
+  /** null: the volume has no such snapshot. */
+  openSnapshot(choice: {
+    readonly snapshot: string;
+    readonly volume: string;
+    readonly older: string;
+  }): OpenSnapshot | null;
+}
+
+export interface OpenSnapshot extends SnapshotSource {
+  /** Whether the snapshot still exists, so that all that was read from it is right. */
+  confirm(): Promise<boolean>;
+}
+
+/** A run that this brick carries out. */
+interface Active {
+  readonly run: ArchiveRunRecord;
+  readonly begunMs: number;
+  readonly abort: AbortController;
+  /** The newest report about each volume. */
+  readonly reports: Map<string, ArchiveReport>;
+  /** Why the snapshot can never be read as a whole; "": it can. */
+  lost: string;
+}
+
+interface Pause {
+  /** Tries that have failed. */
+  readonly failures: number;
+  readonly untilMs: number;
+}
+
+/** Repositories that one brick sends to at the same time. */
+const repositoriesAtOnce = 2;
+/** After a failure, a run waits for this, and then for twice as long each time. */
+const againMsMin = 10_000;
+const againMsMax = 2 * 60_000;
+/** A try that sends for so long has overcome what was in the way of the last one. */
+const soundAfterMs = 60_000;
+/** Pause before a result that the cluster could not take is submitted again. */
+const submitAgainMs = 1000;
+
+/**
+ * Carries out the runs of the repositories that this brick serves, one after the other for each of
+ * them. A run stays in the cluster state until its archives are durable, so whichever brick serves
+ * the repository next goes on with it.
+ */
+export class ArchiveRunner {
+  readonly #deps: ArchiveRunnerDeps;
+  /** By the repository's id. */
+  readonly #active = new Map<string, Active>();
+  /** Runs that are not begun now, by id. */
+  readonly #pauses = new Map<string, Pause>();
+  /** Bytes sent since the start of this brick, by volume uuid and repository id. */
+  readonly sentBytes = new Map<string, number>();
+  #closed = false;
+
+  constructor(deps: ArchiveRunnerDeps) {
+    this.#deps = deps;
+  }
+
+  /** How far the runs are that go on now, by volume. */
+  get reports(): readonly (ArchiveReport & { readonly repository: string })[] {
+    return [...this.#active].flatMap(([repository, { reports }]) =>
+      [...reports.values()].map((report) => ({ ...report, repository })),
+    );
+  }
+
+  /** To be called after each change of the cluster state. */
+  review(): void {
+    if (this.#closed) return;
+    const state = this.#deps.state();
+    for (const { run, abort } of this.#active.values()) {
+      if (!this.#isOurs(state, run)) abort.abort();
+    }
+    for (const id of this.#pauses.keys()) {
+      if (state.archiveRuns[id] === undefined) this.#pauses.delete(id);
+    }
+    const nowMs = this.#deps.host.clock.nowMs();
+    const waiting = Object.values(state.archiveRuns)
+      .filter((run) => (this.#pauses.get(run.id)?.untilMs ?? 0) <= nowMs)
+      .sort((a, b) => a.begunMs - b.begunMs);
+    for (const run of waiting) {
+      const isFree = this.#active.size < repositoriesAtOnce && !this.#active.has(run.repository);
+      const snapshot = snapshotById(state, run.snapshot);
+      if (!isFree || snapshot === undefined || !this.#isOurs(state, run)) continue;
+      this.#begin(run, repositoryById(state, run.repository)!, snapshot);
+    }
+  }
+
+  close(): void {
+    this.#closed = true;
+    for (const { abort } of this.#active.values()) abort.abort();
+  }
+
+  #isOurs(state: ClusterState, { id, repository }: ArchiveRunRecord): boolean {
+    const record = repositoryById(state, repository);
+    const isKnown = record !== undefined && state.archiveRuns[id] !== undefined;
+    return isKnown && workerBrickOf(state, record) === this.#deps.self;
+  }
+
+  async #begin(
+    run: ArchiveRunRecord,
+    repository: RepositoryRecord,
+    snapshot: SnapshotRecord,
+  ): Promise<void> {
+    const begunMs = this.#deps.host.clock.nowMs();
+    const abort = new AbortController();
+    const active: Active = { run, begunMs, abort, reports: new Map(), lost: "" };
+    this.#active.set(run.repository, active);
+    try {
+      const done = await this.#archive(active, repository, snapshot);
+      if (!(await this.#end(active, done))) return;
+      // This brick's state may still have the run for a moment.
+      this.#pauses.set(run.id, { failures: 0, untilMs: Number.POSITIVE_INFINITY });
+      await this.#expire(run, repository);
+    } catch (error) {
+      const failures = this.#tryLater(run);
+      if (active.lost !== "") await this.#giveUp(active);
+      else if (!active.abort.signal.aborted) this.#noteFailure(run, error, failures);
+    } finally {
+      this.#active.delete(run.repository);
+      this.#deps.host.clock.soon(() => this.review());
+    }
+  }
+
+  async #archive(
+    active: Active,
+    repository: RepositoryRecord,
+    snapshot: SnapshotRecord,
+  ): Promise<ArchiveRunDone> {
+    const { worker, keys, state } = this.#deps;
+    const access = keys.accessTo(repository);
+    if (access === null) throw new Error("this brick lacks the key of the repository");
+    const opened = this.#volumesOf(active, snapshot);
+    const { id, name, takenMs, volumes } = snapshot;
+    return worker.run(access, {
+      clusterId: state().clusterId,
+      snapshot: { id, name, takenMs, volumeCount: Object.keys(volumes).length },
+      isScheduled: active.run.scheduled,
+      rateBytes: repository.rateBytes,
+      volumes: opened,
+      report: (report) => this.#report(active, report),
+      confirm: async () => {
+        const answers = await Promise.all(opened.map(({ source }) => source.confirm()));
+        return answers.every((exists) => exists);
+      },
+      signal: active.abort.signal,
+    });
+  }
+
+  /** Each volume with what the next archive of it has in common with the last one. */
+  #volumesOf(
+    active: Active,
+    { id, volumes }: SnapshotRecord,
+  ): (VolumeToArchive & { readonly source: OpenSnapshot })[] {
+    const state = this.#deps.state();
+    const { repository, uuids } = active.run;
+    const names = new Map(keptVolumes(state).map(({ uuid, name }) => [uuid, name]));
+    return uuids
+      .filter((uuid) => volumes[uuid] !== undefined)
+      .map((uuid) => {
+        const last = state.archived.find(
+          (archive) => archive.uuid === uuid && archive.repository === repository,
+        );
+        const isThere = last !== undefined && snapshotById(state, last.snapshot) !== undefined;
+        const older = isThere ? last.snapshot : "";
+        const opened = this.#deps.openSnapshot({ snapshot: id, volume: uuid, older });
+        if (opened === null) throw new Error("the snapshot was deleted");
+        const source = watched(opened, (why) => {
+          active.lost = why;
+        });
+        return { uuid, name: names.get(uuid) ?? uuid, base: isThere ? last.score : "", source };
+      });
+  }
+
+  #report(active: Active, report: ArchiveReport): void {
+    active.reports.set(report.uuid, report);
+    const { run, begunMs } = active;
+    const isLasting = this.#deps.host.clock.nowMs() - begunMs >= soundAfterMs;
+    const isKnown = this.#deps.state().archiveRuns[run.id] !== undefined;
+    if (isLasting && isKnown && report.sentBytes > 0) this.#note(run, "");
+  }
+
+  /**
+   * The archives are durable: the cluster must learn of them, however long that takes. False if it
+   * has not when another brick takes the run over.
+   */
+  async #end({ run, abort }: Active, { archives, sentBytes }: ArchiveRunDone): Promise<boolean> {
+    for (const { uuid } of archives) {
+      const key = `${uuid} ${run.repository}`;
+      const share = Math.round(sentBytes / archives.length);
+      this.sentBytes.set(key, (this.sentBytes.get(key) ?? 0) + share);
+    }
+    while (!abort.signal.aborted) {
+      const command = {
+        type: "endArchive",
+        id: run.id,
+        archives: [...archives],
+        sentBytes,
+      } as const;
+      const result = await this.#deps.submit(command);
+      if (result.ok || result.fault.code !== "unavailable") return true;
+      await pauseFor(this.#deps.host.clock, submitAgainMs);
+    }
+    return false;
+  }
+
+  /**
+   * Data that no brick has any more will not come back. The next run takes a new snapshot, where
+   * they may have been written anew.
+   */
+  async #giveUp({ run, lost }: Active): Promise<void> {
+    const { id } = run;
+    const fault = lost.slice(0, archiveFaultMax);
+    await this.#deps.submit({ type: "noteArchiveFault", id, fault });
+    await this.#deps.submit({ type: "endArchive", id, archives: [], sentBytes: 0 });
+  }
+
+  /** Deletes archives that the schedule does not keep. */
+  async #expire(run: ArchiveRunRecord, repository: RepositoryRecord): Promise<void> {
+    const { state, keys, worker } = this.#deps;
+    const access = keys.accessTo(repository);
+    const schedule = state().archiveSchedules.find(
+      ({ repository: to, uuids }) =>
+        to === repository.id && uuids.some((uuid) => run.uuids.includes(uuid)),
+    );
+    if (schedule === undefined || access === null) return;
+    const { uuids, keep } = schedule;
+    try {
+      const used = [...archivesInUse(state(), repository.id).keys()];
+      await worker.expire(access, { clusterId: state().clusterId, uuids, keep, used });
+    } catch {
+      // The next run tries again. A repository may well forbid its clusters to delete anything.
+    }
+  }
+
+  /** Answers how often the run has failed here. */
+  #tryLater({ id }: ArchiveRunRecord): number {
+    const { clock } = this.#deps.host;
+    const failures = (this.#pauses.get(id)?.failures ?? 0) + 1;
+    const delayMs = Math.min(againMsMax, againMsMin * 2 ** (failures - 1));
+    this.#pauses.set(id, { failures, untilMs: clock.nowMs() + delayMs });
+    clock.after(delayMs, () => this.review());
+    return failures;
+  }
+
+  #noteFailure(run: ArchiveRunRecord, error: unknown, failures: number): void {
+    // What may pass by itself is reported only if it comes again.
+    const isLasting = error instanceof StoreError && error.fault !== "unreachable";
+    if (failures === 1 && !isLasting) return;
+    const { state, self } = this.#deps;
+    const address = repositoryById(state(), run.repository)?.address ?? "";
+    this.#note(run, storeFaultText(error, address, self).slice(0, archiveFaultMax));
+  }
+
+  #note({ id }: ArchiveRunRecord, fault: string): void {
+    if (this.#deps.state().archiveRuns[id]?.fault === fault) return;
+    this.#deps.submit({ type: "noteArchiveFault", id, fault });
+  }
+}
+
+/** The same snapshot. Calls `lost` when no brick has some of its data any more. */
+function watched(source: OpenSnapshot, lost: (why: string) => void): OpenSnapshot {
+  const watch = <Value>(answer: Promise<Value>): Promise<Value> => {
+    answer.catch((error: unknown) => {
+      if (error instanceof SnapshotFault && error.code === "lost") lost(error.message);
+    });
+    return answer;
+  };
+  return {
+    sizeBytes: source.sizeBytes,
+    look: (firstGrain, count) => watch(source.look(firstGrain, count)),
+    read: (grains) => watch(source.read(grains)),
+    confirm: () => source.confirm(),
+  };
+}

@@ -1,0 +1,558 @@
+import { isDeepStrictEqual } from "node:util";
+import type { BrickHealth, ClusterState } from "../brick/cluster/cluster-state.ts";
+import type { MachineFacts } from "../brick/cluster/machine-record.ts";
+import { ChangeWaits } from "../brick/host/change-waits.ts";
+import type { Host } from "../brick/host/host.ts";
+import type { Calls } from "../brick/rpc/calls.ts";
+import { type FeatureLevels, levelRefusal, ownLevels } from "../brick/rpc/feature-level.ts";
+import { messageType } from "../brick/rpc/message-types.ts";
+import type { BrickNumber } from "../brick/sizes.ts";
+import type { Lineage } from "../brick/store/lineage.ts";
+import { Leadership } from "./leader.ts";
+import { Expulsion } from "./membership/expulsion.ts";
+import {
+  decodeKeepalive,
+  encodeAnswer,
+  type Keepalive,
+  type KeepaliveAnswer,
+} from "./membership/keepalive.ts";
+import { KeepaliveSender } from "./membership/keepalive-sender.ts";
+import { isLeaseValid, noLease, reachVersion, takeGrant } from "./membership/lease.ts";
+import type { MapControl } from "./membership/map-control.ts";
+import { defaultTiming, type MembershipTiming } from "./membership/membership.ts";
+import { type PeerPlace, peersOf } from "./membership/peers.ts";
+import { placesFile, readPeers, writePeers } from "./membership/peer-files.ts";
+import { Proposals } from "./membership/proposals.ts";
+import { Recoveries, serveRecovery } from "./membership/recovery.ts";
+import { Submitter } from "./membership/submitter.ts";
+import type { GarbageReport } from "./planning/gc-planner.ts";
+import { forcedConfiguration } from "./raft/configuration.ts";
+import type { LogEnd, OpenRaft, RaftPort } from "./raft/raft-port.ts";
+import type { Configuration } from "./raft/raft-types.ts";
+import { snapshotNotTaken, type TakeSnapshot } from "./snapshots.ts";
+import type { CommandResult } from "./state/command-result.ts";
+import type { Command, CommandId } from "./state/commands.ts";
+import { applyEntry } from "./state/committed-entry.ts";
+import type { EventLog } from "./state/events.ts";
+import { levelTooLow } from "./state/levels.ts";
+import { decodeSnapshot, emptyMachine, encodeSnapshot } from "./state/replicated-machine.ts";
+import { roomRefusal } from "./state/state-size.ts";
+import { earlyRefusal } from "./state/unit-commands.ts";
+
+interface ControlOptions {
+  readonly host: Host;
+  readonly calls: Calls;
+  readonly superblock: {
+    readonly clusterId: string;
+    readonly brick: BrickNumber;
+    readonly uuid: string;
+    readonly boot: number;
+    readonly lineage: Lineage;
+  };
+  readonly addresses: { readonly peer: string; readonly portal: string; readonly api: string };
+  readonly domain?: string;
+  readonly machine?: MachineFacts;
+  /** Begins a cluster with this brick as its first. Ignored when it has begun already. */
+  readonly bootstrap?: Bootstrap;
+  /** Addresses of other bricks, as the joining brick was told. Later starts know their own. */
+  readonly seeds?: ReadonlyMap<BrickNumber, string>;
+  /** The store lost the tail of its log: its replicas may lack what they acknowledged. */
+  readonly cut: boolean;
+  readonly map: MapControl;
+  /** The feature levels that this brick knows; absent: those of its build. */
+  readonly levels?: FeatureLevels;
+  space(): Pick<Keepalive, "capacityBytes" | "usedBytes" | "full" | "pressure">;
+  /** See `garbage` of Keepalive. */
+  garbage?(): GarbageReport | undefined;
+  /** This brick's view of its own health. */
+  health(): BrickHealth;
+  /** See `changed` of Keepalive. */
+  changedVolumes?(): readonly string[];
+  /** Absent: this brick can take none. */
+  readonly takeSnapshot?: TakeSnapshot;
+  /** Called after each change, when the network's peers are set already. */
+  onState(state: ClusterState): void;
+  /** The leader has told this brick that it was removed. Its own state may never show that. */
+  onRemoved?(): void;
+  /** The lease became longer: until this moment of the host's clock the brick may act. */
+  onLease(untilMs: number): void;
+  readonly timing?: Partial<MembershipTiming>;
+  readonly openRaft: OpenRaft;
+}
+
+/** How a new cluster cuts its address map, for good. */
+export interface Bootstrap {
+  readonly shardCount: number;
+  /** Shards of one family of branches. */
+  readonly shardSpan: number;
+}
+
+/**
+ * Gives sixteen volumes shards of their own, and spreads each over as many bricks as four shards
+ * can use.
+ */
+export const bootstrapDefault: Bootstrap = { shardCount: 64, shardSpan: 4 };
+const refreshTimeoutMs = 5000;
+/** How long a removed brick stays a peer, so that it can still be told. */
+const farewellMs = 60_000;
+
+function addressesOf(peers: ReadonlyMap<BrickNumber, PeerPlace>): Map<BrickNumber, string> {
+  return new Map([...peers].map(([number, { address }]) => [number, address]));
+}
+
+/**
+ * A brick's part in the control plane: its copy of the cluster state, its lease, and the leader's
+ * work when Raft elects it.
+ */
+export class Control {
+  readonly #options: ControlOptions;
+  readonly timing: MembershipTiming;
+  readonly #lease = noLease();
+  readonly #openedMs: number;
+  readonly #proposals: Proposals;
+  readonly #submitter: Submitter;
+  readonly #recoveries: Recoveries;
+  readonly #sender: KeepaliveSender;
+  readonly #expulsion: Expulsion;
+  readonly #levels: FeatureLevels;
+  #machine = emptyMachine;
+  /** The last result of `loggedState`, which every HTTP request asks for. */
+  #logged: { key: string; state: ClusterState } | null = null;
+  /** Size of the last snapshot made or restored. */
+  #stateBytes = 0;
+  #raft!: RaftPort;
+  #leadership: Leadership | null = null;
+  #ledTerm = 0;
+  #peers = new Map<BrickNumber, PeerPlace>();
+  #peersWrite: Promise<void> = Promise.resolve();
+  /** Removed bricks, and until when they stay peers. */
+  readonly #removedUntilMs = new Map<BrickNumber, number>();
+  #discarded = false;
+  /** The last refusal logged, so that each is logged once. */
+  #refusal = "";
+  /** From the newest lease: when its keepalive was sent, and the leader's state version. */
+  #granted = { sentMs: Number.NEGATIVE_INFINITY, stateVersion: 0 };
+  /** Signalled by each lease, and by each change of the state. */
+  readonly #changes: ChangeWaits;
+  #closed = false;
+
+  static async open(options: ControlOptions): Promise<Control> {
+    const control = new Control(options);
+    await control.#start();
+    return control;
+  }
+
+  private constructor(options: ControlOptions) {
+    const { host, calls, superblock, map } = options;
+    // Copied, because an older copy of a brick rewrites its superblock before it restarts.
+    this.#options = { ...options, superblock: { ...superblock } };
+    this.#openedMs = host.clock.nowMs();
+    this.#changes = new ChangeWaits(host.clock);
+    this.#levels = options.levels ?? ownLevels;
+    this.timing = { ...defaultTiming, ...options.timing };
+    const raft = () => this.#raft;
+    const self = { brick: superblock.brick, boot: superblock.boot };
+    const timeMs = () => this.#leadership?.timeMs() ?? 0;
+    this.#proposals = new Proposals(host, raft);
+    const proposals = this.#proposals;
+    const refusal = (id: CommandId, command: Command) => {
+      const message = levelTooLow(this.state(), command, this.#levels.commands);
+      if (message !== null) return { code: "not_now", message } as const;
+      return roomRefusal(this.#stateBytes, command) ?? earlyRefusal(this.state(), id, command);
+    };
+    this.#submitter = new Submitter({ host, calls, self, raft, proposals, timeMs, refusal });
+    this.#recoveries = new Recoveries({
+      host,
+      calls,
+      map,
+      state: () => this.state(),
+      decide: (command) => this.#submitter.decide(command),
+      wake: () => this.#leadership?.wake(),
+    });
+    this.#expulsion = new Expulsion({
+      host,
+      calls,
+      self: superblock.brick,
+      peers: () => this.#peers.keys(),
+      report: async (number) => (await this.submit({ type: "noteExpelled", number })).ok,
+    });
+    this.#sender = new KeepaliveSender({
+      host,
+      calls,
+      timing: this.timing,
+      compose: () => this.#composeKeepalive(),
+      leader: () => this.#raft.leader(),
+      peers: () => [...this.#peers.keys()].filter((peer) => !this.#expelled().includes(peer)),
+      onAnswer: (answer) => this.#handleAnswer(answer),
+      onLeaderAt: (leader, place) => {
+        if (leader === superblock.brick) return;
+        const known = this.#peers.get(leader);
+        if (known === undefined || known.boot < place.boot) this.#notePeer(leader, place);
+      },
+    });
+  }
+
+  /** Never changed in place; version 0 before anything is known. */
+  state(): ClusterState {
+    return this.#machine.cluster;
+  }
+
+  /**
+   * Whether state() has been as new as the leader's since this boot. Before that, volumes and
+   * access rules may be missing from it.
+   */
+  isStateKnown(): boolean {
+    return this.#lease.untilMs !== Number.NEGATIVE_INFINITY;
+  }
+
+  /** The cluster's event log; never changed in place. */
+  events(): EventLog {
+    return this.#machine.events;
+  }
+
+  /**
+   * Has the command applied once, or refused, wherever the leader is. `unavailable` when no leader
+   * answers in time. `by`: who asked for it, for the event log.
+   */
+  submit(command: Command, by?: string): Promise<CommandResult> {
+    return this.#submitter.submit(command, by);
+  }
+
+  /** 0 when none is known. */
+  leader(): BrickNumber {
+    return this.#raft.leader();
+  }
+
+  /** Raft's configuration. A brick knows it from its log, even before it has a state. */
+  members(): Configuration {
+    return this.#raft.members();
+  }
+
+  logEnd(): LogEnd {
+    return this.#raft.logEnd();
+  }
+
+  /** The state as it would be if all of this brick's log were committed. */
+  loggedState(): ClusterState {
+    const { lastTerm, lastIndex, isWhole } = this.logEnd();
+    const key = `${this.state().version} ${lastTerm} ${lastIndex}`;
+    if (this.#logged?.key === key) return this.#logged.state;
+    let machine = this.#machine;
+    for (const payload of this.#raft.unapplied()) {
+      const applied = applyEntry(machine, payload);
+      if (applied.ok) machine = applied.machine;
+    }
+    // A hole in the log may be repaired at any time.
+    this.#logged = isWhole ? { key, state: machine.cluster } : null;
+    return machine.cluster;
+  }
+
+  /** Lets the survivors go on without a quorum, with this brick's log (raft/force.ts). */
+  force(survivors: readonly BrickNumber[], lost: readonly BrickNumber[]): void {
+    const { brick } = this.#options.superblock;
+    this.#raft.force(forcedConfiguration(this.members(), brick, { survivors, lost }));
+    this.#expulsion.follow(this.#expelled());
+  }
+
+  term(): number {
+    return this.#raft.term();
+  }
+
+  leaseValid(nowMs: number): boolean {
+    return !this.#closed && isLeaseValid(this.#lease, nowMs);
+  }
+
+  /** For how long this brick has been without a lease; 0: it has one. */
+  unleasedMs(nowMs: number): number {
+    return Math.max(0, nowMs - Math.max(this.#lease.untilMs, this.#openedMs));
+  }
+
+  /** The addresses at which this brick reaches the others. */
+  peers(): ReadonlyMap<BrickNumber, PeerPlace> {
+    return this.#peers;
+  }
+
+  /**
+   * Another brick now listens at this address, whatever the cluster state says: when most voters
+   * have moved, the state cannot change. Holds until that brick announces an address by a later
+   * start.
+   */
+  learnPeer(number: BrickNumber, address: string): void {
+    const { superblock, host } = this.#options;
+    const known = this.#peers.get(number);
+    if (number === superblock.brick || known?.address === address) return;
+    host.log(`brick ${number} is reached at ${address}, not at ${known?.address ?? "any address"}`);
+    const boot = Math.max(known?.boot ?? 0, this.state().bricks[number]?.boot ?? 0);
+    this.#notePeer(number, { address, boot });
+  }
+
+  /** Sends a keepalive soon, because the map has something to report. */
+  nudge(): void {
+    this.#sender.nudge();
+  }
+
+  /**
+   * Resolves true once state() holds everything that was committed before the call; false when no
+   * leader answered in time.
+   */
+  async refresh(withinMs = refreshTimeoutMs): Promise<boolean> {
+    const { clock } = this.#options.host;
+    const askedMs = clock.nowMs();
+    const before = this.#granted;
+    let version: number | null = null;
+    this.#sender.nudge();
+    for (;;) {
+      const leftMs = askedMs + withinMs - clock.nowMs();
+      if (leftMs <= 0) return false;
+      await this.#changes.next(leftMs);
+      const { sentMs, stateVersion } = this.#granted;
+      if (this.#granted !== before && sentMs >= askedMs) version ??= stateVersion;
+      if (version !== null && this.state().version >= version) return true;
+    }
+  }
+
+  async close(): Promise<void> {
+    this.#closed = true;
+    this.#sender.close();
+    this.#expulsion.close();
+    this.#submitter.close();
+    this.#leadership?.end();
+    this.#leadership = null;
+    this.#proposals.close();
+    await this.#raft.close();
+    await this.#peersWrite;
+  }
+
+  async #start(): Promise<void> {
+    const { host, calls, map, seeds, bootstrap, openRaft } = this.#options;
+    this.#peers = await readPeers(host, placesFile);
+    for (const [number, address] of seeds ?? []) {
+      if (!this.#peers.has(number)) this.#peers.set(number, { address, boot: 0 });
+    }
+    this.#peers.delete(this.#options.superblock.brick);
+    host.network.setPeers(addressesOf(this.#peers));
+    this.#raft = await openRaft(bootstrap !== undefined, {
+      apply: (payloads) => this.#apply(payloads),
+      snapshot: () => this.#snapshot(),
+      restore: (snapshot) => this.#restore(snapshot),
+      onRoleChange: (leads, term) => this.#changeRole(leads, term),
+    });
+    this.#expulsion.follow(this.#expelled());
+    calls.serve(messageType.raft, (from, body) => {
+      this.#raft.receive(from, body);
+      this.#expulsion.follow(this.#expelled());
+    });
+    calls.serve(messageType.keepalive, (from, body, reply) => {
+      const answer = (value: KeepaliveAnswer) => reply([encodeAnswer(value)]);
+      const keepalive = decodeKeepalive(body);
+      if (keepalive === null) return;
+      if (this.#leadership === null) {
+        const leader = this.#raft.leader();
+        answer({ type: "elsewhere", leader, at: this.#peers.get(leader) ?? null });
+      } else this.#leadership.keepalive(from, keepalive, answer);
+    });
+    this.#submitter.serve();
+    serveRecovery(calls, map);
+    this.#changeRole(this.#raft.isLeader(), this.#raft.term());
+    this.#sender.start();
+  }
+
+  /** The state may be restored before Raft is open. */
+  #expelled(): readonly BrickNumber[] {
+    return this.#raft?.members().expelled ?? [];
+  }
+
+  #changeRole(leads: boolean, term: number): void {
+    // Raft may call this before it is open; #start calls it again.
+    if (this.#raft === undefined || this.#closed) return;
+    if (leads && this.#leadership !== null && this.#ledTerm === term) return;
+    this.#leadership?.end();
+    this.#leadership = null;
+    if (!leads) return;
+    // Between two terms of ours another leader may have granted leases, so what we knew is void.
+    this.#ledTerm = term;
+    const { host, superblock } = this.#options;
+    this.#leadership = new Leadership({
+      host,
+      self: { brick: superblock.brick, boot: superblock.boot },
+      timing: this.timing,
+      raft: () => this.#raft,
+      state: () => this.state(),
+      decide: (command) => this.#submitter.decide(command),
+      levels: this.#levels,
+      recoveries: this.#recoveries,
+      takeSnapshot: this.#options.takeSnapshot ?? (() => Promise.resolve(snapshotNotTaken)),
+      foundingCommand: () => this.#foundingCommand(),
+    });
+    this.#leadership.begin().then(() => this.#sender.nudge());
+  }
+
+  #foundingCommand(): Command {
+    const { clusterId } = this.#options.superblock;
+    const { shardCount, shardSpan } = this.#options.bootstrap ?? bootstrapDefault;
+    return {
+      type: "initCluster",
+      clusterId,
+      shardCount,
+      shardSpan,
+      level: this.#levels.newest,
+      ...this.#brickFacts(),
+    };
+  }
+
+  #apply(payloads: readonly Buffer[]): void {
+    const before = this.#machine.cluster;
+    for (const payload of payloads) {
+      const applied = applyEntry(this.#machine, payload);
+      // If not every brick can apply an entry, this one must stop: going on would divide the
+      // cluster.
+      if (!applied.ok) this.#options.host.crash(new Error(applied.message));
+      const { machine, id, result, skipped } = applied;
+      this.#machine = machine;
+      if (skipped !== null) this.#options.host.log(`a committed command was skipped: ${skipped}`);
+      if (id !== null) this.#proposals.applied(id, result);
+    }
+    if (this.#machine.cluster !== before) this.#stateChanged();
+  }
+
+  #snapshot(): Buffer {
+    const snapshot = encodeSnapshot(this.#machine);
+    this.#stateBytes = snapshot.length;
+    return snapshot;
+  }
+
+  #restore(snapshot: Buffer): void {
+    this.#stateBytes = snapshot.length;
+    const decoded = decodeSnapshot(snapshot);
+    if (!decoded.ok) this.#options.host.crash(new Error(decoded.message));
+    this.#machine = decoded.machine;
+    this.#stateChanged();
+  }
+
+  #stateChanged(): void {
+    const state = this.#machine.cluster;
+    // An older build may have been started, which must not go on with a newer state.
+    const { newest } = this.#levels;
+    const level = levelRefusal(state.level, { oldest: 1, newest });
+    if (level !== null) this.#options.host.crash(new Error(`this brick cannot go on: ${level}`));
+    this.#setPeers(state);
+    this.#options.onState(state);
+    if (reachVersion(this.#lease, state.version)) this.#options.onLease(this.#lease.untilMs);
+    this.#changes.changed();
+    this.#leadership?.wake();
+  }
+
+  #setPeers(state: ClusterState): void {
+    const { superblock } = this.#options;
+    const known = this.#peers;
+    const peers = peersOf(superblock.brick, state, known);
+    for (const [number, place] of known) {
+      const left = !peers.has(number) && state.bricks[number]?.status === "removed";
+      if (left && this.#staysPeer(number, place, peers)) peers.set(number, place);
+    }
+    if (!isDeepStrictEqual(peers, known)) this.#usePeers(peers);
+  }
+
+  #notePeer(number: BrickNumber, place: PeerPlace): void {
+    this.#usePeers(new Map(this.#peers).set(number, place));
+  }
+
+  #usePeers(peers: Map<BrickNumber, PeerPlace>): void {
+    const { host } = this.#options;
+    this.#peers = peers;
+    host.network.setPeers(addressesOf(peers));
+    this.#peersWrite = this.#peersWrite
+      .then(() => writePeers(host, placesFile, peers))
+      .catch((error) => host.log(`peers could not be noted: ${error}`));
+  }
+
+  /**
+   * A brick that still runs must be told that it was removed: it stays a peer for a while. An
+   * expelled one may return at any time, and stays until another brick has its address.
+   */
+  #staysPeer(number: BrickNumber, place: PeerPlace, others: Map<BrickNumber, PeerPlace>): boolean {
+    if (this.#expelled().includes(number)) {
+      return ![...others.values()].some(({ address }) => address === place.address);
+    }
+    const { clock } = this.#options.host;
+    const untilMs = this.#removedUntilMs.get(number);
+    if (untilMs !== undefined) return clock.nowMs() < untilMs;
+    this.#removedUntilMs.set(number, clock.nowMs() + farewellMs);
+    clock.after(farewellMs, () => {
+      if (!this.#closed) this.#setPeers(this.state());
+    });
+    return true;
+  }
+
+  #brickFacts() {
+    const { superblock, addresses, domain, machine, space } = this.#options;
+    return {
+      uuid: superblock.uuid,
+      boot: superblock.boot,
+      incarnation: superblock.lineage.starts.at(-1)!.id,
+      peerAddress: addresses.peer,
+      portalAddress: addresses.portal,
+      apiAddress: addresses.api,
+      domain: domain ?? "",
+      ...(machine !== undefined && { machine }),
+      capacityBytes: space().capacityBytes,
+    };
+  }
+
+  #composeKeepalive() {
+    const { superblock, cut, map, space } = this.#options;
+    const { usedBytes, full, pressure } = space();
+    const { oldest, newest } = this.#levels;
+    const { setBackBoot } = superblock.lineage;
+    const garbage = this.#options.garbage?.();
+    const changed = this.#options.changedVolumes?.() ?? [];
+    return {
+      clusterId: superblock.clusterId,
+      ...this.#brickFacts(),
+      usedBytes,
+      full,
+      ...(pressure !== undefined && { pressure }),
+      cut,
+      ...(setBackBoot > 0 && { setBackBoot }),
+      discarded: this.#discarded,
+      levels: { oldest, newest },
+      shards: map.shardStatus(),
+      ...(garbage !== undefined && { garbage }),
+      ...(changed.length > 0 && { changed: [...changed] }),
+      health: this.#options.health(),
+    };
+  }
+
+  #handleAnswer(answer: Exclude<KeepaliveAnswer, { type: "elsewhere" }>): void {
+    if (answer.type === "refused") {
+      this.#handleRefusal(answer.code, answer.message);
+      return;
+    }
+    if (answer.boot !== this.#options.superblock.boot) return;
+    this.#refusal = "";
+    // The brick is a member again. If it is given up once more, it has new replicas to discard.
+    this.#discarded = false;
+    const isLonger = takeGrant(this.#lease, answer, this.state().version);
+    if (isLonger) this.#options.onLease(this.#lease.untilMs);
+    for (const { shard, view } of answer.release) this.#options.map.release(shard, view);
+    if (answer.release.length > 0) this.#sender.nudge();
+    this.#granted = { sentMs: answer.sentMs, stateVersion: answer.stateVersion };
+    this.#changes.changed();
+  }
+
+  #handleRefusal(code: string, message: string): void {
+    if (code === "coming_up") {
+      this.#sender.nudge();
+      return;
+    }
+    if (code === "given_up" && !this.#discarded) {
+      this.#options.map.discardReplicas().then(() => {
+        this.#discarded = true;
+        this.#sender.nudge();
+      });
+    }
+    if (code === "removed") this.#options.onRemoved?.();
+    if (this.#refusal !== message) this.#options.host.log(`refused by the leader: ${message}`);
+    this.#refusal = message;
+  }
+}

@@ -1,0 +1,52 @@
+import { useId, useState } from "preact/hooks";
+import type { Volume } from "../../../api/resources/cluster-resources.ts";
+import { change } from "../cluster/ask.ts";
+import { usePage } from "../frame/page-context.ts";
+import { Confirm } from "../parts/dialog.ts";
+import { html, typed } from "../parts/html.ts";
+
+interface VolumeDialogProps {
+  readonly volume: Volume;
+  readonly onClose: () => void;
+}
+
+/** Asks which brick is to keep a full copy of the volume. */
+export function HomeVolume({ volume, onClose }: VolumeDialogProps) {
+  const { live, say } = usePage();
+  const { name, home } = volume;
+  const id = useId();
+  const [chosen, choose] = useState(home?.brick ?? 0);
+  const bricks = Object.values(live.bricks)
+    .filter(({ number, status, spare }) => (status === "up" && !spare) || number === home?.brick)
+    .sort((one, other) => one.number - other.number);
+  const act = () => {
+    const wanted = chosen === 0 ? {} : { brick: chosen };
+    return change(`/v1/volumes/${encodeURIComponent(name)}/home`, wanted);
+  };
+  const onDone = () => {
+    say(
+      chosen === 0 ? `No brick keeps a full copy of ${name}` : `Brick ${chosen} gets a full copy`,
+    );
+    onClose();
+  };
+  return html`<${Confirm} title=${`A full copy of ${name}`} verb="Change" act=${act} onDone=${onDone}
+    onClose=${onClose}>
+    <label for=${id}>Kept on</label>
+    <select id=${id} class="field" onChange=${(event: Event) => choose(Number(typed(event)))}>
+      <option value="0" selected=${chosen === 0}>No brick</option>
+      ${bricks.map(({ number }) => {
+        return html`<option value=${number} selected=${number === chosen}>Brick ${number}</option>`;
+      })}
+    </select>
+    <p class="soft">The disk of that brick alone then gives back the volume and its snapshots, when all
+      else is lost. It takes no more space than before.</p>
+  <//>`;
+}
+
+/** "Brick 3", "Brick 3, 24 % so far". */
+export function homeWords(home: NonNullable<Volume["home"]>): string {
+  const { brick, complete, doneBytes = 0, totalBytes = 0 } = home;
+  if (complete) return `Brick ${brick}`;
+  if (totalBytes === 0) return `Brick ${brick}, being checked`;
+  return `Brick ${brick}, ${Math.floor((doneBytes / totalBytes) * 100)} % so far`;
+}

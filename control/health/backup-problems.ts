@@ -1,0 +1,103 @@
+import { repositoryById } from "../../brick/cluster/backup-status.ts";
+import { snapshotById, volumeByUuid } from "../../brick/cluster/cluster-state.ts";
+import { durationText } from "../../brick/metrics/duration-text.ts";
+import { counted } from "../state/counted-text.ts";
+import { volumesText } from "../state/event-rules-snapshots.ts";
+import { type OldBackup, obstacleOf, oldBackups } from "./backup-status.ts";
+import { causesOf, type Finding, type HealthFacts } from "./facts.ts";
+
+/** Backups that are too old, runs that cannot go on, and keys that nobody may have written down. */
+export function archiveProblems(facts: HealthFacts): Finding[] {
+  const old = oldBackups(facts.state, facts.wallMs).map(oldBackup);
+  // Why a run is stuck comes before the old backups that follow from it.
+  return [
+    ...stuckRuns(facts),
+    ...givenUp(facts),
+    ...old,
+    ...damagedArchives(facts),
+    ...unconfirmedKeys(facts),
+  ];
+}
+
+function stuckRuns({ state }: HealthFacts): Finding[] {
+  return Object.values(state.archiveRuns).flatMap((run) => {
+    const obstacle = obstacleOf(state, run);
+    if (obstacle === null) return [];
+    const { name, brick } = repositoryById(state, run.repository)!;
+    const what = `${volumesText(state, run.uuids)} cannot be archived to ${name}: ${obstacle.why}`;
+    // The repository is not asked before the run has its snapshot.
+    const lacksSnapshot = obstacle.why === run.fault && !snapshotById(state, run.snapshot);
+    // A full store, or one that denies some calls, may well pass the test.
+    const advice = lacksSnapshot
+      ? "the repository is not the cause: see to the other problems first, and check that the bricks' processors and disks are not overloaded"
+      : `mend what it says; \`endisk repository test ${name}\` tells whether the store can be reached`;
+    return [
+      {
+        code: "backup_stuck",
+        subject: `repository ${name}`,
+        what,
+        sinceMs: obstacle.sinceMs,
+        doing: "it is tried again by itself, and goes on where it was",
+        advice,
+        isCause: [`repository ${name}`],
+        because: lacksSnapshot ? ["starvation"] : causesOf([brick]),
+      },
+    ];
+  });
+}
+
+function givenUp({ state }: HealthFacts): Finding[] {
+  return (state.archivesGivenUp ?? []).flatMap(({ uuid, repository: id, fault, sinceMs }) => {
+    const [volume, repository] = [volumeByUuid(state, uuid), repositoryById(state, id)];
+    if (volume === undefined || repository === undefined) return [];
+    return {
+      code: "backup_failed",
+      subject: `volume ${volume.name}`,
+      what: `the last backup of volume ${volume.name} to ${repository.name} was given up: ${fault}`,
+      sinceMs,
+      doing: "older backups are not affected, and a schedule goes on trying",
+      advice: `mend what it says, then \`endisk archive create ${volume.name} --to ${repository.name}\``,
+      isCause: [`backup of ${uuid} to ${id}`],
+      because: [`loss in ${uuid}`],
+    };
+  });
+}
+
+function oldBackup({ volume, repository, everyMs, sinceMs, isFirst }: OldBackup): Finding {
+  const none = isFirst ? "no backup" : "no new backup";
+  return {
+    code: "backup_old",
+    subject: `volume ${volume.name}`,
+    what: `volume ${volume.name} has ${none} in ${repository.name}, though one is due every ${durationText(everyMs)}`,
+    sinceMs,
+    doing: "the next backup has everything that was written meanwhile",
+    advice: "`endisk archive status` shows what goes on; if it only takes long, archive less often",
+    because: [`repository ${repository.name}`, `backup of ${volume.uuid} to ${repository.id}`],
+  };
+}
+
+function damagedArchives({ state }: HealthFacts): Finding[] {
+  return Object.values(state.repositories)
+    .filter(({ damagedCount }) => damagedCount > 0)
+    .map(({ name, damagedCount, tendedMs }) => ({
+      code: "archives_damaged",
+      subject: `repository ${name}`,
+      what: `${counted(damagedCount, "archive")} in repository ${name} cannot be read whole`,
+      sinceMs: tendedMs,
+      doing: "the other archives are not affected",
+      advice: `\`endisk repository verify ${name}\` names them; archive what you need again`,
+    }));
+}
+
+function unconfirmedKeys({ state }: HealthFacts): Finding[] {
+  return Object.values(state.repositories)
+    .filter(({ isConfirmed }) => !isConfirmed)
+    .map(({ name }) => ({
+      code: "recovery_key_unconfirmed",
+      subject: `repository ${name}`,
+      what: `nobody has confirmed that the recovery key of repository ${name} is written down`,
+      sinceMs: 0,
+      doing: "backups go on, but if the cluster is lost, nobody can read them without that key",
+      advice: `type the key on its recovery card into \`endisk repository confirm ${name}\``,
+    }));
+}

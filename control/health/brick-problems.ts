@@ -1,0 +1,160 @@
+import type { BrickRecord } from "../../brick/cluster/cluster-state.ts";
+import { isRefilling } from "../../brick/cluster/losses.ts";
+import { mayHoldChunks } from "../../brick/cluster/placement.ts";
+import { durationText } from "../../brick/metrics/duration-text.ts";
+import { bricksText, counted, isAre } from "../state/counted-text.ts";
+import type { BrickStats } from "../node/brick-stats.ts";
+import { diskOf, type Finding, type HealthFacts, notedAt } from "./facts.ts";
+import { hasDamagedLog, mayLackChunks } from "./safety.ts";
+
+/** Clocks of bricks may differ by this much before it is a problem. */
+export const clockDifferenceMsMax = 10_000;
+const cloneShownMs = 3_600_000;
+
+/** Problems that bricks report about themselves. */
+export function brickProblems(facts: HealthFacts): Finding[] {
+  const own = Object.values(facts.state.bricks).flatMap((brick) => {
+    const stats = facts.stats.get(brick.number);
+    if (brick.status === "removed" || stats === undefined) return [];
+    return [...damagedDisk(facts, brick, stats), ...missingKeys(facts, brick, stats)];
+  });
+  return [
+    ...olderCopies(facts),
+    ...refusedClones(facts),
+    ...own,
+    ...differentBuilds(facts),
+    ...differentClocks(facts),
+  ];
+}
+
+function olderCopies(facts: HealthFacts): Finding[] {
+  return Object.values(facts.state.bricks)
+    .filter((brick) => isRefilling(brick) && mayHoldChunks(brick))
+    .map(({ number }) => ({
+      code: "older_copy",
+      subject: `brick ${number}`,
+      what: `brick ${number} was started from an older copy of its folder, so data written since that copy may have one copy fewer`,
+      sinceMs: notedAt(facts, "brick_set_back", `brick ${number}`),
+      doing: "it fetches what it lacks from the other bricks; that needs all bricks to be up",
+      advice: "keep all bricks running; to take a volume back in time, use its snapshots instead",
+      isCause: [diskOf(number)],
+    }));
+}
+
+/** The clone has ended, so only its event tells of it. */
+function refusedClones({ events, wallMs }: HealthFacts): Finding[] {
+  // The clock may have been set back since.
+  const recent = events.records.filter(
+    (event) => event.kind === "clone_refused" && Math.abs(wallMs - event.wallMs) < cloneShownMs,
+  );
+  return [...new Map(recent.map((event) => [event.subject, event])).values()].map((event) => ({
+    code: "clone_refused",
+    subject: event.subject,
+    what: event.text,
+    sinceMs: event.wallMs,
+    doing: "the copy has stopped, and nothing was changed",
+    advice: "delete the copied folder: while the brick is down, the copy could take its place",
+  }));
+}
+
+/** Damage is a warning until it is healed. Then it is a note, because the disk may be failing. */
+function damagedDisk(facts: HealthFacts, brick: BrickRecord, stats: BrickStats): Finding[] {
+  const { number } = brick;
+  const { corruptChunks, healedChunks, damagedRanges, chunksInDoubt } = stats;
+  const subject = `brick ${number}`;
+  const cause = [diskOf(number)];
+  const findings: Finding[] = [];
+  // An older copy fetches what it never had, which says nothing about its disk.
+  if (corruptChunks > 0 || (stats.healingChunks > 0 && !isRefilling(brick))) {
+    // Chunks are also healed that were missing without being found damaged.
+    const found = Math.max(corruptChunks, healedChunks + stats.healingChunks);
+    const rest =
+      healedChunks < found ? "; the others were not in use, unless they are named as lost" : "";
+    findings.push({
+      code: chunksInDoubt ? "chunks_damaged" : "damage_healed",
+      subject,
+      what: `brick ${number} has found ${counted(found, "damaged chunk")} since it started, and healed ${healedChunks}`,
+      sinceMs: notedAt(facts, "damage_found", subject),
+      doing: chunksInDoubt
+        ? "damaged data is never served: END looks for good copies on other bricks"
+        : `damaged data was never served, and good copies from other bricks have replaced it${rest}`,
+      advice: `check its disk and memory; if more appear, \`endisk brick drain ${number}\` and replace it`,
+      isCause: chunksInDoubt ? cause : [],
+    });
+  }
+  if (hasDamagedLog(stats)) {
+    const ranges = damagedRanges > 0 ? ` in ${counted(damagedRanges, "place")}` : " at its end";
+    const isOpen = mayLackChunks(facts, brick);
+    findings.push({
+      code: isOpen ? "log_damaged" : "damage_healed",
+      subject,
+      what: `the log of brick ${number} ${isOpen ? "is" : "was"} damaged${ranges}`,
+      sinceMs: notedAt(facts, "log_damaged", subject),
+      doing: isOpen
+        ? "lost map records are restored from other bricks, and lost chunks after the next round of garbage collection"
+        : "what it lost has been restored from other bricks",
+      advice: "check its disk; after a power cut, damage at the end alone is normal",
+      isCause: isOpen ? cause : [],
+      because: cause,
+    });
+  }
+  return findings;
+}
+
+function missingKeys(
+  facts: HealthFacts,
+  { number }: BrickRecord,
+  { keysLacking }: BrickStats,
+): Finding[] {
+  if (keysLacking.length === 0) return [];
+  const volumes = keysLacking.map((name) => `volume ${name}`).join(", ");
+  const subject = `brick ${number}`;
+  return [
+    {
+      code: "key_missing",
+      subject,
+      what: `brick ${number} does not have the key of ${volumes}`,
+      sinceMs: notedAt(facts, "key_missing", subject),
+      doing: "other bricks serve these volumes; this one keeps asking them for the key",
+      advice: "leave the other bricks running; if none of them has the key, the data is lost",
+    },
+  ];
+}
+
+/** One message for an upgrade that is not finished, however many bricks it concerns. */
+function differentBuilds({ stats, build }: HealthFacts): Finding[] {
+  const others = [...stats].filter(([, one]) => one.build !== build);
+  if (others.length === 0) return [];
+  const named = bricksText(others.map(([number]) => number));
+  const builds = [...new Set(others.map(([, one]) => one.build))].join(" and ");
+  return [
+    {
+      code: "builds_differ",
+      subject: named,
+      what: `${named} ${others.length === 1 ? "runs" : "run"} build ${builds}, but another brick runs ${build}`,
+      sinceMs: 0,
+      doing: "bricks of both builds work together during an upgrade",
+      advice: "finish the upgrade: restart the older bricks with the newer build",
+    },
+  ];
+}
+
+/** If it is the clock of the reporting brick that is wrong, all others differ from it. */
+function differentClocks({ stats, wallMs }: HealthFacts): Finding[] {
+  const awayMs = ({ wallMs: theirs }: BrickStats) => Math.abs(theirs - wallMs);
+  const others = [...stats].filter(([, one]) => awayMs(one) > clockDifferenceMsMax);
+  if (others.length === 0) return [];
+  const named = bricksText(others.map(([number]) => number));
+  const mostMs = Math.max(...others.map(([, one]) => awayMs(one)));
+  const [clocks, upTo] = others.length === 1 ? ["clock", ""] : ["clocks", "up to "];
+  return [
+    {
+      code: "clocks_differ",
+      subject: named,
+      what: `the ${clocks} of ${named} ${isAre(others.length)} ${upTo}${durationText(mostMs)} away from that of another brick`,
+      sinceMs: 0,
+      doing: "data is safe; but times of events are wrong, and commands may be refused",
+      advice: "synchronize the clocks by NTP",
+    },
+  ];
+}

@@ -1,0 +1,205 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import type { DeletedVolume } from "../../brick/cluster/cluster-state.ts";
+import { withEvents } from "../state/events.ts";
+import type { HealthFacts } from "./facts.ts";
+import { healthText } from "../../tools/endisk/commands/health-text.ts";
+import { problemsOf } from "./problems.ts";
+import {
+  clusterMs,
+  downFor,
+  moving,
+  wallMs,
+  wellFacts,
+  withBrick,
+  without,
+  withShards,
+  withState,
+  withStats,
+} from "./testing/well-facts.ts";
+
+/** One cause is one problem, which names what follows from it. */
+
+/** Each problem's code, with those of its effects. */
+function codes(facts: HealthFacts): string[][] {
+  return problemsOf(facts).map(({ code, effects }) => [code, ...effects.map((one) => one.code)]);
+}
+
+const shortSinceMs = clusterMs - 90_000;
+
+test("a dead brick is one problem, whatever follows from it", () => {
+  const facts = withShards(downFor(without(wellFacts(), 3), 90_000), {
+    members: [1, 3],
+    shortSinceMs,
+  });
+  assert.deepEqual(codes(facts), [["brick_down", "quorum_thin", "shards_short"]]);
+  assert.match(
+    healthText(problemsOf(facts), wallMs),
+    /^health {2}1 problem\n\n {2}warning: brick 3 is down, .*\n {4}so: {2}1 of 3 voters is down .*\n {4}so: {2}1 of 4 map shards is short of replicas.*\n {4}END: .*\n {4}you: start it again/,
+  );
+});
+
+test("a dead brick that holds the only copy of something is critical", () => {
+  const facts = withShards(downFor(without(wellFacts(), 3), 90_000), {
+    members: [3],
+    primary: 3,
+    shortSinceMs,
+  });
+  const [problem, ...others] = problemsOf(facts);
+  assert.deepEqual(others, []);
+  assert.equal(problem!.severity, "critical");
+  assert.ok(problem!.effects.some(({ code }) => code === "shards_unavailable"));
+  assert.match(problem!.advice, /^start it again, by .*; without it, some data cannot be reached$/);
+});
+
+test("bricks that went down together are one problem, and an older loss is another", () => {
+  const down = (facts: HealthFacts, number: number, agoMs: number) =>
+    withBrick(without(facts, number), number, {
+      status: "down",
+      reachable: false,
+      voter: false,
+      downSinceMs: clusterMs - agoMs,
+    });
+  const together = down(down(wellFacts(), 2, 40_000), 3, 90_000);
+  assert.deepEqual(
+    problemsOf(together).map(({ subject }) => subject),
+    ["bricks 2, 3"],
+  );
+  const apart = down(down(wellFacts(), 2, 40_000), 3, 900_000);
+  assert.deepEqual(
+    problemsOf(apart).map(({ subject }) => subject),
+    ["brick 2", "brick 3"],
+  );
+});
+
+test("full bricks of a full cluster, and damage on one disk, are told once", () => {
+  const full = [1, 2, 3].reduce(
+    (facts, number) =>
+      withBrick(withStats(facts, number, { usedBytes: 90, freeBytes: 0 }), number, { full: true }),
+    wellFacts(),
+  );
+  assert.deepEqual(codes(full), [["space_exhausted", "brick_full", "brick_full", "brick_full"]]);
+  const damaged = withStats(wellFacts(), 2, {
+    corruptChunks: 1,
+    chunksInDoubt: true,
+    damagedRanges: 1,
+  });
+  assert.deepEqual(codes(withShards(damaged, { damaged: [2] })), [
+    ["chunks_damaged", "log_damaged", "replicas_damaged", "shards_short"],
+  ]);
+});
+
+test("a clock that is wrong at the reporting brick is one problem", () => {
+  const facts = { ...wellFacts(), wallMs: wallMs + 3_600_000 };
+  assert.match(problemsOf(facts)[0]!.what, /^the clocks of bricks 1, 2, 3 are up to 1 h away/);
+  assert.equal(problemsOf(facts).length, 1);
+});
+
+test("a drain that cannot be completed says why, also if a deleted volume is the reason", () => {
+  const { state } = wellFacts();
+  const disk0 = { ...state.volumes.disk0!, copies: 3 };
+  const draining = moving(wellFacts(), { status: "draining" });
+  const used = withState(draining, { volumes: { disk0 } });
+  const [problem, ...others] = problemsOf(used);
+  assert.deepEqual(others, []);
+  assert.match(problem!.what, /volume disk0 keeps 3 copies, but only bricks 1, 2 can hold them$/);
+  assert.equal(problem!.advice, "add 1 brick");
+  const record: DeletedVolume = { ...disk0, deletedMs: 1, endsMs: 2, attachment: null };
+  const deleted = withState(draining, { volumes: {}, deleted: { [disk0.uuid]: record } });
+  const [because] = problemsOf(deleted);
+  assert.match(because!.what, /deleted volume disk0 keeps 3 copies while it can be restored/);
+  assert.match(because!.advice, new RegExp(`endisk volume delete ${disk0.uuid} --now`));
+});
+
+test("a full cluster says how much is in deleted volumes", () => {
+  const { state } = wellFacts();
+  const disk0 = state.volumes.disk0!;
+  const record: DeletedVolume = { ...disk0, deletedMs: 1, endsMs: 2, attachment: null };
+  const full = [1, 2, 3].reduce(
+    (facts, number) => withStats(facts, number, { usedBytes: 85, freeBytes: 15 }),
+    withState(wellFacts(), { volumes: {}, deleted: { [disk0.uuid]: record } }),
+  );
+  const [problem] = problemsOf(full);
+  assert.match(problem!.doing, /; 1 deleted volume can still be restored, with 3MiB$/);
+  assert.match(problem!.advice, /`endisk volume delete UUID --now`/);
+});
+
+test("the advice for a shard that cannot recover counts the volumes that it does not name", () => {
+  const well = wellFacts();
+  const names = Array.from({ length: 11 }, (_, at) => `disk${at}`);
+  const [model] = Object.values(well.state.volumes);
+  const volumes = Object.fromEntries(names.map((name) => [name, { ...model!, name }]));
+  const shards = well.state.shards.map((shard) => ({ ...shard, damaged: [1, 2], shortSinceMs: 1 }));
+  const [problem] = problemsOf(withState(well, { volumes, shards }));
+  assert.match(problem!.advice, /restore disk0, .*, disk7 and 3 more from backups/);
+});
+
+const olderCopy = { setBack: { boot: 1, isRefilled: false } };
+
+test("what an older copy of a brick fetches is not blamed on its disk", () => {
+  const older = withBrick(wellFacts(), 2, olderCopy);
+  const fetching = { healedChunks: 27, healingChunks: 453, chunksInDoubt: true };
+  assert.deepEqual(codes(withStats(older, 2, fetching)), [["older_copy"]]);
+  const damaged = withStats(older, 2, { ...fetching, corruptChunks: 1 });
+  assert.deepEqual(codes(damaged), [["older_copy"], ["chunks_damaged"]]);
+});
+
+test("data may be unreachable while one brick is down and another is an older copy", () => {
+  const down = downFor(without(wellFacts(), 3), 90_000);
+  assert.ok(!codes(down).flat().includes("data_unreachable"));
+  assert.ok(
+    codes(withBrick(down, 2, olderCopy))
+      .flat()
+      .includes("data_unreachable"),
+  );
+});
+
+test("a problem that quotes an event names the brick's machine once", () => {
+  const onMachines = [1, 2, 3].reduce(
+    (facts, number) =>
+      withBrick(facts, number, {
+        machine: { id: `${number}`, kernel: `${number}`, name: `m${number}` },
+      }),
+    wellFacts(),
+  );
+  for (const kind of ["split_brain", "clone_refused"] as const) {
+    const text = "brick 2 on m2 has run";
+    const draft = { severity: "warning", kind, subject: "brick 2", text } as const;
+    const events = withEvents(onMachines.events, [draft], { clusterMs, wallMs });
+    const problem = problemsOf({ ...onMachines, events }).find(({ code }) => code === kind);
+    assert.equal(problem?.what, text);
+  }
+});
+
+test("a refused clone is forgotten after its hour, although the clock was ahead", () => {
+  const draft = {
+    severity: "warning",
+    kind: "clone_refused",
+    subject: "brick 2",
+    text: "",
+  } as const;
+  const facts = wellFacts();
+  const codesAfter = (agoMs: number) => {
+    const events = withEvents(facts.events, [draft], { clusterMs, wallMs: wallMs - agoMs });
+    return codes({ ...facts, events }).flat();
+  };
+  assert.deepEqual([60_000, 3_600_000, -86_400_000].map(codesAfter), [["clone_refused"], [], []]);
+});
+
+test("nobody is told to wait for a repair that has no space", () => {
+  const lost = withBrick(without(wellFacts(), 3), 3, {
+    status: "removed",
+    reachable: false,
+    voter: false,
+    moving: true,
+  });
+  const [problem] = problemsOf(withStats(lost, 1, { repairStuck: 2 }));
+  assert.equal(problem!.code, "brick_removed");
+  assert.match(problem!.doing, /cannot be completed: no running brick has the data, or room/);
+  assert.match(problem!.advice, /or add one$/);
+});
+
+test("nobody is told to start bricks for a short shard while all are up", () => {
+  const short = { members: [1], candidates: [3], shortSinceMs };
+  assert.match(problemsOf(withShards(wellFacts(), short))[0]!.advice, /^keep all bricks running/);
+});

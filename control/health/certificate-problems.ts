@@ -1,0 +1,25 @@
+import { readCertificate } from "../api/certificate.ts";
+import type { Finding, HealthFacts } from "./facts.ts";
+
+/** An operator is told this long before browsers refuse the certificate. */
+export const certificateWarnMs = 30 * 24 * 3_600_000;
+
+/** The certificate that bricks show to browsers. */
+export function certificateProblems({ state, wallMs }: HealthFacts): Finding[] {
+  if (state.certificate === null) return [];
+  const ends = readCertificate(state.certificate.chain)?.validToDate;
+  const leftMs = ends === undefined ? 0 : ends.getTime() - wallMs;
+  if (leftMs > certificateWarnMs) return [];
+  const when = `${leftMs > 0 ? "ends" : "ended"} on ${ends?.toISOString().slice(0, 10)}`;
+  return [
+    {
+      code: "certificate_ends",
+      subject: "cluster",
+      what: `the certificate for browsers ${ends === undefined ? "cannot be read" : when}`,
+      sinceMs: 0,
+      doing:
+        "hosts are not affected; browsers on other machines refuse the dashboard without a valid one",
+      advice: "`endisk certificate set` with a new one, or `endisk certificate make`",
+    },
+  ];
+}

@@ -1,0 +1,56 @@
+import {
+  type ClusterState,
+  keptVolumes,
+  type VolumeRecord,
+} from "../../brick/cluster/cluster-state.ts";
+import { isShardLost, shardLosses } from "../../brick/cluster/losses.ts";
+import { isLasting } from "../../brick/cluster/placement.ts";
+import { bricksText, counted } from "../state/counted-text.ts";
+
+/** Why some data cannot have all their copies, and what would help. */
+export interface CopyLimit {
+  readonly what: string;
+  readonly advice: string;
+}
+
+/** Why copying the data of a leaving brick cannot end; null: it can. */
+export function repairLimit(state: ClusterState): CopyLimit | null {
+  const isLost =
+    shardLosses(state).some(({ chunks }) => chunks > 0) ||
+    state.shards.some((shard) => isShardLost(state, shard));
+  if (!isLost) return copyLimit(state);
+  return { what: "some data has no copy left", advice: "deal with the lost data first" };
+}
+
+/** Volumes that want more copies than there are bricks to hold them; null: there are none. */
+export function copyLimit(state: ClusterState): CopyLimit | null {
+  const bricks = Object.values(state.bricks).filter(isLasting);
+  const wide = keptVolumes(state).filter(({ copies }) => copies > bricks.length);
+  const used = wide.filter(({ uuid }) => state.deleted[uuid] === undefined);
+  const told = used.length > 0 ? used : wide;
+  const [first] = told;
+  if (first === undefined) return null;
+  const copies = Math.max(...told.map((volume) => volume.copies));
+  const only = `but only ${bricksText(bricks.map(({ number }) => number))} can hold them`;
+  const add = `add ${counted(copies - bricks.length, "brick")}`;
+  if (used.length > 0) {
+    const volumes =
+      used.length === 1
+        ? `volume ${first.name} keeps ${copies} copies`
+        : `${used.length} volumes keep up to ${copies} copies`;
+    return { what: `${volumes}, ${only}`, advice: add };
+  }
+  const what = `${deletedText(told)} ${copies} copies while it can be restored, ${only}`;
+  return { what, advice: `${add}, or destroy it now: ${destroyText(first)}` };
+}
+
+/** Volumes that are deleted still have their data, which operators easily forget. */
+function deletedText([first, ...others]: readonly VolumeRecord[]): string {
+  const more = others.length === 0 ? "" : ` (and ${others.length} more)`;
+  return `deleted volume ${first!.name}${more} keeps`;
+}
+
+/** By its uuid, because another volume may have the name now. */
+function destroyText({ uuid }: VolumeRecord): string {
+  return `\`endisk volume delete ${uuid} --now\``;
+}

@@ -1,0 +1,132 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import type { RepositoryRecord } from "../../brick/cluster/backup-status.ts";
+import { newUnit } from "../../brick/logical-unit/unit-record.ts";
+import { progressOf } from "../../brick/metrics/progress.ts";
+import { uuid } from "../state/testing/test-cluster.ts";
+import type { HealthFacts } from "./facts.ts";
+import { jobsOf } from "./jobs.ts";
+import { problemsOf } from "./problems.ts";
+import {
+  downFor,
+  moving,
+  noted,
+  wellFacts,
+  withBrick,
+  withState,
+  withStats,
+} from "./testing/well-facts.ts";
+
+const MiB = 2 ** 20;
+const GiB = 2 ** 30;
+
+test("a cluster in order has no jobs", () => {
+  assert.deepEqual(jobsOf(wellFacts()), []);
+});
+
+test("a drain tells its progress, once every primary has counted what there is", () => {
+  const draining = moving(wellFacts(), { status: "draining" });
+  const [job] = jobsOf(draining);
+  assert.deepEqual([job!.kind, job!.brick, job!.waitsFor], ["drain", 3, ""]);
+  assert.deepEqual(job!.progress, {
+    doneBytes: MiB,
+    totalBytes: 4 * MiB,
+    bytesPerSecond: 2 ** 16,
+    leftMs: 48_000,
+  });
+  for (const counting of [{ uncountedShards: 1 }, { shardsLed: 1 }]) {
+    const [unknown] = jobsOf(withStats(draining, 2, counting));
+    assert.equal(unknown!.progress.totalBytes, 0);
+  }
+});
+
+test("an archive of several volumes tells which one it is at, and how far", () => {
+  const uuids = ["a".repeat(32), uuid(50)];
+  const run = { id: uuid(1), repository: uuid(2), snapshot: uuid(3), uuids, scheduled: false };
+  const repository = { name: "offsite", id: uuid(2), brick: 0 } as RepositoryRecord;
+  const running = withState(wellFacts(), {
+    repositories: { offsite: repository },
+    archiveRuns: { [run.id]: { ...run, begunMs: 1, fault: "it is full", faultSinceMs: 2 } },
+  });
+  const [waiting] = jobsOf(running);
+  assert.deepEqual([waiting!.progress.totalBytes, waiting!.waitsFor], [0, "it is full"]);
+  const report = (volume: string, doneBytes: number) => ({
+    repository: run.repository,
+    uuid: volume,
+    sentBytes: 0,
+    progress: progressOf(doneBytes, MiB, 0),
+  });
+  const archives = [report(uuids[0]!, 4 * MiB), report(uuids[1]!, MiB)];
+  const [job] = jobsOf(withStats(running, 2, { archives }));
+  assert.match(job!.what, /^archiving volumes a+, disk0 to offsite, number 2 of 2$/);
+  assert.deepEqual([job!.progress.doneBytes, job!.progress.totalBytes], [MiB, 2 * MiB]);
+});
+
+test("a repair that nothing can go on with says so", () => {
+  const lost = withBrick(wellFacts(), 3, { status: "removed", reachable: false, moving: true });
+  const [job] = jobsOf(withStats(lost, 1, { repairStuck: 2 }));
+  assert.equal(job!.kind, "repair");
+  assert.match(job!.waitsFor, /^no running brick has the data, or room for it/);
+});
+
+/** Brick 3 is new: the others have used half of their space. */
+function filling(): HealthFacts {
+  const bricks = [1, 2].reduce(
+    (facts, number) => withBrick(facts, number, { capacityBytes: GiB, usedBytes: GiB / 2 }),
+    wellFacts(),
+  );
+  const facts = { capacityBytes: GiB, usedBytes: 100 * MiB, growing: true };
+  return withBrick(bricks, 3, facts);
+}
+
+test("a new brick is filled until it has its share, if it may be", () => {
+  const moves = withStats(filling(), 1, { fillBytesPerSecond: MiB });
+  const [job] = jobsOf(moves);
+  assert.deepEqual([job!.kind, job!.brick, job!.waitsFor], ["fill", 3, ""]);
+  // 5 % of the capacity less than the others.
+  assert.equal(job!.progress.totalBytes, Math.round(0.45 * GiB));
+  assert.equal(job!.progress.doneBytes, 100 * MiB);
+  const waits = (facts: HealthFacts) => jobsOf(facts)[0]!.waitsFor;
+  assert.match(waits(filling()), /initiators must be quiet/);
+  assert.match(waits(withState(filling(), { rebalance: "off" })), /endisk rebalance idle/);
+  assert.match(waits(withStats(filling(), 1, { repairPending: 1 })), /missing copies come first/);
+});
+
+test("an erased volume waits for bricks that still have its old key", () => {
+  const well = wellFacts();
+  const { uuid } = well.state.volumes.disk0!;
+  const sanitize = {
+    state: "running",
+    progress: 2 ** 14,
+    allowUnrestrictedExit: false,
+    method: "crypto",
+    retiredKey: 1,
+  } as const;
+  const units = { [uuid]: { ...newUnit, sanitize } };
+  const facts = noted(withState(well, { units }), "sanitize_begun", "volume disk0", 10_000);
+  const [job] = jobsOf(facts);
+  assert.deepEqual([job!.kind, job!.what, job!.waitsFor], ["erase", "erasing volume disk0", ""]);
+  const { doneBytes, totalBytes, leftMs } = job!.progress;
+  assert.deepEqual([doneBytes / totalBytes, leftMs], [1 / 4, 30_000]);
+  assert.match(jobsOf(downFor(facts, 5000))[0]!.waitsFor, /^brick 3 must be up/);
+});
+
+test("a volume that gets more copies is a job with its progress, not a problem", () => {
+  const well = wellFacts();
+  const disk0 = { ...well.state.volumes.disk0!, copies: 3, copiesMade: 2 };
+  const facts = withStats(withState(well, { volumes: { disk0 } }), 1, {
+    moves: [{ brick: 0, doneBytes: 2 ** 20, leftBytes: 3 * 2 ** 20 }],
+    repairBytesPerSecond: 2 ** 20,
+  });
+  const [job, ...others] = jobsOf(facts);
+  assert.deepEqual(others, []);
+  assert.equal(job!.kind, "protect");
+  assert.equal(job!.what, "making 3 copies of volume disk0, which had 2");
+  assert.deepEqual(job!.progress, {
+    doneBytes: 2 ** 20,
+    totalBytes: 4 * 2 ** 20,
+    bytesPerSecond: 2 ** 20,
+    leftMs: 3000,
+  });
+  assert.ok(!problemsOf(facts).some(({ code }) => code === "copies_missing"));
+});

@@ -1,0 +1,208 @@
+import {
+  type BrickRecord,
+  type ClusterState,
+  isReachable,
+  type VolumeRecord,
+  widenedVolumes,
+} from "../../brick/cluster/cluster-state.ts";
+import { sanitizeWhole } from "../../brick/logical-unit/sanitize.ts";
+import { type Progress, progressOf } from "../../brick/metrics/progress.ts";
+import type { JobSummary } from "../api/api.ts";
+import { bricksText } from "../state/counted-text.ts";
+import { shareBytesOf } from "../state/growth.ts";
+import type { BrickStats } from "../node/brick-stats.ts";
+import { archiveJobs } from "./backup-status.ts";
+import { type CopyLimit, repairLimit } from "./copy-limit.ts";
+import { type HealthFacts, notedAt } from "./facts.ts";
+import { homeCopyOf } from "./pinned-copy.ts";
+import { isCounted } from "./safety.ts";
+
+/** The long jobs of a cluster, by brick. */
+export function jobsOf(facts: HealthFacts): JobSummary[] {
+  const bricks = Object.values(facts.state.bricks);
+  const jobs = bricks.flatMap((brick) => {
+    if (brick.moving) return [moveJob(facts, brick)];
+    return isFilling(brick) ? [fillJob(facts, brick)] : [];
+  });
+  const ofVolumes = [
+    ...homeJobs(facts),
+    ...erasures(facts),
+    ...archiveJobs(facts),
+    ...restores(facts),
+  ];
+  return [...jobs, ...missingCopies(facts), ...ofVolumes];
+}
+
+/** Homes of volumes that lack something. */
+function homeJobs(facts: HealthFacts): JobSummary[] {
+  return Object.values(facts.state.volumes).flatMap((volume) => {
+    const home = homeCopyOf(facts, volume);
+    if (home === null || home.progress.doneBytes === home.progress.totalBytes) return [];
+    const { brick, progress, waitsFor } = home;
+    const what = `copying to brick ${brick} what it lacks of volume ${volume.name}`;
+    return [{ kind: "home", brick: 0, what, progress, waitsFor }];
+  });
+}
+
+function missingCopies(facts: HealthFacts): JobSummary[] {
+  const progress = copyProgress(facts, 0);
+  const widened = widenedVolumes(facts.state);
+  if (widened.length > 0) return [protectJob(facts, widened, progress)];
+  if (progress.totalBytes === progress.doneBytes) return [];
+  const what = "making copies that could not be made while bricks were away";
+  return [{ kind: "repair", brick: 0, what, progress, waitsFor: "" }];
+}
+
+function protectJob(
+  facts: HealthFacts,
+  [first, ...others]: readonly VolumeRecord[],
+  progress: Progress,
+): JobSummary {
+  const { name, copies, copiesMade } = first!;
+  const what =
+    others.length === 0
+      ? `making ${copies} copies of volume ${name}, which had ${copiesMade}`
+      : `making more copies of ${others.length + 1} volumes`;
+  return { kind: "protect", brick: 0, what, progress, waitsFor: copiesWaitFor(facts) };
+}
+
+/** Volumes that initiators have sanitized. */
+function erasures(facts: HealthFacts): JobSummary[] {
+  const { state, wallMs } = facts;
+  return Object.values(state.volumes).flatMap(({ uuid, name, sizeBytes }) => {
+    const sanitize = state.units[uuid]?.sanitize;
+    if (sanitize?.state !== "running") return [];
+    const doneBytes = Math.floor((sanitize.progress / sanitizeWhole) * sizeBytes);
+    const sinceMs = notedAt(facts, "sanitize_begun", `volume ${name}`);
+    const bytesPerSecond = sinceMs === 0 ? 0 : (doneBytes / Math.max(1, wallMs - sinceMs)) * 1000;
+    return [
+      {
+        kind: "erase",
+        brick: 0,
+        volume: name,
+        what: `erasing volume ${name}`,
+        progress: progressOf(doneBytes, sizeBytes - doneBytes, bytesPerSecond),
+        waitsFor: sanitize.retiredKey === undefined ? "" : oldKeyWaitsFor(state),
+      },
+    ];
+  });
+}
+
+/** Volumes that are made from archives. */
+function restores(facts: HealthFacts): JobSummary[] {
+  return Object.values(facts.state.volumes).flatMap(({ name, restore }) => {
+    if (restore === undefined) return [];
+    const { doneBytes, sizeBytes, fault } = restore;
+    const sinceMs = notedAt(facts, "volume_created", `volume ${name}`);
+    const isMoving = sinceMs > 0 && fault === "";
+    const bytesPerSecond = isMoving ? (doneBytes / Math.max(1, facts.wallMs - sinceMs)) * 1000 : 0;
+    return [
+      {
+        kind: "restore",
+        brick: 0,
+        volume: name,
+        what: `restoring volume ${name} from its archive`,
+        progress: progressOf(doneBytes, sizeBytes - doneBytes, bytesPerSecond),
+        waitsFor: fault,
+      },
+    ];
+  });
+}
+
+/** A brick that is away still has the key, and the volume is not erased before that is gone. */
+function oldKeyWaitsFor({ bricks }: ClusterState): string {
+  const away = Object.values(bricks).filter(
+    (brick) => brick.status !== "removed" && !isReachable(brick),
+  );
+  if (away.length === 0) return "";
+  return `${bricksText(away.map(({ number }) => number))} must be up to destroy the old key`;
+}
+
+function moveJob(facts: HealthFacts, { number, status }: BrickRecord): JobSummary {
+  const isDrain = status === "draining";
+  return {
+    kind: isDrain ? "drain" : "repair",
+    brick: number,
+    what: isDrain
+      ? `moving the data of brick ${number} to other bricks`
+      : `making the copies that brick ${number} had again on other bricks`,
+    progress: copyProgress(facts, number),
+    waitsFor: copiesWaitFor(facts),
+  };
+}
+
+/** Why copies that are due cannot be made now; "": they can. */
+function copiesWaitFor(facts: HealthFacts): string {
+  const limit = copyHindrance(facts);
+  return limit === null ? "" : `${limit.what}: ${limit.advice}`;
+}
+
+/** What keeps copies that are due from being made now; null: nothing does. */
+export function copyHindrance({ state, stats }: HealthFacts): CopyLimit | null {
+  const limit = repairLimit(state);
+  const isStuck = sumOf(stats, ({ repairStuck }) => repairStuck) > 0;
+  if (limit !== null || !isStuck || sumOf(stats, leftBytesOf) > 0) return limit;
+  return {
+    what: "no running brick has the data, or room for it",
+    advice: "start the bricks that are down, or add one",
+  };
+}
+
+/**
+ * How far copies are made in place of those on a leaving brick; 0: in place of those that were
+ * never made.
+ */
+export function copyProgress(facts: HealthFacts, brick: number): Progress {
+  const { stats } = facts;
+  if (!isCounted(facts)) return progressOf(0, 0, 0);
+  const doneBytes = sumOf(stats, ({ moves }) => moveOf(moves, brick).doneBytes);
+  const leftBytes = sumOf(stats, ({ moves }) => moveOf(moves, brick).leftBytes);
+  const allLeftBytes = sumOf(stats, leftBytesOf);
+  const bytesPerSecond = sumOf(stats, ({ repairBytesPerSecond }) => repairBytesPerSecond);
+  return progressOf(doneBytes, leftBytes, shareOf(bytesPerSecond, leftBytes, allLeftBytes));
+}
+
+function moveOf(moves: BrickStats["moves"], brick: number): BrickStats["moves"][number] {
+  return moves.find((move) => move.brick === brick) ?? { brick, doneBytes: 0, leftBytes: 0 };
+}
+
+function leftBytesOf({ moves }: BrickStats): number {
+  return moves.reduce((sum, { leftBytes }) => sum + leftBytes, 0);
+}
+
+function sumOf(stats: HealthFacts["stats"], pick: (one: BrickStats) => number): number {
+  return [...stats.values()].reduce((sum, one) => sum + pick(one), 0);
+}
+
+export function isFilling(brick: BrickRecord): boolean {
+  return brick.growing && isReachable(brick);
+}
+
+function fillJob(facts: HealthFacts, brick: BrickRecord): JobSummary {
+  const { state, stats } = facts;
+  const filling = Object.values(state.bricks).filter(isFilling);
+  const leftOf = (one: BrickRecord) => Math.max(0, shareBytesOf(state, one) - one.usedBytes);
+  const allLeftBytes = filling.reduce((sum, one) => sum + leftOf(one), 0);
+  const bytesPerSecond = sumOf(stats, ({ fillBytesPerSecond }) => fillBytesPerSecond);
+  const leftBytes = leftOf(brick);
+  const rate = shareOf(bytesPerSecond, leftBytes, allLeftBytes);
+  return {
+    kind: "fill",
+    brick: brick.number,
+    what: `moving data to brick ${brick.number}, until it has its share`,
+    progress: progressOf(brick.usedBytes, Math.round(leftBytes), rate),
+    waitsFor: rate > 0 ? "" : fillWaitsFor(facts),
+  };
+}
+
+function fillWaitsFor({ state, stats }: HealthFacts): string {
+  if (state.rebalance === "off") return "`endisk rebalance idle` lets data move again";
+  if (sumOf(stats, ({ repairPending }) => repairPending) > 0) return "missing copies come first";
+  if (state.rebalance === "on") return "";
+  return "initiators must be quiet for this; `endisk rebalance on` does not wait for that";
+}
+
+/** Jobs that go on at the same time end at the same time. */
+function shareOf(bytesPerSecond: number, leftBytes: number, allLeftBytes: number): number {
+  return allLeftBytes === 0 ? 0 : (bytesPerSecond * leftBytes) / allLeftBytes;
+}

@@ -1,0 +1,85 @@
+import { withMachineNames } from "../../brick/cluster/machines.ts";
+import { severities } from "../state/events.ts";
+import { absenceProblems } from "./absence-problems.ts";
+import { archiveProblems } from "./backup-problems.ts";
+import { brickProblems } from "./brick-problems.ts";
+import { certificateProblems } from "./certificate-problems.ts";
+import { domainProblems } from "./domain-problems.ts";
+import type { Finding, HealthFacts, Problem } from "./facts.ts";
+import { linkProblems } from "./link-problems.ts";
+import { doubtProblems, lossProblems } from "./loss-problems.ts";
+import { mapProblems } from "./map-problems.ts";
+import { problemSeverity } from "./problem-codes.ts";
+import { unreachableProblems } from "./safety.ts";
+import { serviceProblems } from "./service-problems.ts";
+import { skippedProblems } from "./skipped-problems.ts";
+import { snapshotProblems } from "./snapshot-problems.ts";
+import { spaceProblems } from "./space-problems.ts";
+import { starvationProblems } from "./starvation-problems.ts";
+import { voterProblems } from "./voter-problems.ts";
+
+/** These problems quote an event, whose text names the machines already. */
+const quotingCodes: ReadonlySet<string> = new Set(["clone_refused", "split_brain"]);
+
+/**
+ * The problems of a cluster, the worst first. One cause is one problem, which names all that
+ * follows from it. Those of severity `info` are states that the operator chose or can accept.
+ */
+export function problemsOf(facts: HealthFacts): Problem[] {
+  // Causes come before what may follow from them.
+  const problems = joinedByCause([
+    ...lossProblems(facts),
+    ...starvationProblems(facts),
+    ...linkProblems(facts),
+    ...absenceProblems(facts),
+    ...spaceProblems(facts),
+    ...brickProblems(facts),
+    ...doubtProblems(facts),
+    ...voterProblems(facts),
+    ...domainProblems(facts),
+    ...mapProblems(facts),
+    ...unreachableProblems(facts),
+    ...serviceProblems(facts),
+    ...snapshotProblems(facts),
+    ...archiveProblems(facts),
+    ...certificateProblems(facts),
+    ...skippedProblems(facts),
+  ]);
+  const named = (text: string) => withMachineNames(facts.state, text);
+  return problems
+    .map((problem) => ({
+      ...problem,
+      what: quotingCodes.has(problem.code) ? problem.what : named(problem.what),
+      advice: named(problem.advice),
+      effects: problem.effects.map((effect) => ({ ...effect, what: named(effect.what) })),
+    }))
+    .sort((one, other) => rankOf(other) - rankOf(one));
+}
+
+function joinedByCause(findings: readonly Finding[]): Problem[] {
+  const causes = new Map<string, Problem>();
+  const problems: Problem[] = [];
+  for (const { isCause = [], because = [], ...finding } of findings) {
+    const { code, what } = finding;
+    const severity = problemSeverity[code];
+    const cause = because.find((name) => causes.has(name));
+    const problem =
+      cause === undefined ? { ...finding, severity, effects: [] } : causes.get(cause)!;
+    if (cause === undefined) problems.push(problem);
+    else {
+      problem.effects.push({ code, what });
+      if (rankOf({ severity }) > rankOf(problem)) problem.severity = severity;
+    }
+    for (const name of isCause) if (!causes.has(name)) causes.set(name, problem);
+  }
+  return problems;
+}
+
+function rankOf({ severity }: Pick<Problem, "severity">): number {
+  return severities.indexOf(severity);
+}
+
+/** Whether nothing needs the operator. */
+export function isHealthy(problems: readonly Pick<Problem, "severity">[]): boolean {
+  return problems.every(({ severity }) => severity === "info");
+}

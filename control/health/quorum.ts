@@ -1,0 +1,53 @@
+import { pauseFor } from "../../brick/host/pause.ts";
+import { bricksText, capital } from "../state/counted-text.ts";
+import { starvationAdvice, starvationText } from "./starvation-problems.ts";
+import type { BrickNode } from "../node/brick-node.ts";
+import { askStats } from "../node/brick-stats.ts";
+
+/** Long enough for a starting cluster to elect a leader. */
+const lookEveryMs = 10_000;
+
+/**
+ * Why the control plane has no leader, and what to do: names the voters and which of them answer. A
+ * brick that has just joined may not know the voters; then it names all bricks that it knows.
+ */
+export async function noQuorumText({ control, calls, number }: BrickNode): Promise<string> {
+  const places = control.peers();
+  const { voters } = control.members();
+  const known = voters.length > 0 ? [...voters] : [number, ...places.keys()];
+  const bricks = known.sort((one, other) => one - other);
+  const answers = await Promise.all(bricks.map((one) => askStats(calls, one)));
+  const silent = bricks.filter((_, at) => answers[at] === null);
+  const needed = bricks.length === 1 ? "must run" : "must run and reach each other";
+  const most = `${bricks.length > 2 ? "most of " : ""}${bricksText(bricks)}`;
+  const starved = bricks.filter((_, at) => answers[at]?.isStarved);
+  const slow =
+    starved.length === 0 ? "" : `. ${capital(starvationText(starved))}: ${starvationAdvice}`;
+  const older = bricks.filter((_, at) => answers[at]?.awaitsElection);
+  const mute =
+    older.length === 0
+      ? ""
+      : `. ${capital(bricksText(older))} started from an older copy, and cannot vote until other voters have elected a leader: see "An older copy of a brick" in docs/failures.md`;
+  const cause = `no quorum of the control plane answers: ${most} ${needed}${slow}${mute}`;
+  if (silent.length === 0) return cause;
+  const named = silent.map((one) => `brick ${one} (${places.get(one)?.address ?? "no address"})`);
+  return (
+    `${cause}. Brick ${number} hears nothing of ${named.join(", ")}: start what does not run. ` +
+    "If addresses have changed, start each brick with --peer HOST:PORT, " +
+    "the --listen address that another one has now. " +
+    `If too many are lost for good, \`endisk force-quorum --lost ${silent.join(" ")}\` says how the others can go on`
+  );
+}
+
+/** Logs when there has been no leader for a while, and when there is one again. */
+export async function watchQuorum(node: BrickNode, isStopped: () => boolean): Promise<void> {
+  const { clock, log } = node.host;
+  let isSaid = false;
+  while (!isStopped()) {
+    await pauseFor(clock, lookEveryMs);
+    const isLed = node.control.leader() !== 0 || node.control.leaseValid(clock.nowMs());
+    if (isStopped() || isLed !== isSaid) continue;
+    log(isLed ? "the control plane has a quorum again" : await noQuorumText(node));
+    isSaid = !isLed;
+  }
+}

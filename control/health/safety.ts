@@ -1,0 +1,161 @@
+import {
+  type BrickRecord,
+  type ClusterState,
+  isReachable,
+} from "../../brick/cluster/cluster-state.ts";
+import { isSteady } from "../../brick/cluster/epochs.ts";
+import { areTogether } from "../../brick/cluster/failure-domain.ts";
+import { isAuditDue, isGone, isRefilling, shardLosses } from "../../brick/cluster/losses.ts";
+import { mayHoldChunks } from "../../brick/cluster/placement.ts";
+import { bricksText } from "../state/counted-text.ts";
+import { isDamaged } from "../state/shard-commands.ts";
+import type { BrickStats } from "../node/brick-stats.ts";
+import { causesOf, type Finding, type HealthFacts, type Problem } from "./facts.ts";
+import type { ProblemCode } from "./problem-codes.ts";
+
+/**
+ * Whether every byte has a good copy on a running brick. Counting the bricks that are away does not
+ * tell: a write may have got fewer copies than its volume wants, and a copy may be damaged. So this
+ * also asks what repair and healing know, and whether they have had time to know it.
+ */
+
+type Facts = Pick<HealthFacts, "state" | "stats">;
+
+const unsafeCodes: ReadonlySet<string> = new Set<ProblemCode>([
+  "data_lost",
+  "data_in_doubt",
+  "data_unreachable",
+  "shards_unavailable",
+]);
+
+/** True only if it is known. Damage that no read or scrub has met yet is not. */
+export function isDataSafe(facts: Facts, problems: readonly Problem[]): boolean {
+  const { state, stats } = facts;
+  const codes = problems.flatMap(({ code, effects }) => [code, ...effects.map((one) => one.code)]);
+  if (codes.some((code) => unsafeCodes.has(code))) return false;
+  const up = Object.values(state.bricks).filter((brick) => isReachable(brick));
+  if (up.some(({ number }) => stats.get(number)?.chunksInDoubt !== false)) return false;
+  const away = awayBricks(state);
+  const lacking = up.filter((brick) => mayLackChunks(facts, brick)).map(({ number }) => number);
+  const weak = [...away, ...lacking];
+  if ((away.length > 0 || weak.length > 1) && !isCounted(facts)) return false;
+  if (lacking.length > 0 && hasDataOnlyOn(facts, weak)) return false;
+  const [first, ...others] = [...stats.values()].map(({ keysLacking }) => keysLacking);
+  const isKeyLost = first?.some((name) => others.every((names) => names.includes(name)));
+  return (
+    !isKeyLost &&
+    Object.values(state.volumes).every(({ copies }) => !mayHoldAll(state, weak, copies))
+  );
+}
+
+/** Whether these bricks may have all copies of a chunk that is spread as well as it can be. */
+function mayHoldAll(state: ClusterState, bricks: readonly number[], copies: number): boolean {
+  return bricks.length >= copies && !areTogether(state, bricks, copies);
+}
+
+/** Data whose every copy is, or may be, on bricks that are down. */
+export function unreachableProblems(facts: HealthFacts): Finding[] {
+  const { state } = facts;
+  const away = awayBricks(state);
+  if (away.length === 0) return [];
+  const isKnown = hasDataOnlyOn(facts, away);
+  // Chunks that have all their copies are not tracked: any of them may lie on just these bricks.
+  // An older copy of a brick runs, but may lack its copy of them.
+  const older = Object.values(state.bricks)
+    .filter((brick) => isReachable(brick) && isRefilling(brick))
+    .map(({ number }) => number);
+  const isPossible = Object.values(state.volumes).some(
+    ({ copies }) => copies > 1 && mayHoldAll(state, [...away, ...older], copies),
+  );
+  if (!isKnown && !isPossible) return [];
+  return [
+    {
+      code: "data_unreachable",
+      subject: "cluster",
+      what: `some data ${isKnown ? "has" : "may have"} no copy on a running brick, so reads of it wait`,
+      sinceMs: 0,
+      doing: "initiators are told to try again; nothing is lost if the bricks return",
+      advice: `start ${bricksText(away)} again`,
+      because: causesOf(away),
+    },
+  ];
+}
+
+/**
+ * Why giving the brick up would lose data, or might; null: it would not. `isFinal`: asking again
+ * later would tell no more.
+ */
+export function removalRisk(
+  facts: Facts,
+  number: number,
+): { why: string; isFinal: boolean } | null {
+  const { state, stats } = facts;
+  const isAuditing = state.shards.some((_, shard) => isAuditDue(state, shard));
+  if (isGone(state, number)) {
+    // It counts as lost already, but its chunks would serve again if it came back.
+    if (shardLosses(state).some(({ chunks }) => chunks > 0)) {
+      return { why: "some data has no copy on any other brick", isFinal: true };
+    }
+    return isAuditing ? uncounted : null;
+  }
+  if (hasDataOnlyOn(facts, [number])) {
+    return { why: "it has the only copy of some data", isFinal: true };
+  }
+  const doubting = [...stats].filter(([, one]) => one.chunksInDoubt).map(([brick]) => brick);
+  if (doubting.length > 0) {
+    const why = `it may have the only good copy of data that is damaged on ${bricksText(doubting)}`;
+    return { why, isFinal: false };
+  }
+  return isCounted(facts) ? null : uncounted;
+}
+
+const uncounted = {
+  why: "END cannot tell yet whether it has the only copy of some data",
+  isFinal: false,
+};
+
+/** Bricks that may hold chunks, but do not answer. */
+export function awayBricks({ bricks }: ClusterState): number[] {
+  const holds = (brick: BrickRecord) =>
+    mayHoldChunks(brick) && brick.status !== "joining" && !brick.spare;
+  return Object.values(bricks)
+    .filter((brick) => holds(brick) && !isReachable(brick))
+    .map(({ number }) => number);
+}
+
+/** Whether every shard has a primary that has counted its copies since bricks last left. */
+export function isCounted({ state, stats }: Facts): boolean {
+  const reports = [...stats.values()];
+  const led = reports.reduce((sum, { shardsLed }) => sum + shardsLed, 0);
+  return led >= state.shards.length && reports.every((one) => one.uncountedShards === 0);
+}
+
+/**
+ * Whether the brick's log was damaged or an older copy at its start, and what it lost is not known
+ * to be restored. It does not know which chunks it lacks: the next epoch of garbage collection
+ * tells it.
+ */
+export function mayLackChunks({ state, stats }: Facts, record: BrickRecord): boolean {
+  if (isRefilling(record)) return true;
+  const { number } = record;
+  const own = stats.get(number);
+  if (own === undefined || !hasDamagedLog(own)) return false;
+  const isMarked = (brick: BrickRecord) =>
+    isSteady(state, brick.number) && state.gc.steady[brick.number]!.since <= state.gc.marked;
+  const isChecked = Object.values(state.bricks).filter(mayHoldChunks).every(isMarked);
+  const isRestoring = state.shards.some((shard) => isDamaged(shard, number));
+  return !isChecked || isRestoring || own.healingChunks > 0;
+}
+
+export function hasDamagedLog({ damagedRanges, logLoss }: BrickStats): boolean {
+  return damagedRanges > 0 || logLoss;
+}
+
+function hasDataOnlyOn({ state, stats }: Facts, bricks: readonly number[]): boolean {
+  const isAmongThem = (holders: readonly number[]) => {
+    const left = holders.filter((holder) => !isGone(state, holder));
+    // An empty set stands for any.
+    return holders.length === 0 || (left.length > 0 && left.every((one) => bricks.includes(one)));
+  };
+  return [...stats.values()].some(({ thinHolders }) => thinHolders.some(isAmongThem));
+}

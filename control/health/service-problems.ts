@@ -1,0 +1,57 @@
+import { isReachable, volumeByUuid } from "../../brick/cluster/cluster-state.ts";
+import { stalledAfterMs } from "../../brick/volume/stats.ts";
+import { bricksText, isAre, listText } from "../state/counted-text.ts";
+import { causesOf, type Finding, type HealthFacts, processorOf } from "./facts.ts";
+
+/**
+ * What hosts suffer, whatever the cause. A disk that hangs stops no keepalive, so all bricks may be
+ * up and all shards whole while nothing is served.
+ */
+
+/** A change of the leader interrupts leases for less than this. */
+const unleasedMsMax = 3000;
+const volumesNamedMax = 8;
+
+export function serviceProblems(facts: HealthFacts): Finding[] {
+  return [...unleased(facts), ...stalled(facts)];
+}
+
+/** The leader hears such a brick, but its state stays behind, so no lease counts for it. */
+function unleased({ state, stats }: HealthFacts): Finding[] {
+  const bricks = [...stats]
+    .filter(([number, one]) => isReachable(state.bricks[number]) && one.unleasedMs > unleasedMsMax)
+    .map(([number]) => number);
+  if (bricks.length === 0) return [];
+  return [
+    {
+      code: "brick_behind",
+      subject: bricksText(bricks),
+      what: `${bricksText(bricks)} ${isAre(bricks.length)} up, but behind the cluster state and without a lease`,
+      sinceMs: 0,
+      doing: "the volumes and map shards of such a brick wait until it has caught up",
+      advice: "if it persists, check its disk and its log; if you stop it, others take over",
+      isCause: ["brick behind"],
+      because: bricks.map(processorOf),
+    },
+  ];
+}
+
+function stalled({ state, stats }: HealthFacts): Finding[] {
+  const uuids = new Set([...stats.values()].flatMap(({ stalledVolumes }) => stalledVolumes));
+  const names = [...uuids].flatMap((uuid) => volumeByUuid(state, uuid)?.name ?? []).sort();
+  if (names.length === 0) return [];
+  const volumes = `volume${names.length === 1 ? "" : "s"} ${listText(names, volumesNamedMax)}`;
+  const bricks = Object.values(state.bricks).map(({ number }) => number);
+  return [
+    {
+      code: "commands_stalled",
+      subject: "cluster",
+      what: `commands to ${volumes} take more than ${stalledAfterMs / 1000} s`,
+      sinceMs: 0,
+      doing: "hosts wait, and are told to try again if it takes much longer",
+      advice:
+        "look for a disk that hangs or is overloaded; if you stop its brick, others take over",
+      because: ["brick behind", "starvation", "space", ...causesOf(bricks)],
+    },
+  ];
+}

@@ -1,0 +1,31 @@
+import { skippedKind } from "../state/committed-entry.ts";
+import { eventText } from "../state/events.ts";
+import type { Finding, HealthFacts } from "./facts.ts";
+
+/** Nothing needs repair, so the status shows it for a day only; the event log keeps it. */
+const toldForMs = 24 * 3_600_000;
+
+/** What is told of an event that leaves no trace in the cluster state. */
+const toldEvents = [
+  {
+    code: skippedKind,
+    doing: "every brick skipped it, so they still agree; no data is lost",
+    advice: "repeat the command if its effect is missing, and report this as a bug in END",
+  },
+  {
+    code: "split_brain",
+    doing: "it is ignored, and told to stop for good; this is shown for a day",
+    advice:
+      "switch it off, and check that no host has used its portal: such writes are in its folder alone, where `endisk rescue` can read them",
+  },
+] as const;
+
+/** A committed command that no brick could apply, and an expelled brick that has run again. */
+export function skippedProblems({ state, events }: HealthFacts): Finding[] {
+  const sinceMs = state.clusterTimeMs - toldForMs;
+  return toldEvents.flatMap((told) => {
+    const newest = events.records.findLast(({ kind }) => kind === told.code);
+    if (newest === undefined || newest.clusterMs <= sinceMs) return [];
+    return { ...told, subject: "cluster", what: eventText(newest), sinceMs: newest.wallMs };
+  });
+}

@@ -1,0 +1,66 @@
+import { type ScheduleRecord, volumeByUuid } from "../../brick/cluster/cluster-state.ts";
+import { isDue } from "../planning/schedule-planner.ts";
+import { isShortOfRoom } from "../state/free-space.ts";
+import { type Finding, type HealthFacts, wallOf } from "./facts.ts";
+
+/** A snapshot that fails is tried again every minute, and often succeeds then. */
+const lateMs = 10 * 60_000;
+/** Journals that gave way are told of for a day. */
+const toldForMs = 24 * 3_600_000;
+/** Shortening frees some space itself, so the shortage is over only with this share free. */
+const relievedFreeShare = 1 / 4;
+
+/** Schedules that are not kept to, and journals that became shorter. */
+export function snapshotProblems(facts: HealthFacts): Finding[] {
+  const late = facts.state.schedules.flatMap((schedule) => lateSchedule(facts, schedule));
+  return [...late, ...shortJournals(facts)];
+}
+
+function lateSchedule({ state, wallMs }: HealthFacts, schedule: ScheduleRecord): Finding[] {
+  const volume = schedule.uuids.map((uuid) => volumeByUuid(state, uuid)).find((one) => one);
+  const sinceMs = schedule.takenMs === 0 ? schedule.setMs : schedule.takenMs;
+  const isLate = wallMs - sinceMs >= lateMs && isDue(schedule, wallMs - lateMs);
+  if (volume === undefined || !isLate) return [];
+  const { name } = volume;
+  const others = schedule.uuids.length > 1 ? " and those that are scheduled with it" : "";
+  return [
+    {
+      code: "snapshot_late",
+      subject: `volume ${name}`,
+      what: `volume ${name}${others} had no scheduled snapshot`,
+      sinceMs,
+      doing: "another one is tried every minute, and makes up for those that were missed",
+      advice: `see to other problems first; \`endisk snapshot create NAME --volume ${name}\` tells what is in the way`,
+      because: ["starvation"],
+    },
+  ];
+}
+
+function shortJournals(facts: HealthFacts): Finding[] {
+  const { journalRoomMade: made, clusterTimeMs } = facts.state;
+  if (made === undefined || clusterTimeMs - made.atMs >= toldForMs) return [];
+  const sinceMs = wallOf(facts, made.atMs);
+  if (!isShortOfRoom(facts.state, relievedFreeShare)) {
+    return [
+      {
+        code: "journals_regrowing",
+        subject: "cluster",
+        what: "journals lost their oldest moments when the bricks were nearly full",
+        sinceMs,
+        doing: "there is space again, and they grow back to their windows",
+        advice: "nothing; `endisk snapshot list` shows how far back each reaches",
+      },
+    ];
+  }
+  return [
+    {
+      code: "journals_short",
+      subject: "cluster",
+      what: "journals reach less far back than they should, because the bricks are nearly full",
+      sinceMs,
+      doing: "their oldest moments go first; named snapshots stay",
+      advice: "add a brick, or delete data or snapshots that you do not need",
+      because: ["space"],
+    },
+  ];
+}

@@ -1,0 +1,81 @@
+import { keptVolumes } from "../../brick/cluster/cluster-state.ts";
+import { sizeText } from "../../brick/metrics/size-text.ts";
+import { counted, listText } from "../state/counted-text.ts";
+import type { HealthFacts } from "./facts.ts";
+
+/**
+ * A trim frees nothing that a snapshot still holds, and hosts do not see deleted volumes at all. So
+ * when space is short, status names what holds it besides the volumes' present data.
+ */
+
+export interface SpaceHolders {
+  /** Clauses that each begin with a semicolon; "": nothing holds space. */
+  readonly what: string;
+  /** The ways to get space. */
+  readonly advice: string;
+}
+
+/** Volumes that are named at most. */
+const namedMax = 3;
+
+/** `mapped`: bytes with data by branch. */
+export function spaceHolders(
+  facts: HealthFacts,
+  mapped: ReadonlyMap<number, number>,
+): SpaceHolders {
+  const parts = [heldByDeleted(facts, mapped), heldBySnapshots(facts)].flatMap(
+    (part) => part ?? [],
+  );
+  const usual = "add a brick, or delete or trim data that you do not need";
+  return {
+    what: parts.map(({ what }) => `; ${what}`).join(""),
+    advice: [usual, ...parts.map(({ advice }) => advice)].join("; "),
+  };
+}
+
+function heldByDeleted(
+  { state }: HealthFacts,
+  mapped: ReadonlyMap<number, number>,
+): SpaceHolders | null {
+  const sizes = Object.values(state.deleted).map(({ branch }) => mapped.get(branch) ?? 0);
+  const bytes = sizes.reduce((sum, size) => sum + size, 0);
+  if (bytes === 0) return null;
+  return {
+    what: `${counted(sizes.length, "deleted volume")} can still be restored, with ${sizeText(bytes)}`,
+    advice:
+      "`endisk volume list --deleted` shows deleted volumes, and `endisk volume delete UUID --now` frees their space",
+  };
+}
+
+/** Names the volumes whose snapshots hold most, each with its oldest snapshots. */
+function heldBySnapshots({ state, stats }: HealthFacts): SpaceHolders | null {
+  const pastBytes = new Map<number, number>();
+  for (const { branch, bytes } of [...stats.values()].flatMap(({ past }) => past.branches)) {
+    pastBytes.set(branch, (pastBytes.get(branch) ?? 0) + bytes);
+  }
+  const points = state.snapshots.flatMap(({ name, volumes }) =>
+    Object.entries(volumes).map(([uuid, { branch }]) => ({ name, uuid, branch })),
+  );
+  const byVolume = Map.groupBy(points, ({ uuid }) => uuid);
+  const held = keptVolumes(state).flatMap(({ name, uuid, origins }) => {
+    const own = byVolume.get(uuid) ?? [];
+    const branches = [...new Set(own.map(({ branch }) => branch))];
+    const bytes = branches.reduce((sum, branch) => sum + (pastBytes.get(branch) ?? 0), 0);
+    // After a rollback, the count includes what the volume still reads of its past.
+    const isExact = !origins.some(({ branch }) => branches.includes(branch));
+    const snapshots = own.map((point) => point.name);
+    return own.length === 0 ? [] : [{ name, snapshots, bytes, isExact }];
+  });
+  if (held.length === 0) return null;
+  const most = held.sort((a, b) => b.bytes - a.bytes).slice(0, namedMax);
+  const texts = most.map(({ name, snapshots, bytes, isExact }) => {
+    const size =
+      bytes === 0 || !isExact ? "" : `: ${sizeText(bytes)} that the volume no longer has`;
+    return `${name} (${listText(snapshots)}${size})`;
+  });
+  return {
+    what: `snapshots hold data of ${texts.join(", ")}`,
+    advice:
+      "a trim frees nothing that a snapshot holds: `endisk snapshot list` shows what deleting each would free; what several share is freed with the last",
+  };
+}

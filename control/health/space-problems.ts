@@ -1,0 +1,165 @@
+import { type BrickRecord, isReachable } from "../../brick/cluster/cluster-state.ts";
+import { isOutOfSpace, isSpaceExhausted } from "../../brick/cluster/full-bricks.ts";
+import { isLasting, writePlacement } from "../../brick/cluster/placement.ts";
+import { sizeText } from "../../brick/metrics/size-text.ts";
+import { copiesNeeded } from "../../brick/volume/chunks/chunk-context.ts";
+import { spaceThresholds } from "../state/brick-commands.ts";
+import { bricksText, listText } from "../state/counted-text.ts";
+import { usualCopies } from "../state/free-space.ts";
+import { isMappedKnown, mappedBytes, writableBytesBy } from "../node/brick-stats.ts";
+import { type Finding, type HealthFacts, notedAt } from "./facts.ts";
+import { type SpaceHolders, spaceHolders } from "./space-holders.ts";
+
+/** A volume is reported when this share of its size is written. */
+export const volumePercentMax = 90;
+
+/** Space of the whole cluster, of single bricks, and of volumes. */
+export function spaceProblems(facts: HealthFacts): Finding[] {
+  const mapped = mappedBytes(facts.stats);
+  const holders = spaceHolders(facts, mapped);
+  return [
+    ...(stoppedWrites(facts, holders) ?? lowSpace(facts, holders)),
+    ...Object.values(facts.state.bricks).flatMap((brick) => fullBrick(facts, brick, holders)),
+    ...throttledWrites(facts),
+    ...volumeSpace(facts, mapped),
+  ];
+}
+
+/** Volumes that cannot be given new data, by the rules that their gateways go by; null: none. */
+function stoppedWrites(facts: HealthFacts, holders: SpaceHolders): Finding[] | null {
+  const { state } = facts;
+  const bricks = Object.values(state.bricks).filter(isLasting);
+  if (!bricks.some(({ full }) => full)) return null;
+  const volumes = Object.values(state.volumes).filter(({ readOnly }) => !readOnly);
+  const stopped = volumes.filter(
+    (volume) => writePlacement(state, volume.copies).size < copiesNeeded(state, volume),
+  );
+  if (stopped.length === 0) return null;
+  const copies = Math.min(...stopped.map((volume) => volume.copies));
+  const isRefused = stopped.some((volume) => isSpaceExhausted(state, volume.copies));
+  const fate = isRefused ? "are refused" : "wait";
+  const names = listText(stopped.map(({ name }) => name));
+  const away = bricks.filter((brick) => !isReachable(brick) && !brick.full);
+  const start =
+    away.length > 0 && !isRefused
+      ? `start ${bricksText(away.map(({ number }) => number))}, or `
+      : "";
+  const isExternal = bricks.every((brick) => !brick.full || isOutOfSpace(brick));
+  return [
+    {
+      code: "space_exhausted",
+      subject: "cluster",
+      what:
+        stopped.length === volumes.length
+          ? `the cluster is full: writes of new data ${fate}`
+          : `too few bricks have space for ${copies} copies: writes of new data to ${names} ${fate}`,
+      sinceMs: Math.max(...bricks.map(({ number }) => notedFull(facts, number))),
+      doing: isExternal
+        ? "reads go on; writes go on by themselves once there is space"
+        : `reads and trims go on, and overwrites while the reserve lasts${holders.what}`,
+      advice: start + (isExternal ? "free some space in the full file systems" : holders.advice),
+      isCause: ["space"],
+    },
+  ];
+}
+
+function lowSpace({ state, stats }: HealthFacts, holders: SpaceHolders): Finding[] {
+  const all = [...stats.values()];
+  const used = all.reduce((sum, { usedBytes }) => sum + usedBytes, 0);
+  const withSpace = all.filter(({ capacityBytes }) => capacityBytes > 0);
+  const copies = Math.min(usualCopies(Object.values(state.volumes)), withSpace.length);
+  // Space without a partner for the other copies takes no data.
+  const free = copies * writableBytesBy(state, stats, copies);
+  if (used + free === 0) return [];
+  const percent = Math.floor((used / (used + free)) * 100);
+  const [low] = spaceThresholds;
+  if (percent < low) return [];
+  return [
+    {
+      code: "space_low",
+      subject: "cluster",
+      what: `the cluster is ${percent} % full: ${sizeText(free)} free`,
+      sinceMs: 0,
+      doing: `it collects garbage more often, which slows sustained writes${holders.what}`,
+      advice: holders.advice,
+      isCause: ["space"],
+    },
+  ];
+}
+
+function fullBrick(facts: HealthFacts, brick: BrickRecord, holders: SpaceHolders): Finding[] {
+  const { number, full, status } = brick;
+  const stats = facts.stats.get(number);
+  if (stats === undefined || status === "removed") return [];
+  const { fileSystemFull, usedBytes } = stats;
+  if (!fileSystemFull && !full) return [];
+  const common = {
+    code: "brick_full",
+    subject: `brick ${number}`,
+    sinceMs: notedFull(facts, number),
+    isCause: ["full brick"],
+  } as const;
+  if (fileSystemFull) {
+    return [
+      {
+        ...common,
+        what: `the file system of brick ${number} is full`,
+        doing: full
+          ? "writes go on without it, as if it were down; it still serves what it stores"
+          : "it goes on within the space that it has already",
+        advice: "free some space in that file system; the brick then takes new data again",
+      },
+    ];
+  }
+  return [
+    {
+      ...common,
+      what: `brick ${number} is full: ${sizeText(usedBytes)} used`,
+      doing: `new data go to other bricks${holders.what}`,
+      advice: holders.advice,
+      because: ["space"],
+    },
+  ];
+}
+
+function throttledWrites({ state, stats }: HealthFacts): Finding[] {
+  const throttled = Object.values(state.bricks)
+    .filter((brick) => isReachable(brick) && brick.pressure?.throttled === true)
+    .map(({ number }) => number);
+  if (throttled.length === 0) return [];
+  const bytes = [...stats.values()].reduce((sum, next) => sum + next.reclaimableBytes, 0);
+  return [
+    {
+      code: "writes_throttled",
+      subject: "cluster",
+      what: `writes are slowed on ${bricksText(throttled)}: they wait for garbage collection`,
+      sinceMs: 0,
+      doing: `it admits writes as fast as space returns; ${sizeText(bytes)} are reclaimable`,
+      advice: "nothing, unless it is too slow; with more free space, sustained writes are faster",
+    },
+  ];
+}
+
+function notedFull(facts: HealthFacts, number: number): number {
+  return notedAt(facts, "brick_full", `brick ${number}`);
+}
+
+function volumeSpace(
+  { state, stats }: HealthFacts,
+  mapped: ReadonlyMap<number, number>,
+): Finding[] {
+  return Object.values(state.volumes).flatMap(({ name, branch, sizeBytes }) => {
+    const percent = Math.floor(((mapped.get(branch) ?? 0) / sizeBytes) * 100);
+    if (percent < volumePercentMax || !isMappedKnown(state, stats, branch)) return [];
+    return [
+      {
+        code: "volume_nearly_full",
+        subject: `volume ${name}`,
+        what: `volume ${name} is ${percent} % written`,
+        sinceMs: 0,
+        doing: "nothing: it can be written up to its size",
+        advice: `\`endisk volume resize ${name} --size SIZE\`, or trim the free space of its file system`,
+      } as const,
+    ];
+  });
+}

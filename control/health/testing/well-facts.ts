@@ -1,0 +1,162 @@
+import type {
+  BrickRecord,
+  ClusterState,
+  ShardRecord,
+} from "../../../brick/cluster/cluster-state.ts";
+import type { EventKind } from "../../state/event-kinds.ts";
+import { emptyEventLog, withEvents } from "../../state/events.ts";
+import { TestCluster, uuid } from "../../state/testing/test-cluster.ts";
+import type { BrickStats } from "../../node/brick-stats.ts";
+import type { HealthFacts } from "../facts.ts";
+
+/** A cluster in order as a report sees it, and ways to break it. */
+
+export const wallMs = 1_790_000_000_000;
+/** The cluster's time now; `wallMs` is the same moment. */
+export const clusterMs = 1_000_000;
+export const hourMs = 3_600_000;
+
+export const stats: BrickStats = {
+  capacityBytes: 100,
+  usedBytes: 10,
+  freeBytes: 80,
+  reserveBytes: 10,
+  overheadBytes: 0,
+  reclaimableBytes: 4,
+  hiddenBytes: 0,
+  chunkCount: 1,
+  chunkBytes: 6,
+  dedupHits: 0,
+  dedupBytes: 0,
+  memoryBytes: 0,
+  residentBytes: 0,
+  shardsLed: 2,
+  shardsMember: 3,
+  shardsCandidate: 0,
+  stateVersion: 1,
+  repairPending: 0,
+  keysLacking: [],
+  fileSystemFull: false,
+  uncountedShards: 0,
+  levels: { oldest: 1, newest: 2 },
+  repairStuck: 0,
+  moves: [],
+  repairBytesPerSecond: 0,
+  fillBytesPerSecond: 0,
+  homes: [],
+  homeBytesPerSecond: 0,
+  corruptChunks: 0,
+  damagedRanges: 0,
+  healedChunks: 0,
+  healingChunks: 0,
+  chunksInDoubt: false,
+  thinHolders: [],
+  logLoss: false,
+  raftLog: { lastTerm: 1, lastIndex: 1, isWhole: true },
+  awaitsElection: false,
+  unleasedMs: 0,
+  stalledVolumes: [],
+  isStarved: false,
+  build: "1.0",
+  wallMs,
+  mapped: [[1, 2 ** 20]],
+  mappedShards: 2,
+  mappedGuesses: [],
+  archives: [],
+  past: { shards: [], branches: [] },
+};
+
+/** Three bricks that vote, four shards whole on two of them each, one volume: all is well. */
+export function wellState(): ClusterState {
+  const cluster = new TestCluster(3, 4);
+  cluster.ok({
+    type: "createVolume",
+    name: "disk0",
+    uuid: uuid(50),
+    sizeBytes: 2 ** 30,
+    copies: 2,
+    degradedWrites: true,
+  });
+  const { state } = cluster;
+  const bricks = Object.values(state.bricks).map((brick) => [
+    brick.number,
+    { ...brick, voter: true },
+  ]);
+  const shards = state.shards.map((shard, at) => ({
+    ...shard,
+    shortSinceMs: 0,
+    primary: 1 + (at % 2),
+    members: [1, 2],
+  }));
+  return { ...state, clusterTimeMs: clusterMs, bricks: Object.fromEntries(bricks), shards };
+}
+
+export function wellFacts(): HealthFacts {
+  return {
+    state: wellState(),
+    events: emptyEventLog,
+    stats: new Map(
+      [1, 2, 3].map((number) => [number, { ...stats, shardsLed: number < 3 ? 2 : 0 }]),
+    ),
+    wallMs,
+    build: "1.0",
+    permanentAfterMs: 24 * hourMs,
+    transferAfterMs: 60_000,
+  };
+}
+
+export function withBrick(
+  facts: HealthFacts,
+  number: number,
+  change: Partial<BrickRecord>,
+): HealthFacts {
+  const brick = { ...facts.state.bricks[number]!, ...change };
+  const bricks = { ...facts.state.bricks, [number]: brick };
+  return { ...facts, state: { ...facts.state, bricks } };
+}
+
+export function withShards(facts: HealthFacts, change: Partial<ShardRecord>): HealthFacts {
+  const [first, ...rest] = facts.state.shards;
+  return { ...facts, state: { ...facts.state, shards: [{ ...first!, ...change }, ...rest] } };
+}
+
+export function withStats(
+  facts: HealthFacts,
+  number: number,
+  change: Partial<BrickStats>,
+): HealthFacts {
+  const known = new Map(facts.stats);
+  known.set(number, { ...known.get(number)!, ...change });
+  return { ...facts, stats: known };
+}
+
+export function without(facts: HealthFacts, number: number): HealthFacts {
+  const known = new Map(facts.stats);
+  known.delete(number);
+  return { ...facts, stats: known };
+}
+
+export function withState(facts: HealthFacts, change: Partial<ClusterState>): HealthFacts {
+  return { ...facts, state: { ...facts.state, ...change } };
+}
+
+export function noted(
+  facts: HealthFacts,
+  kind: EventKind,
+  subject: string,
+  agoMs: number,
+): HealthFacts {
+  const draft = { severity: "info", kind, subject, text: kind } as const;
+  const stamp = { clusterMs: clusterMs - agoMs, wallMs: wallMs - agoMs };
+  return { ...facts, events: withEvents(facts.events, [draft], stamp) };
+}
+
+export const downFor = (facts: HealthFacts, agoMs: number) =>
+  withBrick(facts, 3, { status: "down", reachable: false, downSinceMs: clusterMs - agoMs });
+
+/** The brick leaves, and a quarter of its data is on other bricks. */
+export const moving = (facts: HealthFacts, change: Partial<BrickRecord>) =>
+  withStats(withBrick(facts, 3, { ...change, moving: true }), 1, {
+    moves: [{ brick: 3, doneBytes: 2 ** 20, leftBytes: 3 * 2 ** 20 }],
+    repairBytesPerSecond: 2 ** 16,
+  });

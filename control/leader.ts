@@ -1,0 +1,401 @@
+import { type ClusterState, isRemoved } from "../brick/cluster/cluster-state.ts";
+import type { Host, TimerHandle } from "../brick/host/host.ts";
+import { pauseFor } from "../brick/host/pause.ts";
+import type { LevelRange } from "../brick/rpc/feature-level.ts";
+import type { BrickNumber } from "../brick/sizes.ts";
+import type { Keepalive, KeepaliveAnswer } from "./membership/keepalive.ts";
+import {
+  arrivalCommand,
+  awaitsWitness,
+  type BrickTracker,
+  changedVolumes,
+  completedVolumes,
+  createTracker,
+  damageCommands,
+  downSettled,
+  drainedBricks,
+  findStableVolumes,
+  garbageReports,
+  hasLongBeenQuiescent,
+  heardBricks,
+  identityMismatch,
+  isTimeWorthNoting,
+  type MembershipTiming,
+  markedShards,
+  mayGrant,
+  membershipCommands,
+  mismatchCode,
+  recordGrant,
+  recordKeepalive,
+  shardReports,
+} from "./membership/membership.ts";
+import type { Recoveries } from "./membership/recovery.ts";
+import { planGc } from "./planning/gc-planner.ts";
+import { type PlannedChange, planViews } from "./planning/view-planner.ts";
+import { planVoters, voterCommands } from "./planning/voters.ts";
+import type { RaftPort } from "./raft/raft-port.ts";
+import { SnapshotKeeper, type TakeSnapshot } from "./snapshots.ts";
+import type { CommandResult } from "./state/command-result.ts";
+import type { Command, CommandOf } from "./state/commands.ts";
+import { previewCommand } from "./state/committed-entry.ts";
+import { destructionsDue } from "./state/deletion-commands.ts";
+import { isShortOfRoom } from "./state/free-space.ts";
+import { grownBricks } from "./state/growth.ts";
+import { levelCommand } from "./state/levels.ts";
+import { restartsDue } from "./state/loss-commands.ts";
+
+const checkEveryMs = 100;
+/** Without news, plans are reviewed this often: some steps become due by time alone. */
+const reviewEveryMs = 1000;
+/** Views changed in one round of planning; the rest follow in the next. */
+const changesMax = 64;
+/** Keepalives that wait for the same quorum round; more are dropped, and the bricks send again. */
+const pendingMax = 4096;
+
+interface LeaderDeps {
+  host: Host;
+  /** This brick and its start. */
+  self: { readonly brick: BrickNumber; readonly boot: number };
+  timing: MembershipTiming;
+  /** Feature levels that this brick itself knows. */
+  levels: LevelRange;
+  raft(): RaftPort;
+  state(): ClusterState;
+  decide(command: Command): Promise<CommandResult>;
+  recoveries: Recoveries;
+  takeSnapshot: TakeSnapshot;
+  /** Makes the first state of a new cluster. */
+  foundingCommand(): Command;
+}
+
+interface Review {
+  readonly state: ClusterState | null;
+  readonly reportsVersion: number;
+  /** The bricks heard recently. */
+  readonly heard: string;
+  readonly atMs: number;
+}
+
+interface PendingKeepalive {
+  from: BrickNumber;
+  keepalive: Keepalive;
+  answer(answer: KeepaliveAnswer): void;
+}
+
+/**
+ * One term as the Raft leader: grants leases, records which bricks come and go, and has views
+ * changed.
+ */
+export class Leadership {
+  readonly #deps: LeaderDeps;
+  readonly #tracker: BrickTracker;
+  readonly #snapshots: SnapshotKeeper;
+  /**
+   * The cluster's time when this brick's clock was `fromMs`; null before the first quorum round.
+   */
+  #clusterTime: { atMs: number; fromMs: number } | null = null;
+  #pending: PendingKeepalive[] = [];
+  #answering = false;
+  /** Bricks whose arrival is being committed. */
+  readonly #admitting = new Set<BrickNumber>();
+  #planning = false;
+  #planAgain = false;
+  #changingVoters = false;
+  /** What the last review of all plans was based on. */
+  #reviewed: Review = { state: null, reportsVersion: 0, heard: "", atMs: 0 };
+  /** The last plan had steps to take, which may have failed. */
+  #unfinished = false;
+  /** Views that their primaries should give up, by shard. */
+  #releases = new Map<number, { view: number; primary: BrickNumber }>();
+  #timer: TimerHandle | null = null;
+  /** Since when deleted volumes have been in the way, in cluster time; null: they are not. */
+  #shortSinceMs: number | null = null;
+  #ended = false;
+
+  constructor(deps: LeaderDeps) {
+    this.#deps = deps;
+    this.#tracker = createTracker(deps.timing, deps.host.clock.nowMs(), deps.self);
+    this.#snapshots = new SnapshotKeeper({
+      host: deps.host,
+      state: () => deps.state(),
+      timeMs: () => this.timeMs(),
+      changed: () => changedVolumes(this.#tracker, deps.state()),
+      decide: (command) => this.#decideIfValid(command),
+      takeSnapshot: deps.takeSnapshot,
+    });
+  }
+
+  async begin(): Promise<void> {
+    // Decide nothing before everything committed under earlier leaders has been applied.
+    while (!(await this.#deps.raft().readBarrier()).ok) {
+      if (this.#ended) return;
+      await pauseFor(this.#deps.host.clock, checkEveryMs);
+    }
+    if (this.#ended) return;
+    if (this.#deps.state().version === 0) await this.#deps.decide(this.#deps.foundingCommand());
+    await this.#removeExpelled();
+    if (this.#ended) return;
+    const atMs = this.#deps.state().clusterTimeMs;
+    this.#clusterTime = { atMs, fromMs: this.#nowMs() };
+    // The first command makes known that this brick leads, even if there is nothing to decide.
+    this.#deps.decide({ type: "advanceTime", toMs: this.timeMs() });
+    this.#checkBricks();
+  }
+
+  /** Completes a forced quorum, before any brick gets a lease. */
+  async #removeExpelled(): Promise<void> {
+    const { raft, state, decide, host } = this.#deps;
+    const command = {
+      type: "expelBricks",
+      bricks: raft().members().expelled ?? [],
+    } as const;
+    while (!this.#ended && command.bricks.some((brick) => !isRemoved(state(), brick))) {
+      if (!(await decide(command)).ok) await pauseFor(host.clock, checkEveryMs);
+    }
+  }
+
+  end(): void {
+    this.#ended = true;
+    this.#timer?.cancel();
+    for (const { answer } of this.#pending) answer({ type: "elsewhere", leader: 0, at: null });
+    this.#pending = [];
+  }
+
+  /** The cluster's time by this leader's clock; 0 while unknown. */
+  timeMs(): number {
+    if (this.#clusterTime === null || this.#ended) return 0;
+    const { atMs, fromMs } = this.#clusterTime;
+    return Math.floor(atMs + this.#nowMs() - fromMs);
+  }
+
+  #nowMs(): number {
+    return this.#deps.host.clock.nowMs();
+  }
+
+  /** The state has changed, or something was reported: there may be something to do. */
+  wake(): void {
+    if (this.#ended || this.#clusterTime === null) return;
+    this.#planAgain = true;
+    if (this.#planning) return;
+    this.#planning = true;
+    this.#deps.host.clock.soon(() => {
+      this.#plan().finally(() => {
+        this.#planning = false;
+      });
+    });
+  }
+
+  async keepalive(
+    from: BrickNumber,
+    keepalive: Keepalive,
+    answer: (answer: KeepaliveAnswer) => void,
+  ): Promise<void> {
+    if (this.#ended || this.#clusterTime === null)
+      return answer({ type: "elsewhere", leader: 0, at: null });
+    const mismatch = identityMismatch(this.#deps.state(), from, keepalive);
+    if (mismatch !== null) {
+      return answer(refusal(mismatchCode(this.#deps.state(), from, keepalive), mismatch));
+    }
+    const { reportsVersion } = this.#tracker;
+    if (!recordKeepalive(this.#tracker, from, keepalive, this.#nowMs())) return;
+    const arrival = arrivalCommand(this.#tracker, this.#deps.state(), from, keepalive);
+    if (arrival !== null) {
+      const fault = await this.#admitBrick(from, arrival);
+      if (fault !== null) return answer(fault);
+    } else if (this.#tracker.reportsVersion !== reportsVersion) this.wake();
+    if (this.#pending.length >= pendingMax) return;
+    this.#pending.push({ from, keepalive, answer });
+    this.#answerPending();
+  }
+
+  async #admitBrick(from: BrickNumber, command: Command): Promise<KeepaliveAnswer | null> {
+    const nowMs = this.#nowMs();
+    const starts = command.type === "announceBrick";
+    if (starts && awaitsWitness(this.#tracker, this.#deps.state(), nowMs)) {
+      return refusal("coming_up", "bricks that ran before are to be heard first");
+    }
+    if (this.#tracker.goingDown.has(from) || this.#admitting.has(from)) {
+      return refusal("coming_up", "the brick's return is being noted");
+    }
+    const preview = previewCommand(this.#deps.state(), command);
+    if (!preview.ok) return refusal(preview.fault.code, preview.fault.message);
+    this.#admitting.add(from);
+    const result = await this.#deps.decide(command);
+    this.#admitting.delete(from);
+    return result.ok ? null : refusal(result.fault.code, result.fault.message);
+  }
+
+  /** Answers all pending keepalives after one quorum round that begins after they arrived. */
+  #answerPending(): void {
+    if (this.#answering) return;
+    this.#answering = true;
+    this.#deps.host.clock.soon(async () => {
+      while (this.#pending.length > 0 && !this.#ended) {
+        const pending = this.#pending;
+        this.#pending = [];
+        const { ok } = await this.#deps.raft().readBarrier();
+        for (const { from, keepalive, answer } of pending) {
+          answer(this.#leaseFor(from, keepalive, ok && !this.#ended));
+        }
+      }
+      this.#answering = false;
+    });
+  }
+
+  #leaseFor(from: BrickNumber, keepalive: Keepalive, confirmed: boolean): KeepaliveAnswer {
+    if (!confirmed) return { type: "elsewhere", leader: 0, at: null };
+    const state = this.#deps.state();
+    const { boot, sentMs } = keepalive;
+    if (!mayGrant(this.#tracker, state, from, boot)) {
+      return refusal("coming_up", "the brick is not up under this boot");
+    }
+    recordGrant(this.#tracker, from, this.#nowMs());
+    const release = [...this.#releases]
+      .filter(([, { primary }]) => primary === from)
+      .map(([shard, { view }]) => ({ shard, view }));
+    const { leaseMs } = this.#deps.timing;
+    return { type: "lease", sentMs, boot, leaseMs, stateVersion: state.version, release };
+  }
+
+  #checkBricks(): void {
+    if (this.#ended) return;
+    const { host } = this.#deps;
+    this.#timer = host.clock.after(checkEveryMs, () => this.#checkBricks());
+    const state = this.#deps.state();
+    const commands = membershipCommands(this.#tracker, state, this.timeMs(), host.clock.nowMs());
+    for (const command of commands) {
+      if (command.type === "brickDown") this.#markDown(command);
+      else this.#decideIfValid(command);
+    }
+    if (this.#isReviewDue(state)) this.#review(state);
+    this.#changeVoters();
+  }
+
+  /** Whether there is news since the last review, or a step may be due by time alone. */
+  #isReviewDue(state: ClusterState): boolean {
+    const { host } = this.#deps;
+    const nowMs = host.clock.nowMs();
+    const heard = [...heardBricks(this.#tracker, state, nowMs)].join();
+    const { reportsVersion } = this.#tracker;
+    const last = this.#reviewed;
+    const same =
+      last.state === state && last.reportsVersion === reportsVersion && last.heard === heard;
+    if (same && !this.#unfinished && nowMs - last.atMs < reviewEveryMs) return false;
+    this.#reviewed = { state, reportsVersion, heard, atMs: nowMs };
+    return true;
+  }
+
+  #destroyDeleted(state: ClusterState): void {
+    const nowMs = this.timeMs();
+    const isShort = Object.keys(state.deleted).length > 0 && isShortOfRoom(state);
+    this.#shortSinceMs = isShort ? (this.#shortSinceMs ?? nowMs) : null;
+    for (const command of destructionsDue(state, nowMs, this.#shortSinceMs ?? nowMs)) {
+      this.#decideIfValid(command);
+    }
+  }
+
+  #review(state: ClusterState): void {
+    for (const command of damageCommands(this.#tracker, state)) this.#decideIfValid(command);
+    for (const { number } of grownBricks(state)) {
+      this.#decideIfValid({ type: "brickGrown", number });
+    }
+    for (const number of drainedBricks(this.#tracker, state, this.#nowMs())) {
+      this.#decideIfValid({ type: "dataMoved", number });
+    }
+    for (const { uuid, copies } of completedVolumes(this.#tracker, state, this.#nowMs())) {
+      this.#decideIfValid({ type: "copiesMade", uuid, copies });
+    }
+    this.#destroyDeleted(state);
+    for (const command of restartsDue(state)) this.#decideIfValid(command);
+    this.#snapshots.review();
+    const gc = planGc(state, {
+      nowMs: this.timeMs(),
+      timing: this.#deps.timing,
+      marked: markedShards(this.#tracker, state),
+      garbage: garbageReports(this.#tracker, state),
+    });
+    if (gc !== null) this.#decideIfValid(gc);
+    const level =
+      this.#deps.levels.newest > state.level ? levelCommand(this.#tracker, state) : null;
+    if (level !== null) this.#decideIfValid(level);
+    const toMs = this.timeMs();
+    if (isTimeWorthNoting(state, toMs)) this.#decideIfValid({ type: "advanceTime", toMs });
+    this.wake();
+  }
+
+  /**
+   * The brick gets no lease before the fate of the command is certain: an entry that is still in
+   * flight could take effect right after a grant.
+   */
+  async #markDown(command: CommandOf<"brickDown">): Promise<void> {
+    while (!this.#ended) {
+      const result = await this.#deps.decide(command);
+      if (result.ok || result.fault.code !== "unavailable") break;
+      await pauseFor(this.#deps.host.clock, checkEveryMs);
+    }
+    downSettled(this.#tracker, command.number);
+  }
+
+  async #plan(): Promise<void> {
+    while (this.#planAgain && !this.#ended) {
+      this.#planAgain = false;
+      const state = this.#deps.state();
+      const changes = planViews(state, {
+        nowMs: this.timeMs(),
+        transferAfterMs: this.#deps.timing.transferAfterMs,
+        heard: heardBricks(this.#tracker, state, this.#nowMs()),
+        reports: shardReports(this.#tracker, state),
+        stableVolumes: findStableVolumes(this.#tracker, state, this.#nowMs()),
+        quiescent: hasLongBeenQuiescent(this.#tracker, state, this.#nowMs()),
+      });
+      this.#unfinished = changes.length > 0;
+      this.#releases = new Map();
+      const steps: Promise<boolean>[] = [];
+      for (const change of changes) {
+        if (steps.length < changesMax) steps.push(this.#carryOut(change));
+      }
+      const done = await Promise.all(steps);
+      if (done.includes(true)) this.#planAgain = true;
+    }
+  }
+
+  /** Returns whether the state has changed. */
+  async #carryOut(change: PlannedChange): Promise<boolean> {
+    if (change.type === "release") {
+      this.#releases.set(change.shard, { view: change.view, primary: change.primary });
+      return false;
+    }
+    if (change.type === "recover") {
+      this.#deps.recoveries.begin(change.shard, change.view, change.bricks);
+      return false;
+    }
+    return this.#decideIfValid(change);
+  }
+
+  /** Keeps commands that would be refused out of the log. */
+  async #decideIfValid(command: Command): Promise<boolean> {
+    if (!previewCommand(this.#deps.state(), command).ok) return false;
+    return (await this.#deps.decide(command)).ok;
+  }
+
+  async #changeVoters(): Promise<void> {
+    if (this.#changingVoters) return;
+    this.#changingVoters = true;
+    const raft = this.#deps.raft();
+    const state = this.#deps.state();
+    const drained = drainedBricks(this.#tracker, state, this.#nowMs());
+    const change = planVoters(state, raft.members(), drained);
+    if (change?.type === "demote" && change.brick === this.#deps.self.brick) {
+      const to = raft.members().voters.find((voter) => voter !== change.brick);
+      if (to !== undefined) raft.transferLeadership(to);
+    } else if (change !== null) await raft.change(change);
+    for (const command of voterCommands(this.#deps.state(), raft.members())) {
+      if (!this.#ended) await this.#decideIfValid(command);
+    }
+    this.#changingVoters = false;
+  }
+}
+
+function refusal(code: string, message: string): KeepaliveAnswer {
+  return { type: "refused", code, message };
+}

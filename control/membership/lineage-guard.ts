@@ -1,0 +1,386 @@
+import { brickOf, type ClusterState } from "../../brick/cluster/cluster-state.ts";
+import {
+  type Host,
+  type Inquiries,
+  isNoSpace,
+  type Message,
+  type Network,
+  type TimerHandle,
+} from "../../brick/host/host.ts";
+import { pauseFor } from "../../brick/host/pause.ts";
+import { NumberMap } from "../../brick/memory/number-map.ts";
+import { inquiryMessage } from "../../brick/rpc/inquiry-io.ts";
+import { messageType } from "../../brick/rpc/message-types.ts";
+import type { BrickNumber } from "../../brick/sizes.ts";
+import { afterForcedQuorum, afterSetBack } from "../../brick/store/lineage.ts";
+import type { Store } from "../../brick/store/store.ts";
+import { placesFile, readPeers, writePeers } from "./peer-files.ts";
+import {
+  aliveMs,
+  decodeReport,
+  encodeReport,
+  isNewer,
+  judge,
+  type LineageReport,
+  type Sighting,
+  sighting,
+} from "./sighting.ts";
+
+/**
+ * A brick may be started from a snapshot of its disk, or twice from two copies of it. An older copy
+ * has forgotten its votes and the writes that it acknowledged, and a second copy would take the
+ * place of the first. Neither can tell from its own disk. Only the other bricks know.
+ *
+ * So each brick tells each peer once a second how far its store is (lineage.ts), and the peer
+ * remembers that on its disk. This does not use Raft, because the answer is needed before the first
+ * vote. A brick that starts asks its peers what they last saw of it, and exchanges no message with
+ * a peer before it has checked that peer's answer:
+ *
+ * - If the brick is still being seen at another address, this process is a clone. It ends.
+ * - If its store does not descend from what was seen, it is an older copy. It marks its store as
+ *   damaged and restarts. Then it leads no shard and does not vote until it has caught up.
+ *
+ * The check goes on while the brick runs. That catches a virtual machine that was resumed with its
+ * memory, and an older copy that started while all peers that know better were down.
+ *
+ * The guard lies below the relay (rpc/relay.ts). A peer behind a broken link cannot be asked, and
+ * its messages pass once the brick that relays them has been checked.
+ */
+
+const tickMs = 250;
+/** Reports are sent, and progress is counted, every so many ticks. */
+const ticksPerBeat = 4;
+const inquiryTimeoutMs = 1000;
+/** Sightings are saved at most this often, unless a peer has restarted. */
+const saveEveryMs = 5000;
+const sightingsFile = { name: "sightings.json", schema: sighting };
+
+export interface LineageGuardDeps {
+  readonly host: Host;
+  readonly inquiries: Inquiries;
+  /** This brick's address for other bricks. */
+  readonly address: string;
+  /** null while the control plane is not open yet. */
+  control(): {
+    leaseValid(nowMs: number): boolean;
+    term(): number;
+    members(): { readonly expelled?: readonly BrickNumber[] };
+    state(): ClusterState;
+    submit(command: { type: "noteClone"; number: BrickNumber; address: string }): unknown;
+  } | null;
+  /** Ends this process at once, and starts the brick again. */
+  restart(): void;
+  /** Ends this process for good. */
+  refuse(why: string): void;
+}
+
+interface Peer {
+  /** This brick has checked what the peer last saw of it. */
+  isChecked: boolean;
+  /** An inquiry is in flight. */
+  isAsked: boolean;
+  /** Where it was last asked; null: it never was. */
+  askedAt: string | null;
+  silentTicks: number;
+  /** When its newest sighting came; null: before this start. */
+  seenMs: number | null;
+}
+
+/** The network, closed towards peers that may know this brick to be an older or a second copy. */
+export class LineageGuard implements Network {
+  /** The sightings of peers that would survive a power cut. */
+  saved: ReadonlyMap<BrickNumber, Sighting> = new Map();
+  readonly #deps: LineageGuardDeps;
+  readonly #peers = new NumberMap<Peer>();
+  #addresses: ReadonlyMap<BrickNumber, string> = new Map();
+  #sightings = new Map<BrickNumber, Sighting>();
+  #store: Store | null = null;
+  #ticks = 0;
+  #beat = 0;
+  /** The last durable progress. `written` differs later if the log or Raft has written since. */
+  #counted = { progress: 0, written: "", tick: 0 };
+  /** The expelled bricks at the last look; undefined: the control plane was not open yet. */
+  #expelled: string | undefined;
+  #counting: Promise<void> | null = null;
+  #saving: Promise<void> | null = null;
+  #saveAtMs = Number.POSITIVE_INFINITY;
+  /** This brick was seen at another address: since when that is known, and how long it counts. */
+  #elsewhere: { readonly sinceMs: number; readonly untilMs: number } | null = null;
+  #timer: TimerHandle | null = null;
+  /** Set once the process is ending. It never resolves. */
+  #ending: Promise<never> | null = null;
+
+  constructor(deps: LineageGuardDeps) {
+    this.#deps = deps;
+  }
+
+  /**
+   * Asks all peers that this brick remembers, and waits for those that are running. Call it once
+   * the network listens, and before Raft is opened.
+   */
+  async open(store: Store): Promise<void> {
+    const { host, inquiries } = this.#deps;
+    this.#sightings = await readPeers(host, sightingsFile);
+    this.saved = new Map(this.#sightings);
+    const listed = await readPeers(host, placesFile);
+    const places = listed.size > 0 ? listed : this.#sightings;
+    this.#store = store;
+    this.#counted = { progress: store.superblock.lineage.progress, written: "", tick: 0 };
+    inquiries.onQuestion((from, question) => {
+      this.#takeReport(from, question);
+      return this.#reportTo(from);
+    });
+    for (;;) {
+      await Promise.all([...places].map(([brick, { address }]) => this.#ask(brick, address)));
+      await this.#ending;
+      if (!this.#isHeld()) break;
+      await pauseFor(host.clock, tickMs);
+    }
+    this.#tick();
+  }
+
+  /** The cluster state knows of starts, too, in case all peers have lost their sightings. */
+  onState(state: ClusterState): void {
+    const { brick, boot, lineage } = this.#store!.superblock;
+    const known = brickOf(state, brick);
+    if (known === undefined || known.boot < boot) return;
+    if (known.boot === boot && known.incarnation === lineage.starts.at(-1)?.id) return;
+    this.#setBack(`the cluster has seen another boot ${known.boot}`, { boot: known.boot });
+  }
+
+  async close(): Promise<void> {
+    this.#timer?.cancel();
+    await Promise.all([this.#counting, this.#saving]);
+    if (this.#saveAtMs < Number.POSITIVE_INFINITY) await this.#save();
+  }
+
+  send(to: BrickNumber, message: Message): void {
+    if (this.#isOpenTo(to)) this.#deps.host.network.send(to, message);
+    else message.release?.();
+  }
+
+  onMessage(receiver: (from: BrickNumber, message: Message) => void): void {
+    this.#deps.host.network.onMessage((from, message) => {
+      if (this.#store === null) return;
+      if (message.type === messageType.lineage) this.#takeReport(from, Buffer.concat(message.body));
+      if (!this.#isOpenTo(from)) return;
+      const peer = this.#peer(from);
+      // It may have been resumed from a snapshot. It must learn that before it gets an answer.
+      if (peer.silentTicks > 2 * ticksPerBeat) this.#sendReport(from);
+      peer.silentTicks = 0;
+      if (message.type !== messageType.lineage) receiver(from, message);
+    });
+  }
+
+  setPeers(addresses: ReadonlyMap<BrickNumber, string>): void {
+    const before = this.#addresses;
+    this.#addresses = addresses;
+    for (const brick of before.keys()) if (!addresses.has(brick)) this.#sightings.delete(brick);
+    // No peer knows a store in its first boot, and none that has just joined knows another store.
+    const isUnknown = this.#store!.superblock.boot === 1 || this.#hasLease();
+    for (const [brick, address] of addresses) {
+      if (isUnknown && !before.has(brick)) this.#peer(brick).isChecked = true;
+      if (before.get(brick) !== address) this.#ask(brick, address);
+    }
+    this.#connect();
+  }
+
+  #peer(brick: BrickNumber): Peer {
+    let peer = this.#peers.get(brick);
+    if (peer === undefined) {
+      const isChecked = brick === this.#store?.superblock.brick;
+      peer = { isChecked, isAsked: false, askedAt: null, silentTicks: 0, seenMs: null };
+      this.#peers.set(brick, peer);
+    }
+    return peer;
+  }
+
+  #isOpenTo(brick: BrickNumber): boolean {
+    if (this.#store === null || this.#ending !== null) return false;
+    return this.#peer(brick).isChecked && !this.#isHeld();
+  }
+
+  /** Whether this process stays silent because the brick may still run at another address. */
+  #isHeld(): boolean {
+    return this.#elsewhere !== null && this.#deps.host.clock.nowMs() < this.#elsewhere.untilMs;
+  }
+
+  #hasLease(): boolean {
+    return this.#deps.control()?.leaseValid(this.#deps.host.clock.nowMs()) === true;
+  }
+
+  /** The network dials every address that it is given. */
+  #connect(): void {
+    const open = [...this.#addresses].filter(([brick]) => this.#isOpenTo(brick));
+    this.#deps.host.network.setPeers(new Map(open));
+  }
+
+  // Reports.
+
+  async #ask(brick: BrickNumber, address: string): Promise<void> {
+    const peer = this.#peer(brick);
+    if (peer.isChecked || peer.isAsked) return;
+    peer.isAsked = true;
+    peer.askedAt = address;
+    const question = this.#reportTo(brick);
+    const answer = await this.#deps.inquiries.ask(brick, address, question, inquiryTimeoutMs);
+    peer.isAsked = false;
+    if (answer !== null) this.#takeReport(brick, answer);
+  }
+
+  #sendReport(brick: BrickNumber): void {
+    this.send(brick, inquiryMessage(this.#reportTo(brick)));
+  }
+
+  #reportTo(brick: BrickNumber): Buffer {
+    const { host, address, control } = this.#deps;
+    const { boot, lineage } = this.#store!.superblock;
+    const { seenMs } = this.#peer(brick);
+    let own: Sighting | null = null;
+    // A peer keeps its old sighting until that has been checked, and never takes one of a clone.
+    if (this.#isOpenTo(brick) && this.#hasLease()) {
+      this.#beat += 1;
+      const mark = { start: lineage.starts.at(-1)!.id, progress: this.#counted.progress };
+      own = { address, boot, ...mark, beat: this.#beat, term: control()!.term() };
+    }
+    const seenAgoMs = seenMs === null ? null : host.clock.nowMs() - seenMs;
+    return encodeReport({ own, seen: this.#sightings.get(brick) ?? null, seenAgoMs });
+  }
+
+  #takeReport(from: BrickNumber, bytes: Buffer): void {
+    const report = decodeReport(bytes);
+    if (report === null || this.#ending !== null) return;
+    const { address, control } = this.#deps;
+    if (report.refusedAt !== undefined) {
+      control()?.submit({ type: "noteClone", number: from, address: report.refusedAt });
+      return;
+    }
+    if (report.own !== null) this.#noteSighting(from, report.own);
+    this.#followForcedQuorum();
+    const { lineage } = this.#store!.superblock;
+    const verdict = judge({ lineage, address, beat: this.#beat }, report);
+    if (verdict === "elsewhere") this.#noteElsewhere(from, report);
+    else if (verdict === "older") {
+      this.#setBack(`brick ${from} has seen a later state of it`, report.seen!);
+    } else if (!this.#peer(from).isChecked) {
+      this.#peer(from).isChecked = true;
+      this.#connect();
+    }
+  }
+
+  #noteSighting(brick: BrickNumber, seen: Sighting): void {
+    const known = this.#sightings.get(brick);
+    if (!isNewer(seen, known)) return;
+    const nowMs = this.#deps.host.clock.nowMs();
+    this.#sightings.set(brick, seen);
+    this.#peer(brick).seenMs = nowMs;
+    if (seen.progress === known?.progress) return;
+    const afterMs = seen.start === known?.start ? saveEveryMs : 0;
+    this.#saveAtMs = Math.min(this.#saveAtMs, nowMs + afterMs);
+  }
+
+  // Verdicts.
+
+  /** A brick that has moved was last seen before this start. A live original is seen again. */
+  #noteElsewhere(witness: BrickNumber, { seen, seenAgoMs }: LineageReport): void {
+    const { host, inquiries, address, refuse } = this.#deps;
+    const nowMs = host.clock.nowMs();
+    const seenMs = nowMs - seenAgoMs!;
+    const sinceMs = this.#elsewhere?.sinceMs ?? nowMs;
+    this.#elsewhere = { sinceMs, untilMs: seenMs + aliveMs };
+    if (seenMs < sinceMs + inquiryTimeoutMs) return;
+    const { brick } = this.#store!.superblock;
+    const why = `brick ${brick} is running at ${seen!.address}, and this folder is a copy of it; to add a brick, join with an empty folder`;
+    const notice = encodeReport({ own: null, seen: null, seenAgoMs: null, refusedAt: address });
+    const at = this.#peer(witness).askedAt;
+    const told = at === null ? null : inquiries.ask(witness, at, notice, inquiryTimeoutMs);
+    this.#end(Promise.resolve(told), () => refuse(why));
+  }
+
+  /** Durably marks the store as an older copy, and restarts the brick. */
+  #setBack(evidence: string, seen: Pick<Sighting, "boot"> & Partial<Sighting>): void {
+    if (this.#ending !== null) return;
+    const { host, control, restart } = this.#deps;
+    const store = this.#store!;
+    const boot = Math.max(store.superblock.boot, seen.boot);
+    const progress = Math.max(store.superblock.lineage.progress, seen.progress ?? 0);
+    const term = Math.max(control()?.term() ?? 0, seen.term ?? 0);
+    host.log(`this is an older copy of the brick (${evidence}): it restarts, to be repaired`);
+    const lineage = afterSetBack({ boot, progress, term });
+    this.#end(store.changeSuperblock({ boot, damaged: true, lineage }), restart);
+  }
+
+  /** A forced quorum changes the term too, so the next count makes the new lineage durable. */
+  #followForcedQuorum(): void {
+    const members = this.#deps.control()?.members();
+    const before = this.#expelled;
+    this.#expelled = members && String(members.expelled ?? []);
+    if (before === undefined || before === this.#expelled) return;
+    const { superblock } = this.#store!;
+    superblock.lineage = afterForcedQuorum(superblock.lineage);
+  }
+
+  #end(prepared: Promise<unknown>, end: () => void): void {
+    this.#ending = new Promise(() => {});
+    prepared.then(end, (error: unknown) => this.#deps.host.crash(error));
+  }
+
+  // Once a tick.
+
+  #tick(): void {
+    const { clock } = this.#deps.host;
+    if (this.#ending !== null) return;
+    this.#timer = clock.after(tickMs, () => this.#tick());
+    this.#ticks += 1;
+    this.#followForcedQuorum();
+    const isBeat = this.#ticks % ticksPerBeat === 0;
+    if (this.#elsewhere !== null && isBeat) this.#connect();
+    for (const [brick, address] of this.#addresses) {
+      this.#peer(brick).silentTicks += 1;
+      if (!isBeat) continue;
+      if (this.#peer(brick).isChecked) this.#sendReport(brick);
+      else this.#ask(brick, address);
+    }
+    if (this.#ticks - this.#counted.tick >= ticksPerBeat) this.#countProgress();
+    if (clock.nowMs() >= this.#saveAtMs && this.#saving === null) this.#save();
+  }
+
+  /** A brick at rest writes nothing. A peer hears of progress only once it is durable. */
+  #countProgress(): void {
+    const { host, control } = this.#deps;
+    const store = this.#store!;
+    const written = [store.counters.flushes, control()?.term(), control()?.state().version].join();
+    if (written === this.#counted.written || this.#counting !== null) return;
+    const { lineage } = store.superblock;
+    const counted = { progress: lineage.progress + 1, written, tick: this.#ticks };
+    this.#counting = store
+      .changeSuperblock({ lineage: { ...lineage, progress: counted.progress } })
+      .then(() => {
+        this.#counted = counted;
+        for (const brick of this.#addresses.keys()) this.#sendReport(brick);
+      })
+      .catch((error: unknown) => {
+        if (!isNoSpace(error)) host.crash(error);
+      })
+      .then(() => {
+        this.#counting = null;
+      });
+  }
+
+  #save(): Promise<void> {
+    const { host } = this.#deps;
+    const sightings = new Map(this.#sightings);
+    this.#saveAtMs = Number.POSITIVE_INFINITY;
+    this.#saving = writePeers(host, sightingsFile, sightings)
+      .then(() => {
+        this.saved = sightings;
+      })
+      .catch((error: unknown) => {
+        if (!isNoSpace(error)) host.log(`sightings of peers could not be saved: ${error}`);
+      })
+      .then(() => {
+        this.#saving = null;
+      });
+    return this.#saving;
+  }
+}

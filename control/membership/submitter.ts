@@ -1,0 +1,197 @@
+import type { Host } from "../../brick/host/host.ts";
+import { pauseFor } from "../../brick/host/pause.ts";
+import { durationText } from "../../brick/metrics/duration-text.ts";
+import type { CallReply, Calls } from "../../brick/rpc/calls.ts";
+import { messageType } from "../../brick/rpc/message-types.ts";
+import type { BrickNumber } from "../../brick/sizes.ts";
+import type { RaftPort } from "../raft/raft-port.ts";
+import type { CommandFault, CommandResult } from "../state/command-result.ts";
+import {
+  type Command,
+  type CommandId,
+  decodeEnvelope,
+  type Envelope,
+  encodeEnvelope,
+  leaderOnly,
+} from "../state/commands.ts";
+import { submitWindowMax } from "../state/replicated-machine.ts";
+import type { Proposals } from "./proposals.ts";
+
+/** After this long without an answer from a leader, a command is given up, its fate unknown. */
+const submitTimeoutMs = 10_000;
+const submitsInFlightMax = 128;
+const answerTimeoutMs = 2000;
+const retryAfterMs = 50;
+
+type Answer =
+  | { type: "result"; result: CommandResult }
+  /** Ask that brick (0: unknown), or this one again later. */
+  | { type: "elsewhere"; leader: BrickNumber };
+
+interface SubmitterDeps {
+  readonly host: Host;
+  readonly calls: Calls;
+  readonly self: { readonly brick: BrickNumber; readonly boot: number };
+  raft(): RaftPort;
+  readonly proposals: Proposals;
+  /** The leader's estimate of the cluster's time; 0 when it has none. */
+  timeMs(): number;
+  /** Why the command must not be proposed for that brick now; null when it may. */
+  refusal(id: CommandId, command: Command): CommandFault | null;
+}
+
+/** Brings commands to the leader, wherever it is, each applied at most once. */
+export class Submitter {
+  readonly #deps: SubmitterDeps;
+  /** Sequences in flight, in order. */
+  readonly #inFlight = new Set<number>();
+  #sequenceNext = 1;
+  #logged = "";
+  #closed = false;
+
+  constructor(deps: SubmitterDeps) {
+    this.#deps = deps;
+  }
+
+  /** Accepts submissions of other bricks. Call it once Raft is open. */
+  serve(): void {
+    this.#deps.calls.serve(messageType.propose, (from, body, reply) => {
+      this.#answer(from, body).then((answer) => {
+        if (answer !== null) reply([Buffer.from(JSON.stringify(answer))]);
+      });
+    });
+  }
+
+  /** Tries until the command is applied or refused, at most for `submitTimeoutMs`. */
+  async submit(command: Command, by?: string): Promise<CommandResult> {
+    const id = this.#beginId();
+    if (id === null) {
+      return fault("limit", `${submitsInFlightMax} commands are in flight; try again later`);
+    }
+    const deadlineMs = this.#deps.host.clock.nowMs() + submitTimeoutMs;
+    const envelope = { id, timeMs: 0, ...(by !== undefined && { by }), command };
+    let leader = this.#deps.raft().leader();
+    try {
+      while (!this.#closed && this.#deps.host.clock.nowMs() < deadlineMs) {
+        const answer = await this.#askLeader(leader, envelope);
+        if (answer.type === "result") return answer.result;
+        leader = answer.leader === leader ? this.#deps.raft().leader() : answer.leader;
+        await pauseFor(this.#deps.host.clock, retryAfterMs);
+        if (leader === 0) leader = this.#deps.raft().leader();
+      }
+    } finally {
+      this.#inFlight.delete(id.sequence);
+    }
+    const silent = `the cluster had no leader for ${durationText(submitTimeoutMs)}`;
+    return fault(
+      "unavailable",
+      `${silent}; the change may have been carried out, or may still be: \`endisk events\` tells`,
+    );
+  }
+
+  /** For the leader's own decisions: proposed once, and only if this brick leads. */
+  async decide(command: Command): Promise<CommandResult> {
+    const id = this.#beginId();
+    if (id === null) return fault("limit", "too many commands are in flight");
+    try {
+      const result = await this.#propose(id, this.#deps.timeMs(), command);
+      if (result?.ok === false && result.fault.code === "bad_value") this.#logOnce(result.fault);
+      return result ?? fault("unavailable", "this brick is not the leader any more");
+    } finally {
+      this.#inFlight.delete(id.sequence);
+    }
+  }
+
+  close(): void {
+    this.#closed = true;
+  }
+
+  /** The leader plans again and again: a refusal that repeats is logged once. */
+  #logOnce({ message }: CommandFault): void {
+    if (this.#logged === message) return;
+    this.#logged = message;
+    this.#deps.host.log(`the leader's own command was refused: ${message}`);
+  }
+
+  async #askLeader(leader: BrickNumber, envelope: Envelope): Promise<Answer> {
+    const body = encodeEnvelope(envelope);
+    if (leader === this.#deps.self.brick || this.#deps.raft().isLeader()) {
+      // The leader treats its own brick's commands like those of others.
+      const answer = await this.#answer(this.#deps.self.brick, body);
+      return answer ?? { type: "elsewhere", leader: 0 };
+    }
+    if (leader === 0) return { type: "elsewhere", leader: 0 };
+    const { promise, resolve } = Promise.withResolvers<CallReply>();
+    this.#deps.calls.call(leader, messageType.propose, [body], answerTimeoutMs, resolve);
+    const reply = await promise;
+    return (reply.ok ? decodeAnswer(reply.body) : null) ?? { type: "elsewhere", leader: 0 };
+  }
+
+  async #answer(from: BrickNumber, body: Buffer): Promise<Answer | null> {
+    const decoded = decodeEnvelope(body);
+    if (!decoded.ok) {
+      const values = decoded.fault.code === "malformed" ? decoded.fault.values : undefined;
+      return { type: "result", result: fault("bad_value", values ?? decoded.fault.message) };
+    }
+    return this.#carryOut(from, decoded.envelope);
+  }
+
+  /** Carries out a submission if this brick leads; null: its fate is not known yet. */
+  async #carryOut(from: BrickNumber, { id, command, by }: Envelope): Promise<Answer | null> {
+    const raft = this.#deps.raft();
+    if (!raft.isLeader()) return { type: "elsewhere", leader: raft.leader() };
+    if (id === null || id.brick !== from) {
+      return { type: "result", result: fault("bad_value", "a submission needs its own id") };
+    }
+    if (leaderOnly.has(command.type)) {
+      const message = `${command.type} is decided by the leader alone`;
+      return { type: "result", result: fault("leader_only", message) };
+    }
+    const timeMs = this.#deps.timeMs();
+    // A new leader does not know yet what was committed before it.
+    if (timeMs === 0) return { type: "elsewhere", leader: 0 };
+    const refusal = this.#deps.refusal(id, command);
+    if (refusal !== null) return { type: "result", result: { ok: false, fault: refusal } };
+    const result = await this.#propose(id, timeMs, command, by);
+    return result === null ? null : { type: "result", result };
+  }
+
+  /** Proposes as the leader. Wall clock and leader are for the event log. */
+  #propose(
+    id: CommandId,
+    timeMs: number,
+    command: Command,
+    by?: string,
+  ): Promise<CommandResult | null> {
+    const wallMs = Math.max(0, Math.floor(this.#deps.host.clock.wallMs()));
+    const leader = this.#deps.self.brick;
+    const asked = by === undefined ? {} : { by };
+    return this.#deps.proposals.propose({ id, timeMs, wallMs, leader, ...asked, command });
+  }
+
+  #beginId(): CommandId | null {
+    const [oldest] = this.#inFlight;
+    const settled = oldest ?? this.#sequenceNext;
+    const spread = this.#sequenceNext - settled;
+    if (this.#inFlight.size >= submitsInFlightMax || spread >= submitWindowMax) return null;
+    const sequence = this.#sequenceNext;
+    this.#sequenceNext += 1;
+    this.#inFlight.add(sequence);
+    return { ...this.#deps.self, sequence, settled };
+  }
+}
+
+function decodeAnswer(body: Buffer): Answer | null {
+  try {
+    const answer = JSON.parse(body.toString("utf8"));
+    if (answer?.type === "elsewhere" && Number.isInteger(answer.leader)) return answer;
+    if (answer?.type === "result" && typeof answer.result?.ok === "boolean") return answer;
+  } catch {
+    // Treat an unreadable answer as none.
+  }
+  return null;
+}
+
+function fault(code: CommandFault["code"], message: string): CommandResult {
+  return { ok: false, fault: { code, message } };
+}

@@ -1,0 +1,112 @@
+import type { Disk, DiskFile } from "../../brick/host/host.ts";
+import { SegmentReader } from "../../brick/log/segment-reader.ts";
+import { decodeTail } from "./raft-log-format.ts";
+import { type LogFile, replayLog } from "./raft-log-replay.ts";
+import { decodeSnapshotFile } from "./raft-state-format.ts";
+import type { Entry, Hole, Snapshot } from "./raft-types.ts";
+
+/** The files in Raft's folder (raft-store.ts), and how they are read. */
+
+export const raftFolderDefault = "raft";
+export const tailName = "tail";
+const logPrefix = "log-";
+const snapshotPrefix = "snapshot-";
+
+export function logName(number: number): string {
+  return `${logPrefix}${String(number).padStart(16, "0")}`;
+}
+
+export function snapshotName(index: number): string {
+  return `${snapshotPrefix}${String(index).padStart(16, "0")}`;
+}
+
+export interface FoundSnapshots {
+  /** The newest sound one. */
+  readonly snapshot: Snapshot | null;
+  /** Indexes of all sound ones, ascending. */
+  readonly sound: number[];
+  readonly damaged: readonly number[];
+}
+
+/** `names` are those of the folder's files, here and below. */
+export async function readSnapshots(
+  disk: Disk,
+  folder: string,
+  names: readonly string[],
+): Promise<FoundSnapshots> {
+  let snapshot: Snapshot | null = null;
+  const sound: number[] = [];
+  const damaged: number[] = [];
+  for (const index of numbersOf(names, snapshotPrefix).reverse()) {
+    const read = decodeSnapshotFile(await readFile(disk, `${folder}/${snapshotName(index)}`));
+    if (read === null || read.index !== index) damaged.push(index);
+    else {
+      snapshot ??= read;
+      sound.unshift(index);
+    }
+  }
+  return { snapshot, sound, damaged };
+}
+
+/** In order of their numbers. */
+export async function readLogFiles(
+  disk: Disk,
+  folder: string,
+  names: readonly string[],
+): Promise<LogFile[]> {
+  const files: LogFile[] = [];
+  for (const number of numbersOf(names, logPrefix)) {
+    files.push({ number, bytes: await readFile(disk, `${folder}/${logName(number)}`) });
+  }
+  return files;
+}
+
+/** What a server that is stopped has in its folder. */
+export interface StoppedRaft {
+  readonly snapshot: Snapshot | null;
+  /** In order and dense, after the snapshot. Entries that cannot be read are holes. */
+  readonly log: readonly (Entry | Hole)[];
+  /** Whether the log has its end: everything that the server acknowledged. */
+  readonly hasEnd: boolean;
+}
+
+/** Reads the folder without changing it; null: nothing in it can be read. */
+export async function readStoppedRaft(
+  disk: Disk,
+  folder = raftFolderDefault,
+): Promise<StoppedRaft | null> {
+  const names = await disk.list(folder);
+  const { snapshot } = await readSnapshots(disk, folder, names);
+  const files = await readLogFiles(disk, folder, names);
+  const tail = names.includes(tailName) ? await readFile(disk, `${folder}/${tailName}`) : noTail;
+  const base = { index: snapshot?.index ?? 0, term: snapshot?.term ?? 0 };
+  const { log, lostThroughIndex } = replayLog(files, decodeTail(tail), base);
+  const isEmpty = snapshot === null && log.length === 0;
+  return isEmpty ? null : { snapshot, log, hasEnd: lostThroughIndex === null };
+}
+
+const noTail = Buffer.alloc(0);
+
+async function readFile(disk: Disk, path: string): Promise<Buffer> {
+  const file = await disk.open(path);
+  try {
+    return await readWhole(file);
+  } finally {
+    await file.close();
+  }
+}
+
+/** Sectors that the disk cannot read come back as junk, and count as damage. */
+export async function readWhole(file: DiskFile): Promise<Buffer> {
+  const sizeBytes = await file.sizeBytes();
+  return Buffer.from(await new SegmentReader(file, sizeBytes).read(0, sizeBytes));
+}
+
+/** Ascending. */
+function numbersOf(names: readonly string[], prefix: string): number[] {
+  return names
+    .filter((name) => name.startsWith(prefix))
+    .map((name) => Number(name.slice(prefix.length)))
+    .filter((number) => Number.isSafeInteger(number))
+    .sort((a, b) => a - b);
+}

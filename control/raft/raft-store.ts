@@ -1,0 +1,437 @@
+import { type Disk, DiskError, type DiskFile, isNoSpace } from "../../brick/host/host.ts";
+import {
+  logName,
+  readLogFiles,
+  readSnapshots,
+  readWhole,
+  snapshotName,
+  tailName,
+} from "./raft-folder.ts";
+import { raftLimits } from "./raft-limits.ts";
+import {
+  decodeTail,
+  encodeRecords,
+  encodeTail,
+  type FoundTail,
+  type LogRecord,
+  recordBytes,
+  recordsOf,
+  restartRecords,
+  type Tail,
+  tailSlotBytes,
+} from "./raft-log-format.ts";
+import { type Replayed, replayLog } from "./raft-log-replay.ts";
+import {
+  decodeHardState,
+  encodeHardState,
+  encodeSnapshotFile,
+  type HardStateCopy,
+} from "./raft-state-format.ts";
+import type { HardState, Loaded, PersistEffect, Snapshot } from "./raft-types.ts";
+
+type StoreFault =
+  /** Neither copy of term and vote holds, though the server has voted: it must not take part. */
+  { readonly code: "hard_state_lost" };
+
+export interface StoreReport {
+  readonly torn: Replayed["torn"];
+  readonly damage: Replayed["damage"];
+  readonly holes: number;
+  readonly lostThroughIndex: number | null;
+  readonly damagedSnapshots: readonly number[];
+}
+
+type OpenedStore =
+  | { ok: true; store: RaftStore; loaded: Loaded; report: StoreReport }
+  | { ok: false; fault: StoreFault };
+
+export interface StoreOptions {
+  readonly disk: Disk;
+  readonly folder: string;
+  /** Every persist effect up to this ticket survives a power cut. */
+  readonly onPersisted: (ticket: number) => void;
+  /** A write or flush failed: what is on the medium is not known any more. */
+  readonly onFailure: (reason: unknown) => void;
+  /** The file system is full: resolves when the write may be tried again. */
+  readonly waitForRoom: (reason: unknown) => Promise<void>;
+  /** Zeros kept ahead of the log's end. */
+  readonly aheadBytes?: number;
+}
+
+interface CurrentFile {
+  readonly file: DiskFile;
+  readonly number: number;
+  /** End of the log's records. */
+  sizeBytes: number;
+  /** End of the zeros written behind them. */
+  preparedBytes: number;
+}
+
+/** Most bytes in one flush; the rest waits for the next. */
+const groupBytesMax = raftLimits.logFileBytesMax;
+
+/**
+ * Term, vote, log and snapshots in one folder:
+ *
+ *     state-a state-b     term and vote
+ *     log-NUMBER          the log, in order of the numbers; a start never appends to an old file
+ *     tail                how far the log was flushed
+ *     snapshot-INDEX      the last two, so that one damaged snapshot costs nothing
+ *
+ * The current log file has zeros written ahead, and the files of term and vote never grow, so a
+ * server can go on for a while when the file system is full. When the zeros are used up it waits
+ * for room, like a server with a slow disk. A write that found no room is repeated in the same
+ * place; a failed flush never is.
+ */
+export class RaftStore {
+  readonly #options: StoreOptions;
+  readonly #queue: PersistEffect[] = [];
+  #busy = false;
+  #running: Promise<void> = Promise.resolve();
+  #closed = false;
+  #sequence = 0;
+  #nextBatch = 1;
+  #tail: Tail = { batch: 0, lastIndex: 0, lastTerm: 0 };
+  /** Indexes of the sound snapshot files, ascending. */
+  #snapshots: number[] = [];
+  /** Log files with the highest index each has; the last one is written to. */
+  #files: { number: number; highestIndex: number }[] = [];
+  #current: CurrentFile | null = null;
+  #stateFiles: DiskFile[] = [];
+  #tailFile: DiskFile | null = null;
+
+  static async open(options: StoreOptions): Promise<OpenedStore> {
+    return new RaftStore(options).#open();
+  }
+
+  private constructor(options: StoreOptions) {
+    this.#options = options;
+  }
+
+  /** Queues work; onPersisted answers, in order. */
+  persist(work: PersistEffect): void {
+    this.#queue.push(work);
+    if (this.#busy || this.#closed) return;
+    this.#busy = true;
+    this.#running = this.#writeQueue().catch((reason) => {
+      if (reason !== closedFull) this.#options.onFailure(reason);
+    });
+  }
+
+  /** Finishes the present write and drops what is queued, as a crash would. */
+  async close(): Promise<void> {
+    this.#closed = true;
+    await this.#running;
+    const files = [...this.#stateFiles, this.#tailFile, this.#current?.file];
+    for (const file of files) await file?.close();
+  }
+
+  async #open(): Promise<OpenedStore> {
+    const { disk, folder } = this.#options;
+    const names = await disk.list(folder);
+    const hardState = await this.#readHardState(names);
+    const { snapshot, sound, damaged } = await readSnapshots(disk, folder, names);
+    this.#snapshots = sound;
+    const logFiles = await readLogFiles(disk, folder, names);
+    const known = snapshot !== null || damaged.length > 0 || logFiles.length > 0;
+    if (hardState === null && known) return { ok: false, fault: { code: "hard_state_lost" } };
+    const tail = await this.#openTail();
+    const base = { index: snapshot?.index ?? 0, term: snapshot?.term ?? 0 };
+    const replayed = replayLog(logFiles, tail, base);
+    const lostThroughIndex = lostThrough(replayed, { snapshot, damaged });
+    this.#nextBatch = replayed.nextBatch;
+    this.#files = replayed.files;
+    const { log } = replayed;
+    const { index: lastIndex, term: lastTerm } = log.at(-1) ?? base;
+    this.#tail = { batch: replayed.nextBatch - 1, lastIndex, lastTerm };
+    if (replayed.torn !== null) await this.#cut(replayed.torn);
+    // What was read may not have been flushed: flush it before it counts as durable. The zeros
+    // behind it are cut off, because each start begins a new file.
+    const last = logFiles.at(-1);
+    if (last !== undefined && last.number !== replayed.torn?.file) {
+      await this.#cut({ file: last.number, atBytes: replayed.lastFileEndBytes });
+    }
+    await disk.syncFolder(folder);
+    const state = healed(hardState, lostThroughIndex);
+    if (lostThroughIndex !== null) await this.#writeHardState(state!);
+    if (replayed.mustRestart || lostThroughIndex !== null) await this.#restartLog(log);
+    else if (this.#tail.batch !== tail.latest.batch) await this.#writeTail();
+    for (const index of damaged) await disk.remove(this.#path(snapshotName(index)));
+    const { torn, damage } = replayed;
+    const holes = log.filter((entry) => !("payload" in entry)).length;
+    const report = { torn, damage, holes, lostThroughIndex, damagedSnapshots: damaged };
+    return { ok: true, store: this, loaded: { hardState: state, snapshot, entries: log }, report };
+  }
+
+  #path(name: string): string {
+    return `${this.#options.folder}/${name}`;
+  }
+
+  async #readHardState(names: readonly string[]): Promise<HardState | null> {
+    const { disk, folder } = this.#options;
+    let latest: HardStateCopy | null = null;
+    for (const name of ["state-a", "state-b"]) {
+      const file = await disk.open(this.#path(name), { create: true });
+      this.#stateFiles.push(file);
+      if (!names.includes(name)) continue;
+      const copy = decodeHardState(await readWhole(file));
+      if (copy !== null && copy.sequence > (latest?.sequence ?? 0)) latest = copy;
+    }
+    if (!names.includes("state-b")) {
+      await disk.syncFolder(folder);
+      await disk.syncFolder("");
+    }
+    this.#sequence = latest?.sequence ?? 0;
+    if (latest === null) return null;
+    // Both copies hold the same from here on, whatever a crash or damage did to one.
+    await this.#writeHardState(latest.state);
+    return latest.state;
+  }
+
+  async #withLogFile<T>(number: number, action: (file: DiskFile) => Promise<T>): Promise<T> {
+    const file = await this.#options.disk.open(this.#path(logName(number)));
+    const result = await action(file);
+    await file.close();
+    return result;
+  }
+
+  async #openTail(): Promise<FoundTail> {
+    this.#tailFile = await this.#options.disk.open(this.#path(tailName), { create: true });
+    return decodeTail((await readWhole(this.#tailFile)).subarray(0, 2 * tailSlotBytes));
+  }
+
+  async #cut({ file: number, atBytes }: NonNullable<Replayed["torn"]>): Promise<void> {
+    await this.#withLogFile(number, async (file) => {
+      await file.truncate(atBytes);
+      await file.sync();
+    });
+  }
+
+  /**
+   * After damage the log is written anew into one file, and the others go once that is durable. A
+   * crash in between leaves either the old files or the new one.
+   */
+  async #restartLog(log: Loaded["entries"]): Promise<void> {
+    const old = this.#files.slice();
+    await this.#openLogFile();
+    const batch = this.#nextBatch++;
+    await this.#writeRecords(restartRecords(log, batch), batch);
+    for (const { number } of old) await this.#options.disk.remove(this.#path(logName(number)));
+    this.#files = this.#files.slice(old.length);
+    await this.#options.disk.syncFolder(this.#options.folder);
+  }
+
+  async #writeQueue(): Promise<void> {
+    while (this.#queue.length > 0 && !this.#closed) {
+      const group = this.#takeGroup();
+      const hardState = group.findLast((work) => work.hardState !== null)?.hardState;
+      const snapshot = group.findLast((work) => work.snapshot !== null)?.snapshot;
+      // 1. A vote never comes after what it allowed; entries never lack their term.
+      if (hardState) await this.#withRoom(() => this.#writeHardState(hardState));
+      // 2. A snapshot is there before the log that it replaces goes.
+      const replacesLog = group.some((work) => work.resetsLog);
+      if (snapshot) await this.#keepSnapshot(snapshot, replacesLog);
+      // 3. One write and one flush for all the entries that wait.
+      const batch = this.#nextBatch;
+      const records = recordsOf(group, batch);
+      if (records.length > 0) {
+        this.#nextBatch += 1;
+        await this.#withRoom(() => this.#appendBatch(records, batch));
+      }
+      // 4. Only now may the core count on it.
+      this.#options.onPersisted(group.at(-1)!.ticket);
+      if (snapshot) await this.#compact(group.at(-1)!.compactThroughIndex);
+      // 5. Nothing waits for the zeros, except work that has come meanwhile.
+      await this.#writeZerosAhead();
+    }
+    this.#busy = false;
+  }
+
+  /** Repeats the action until the file system has room for it, or the store is closed. */
+  async #withRoom(action: () => Promise<void>): Promise<void> {
+    for (;;) {
+      try {
+        return await action();
+      } catch (error) {
+        if (!isNoSpace(error)) throw error;
+        await this.#options.waitForRoom(error);
+        if (this.#closed) throw closedFull;
+      }
+    }
+  }
+
+  /**
+   * Skips a snapshot that finds no room: the log is kept until the next one. A snapshot that
+   * another server sent in place of the log cannot be skipped.
+   */
+  async #keepSnapshot(snapshot: Snapshot, replacesLog: boolean): Promise<void> {
+    if (replacesLog) return this.#withRoom(() => this.#writeSnapshot(snapshot));
+    try {
+      await this.#writeSnapshot(snapshot);
+    } catch (error) {
+      if (!isNoSpace(error)) throw error;
+    }
+  }
+
+  /** Writes zeros behind the log's end, if there is room. */
+  async #writeZerosAhead(): Promise<void> {
+    const current = this.#current;
+    const { aheadBytes = raftLimits.logAheadBytes } = this.#options;
+    if (current === null || current.preparedBytes - current.sizeBytes >= aheadBytes / 2) return;
+    const lengthBytes = current.sizeBytes + aheadBytes - current.preparedBytes;
+    try {
+      await current.file.write(current.preparedBytes, [Buffer.alloc(lengthBytes)]);
+      await flushOnce(current.file.sync());
+      current.preparedBytes += lengthBytes;
+    } catch (error) {
+      if (!isNoSpace(error)) throw error;
+    }
+  }
+
+  #takeGroup(): PersistEffect[] {
+    let bytes = 0;
+    let count = 0;
+    for (const { entries, repairs } of this.#queue) {
+      for (const { payload } of [...entries, ...repairs]) bytes += recordBytes(payload.length);
+      if (count > 0 && bytes > groupBytesMax) break;
+      count += 1;
+    }
+    return this.#queue.splice(0, count);
+  }
+
+  async #writeHardState(state: HardState): Promise<void> {
+    this.#sequence += 1;
+    for (const file of this.#stateFiles) {
+      await file.write(0, [encodeHardState({ sequence: this.#sequence, state })]);
+      await flushOnce(file.sync());
+    }
+  }
+
+  async #writeSnapshot(snapshot: Snapshot): Promise<void> {
+    const { disk, folder } = this.#options;
+    const temporary = this.#path("snapshot.tmp");
+    const file = await disk.open(temporary, { create: true });
+    await file.truncate(0);
+    try {
+      await file.write(0, encodeSnapshotFile(snapshot));
+      await flushOnce(file.sync());
+    } catch (error) {
+      // Give back the room it took.
+      if (isNoSpace(error)) await file.truncate(0);
+      throw error;
+    } finally {
+      await file.close();
+    }
+    await disk.rename(temporary, this.#path(snapshotName(snapshot.index)));
+    await flushOnce(disk.syncFolder(folder));
+    this.#snapshots.push(snapshot.index);
+  }
+
+  async #appendBatch(records: readonly LogRecord[], batch: number): Promise<void> {
+    const sizeBytes = records.reduce((sum, { payload }) => sum + recordBytes(payload.length), 0);
+    const current = this.#current;
+    if (current === null) await this.#openLogFile();
+    else if (current.sizeBytes + sizeBytes > raftLimits.logFileBytesMax) {
+      try {
+        await this.#openLogFile();
+      } catch (error) {
+        // While the zeros ahead last, the file may exceed its limit.
+        const isAhead = current.sizeBytes + sizeBytes <= current.preparedBytes;
+        if (!isNoSpace(error) || !isAhead) throw error;
+      }
+    }
+    await this.#writeRecords(records, batch);
+  }
+
+  async #openLogFile(): Promise<void> {
+    const { disk, folder } = this.#options;
+    const before = this.#current;
+    const number = (this.#files.at(-1)?.number ?? 0) + 1;
+    const file = await disk.open(this.#path(logName(number)), { create: true });
+    await flushOnce(disk.syncFolder(folder));
+    this.#current = { file, number, sizeBytes: 0, preparedBytes: 0 };
+    this.#files.push({ number, highestIndex: 0 });
+    await before?.file.truncate(before.sizeBytes);
+    await before?.file.close();
+  }
+
+  async #writeRecords(records: readonly LogRecord[], batch: number): Promise<void> {
+    const current = this.#current!;
+    const parts = encodeRecords(records, { file: current.number, offsetBytes: current.sizeBytes });
+    await current.file.write(current.sizeBytes, parts);
+    await flushOnce(current.file.sync());
+    for (const part of parts) current.sizeBytes += part.length;
+    current.preparedBytes = Math.max(current.preparedBytes, current.sizeBytes);
+    const described = this.#files.at(-1)!;
+    let { lastIndex, lastTerm } = this.#tail;
+    for (const { kind, index, term } of records) {
+      if (kind === "begin") continue;
+      described.highestIndex = Math.max(described.highestIndex, index);
+      if (kind === "entry" || kind === "hole") [lastIndex, lastTerm] = [index, term];
+      else if (kind === "restart") [lastIndex, lastTerm] = [0, 0];
+      else if (kind === "cut" && index < lastIndex) [lastIndex, lastTerm] = [index, 0];
+    }
+    this.#tail = { batch, lastIndex, lastTerm };
+    await this.#writeTail();
+  }
+
+  /**
+   * Written before the batch is reported as durable. If the log is damaged later, it tells what
+   * must have been there.
+   */
+  async #writeTail(): Promise<void> {
+    const file = this.#tailFile!;
+    await file.write((this.#tail.batch % 2) * tailSlotBytes, [encodeTail(this.#tail)]);
+    await flushOnce(file.sync());
+  }
+
+  /** Removes snapshots and log files that the last two snapshots make superfluous, oldest first. */
+  async #compact(throughIndex: number): Promise<void> {
+    const { disk, folder } = this.#options;
+    const kept = this.#snapshots.slice(-2);
+    const through = Math.min(throughIndex, kept.length < 2 ? 0 : kept[0]!);
+    const dropped = this.#snapshots.slice(0, -2);
+    this.#snapshots = kept;
+    for (const index of dropped) await disk.remove(this.#path(snapshotName(index)));
+    if (dropped.length > 0) await disk.syncFolder(folder);
+    while (this.#files.length > 1 && this.#files[0]!.highestIndex <= through) {
+      await disk.remove(this.#path(logName(this.#files.shift()!.number)));
+      // One flush for each removal: if a power cut brought back an older file without the next, the
+      // log would seem to have lost its middle.
+      await disk.syncFolder(folder);
+    }
+  }
+}
+
+/** Thrown to end a wait for room when the store is closed. Nothing that waited was acknowledged. */
+const closedFull = new Error("closed while the file system was full");
+
+/**
+ * A failed flush is never repeated: the next could succeed without writing the data. So an error
+ * that means "no room", which callers retry, becomes one that ends the brick.
+ */
+async function flushOnce(flush: Promise<void>): Promise<void> {
+  try {
+    await flush;
+  } catch (error) {
+    if (!isNoSpace(error)) throw error;
+    throw new DiskError("EIO", `a flush failed: ${(error as Error).message}`);
+  }
+}
+
+/** The entries that only a damaged snapshot covered are lost. */
+function lostThrough(
+  { log, lostThroughIndex }: Replayed,
+  { snapshot, damaged }: { snapshot: Snapshot | null; damaged: readonly number[] },
+): number | null {
+  const reached = log.at(-1)?.index ?? snapshot?.index ?? 0;
+  const highest = Math.max(0, ...damaged);
+  if (highest > reached) return Math.max(highest, lostThroughIndex ?? 0);
+  return lostThroughIndex;
+}
+
+function healed(state: HardState | null, lostThroughIndex: number | null): HardState | null {
+  if (state === null || lostThroughIndex === null) return state;
+  const throughIndex = Math.max(lostThroughIndex, state.healing?.throughIndex ?? 0);
+  return { ...state, healing: { throughIndex, term: state.term } };
+}

@@ -1,0 +1,195 @@
+import { type ClusterState, replicasWanted } from "../brick/cluster/cluster-state.ts";
+import { areBricksFull } from "../brick/cluster/full-bricks.ts";
+import type { Host } from "../brick/host/host.ts";
+import type { SnapshotRequest, SnapshotTaken } from "../brick/volume/attach/snapshot-taker.ts";
+import {
+  archiveSnapshotsDue,
+  archiveSnapshotsGivenUp,
+  archivesDue,
+} from "./planning/backup-planner.ts";
+import { isTrimDue, journalsShortened, momentsDue } from "./planning/journal-planner.ts";
+import { snapshotsDue, snapshotsExpired } from "./planning/schedule-planner.ts";
+import { archiveFaultMax } from "./state/backup-schema.ts";
+import type { Command } from "./state/commands.ts";
+import { isGarbageUncounted } from "./state/free-space.ts";
+import { cutsAbandoned } from "./state/snapshot-commands.ts";
+import { snapshotIdsMax, snapshotVolumesMax } from "./state/snapshot-schema.ts";
+
+/** Takes a snapshot, from `beginSnapshot` to `endSnapshot`. */
+export type TakeSnapshot = (request: SnapshotRequest) => Promise<SnapshotTaken>;
+
+/** The answer of a brick that cannot take any now. */
+export const snapshotNotTaken: SnapshotTaken = {
+  ok: false,
+  fault: { code: "unavailable", message: "the brick that should take the snapshot is starting" },
+};
+
+/** Without an id, the snapshot gets one. */
+type Wanted = Omit<SnapshotRequest, "id"> & { readonly id?: string };
+
+interface SnapshotKeeperDeps {
+  readonly host: Host;
+  state(): ClusterState;
+  /** The cluster's time by the leader's clock. */
+  timeMs(): number;
+  /** Volumes that were changed since their newest moment, by uuid. */
+  changed(): ReadonlySet<string>;
+  /** Commits a command that would not be refused. */
+  decide(command: Command): Promise<boolean>;
+  readonly takeSnapshot: TakeSnapshot;
+}
+
+/** If a scheduled snapshot or that of an archive cannot be taken, the next try comes after this. */
+const scheduleAgainMs = 60_000;
+/** A brick's report of its space may be this much older than a change of its shards. */
+const reportsLateMs = 3000;
+/** Snapshots that the leader takes at the same time. */
+const takesMax = 16;
+/** The same while only volumes are left whose last moment failed, each of which may take long. */
+const takesAloneMax = takesMax / 2;
+/** Outdated snapshots and moments are looked for this often. */
+const tidyEveryMs = 60_000;
+/** Journals that are looked at in one review, so that thousands of moments delay nothing. */
+const journalsAtOnce = 8;
+
+/** What the Raft leader does by itself about snapshots. */
+export class SnapshotKeeper {
+  readonly #deps: SnapshotKeeperDeps;
+  /** Volumes in a snapshot that is being taken. */
+  readonly #busy = new Set<string>();
+  /** Volumes whose scheduled snapshot failed a moment ago. */
+  readonly #paused = new Set<string>();
+  /** The same for archive runs, by id. */
+  readonly #pausedRuns = new Set<string>();
+  /**
+   * Volumes whose last moment failed. They get the next one alone, because a single volume that
+   * cannot be cut makes the snapshot fail for all.
+   */
+  readonly #alone = new Set<string>();
+  #takes = 0;
+  /** Since when the bricks know all their garbage; null: they do not. */
+  #countedSinceMs: number | null = null;
+  #tidiedMs = Number.NEGATIVE_INFINITY;
+  /** The journal that was looked at last. */
+  #lookedAt = "";
+
+  constructor(deps: SnapshotKeeperDeps) {
+    this.#deps = deps;
+  }
+
+  /** To be called every second or so. */
+  review(): void {
+    const { decide, host, timeMs } = this.#deps;
+    const state = this.#deps.state();
+    for (const command of cutsAbandoned(state, timeMs())) decide(command);
+    this.#followSchedules(state);
+    this.#followArchives(state);
+    this.#followJournals(state);
+    this.#makeSpace(state);
+    this.#trimJournals(state);
+    const nowMs = host.clock.nowMs();
+    if (nowMs - this.#tidiedMs < tidyEveryMs) return;
+    this.#tidiedMs = nowMs;
+    const ids = snapshotsExpired(state).slice(0, snapshotIdsMax);
+    if (ids.length > 0) decide({ type: "deleteSnapshots", ids, why: "expired" });
+  }
+
+  /** Gives old moments and spare snapshots up, unless the shortage may be uncounted garbage. */
+  #makeSpace(state: ClusterState): void {
+    const { decide, timeMs } = this.#deps;
+    const nowMs = timeMs();
+    this.#countedSinceMs = isGarbageUncounted(state) ? null : (this.#countedSinceMs ?? nowMs);
+    const isCounted = nowMs - (this.#countedSinceMs ?? nowMs) >= reportsLateMs;
+    if (!isCounted && !areBricksFull(state, replicasWanted(state))) return;
+    const shortened = journalsShortened(state, nowMs);
+    if (shortened !== null) decide(shortened);
+    const givenUp = archiveSnapshotsGivenUp(state).slice(0, snapshotIdsMax);
+    if (givenUp.length > 0) decide({ type: "deleteSnapshots", ids: givenUp, why: "space" });
+  }
+
+  #followSchedules(state: ClusterState): void {
+    const { clock } = this.#deps.host;
+    for (const { name, uuids } of snapshotsDue(state, clock.wallMs())) {
+      if (uuids.some((uuid) => this.#paused.has(uuid))) continue;
+      this.#take({ name, kind: "scheduled", uuids }, takesMax, ({ ok }) => {
+        if (ok) return;
+        for (const uuid of uuids) this.#paused.add(uuid);
+        clock.after(scheduleAgainMs, () => {
+          for (const uuid of uuids) this.#paused.delete(uuid);
+        });
+      });
+    }
+  }
+
+  /** Begins runs that are due, and takes the snapshots that runs wait for. */
+  #followArchives(state: ClusterState): void {
+    const { decide, host } = this.#deps;
+    const wallMs = host.clock.wallMs();
+    for (const due of archivesDue(state, wallMs)) {
+      const [id, snapshot] = [this.#newId(), this.#newId()];
+      decide({ type: "beginArchive", id, snapshot, ...due, scheduled: true });
+    }
+    for (const { run, id, name, uuids } of archiveSnapshotsDue(state, wallMs)) {
+      if (uuids.length === 0) decide({ type: "endArchive", id: run, archives: [], sentBytes: 0 });
+      else if (!this.#pausedRuns.has(run)) {
+        this.#take({ id, name, kind: "archive", uuids }, takesMax, (taken) => {
+          const fault = taken.ok ? "" : taken.fault.message.slice(0, archiveFaultMax);
+          decide({ type: "noteArchiveFault", id: run, fault });
+          if (taken.ok) return;
+          this.#pausedRuns.add(run);
+          host.clock.after(scheduleAgainMs, () => this.#pausedRuns.delete(run));
+        });
+      }
+    }
+  }
+
+  #followJournals(state: ClusterState): void {
+    const { timeMs, changed } = this.#deps;
+    const due = momentsDue(state, { nowMs: timeMs(), changed: changed() });
+    const free = due.filter((uuid) => !this.#busy.has(uuid));
+    const together = free.filter((uuid) => !this.#alone.has(uuid));
+    for (let at = 0; at < together.length; at += snapshotVolumesMax) {
+      this.#takeMoment(together.slice(at, at + snapshotVolumesMax), takesMax);
+    }
+    for (const uuid of free) {
+      if (this.#alone.has(uuid)) this.#takeMoment([uuid], takesAloneMax);
+    }
+  }
+
+  #takeMoment(uuids: readonly string[], atOnceMax: number): void {
+    this.#take({ name: "", kind: "moment", uuids }, atOnceMax, ({ ok }) => {
+      for (const uuid of uuids) {
+        if (ok) this.#alone.delete(uuid);
+        else this.#alone.add(uuid);
+      }
+    });
+  }
+
+  #newId(): string {
+    return this.#deps.host.prng.fill(Buffer.alloc(16)).toString("hex");
+  }
+
+  #take(wanted: Wanted, atOnceMax: number, done: (taken: SnapshotTaken) => void): void {
+    const { uuids } = wanted;
+    if (this.#takes >= atOnceMax || uuids.some((uuid) => this.#busy.has(uuid))) return;
+    this.#takes += 1;
+    for (const uuid of uuids) this.#busy.add(uuid);
+    const { id = this.#newId() } = wanted;
+    this.#deps.takeSnapshot({ ...wanted, id }).then((taken) => {
+      this.#takes -= 1;
+      for (const uuid of uuids) this.#busy.delete(uuid);
+      done(taken);
+    });
+  }
+
+  /** Journals are trimmed with each new moment. This is for volumes that nobody writes. */
+  #trimJournals(state: ClusterState): void {
+    const all = Object.keys(state.journals);
+    const from = all.indexOf(this.#lookedAt) + 1;
+    const some = [...all.slice(from), ...all.slice(0, from)].slice(0, journalsAtOnce);
+    this.#lookedAt = some.at(-1) ?? "";
+    const nowMs = this.#deps.timeMs();
+    const uuids = some.filter((uuid) => isTrimDue(state.journals[uuid]!, nowMs));
+    if (uuids.length > 0) this.#deps.decide({ type: "trimJournals", uuids, beforeMs: 0 });
+  }
+}

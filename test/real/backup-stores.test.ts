@@ -1,0 +1,124 @@
+import assert from "node:assert/strict";
+import type { ChildProcess } from "node:child_process";
+import { appendFileSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { dirname, join } from "node:path";
+import { after, before, test } from "node:test";
+import { s3Place } from "../../brick/backup/store/s3-address.ts";
+import { S3Client } from "../../brick/backup/store/s3-client-io.ts";
+import { S3Store } from "../../brick/backup/store/s3-store-io.ts";
+import { Prng } from "../../brick/host/prng.ts";
+import { MiB } from "../../brick/sizes.ts";
+import { endProcess } from "../../tools/harness/end-process-io.ts";
+import {
+  installStores,
+  type RunningStore,
+  startGarage,
+  startSeaweed,
+  storeKey,
+  untilDone,
+} from "../../tools/harness/object-stores-io.ts";
+import { openRoomProcess } from "../../tools/harness/open-backup-server-io.ts";
+import { RealCluster } from "../../tools/harness/real-cluster-io.ts";
+import { runTool } from "../../tools/harness/run-tool-io.ts";
+
+/**
+ * A cluster archives a disk to rooms on friends' machines and to real object stores, and is lost. A
+ * new cluster gets the disk back from each of them, and so does the script without END.
+ */
+
+const cluster = new RealCluster({ volumes: ["disk0:64MiB"] });
+const at = (name: string) => join(cluster.folder, name);
+const rooms: ChildProcess[] = [];
+const stores = new Map<string, RunningStore>();
+const missing = installStores();
+/** By repository: how the command finds it. */
+const places = new Map<string, readonly string[]>();
+const scores = new Map<string, string>();
+
+async function run(tool: string, ...args: readonly string[]): Promise<string> {
+  const { code, output } = await runTool(tool, args);
+  assert.equal(code, 0, `${tool} ${args.join(" ")}: ${output}`);
+  return output;
+}
+
+async function openRoom(number: number): Promise<void> {
+  const { process, invitation } = await openRoomProcess(`lab${number}`, at(`room-${number}`));
+  rooms.push(process);
+  appendFileSync(at("invitations"), invitation, { mode: 0o600 });
+}
+
+async function openStores(): Promise<void> {
+  for (const number of [1, 2, 3, 4]) await openRoom(number);
+  places.set("friends", ["--rooms", at("invitations")]);
+  if (missing !== "") return;
+  stores.set("seaweed", await startSeaweed());
+  stores.set("garage", await startGarage());
+  const { accessKeyId, secretAccessKey } = storeKey;
+  writeFileSync(at("s3.txt"), `${accessKeyId}\n${secretAccessKey}\n`, { mode: 0o600 });
+  for (const [name, store] of stores) {
+    const { endpoint, region } = store;
+    const where = ["--at", "s3://plain/end", "--endpoint", endpoint, "--region", region];
+    places.set(name, [...where, "--credentials-file", at("s3.txt")]);
+  }
+  await untilDone(() => clientOf("seaweed").call({ method: "PUT", key: "" }));
+}
+
+function clientOf(name: string): S3Client {
+  return new S3Client(s3Place({ address: "s3://plain/end", ...stores.get(name)! }), storeKey);
+}
+
+before(async () => {
+  writeFileSync(at("written.img"), new Prng(38).fill(Buffer.alloc(64 * MiB).subarray(0, 6 * MiB)));
+  await run("truncate", "-s", "64M", at("written.img"));
+  await cluster.start();
+  const copy = ["convert", "-n", "-f", "raw", "-O", "raw", at("written.img")];
+  await run("qemu-img", ...copy, cluster.url(1));
+  await openStores();
+  for (const [name, place] of places) {
+    await cluster.endisk("repository", "create", name, ...place, "--card", at(`${name}.txt`));
+    const output = await cluster.endisk("archive", "create", "disk0", "--to", name);
+    scores.set(name, /\b[0-9a-f]{64}\b/.exec(output)![0]);
+  }
+  await cluster.killAll([1, 2, 3]);
+  rmSync(cluster.data, { recursive: true });
+  await cluster.start({ volumes: ["other:64MiB"] });
+});
+
+after(async () => {
+  await cluster.dispose();
+  for (const room of rooms) await endProcess(room, "SIGTERM");
+  for (const store of stores.values()) await store.close();
+});
+
+test("the same content has the same score everywhere", () => {
+  assert.equal(new Set(scores.values()).size, 1);
+});
+
+for (const name of ["friends", ...(missing === "" ? ["seaweed", "garage"] : [])]) {
+  test(`a new cluster gets the disk back from ${name}`, async () => {
+    const card = ["--key-file", at(`${name}.txt`)];
+    await cluster.endisk("repository", "create", name, ...places.get(name)!, ...card);
+    const volume = `from-${name}`;
+    const restore = ["archive", "restore", scores.get(name)!, "--from", name, "--volume", volume];
+    await cluster.endisk(...restore);
+    const compare = ["compare", "-f", "raw", "-F", "raw", at("written.img")];
+    await run("qemu-img", ...compare, cluster.url(2, volume));
+  });
+}
+
+if (missing === "") {
+  test("the script restores a copy of the bucket, without END", async () => {
+    const store = new S3Store(clientOf("garage"));
+    for await (const { name } of store.list("")) {
+      mkdirSync(dirname(at(`bucket/${name}`)), { recursive: true });
+      writeFileSync(at(`bucket/${name}`), (await store.get(name))!.bytes);
+    }
+    const key = /AGE-SECRET-KEY-1\w+/.exec(readFileSync(at("garage.txt"), "utf8"))![0];
+    writeFileSync(at("key.txt"), `${key}\n`);
+    const script = [at("bucket/restore.py"), "--key", at("key.txt")];
+    await run("python3", ...script, scores.get("garage")!, at("bare.img"));
+    await run("cmp", at("written.img"), at("bare.img"));
+  });
+} else {
+  test(`real object stores were NOT tried, because ${missing}`, () => {});
+}

@@ -1,0 +1,288 @@
+import { ArchiveReader } from "../../brick/backup/backup-reader.ts";
+import { type ArchiveAbout, archiveVolume } from "../../brick/backup/backup-run.ts";
+import { listArchives, removeArchive } from "../../brick/backup/keeping.ts";
+import { KnownBlocks } from "../../brick/backup/known-blocks.ts";
+import { prune } from "../../brick/backup/prune.ts";
+import { Repository } from "../../brick/backup/repository.ts";
+import { fanOut } from "../../brick/backup/digest.ts";
+import type { ArchiveStore } from "../../brick/backup/store/backup-store.ts";
+import { MemoryStore } from "../../brick/backup/store/testing/memory-store.ts";
+import { type MemorySnapshot, MemoryVolume } from "../../brick/backup/testing/backup-scene.ts";
+import { memoryKv } from "../../brick/backup/testing/memory-kv.ts";
+import type { Clock } from "../../brick/host/host.ts";
+import { pauseFor } from "../../brick/host/pause.ts";
+import { Prng } from "../../brick/host/prng.ts";
+import { grainBytes, MiB } from "../../brick/sizes.ts";
+import { SimClock } from "./host/sim-clock.ts";
+
+/**
+ * Two clusters archive to one repository for weeks, and two machines prune it, with nothing but the
+ * store between them. Each of them is killed at random steps and begins again. Every archive that
+ * was published and not deleted must give back what its snapshot held.
+ */
+
+const hour = 3_600_000;
+const day = 24 * hour;
+/** Few different blocks, so that they are shared, and come back after they were deleted. */
+const contents = 3;
+const places = 3;
+/** Enough for a run to save its progress on the way. */
+const volumeBytes = 400 * MiB;
+
+export interface ArchiveHistoryResult {
+  /** What an archive did not give back; null: all is well. */
+  readonly loss: string | null;
+  readonly archives: number;
+  readonly kills: number;
+  readonly freedBytes: number;
+}
+
+class ArchiveHistory {
+  readonly #clock = new SimClock();
+  readonly #prng: Prng;
+  readonly #host: Clock;
+  readonly #store: MemoryStore;
+  /** By snapshot id: what an archive of it must give back. */
+  readonly #snapshots = new Map<string, MemorySnapshot>();
+  readonly #endMs: number;
+  #loss: string | null = null;
+  #archives = 0;
+  #kills = 0;
+  #freedBytes = 0;
+
+  constructor(seed: number, days: number) {
+    this.#prng = new Prng(seed);
+    this.#endMs = days * day;
+    const startMs = Date.UTC(2027, 0, 1);
+    const after = (delayMs: number, action: () => void) => {
+      const event = this.#clock.schedule(delayMs, null, 2, 0, action);
+      return { cancel: () => this.#clock.cancel(event) };
+    };
+    this.#host = {
+      nowMs: () => this.#clock.nowMs,
+      wallMs: () => startMs + this.#clock.nowMs,
+      after,
+      soon: (action) => void after(0, action),
+    };
+    this.#store = new MemoryStore(this.#host, this.#prng.fork());
+    this.#store.faults.delayMs = 20_000;
+  }
+
+  async run(): Promise<ArchiveHistoryResult> {
+    const about = { id: "1".repeat(32), madeMs: 0 };
+    let isOver = false;
+    const all = (async () => {
+      await Repository.create(this.#store, "", about, new Map());
+      const actors = [this.#cluster(1), this.#cluster(2), this.#pruner(), this.#pruner()];
+      await Promise.all(actors);
+      await this.#checkAll();
+      isOver = true;
+    })();
+    await this.#clock.run({ until: () => isOver || this.#loss !== null });
+    if (isOver) await all;
+    return {
+      loss: this.#loss,
+      archives: this.#archives,
+      kills: this.#kills,
+      freedBytes: this.#freedBytes,
+    };
+  }
+
+  /** Archives its volume again and again, and deletes some old archives. */
+  async #cluster(number: number): Promise<void> {
+    const prng = this.#prng.fork();
+    const clusterId = String(number).repeat(32);
+    const volume = new MemoryVolume(number, volumeBytes);
+    const known = new KnownBlocks(memoryKv());
+    let last: MemorySnapshot | null = null;
+    let lastId = "";
+    for (let count = 1; this.#clock.nowMs < this.#endMs; count += 1) {
+      await pauseFor(this.#host, prng.between(1, 40) * hour);
+      change(volume, prng);
+      const snapshot = volume.snapshot();
+      const id = `${number}${count}`.padStart(32, "0");
+      this.#snapshots.set(id, snapshot);
+      const { name, uuid } = volume;
+      const taken = { id, name: `daily-${count}`, takenMs: this.#host.wallMs(), volumeCount: 1 };
+      const what: ArchiveAbout = {
+        volume: { name, uuid },
+        clusterId,
+        snapshot: taken,
+        isScheduled: true,
+      };
+      await this.#untilDone(prng, async (store) => {
+        const repository = await Repository.open(store, "");
+        const archives = await listArchives(repository);
+        const base = archives.find(({ record }) => record.snapshot.id === lastId) ?? null;
+        const deps = {
+          repository,
+          known,
+          clock: this.#host,
+          random: (bytes: number) => prng.fill(Buffer.alloc(bytes)),
+          confirm: async () => true,
+          signal: new AbortController().signal,
+          progress: () => {},
+        };
+        await archiveVolume(deps, what, snapshot.since(base === null ? null : last), base);
+      });
+      this.#archives += 1;
+      last = snapshot;
+      lastId = id;
+      if (prng.chance(0.7)) await this.#untilDone(prng, (store) => deleteSome(store, prng));
+    }
+  }
+
+  async #pruner(): Promise<void> {
+    const prng = this.#prng.fork();
+    while (this.#clock.nowMs < this.#endMs) {
+      await pauseFor(this.#host, prng.between(1, 30) * hour);
+      await this.#untilDone(prng, async (store) => {
+        const repository = await Repository.open(store, "");
+        const random = (bytes: number) => prng.fill(Buffer.alloc(bytes));
+        const { freedBytes } = await prune({ repository, random });
+        this.#freedBytes += freedBytes;
+      });
+      if (prng.chance(0.2)) await this.#checkAll();
+    }
+  }
+
+  /** Does the work, and begins it again whenever it is killed. */
+  async #untilDone(prng: Prng, work: (store: ArchiveStore) => Promise<void>): Promise<void> {
+    for (;;) {
+      const isKilled = prng.chance(0.4);
+      const callsLeft = isKilled ? prng.between(1, 60) : Number.POSITIVE_INFINITY;
+      const pause = () => pauseFor(this.#host, prng.between(1, 60) * hour);
+      const killable = new KillableStore(this.#store, callsLeft, {
+        suspend: async () => {
+          if (prng.chance(suspendChance)) await pause();
+        },
+        // Some were only thought to be dead, and go on beside those that have taken over.
+        wake: prng.chance(0.4) ? pause : null,
+      });
+      const ended = work(killable).then(() => "done" as const);
+      // One that wakes late may meet what others have done meanwhile.
+      if (isKilled) ended.catch(() => {});
+      if ((await Promise.race([ended, killable.killed])) === "done") return;
+      this.#kills += 1;
+      await pauseFor(this.#host, prng.between(0, 3 * day));
+    }
+  }
+
+  async #checkAll(): Promise<void> {
+    const repository = await Repository.open(this.#store, "");
+    for (const { name, record } of await listArchives(repository)) {
+      const fault = await faultOf(repository, name, this.#snapshots.get(record.snapshot.id)!);
+      if (fault !== null) this.#loss ??= `${name}: ${fault}`;
+    }
+  }
+}
+
+/** null: the archive gives back the snapshot, or was deleted meanwhile. */
+async function faultOf(
+  repository: Repository,
+  name: string,
+  was: MemorySnapshot,
+): Promise<string | null> {
+  try {
+    const archive = await repository.archive(name);
+    if (archive === null) return null;
+    const reader = await ArchiveReader.open(repository, archive.record);
+    const blocks = await reader.read(0, was.sizeBytes / grainBytes);
+    for (const [grain, block] of blocks.entries()) {
+      const wanted = was.grains.get(grain) ?? zeros;
+      if (!(block ?? zeros).equals(wanted)) return `grain ${grain} has other data`;
+    }
+    return null;
+  } catch (error) {
+    return (await repository.archive(name)) === null ? null : String(error);
+  }
+}
+
+const zeros = Buffer.alloc(grainBytes);
+
+function change(volume: MemoryVolume, prng: Prng): void {
+  for (let count = prng.between(0, 12); count > 0; count -= 1) {
+    const grain = prng.between(0, volume.grainCount - 1);
+    const at = prng.chance(0.05) ? grain : grain - (grain % fanOut) + (grain % places);
+    if (prng.chance(0.2)) volume.unmap(at);
+    else if (prng.chance(0.1)) volume.writeZeros(at);
+    else volume.write(at, prng.between(1, contents));
+  }
+}
+
+async function deleteSome(store: ArchiveStore, prng: Prng): Promise<void> {
+  const repository = await Repository.open(store, "");
+  const archives = await listArchives(repository);
+  for (const { name } of archives) if (prng.chance(0.5)) await removeArchive(repository, name);
+}
+
+/** How often a process stands still for hours or days before a call. */
+const suspendChance = 0.01;
+
+interface Life {
+  /** Before each call. */
+  suspend(): Promise<void>;
+  /** How long it is taken for dead; null: it is. */
+  readonly wake: (() => Promise<void>) | null;
+}
+
+/** A store as a process sees it that dies at one of its calls. */
+class KillableStore implements ArchiveStore {
+  readonly killed: Promise<"killed">;
+  readonly #store: ArchiveStore;
+  readonly #life: Life;
+  #callsLeft: number;
+  #kill: () => void = () => {};
+
+  constructor(store: ArchiveStore, callsLeft: number, life: Life) {
+    this.#store = store;
+    this.#life = life;
+    this.#callsLeft = callsLeft;
+    this.killed = new Promise((resolve) => {
+      this.#kill = () => resolve("killed");
+    });
+  }
+
+  get address(): string {
+    return this.#store.address;
+  }
+
+  put(name: string, parts: readonly Buffer[]): Promise<void> {
+    return this.#alive(() => this.#store.put(name, parts));
+  }
+
+  get(...asked: Parameters<ArchiveStore["get"]>) {
+    return this.#alive(() => this.#store.get(...asked));
+  }
+
+  async *list(prefix: string) {
+    await this.#alive(async () => {});
+    yield* this.#store.list(prefix);
+  }
+
+  remove(names: readonly string[]): Promise<void> {
+    return this.#alive(() => this.#store.remove(names));
+  }
+
+  lock(name: string, untilMs: number): Promise<void> {
+    return this.#alive(() => this.#store.lock(name, untilMs));
+  }
+
+  /** The last call may still take effect, but nothing learns of it, and nothing follows. */
+  async #alive<Result>(call: () => Promise<Result>): Promise<Result> {
+    this.#callsLeft -= 1;
+    const { suspend, wake } = this.#life;
+    if (this.#callsLeft < 0 && wake === null) return new Promise(() => {});
+    await suspend();
+    const result = await call();
+    if (this.#callsLeft > 0) return result;
+    this.#kill();
+    if (wake === null) return new Promise(() => {});
+    if (this.#callsLeft === 0) await wake();
+    return result;
+  }
+}
+
+export function runArchiveHistory(seed: number, days: number): Promise<ArchiveHistoryResult> {
+  return new ArchiveHistory(seed, days).run();
+}

@@ -1,0 +1,375 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { chunkKey } from "../../brick/chunk/key.ts";
+import type { ClusterState } from "../../brick/cluster/cluster-state.ts";
+import { workerBrickOf } from "../../brick/cluster/worker-brick.ts";
+import { Prng } from "../../brick/host/prng.ts";
+import { grainBytes, MiB } from "../../brick/sizes.ts";
+import type { AdminReply } from "../../control/api/api.ts";
+import type { AdminBackend } from "../../control/api/backend.ts";
+import {
+  MemoryRepositories,
+  MemoryWorker,
+  memoryIdentity,
+} from "../../brick/backup/worker/testing/memory-worker.ts";
+import { NodeBackend } from "../../control/api/admin/admin-backend.ts";
+import { Ballast } from "./ballast.ts";
+import { SimCluster, volumeName } from "./sim-cluster.ts";
+
+/** Archives of simulated clusters, in repositories that are kept in memory. */
+
+const second = 1000;
+const hour = 3_600 * second;
+const address = "/srv/backup";
+const keep = { hourly: 48 };
+
+class ArchiveCluster extends SimCluster {
+  readonly repositories: MemoryRepositories;
+  /** Longest pause between two steps of a run. */
+  stepMsMax = 20;
+  readonly #prng: Prng;
+
+  constructor(seed: number, encrypt = false, more: { capacityBytes?: number } = {}) {
+    const repositories = new MemoryRepositories();
+    const prng = new Prng(seed);
+    const pause = () =>
+      new Promise<void>((resolve) => {
+        this.world.after(this.stepMsMax * prng.unit(), resolve);
+      });
+    const sizes = { seed, bricks: 3, shardCount: 8, volumeBytes: 128 * MiB, copies: 2, encrypt };
+    super({ ...sizes, ...more, archiveWorker: () => new MemoryWorker(repositories, pause) });
+    this.repositories = repositories;
+    this.#prng = prng;
+  }
+
+  get state(): ClusterState {
+    return this.anyNode()!.control.state();
+  }
+
+  get archives() {
+    return this.repositories.archives.get(address) ?? [];
+  }
+
+  asked<Value>(
+    ask: (backend: AdminBackend) => Promise<AdminReply<Value>>,
+  ): Promise<AdminReply<Value>> {
+    const random = (bytes: number) => this.#prng.fill(Buffer.alloc(bytes));
+    return this.world.complete(ask(new NodeBackend(this.anyNode()!, random)), 120 * second);
+  }
+
+  async ask<Value>(ask: (backend: AdminBackend) => Promise<AdminReply<Value>>): Promise<Value> {
+    const told = await this.asked(ask);
+    assert.ok(told.ok, JSON.stringify(told));
+    return told.value;
+  }
+
+  addRepository(name = "offsite") {
+    const s3 = { endpoint: "", region: "", accessKeyId: "me", secretAccessKey: "secret" };
+    const repository = { name, address, ...s3, encrypt: true, identity: "", rateBytes: 0 };
+    return this.ask(({ archives }) => archives.repositoryCreate({ ...repository, brick: 0 }));
+  }
+
+  async write(byte: number, grain = 0): Promise<void> {
+    for (;;) {
+      const volume = this.volumeAt([...this.nodes.keys()][0]!)!;
+      const data = [Buffer.alloc(grainBytes, byte)];
+      const done = await this.world.complete(volume.write(grain * grainBytes, data), 120 * second);
+      if (done.ok) return;
+      await this.world.runFor(second);
+    }
+  }
+
+  /** An hour passes by every wall clock. */
+  passHour(): void {
+    for (const brick of this.bricks) this.world.machine(brick).clock.wallSkewMs += hour;
+  }
+
+  worker(): number {
+    return workerBrickOf(this.state, this.state.repositories.offsite!)!;
+  }
+}
+
+test("a volume is archived as it was when the command was answered", async () => {
+  const cluster = new ArchiveCluster(1, true);
+  await cluster.create();
+  const { card, repository } = await cluster.addRepository();
+  assert.match(card, new RegExp(memoryIdentity));
+  assert.deepEqual([repository.encrypted, repository.confirmed], [true, false]);
+  await cluster.write(7);
+  const { backups } = await cluster.ask(({ archives }) =>
+    archives.archiveCreate([volumeName], "offsite"),
+  );
+  assert.equal(backups.length, 1);
+  assert.ok(backups[0]!.progress !== null || backups[0]!.lastGoodMs > 0);
+  await cluster.write(8);
+  await cluster.world.runUntil(() => cluster.state.archived.length === 1, 60 * second);
+  const [archive] = cluster.archives;
+  assert.deepEqual([...archive!.content.keys()], [0]);
+  assert.equal(archive!.content.get(0)![0], 7);
+  assert.equal(cluster.state.archived[0]!.score, archive!.score);
+  assert.deepEqual(cluster.state.archiveRuns, {});
+  assert.equal(cluster.state.snapshots.length, 1, "the next run compares with it");
+});
+
+test("a backup that was given up stays a problem until the next one succeeds", async () => {
+  const cluster = new ArchiveCluster(11);
+  await cluster.create();
+  await cluster.addRepository();
+  await cluster.write(7);
+  const key = chunkKey(Buffer.alloc(grainBytes, 7));
+  for (const { store } of cluster.nodes.values()) store.chunks.drop(key);
+  const failedAfterRun = async () => {
+    await cluster.ask(({ archives }) => archives.archiveCreate([volumeName], "offsite"));
+    await cluster.world.runFor(30 * second);
+    assert.deepEqual(cluster.state.archiveRuns, {});
+    const { problems } = await cluster.ask((backend) => backend.status());
+    const all = problems.flatMap((problem) => [problem, ...problem.effects]);
+    return all.find(({ code }) => code === "backup_failed")?.what;
+  };
+  const told = /^the last backup of volume disk0 to offsite was given up: no brick has the data/;
+  assert.match((await failedAfterRun()) ?? "", told);
+  await cluster.write(8);
+  assert.equal(await failedAfterRun(), undefined);
+});
+
+test("the next archive reads only what was written since", async () => {
+  const cluster = new ArchiveCluster(2);
+  await cluster.create();
+  await cluster.addRepository();
+  for (const grain of [0, 1, 2, 3]) await cluster.write(1, grain);
+  const archive = async (count: number) => {
+    await cluster.ask(({ archives }) => archives.archiveCreate([volumeName], "offsite"));
+    await cluster.world.runUntil(() => cluster.archives.length === count, 60 * second);
+    await cluster.world.runUntil(
+      () => Object.keys(cluster.state.archiveRuns).length === 0,
+      60 * second,
+    );
+  };
+  await archive(1);
+  await cluster.write(2, 3);
+  const before = cluster.repositories.grainsRead;
+  await archive(2);
+  assert.equal(cluster.repositories.grainsRead - before, 1);
+  assert.equal(cluster.repositories.runs, 2);
+  const bytes = [...cluster.archives[1]!.content.values()].map((grain) => grain[0]);
+  assert.deepEqual(bytes, [1, 1, 1, 2]);
+});
+
+test("the snapshot of a finished archive gives way to hosts, and the next one is whole", async () => {
+  const cluster = new ArchiveCluster(2, false, { capacityBytes: 64 * MiB });
+  const { world } = cluster;
+  await cluster.create();
+  await cluster.addRepository();
+  const volume = new Ballast(cluster, volumeName, 48 * MiB);
+  for (const count of [1, 2]) {
+    const all = { first: 0, count: volume.blockCount };
+    assert.equal(await world.complete(volume.fill(all), hour), volume.blockCount);
+    await cluster.ask(({ archives }) => archives.archiveCreate([volumeName], "offsite"));
+    await world.runUntil(() => cluster.archives.length === count, hour);
+    await world.runFor(5 * second);
+  }
+  const [first, next] = cluster.archives.map(({ content }) => content);
+  assert.equal(next!.size, (48 * MiB) / grainBytes);
+  assert.ok([...next!].every(([grain, bytes]) => !bytes.equals(first!.get(grain)!)));
+});
+
+for (const seed of [3, 4, 5]) {
+  test(`seed ${seed}: each due archive is made once, whichever brick dies`, async () => {
+    const cluster = new ArchiveCluster(seed);
+    await cluster.create();
+    await cluster.addRepository();
+    const rule = { everyMs: hour, keep };
+    await cluster.write(1);
+    await cluster.ask(({ archives }) => archives.archiveSchedule([volumeName], "offsite", rule));
+    const prng = new Prng(seed);
+    cluster.stepMsMax = 4 * second;
+    const periods = 5;
+    for (let period = 1; period <= periods; period += 1) {
+      // The leader, the brick that archives, or another one, at any moment of the run.
+      await cluster.world.runFor(6 * second * prng.unit());
+      const brick = prng.chance(0.5) ? cluster.worker() : prng.pick([...cluster.bricks]);
+      cluster.crash(brick);
+      await cluster.world.runFor(8 * second * prng.unit());
+      cluster.start(brick);
+      await cluster.settled();
+      await cluster.world.runUntil(() => {
+        const { archived, archiveRuns } = cluster.state;
+        return archived.length === 1 && Object.keys(archiveRuns).length === 0;
+      }, 300 * second);
+      const taken = new Set(cluster.archives.map(({ takenMs }) => takenMs));
+      assert.deepEqual([cluster.archives.length, taken.size], [period, period]);
+      assert.equal(cluster.archives.at(-1)!.content.get(0)![0], period);
+      await cluster.write(period + 1);
+      cluster.passHour();
+      await cluster.world.runUntil(
+        () => Object.keys(cluster.state.archiveRuns).length === 1,
+        60 * second,
+      );
+    }
+    assert.ok(cluster.state.snapshots.length <= 2, "old snapshots of runs stay behind");
+  });
+}
+
+test("a volume is made of an archive, and has its data", async () => {
+  const cluster = new ArchiveCluster(8, true);
+  await cluster.create();
+  await cluster.addRepository();
+  for (const grain of [0, 5, 1500]) await cluster.write(9, grain);
+  await cluster.ask(({ archives }) => archives.archiveCreate([volumeName], "offsite"));
+  await cluster.world.runUntil(() => cluster.state.archived.length === 1, 60 * second);
+  await cluster.write(3);
+  const { score } = cluster.archives[0]!;
+  cluster.stepMsMax = 2 * second;
+  await cluster.ask(({ archives }) => archives.archiveRestore("offsite", score, "old"));
+  const early = await cluster.asked(({ archives }) => archives.archiveDelete("offsite", score));
+  assert.match(early.ok ? "" : early.fault.message, /volume old is being restored from it/);
+  cluster.stepMsMax = 20;
+  await cluster.world.runUntil(() => cluster.volumeAt(2, "old") !== undefined, 10 * second);
+  const byteAt = async (grain: number) => {
+    const read = cluster.volumeAt(2, "old")!.read(grain * grainBytes, 4096);
+    const found = await cluster.world.complete(read, 60 * second);
+    assert.ok(found.ok, JSON.stringify(found));
+    return found.buffers[0]![0];
+  };
+  assert.deepEqual([await byteAt(0), await byteAt(1), await byteAt(1500)], [9, 0, 9]);
+  await cluster.world.runUntil(
+    () => cluster.state.volumes.old!.restore === undefined,
+    120 * second,
+  );
+  assert.equal(await byteAt(5), 9);
+  assert.notEqual(cluster.state.volumes.old!.keyDomain, undefined, "as the original");
+});
+
+test("a store that refuses is told of once, and the run goes on when it allows", async () => {
+  const cluster = new ArchiveCluster(6);
+  await cluster.create();
+  await cluster.addRepository();
+  cluster.repositories.fault = "denied";
+  await cluster.write(1);
+  await cluster.ask(({ archives }) => archives.archiveCreate([volumeName], "offsite"));
+  const faultOf = () => Object.values(cluster.state.archiveRuns)[0]?.fault;
+  const told = /^brick \d says: the store is denied$/;
+  await cluster.world.runUntil(() => told.test(faultOf() ?? ""), 60 * second);
+  const { backups } = await cluster.ask(({ archives }) => archives.backups());
+  assert.match(backups[0]!.fault, told);
+  const { problems } = await cluster.ask((backend) => backend.status());
+  assert.ok(problems.some(({ code }) => code === "backup_stuck"));
+  await cluster.world.runFor(60 * second);
+  cluster.repositories.fault = null;
+  await cluster.world.runUntil(() => cluster.state.archived.length === 1, 200 * second);
+  const kinds = cluster
+    .anyNode()!
+    .control.events()
+    .records.map(({ kind }) => kind);
+  assert.equal(kinds.filter((kind) => kind === "archive_stuck").length, 1);
+  assert.ok(kinds.includes("archive_done"));
+});
+
+test("a folder that is not there is told of with the brick that looked", async () => {
+  const cluster = new ArchiveCluster(12);
+  await cluster.create();
+  cluster.repositories.fault = "wrong";
+  const s3 = { endpoint: "", region: "", accessKeyId: "", secretAccessKey: "" };
+  const asked = { name: "usb", address, ...s3, encrypt: false, identity: "", rateBytes: 0 };
+  const told = await cluster.asked(({ archives }) =>
+    archives.repositoryCreate({ ...asked, brick: 0 }),
+  );
+  assert.match(told.ok ? "" : told.fault.message, /^brick \d says: .*; if .* give --brick$/);
+});
+
+test("a repository gets new credentials only with its recovery key", async () => {
+  const cluster = new ArchiveCluster(10);
+  await cluster.create();
+  await cluster.addRepository();
+  const access = { endpoint: "", region: "", accessKeyId: "new", secretAccessKey: "other" };
+  const again = {
+    name: "offsite",
+    address,
+    ...access,
+    encrypt: true,
+    rateBytes: 2 ** 20,
+    brick: 0,
+  };
+  const ask = (identity: string) =>
+    cluster.asked(({ archives }) => archives.repositoryCreate({ ...again, identity }));
+  for (const wrong of ["", "AGE-SECRET-KEY-1OTHER"]) {
+    const told = await ask(wrong);
+    assert.equal(told.ok ? null : told.fault.code, "exists");
+  }
+  const told = await ask(memoryIdentity);
+  assert.ok(told.ok, JSON.stringify(told));
+  const { keys } = cluster.anyNode()!.archives;
+  const { accessKeyId, identity } = keys.accessTo(cluster.state.repositories.offsite!)!;
+  assert.deepEqual([accessKeyId, identity], ["new", memoryIdentity]);
+  assert.equal(cluster.state.repositories.offsite!.rateBytes, 2 ** 20);
+});
+
+test("a repeated create does not answer with an unencrypted repository", async () => {
+  const cluster = new ArchiveCluster(13);
+  await cluster.create();
+  const s3 = { endpoint: "", region: "", accessKeyId: "", secretAccessKey: "" };
+  const asked = { name: "usb", address, ...s3, identity: "", rateBytes: 0, brick: 0 };
+  await cluster.ask(({ archives }) => archives.repositoryCreate({ ...asked, encrypt: false }));
+  const told = await cluster.asked(({ archives }) =>
+    archives.repositoryCreate({ ...asked, encrypt: true }),
+  );
+  assert.match(told.ok ? "" : told.fault.message, /already, and it is not encrypted/);
+});
+
+test("long work is done whichever brick dies, and long answers arrive whole", async () => {
+  const cluster = new ArchiveCluster(11);
+  await cluster.create();
+  await cluster.addRepository();
+  const about = { score: "5c".repeat(32), volume: "old", sizeBytes: 1, uuid: "6".repeat(32) };
+  const more = { clusterId: "7".repeat(32), lockedUntilMs: 0, content: new Map() };
+  for (let takenMs = 1; takenMs <= 8000; takenMs += 1) {
+    cluster.archives.push({ archive: `${takenMs}`, takenMs, ...about, ...more });
+  }
+  const worker = cluster.worker();
+  const asked = cluster.bricks.find((brick) => brick !== worker)!;
+  const { archives } = new NodeBackend(cluster.nodes.get(asked)!, (bytes) => Buffer.alloc(bytes));
+  const listed = await cluster.world.complete(archives.archiveList("offsite", ""), 60 * second);
+  assert.ok(listed.ok && listed.value.archives.length === 8000);
+  cluster.stepMsMax = 8 * second;
+  const verified = archives.repositoryVerify("offsite", 1);
+  await cluster.world.runFor(second);
+  cluster.crash(worker);
+  const told = await cluster.world.complete(verified, 60 * second);
+  assert.ok(told.ok && told.value.readBytes === 8000 * grainBytes, JSON.stringify(told));
+});
+
+test("operators list, lock and delete archives, and only the right key confirms", async () => {
+  const cluster = new ArchiveCluster(7);
+  await cluster.create();
+  await cluster.addRepository();
+  const faultOf = async (ask: Parameters<typeof cluster.asked>[0]) => {
+    const told = await cluster.asked(ask);
+    return told.ok ? null : told.fault.code;
+  };
+  const confirm = (key: string) => (backend: AdminBackend) =>
+    backend.archives.repositoryConfirm("offsite", key);
+  assert.equal(await faultOf(confirm("AGE-SECRET-KEY-1OTHER")), "refused");
+  assert.equal((await cluster.ask(confirm(memoryIdentity))).confirmed, true);
+  await cluster.ask(({ archives }) => archives.archiveCreate([volumeName], "offsite"));
+  await cluster.world.runUntil(() => cluster.state.archived.length === 1, 60 * second);
+  const list = () => cluster.ask(({ archives }) => archives.archiveList("offsite", volumeName));
+  const start = (await list()).archives[0]!.score.slice(0, 8);
+  const untilMs = cluster.anyNode()!.host.clock.wallMs() + hour;
+  await cluster.ask(({ archives }) => archives.archiveLock("offsite", start, untilMs));
+  const shorter = untilMs - 60 * second;
+  const remove = ({ archives }: AdminBackend) => archives.archiveDelete("offsite", start);
+  assert.equal(
+    await faultOf(({ archives }) => archives.archiveLock("offsite", start, shorter)),
+    "conflict",
+  );
+  assert.equal(await faultOf(remove), "conflict");
+  cluster.archives[0]!.lockedUntilMs = 0;
+  await cluster.ask(remove);
+  assert.deepEqual((await list()).archives, []);
+  assert.equal(await faultOf(remove), "not_found");
+  const { checks } = await cluster.ask(({ archives }) => archives.repositoryTest("offsite"));
+  assert.equal(checks.length, 1);
+  await cluster.ask(({ archives }) => archives.repositoryForget("offsite"));
+  assert.deepEqual(cluster.state.snapshots, []);
+  assert.equal(await faultOf(({ archives }) => archives.repositoryTest("offsite")), "not_found");
+});

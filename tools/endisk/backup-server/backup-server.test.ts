@@ -1,0 +1,107 @@
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from "node:fs";
+import { createServer } from "node:net";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { type TestContext, test } from "node:test";
+import { openStore } from "../../../brick/backup/store/open-store-io.ts";
+import { PinnedAgent } from "../../../brick/backup/store/pinned-agent-io.ts";
+import { S3Client } from "../../../brick/backup/store/s3-client-io.ts";
+import { S3Store } from "../../../brick/backup/store/s3-store-io.ts";
+import { GiB } from "../../../brick/sizes.ts";
+import { freePort } from "../../harness/free-port-io.ts";
+import { handOverInvitation } from "./server-identity-io.ts";
+import { type OpenedRoom, openRoom } from "./server-process-io.ts";
+
+/** Rooms as friends use them: over TLS, by invitation. */
+
+async function openAt(folder: string, port: number, name = "lab2"): Promise<OpenedRoom> {
+  const listen = { host: "127.0.0.1", port };
+  const log = (line: string) => assert.fail(line);
+  return openRoom({ name, folder, sizeBytes: GiB, listen, address: `127.0.0.1:${port}`, log });
+}
+
+function makeFolder(t: TestContext): string {
+  const folder = mkdtempSync(join(tmpdir(), "endisk-room-"));
+  t.after(() => rmSync(folder, { recursive: true }));
+  return folder;
+}
+
+function storeIn(invitations: readonly string[]) {
+  return openStore({
+    address: "rooms:friends",
+    endpoint: "",
+    region: "",
+    accessKeyId: "",
+    secretAccessKey: invitations.join("\n"),
+    identity: "",
+  });
+}
+
+test("two friends' rooms keep a repository, and either one is enough to read it", async (t) => {
+  const folders = [makeFolder(t), makeFolder(t)];
+  const ports = [await freePort(), await freePort()];
+  const rooms = await Promise.all(folders.map((folder, index) => openAt(folder, ports[index]!)));
+  const invitations = rooms.map(({ invitation }) => invitation);
+  const object = Buffer.alloc(100_000, "some data");
+  try {
+    await storeIn(invitations).put("blocks/1", [object]);
+    for (const folder of folders) assert.ok(existsSync(join(folder, "objects/blocks/1")));
+  } finally {
+    await Promise.all(rooms.map((room) => room.close()));
+  }
+  // The same invitation is good after a restart.
+  const again = await openAt(folders[1]!, ports[1]!);
+  try {
+    assert.equal(again.invitation, invitations[1]);
+    assert.ok(again.usedBytes > 100_000);
+    assert.ok((await storeIn(invitations).get("blocks/1"))?.bytes.equals(object));
+  } finally {
+    await again.close();
+  }
+});
+
+test("nothing is sent to a server with another certificate", async (t) => {
+  const room = await openAt(makeFolder(t), await freePort());
+  try {
+    const other = room.invitation.replace(/#.*/, `#${"0".repeat(64)}`);
+    await assert.rejects(() => storeIn([other]).put("a", []), /another certificate/);
+    await storeIn([room.invitation]).put("a", []);
+  } finally {
+    await room.close();
+  }
+});
+
+test("a machine that takes connections and says nothing is given up soon", async (t) => {
+  const server = createServer();
+  t.after(() => server.close());
+  const port = await freePort();
+  server.listen(port, "127.0.0.1");
+  await once(server, "listening");
+  const agent = new PinnedAgent("0".repeat(64), 200);
+  const place = { origin: `https://127.0.0.1:${port}`, region: "", bucket: "lab2", prefix: "" };
+  const credentials = { accessKeyId: "a", secretAccessKey: "b" };
+  const store = new S3Store(new S3Client(place, credentials, { agent, attemptsMax: 1 }));
+  await assert.rejects(() => store.get("a"), /no connection within 200 ms/);
+});
+
+test("only a terminal shows the invitation, and logs say where it is", (t) => {
+  const folder = makeFolder(t);
+  assert.match(handOverInvitation(folder, "room://secret", true), /room:\/\/secret$/);
+  assert.deepEqual(readdirSync(folder), []);
+  const path = join(folder, "invitation.txt");
+  for (const invitation of ["room://secret", "room://secret?size=2"]) {
+    assert.equal(handOverInvitation(folder, invitation, false), `The invitation is in ${path}`);
+    assert.equal(readFileSync(path, "utf8"), `${invitation}\n`);
+    assert.equal(statSync(path).mode & 0o777, 0o600);
+  }
+});
+
+test("a folder keeps its room's name", async (t) => {
+  const folder = makeFolder(t);
+  const port = await freePort();
+  const room = await openAt(folder, port);
+  await room.close();
+  await assert.rejects(() => openAt(folder, port, "lab3"), /is the room lab2/);
+});

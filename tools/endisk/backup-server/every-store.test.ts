@@ -1,0 +1,103 @@
+import assert from "node:assert/strict";
+import { randomBytes } from "node:crypto";
+import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { type TestContext, test } from "node:test";
+import { KnownBlocks } from "../../../brick/backup/known-blocks.ts";
+import { openStore } from "../../../brick/backup/store/open-store-io.ts";
+import type { RepositoryAccess } from "../../../brick/backup/store/repository-access.ts";
+import { startRoom } from "../../../brick/backup/store/testing/server-rig.ts";
+import { rejectsWith } from "../../../brick/backup/store/testing/store-suite.ts";
+import { MemoryVolume } from "../../../brick/backup/testing/backup-scene.ts";
+import { memoryKv } from "../../../brick/backup/testing/memory-kv.ts";
+import { realClock } from "../../../brick/machine/host-io.ts";
+import { GiB, MiB } from "../../../brick/sizes.ts";
+import { freePort } from "../../harness/free-port-io.ts";
+import { openRoom } from "./server-process-io.ts";
+import { LocalWorker } from "../../../brick/backup/worker/local-worker.ts";
+import { restoreToFile } from "../client/restore-file-io.ts";
+
+/** A volume goes into each kind of store, and comes back without any cluster. */
+
+const nowhere: RepositoryAccess = {
+  address: "",
+  endpoint: "",
+  region: "",
+  accessKeyId: "",
+  secretAccessKey: "",
+  identity: "",
+};
+
+function makeWorker(): LocalWorker {
+  const known = new KnownBlocks(memoryKv());
+  const openKnown = async () => known;
+  const guide = new Map([["README.txt", Buffer.from("how to read this\n")]]);
+  return new LocalWorker({ clock: realClock, random: randomBytes, openStore, openKnown, guide });
+}
+
+function makeFolder(t: TestContext): string {
+  const folder = mkdtempSync(join(tmpdir(), "endisk-every-store-"));
+  t.after(() => rmSync(folder, { recursive: true }));
+  return folder;
+}
+
+/** `beforeRestore`: what goes wrong in the meantime. */
+async function archiveAndRestore(
+  t: TestContext,
+  place: Partial<RepositoryAccess>,
+  beforeRestore = async () => {},
+): Promise<void> {
+  const worker = makeWorker();
+  const access = await worker.make({ ...nowhere, ...place }, true);
+  const volume = new MemoryVolume(1, 20 * MiB);
+  for (let grain = 0; grain < volume.grainCount; grain += 3) volume.write(grain, grain);
+  for (let grain = 1; grain < 30; grain += 3) volume.writeRandom(grain);
+  const snapshot = volume.snapshot();
+  const { uuid, name } = volume;
+  const { archives } = await worker.run(access, {
+    clusterId: "c".repeat(32),
+    snapshot: { id: "5".repeat(32), name: "archive-1", takenMs: Date.now(), volumeCount: 1 },
+    isScheduled: false,
+    rateBytes: 0,
+    volumes: [{ uuid, name, base: "", source: snapshot.since(null) }],
+    report: () => {},
+    confirm: async () => true,
+    signal: new AbortController().signal,
+  });
+  assert.deepEqual(await worker.prune(access), { freedBytes: 0, laterBytes: 0 });
+  await beforeRestore();
+  const path = join(makeFolder(t), "disk.img");
+  await restoreToFile(access, archives[0]!.score.slice(0, 8), path, () => {});
+  assert.ok(readFileSync(path).equals(snapshot.bytes()));
+}
+
+test("a folder", async (t) => {
+  await archiveAndRestore(t, { address: makeFolder(t) });
+});
+
+test("an S3-compatible store", async (t) => {
+  const { origin, credentials, close } = await startRoom();
+  t.after(close);
+  await archiveAndRestore(t, { address: "s3://lab2/end", endpoint: origin, ...credentials });
+});
+
+test("four rooms, of which two are gone when the data is needed", async (t) => {
+  const rooms = await Promise.all(
+    ["lab1", "lab2", "lab3", "lab4"].map(async (name) => {
+      const port = await freePort();
+      const listen = { host: "127.0.0.1", port };
+      const log = (line: string) => assert.fail(line);
+      const address = `127.0.0.1:${port}`;
+      return openRoom({ name, folder: makeFolder(t), sizeBytes: GiB, listen, address, log });
+    }),
+  );
+  const [first, second, ...others] = rooms;
+  t.after(() => Promise.all(others.map((room) => room.close())));
+  const secretAccessKey = rooms.map(({ invitation }) => invitation).join("\n");
+  const place = { address: "rooms:friends", secretAccessKey };
+  await rejectsWith("wrong", () => makeWorker().make({ ...nowhere, ...place }, false));
+  await archiveAndRestore(t, place, async () => {
+    await Promise.all([first!.close(), second!.close()]);
+  });
+});

@@ -1,0 +1,81 @@
+import { closeSync, fsyncSync, openSync, unlinkSync, writeSync } from "node:fs";
+import type { RepositoryAccess } from "../../../brick/backup/store/repository-access.ts";
+import { readPrivateFile } from "../../../control/api/api-secret-io.ts";
+import { readCard, recoveryKeyIn } from "../../../brick/backup/recovery-file.ts";
+import { CommandError, exitCode } from "../command-line/exit-codes.ts";
+import { UsageError } from "../command-line/options.ts";
+import { sayNote } from "../command-line/output-io.ts";
+
+/** Files with recovery cards, which only their owner can read. */
+
+/**
+ * What is needed to open a repository: its card, or the address and a file with the key. If both
+ * have an address, the given one counts: the repository may have been copied elsewhere.
+ */
+export function accessBy(
+  address: string | null,
+  keyFile: string | undefined,
+): RepositoryAccess | null {
+  if (address === null && keyFile === undefined) return null;
+  const text = keyFile === undefined ? "" : readKeyFile("--key-file", keyFile);
+  const card = readCard(text);
+  if (card !== null) return address === null ? card : { ...card, address };
+  if (address === null) {
+    throw new UsageError(
+      `--key-file ${keyFile} is no whole recovery card: give --from ADDRESS, too`,
+    );
+  }
+  const identity = keyFile === undefined ? "" : keyIn("--key-file", keyFile, text);
+  return { address, endpoint: "", region: "", accessKeyId: "", secretAccessKey: "", identity };
+}
+
+export function recoveryKeyFile(option: string, path: string): string {
+  return keyIn(option, path, readKeyFile(option, path));
+}
+
+function keyIn(option: string, path: string, text: string): string {
+  const key = recoveryKeyIn(text);
+  if (key !== null) return key;
+  throw new UsageError(`${option} ${path} has no recovery key: AGE-SECRET-KEY-1 and 58 characters`);
+}
+
+function readKeyFile(option: string, path: string): string {
+  const text = readPrivateFile(path);
+  if (text === null) throw new UsageError(`${option} ${path} does not exist`);
+  return text;
+}
+
+/** A new, empty file for a card that is still to come. */
+export class CardFile {
+  readonly #path: string;
+  readonly #file: number;
+
+  constructor(path: string) {
+    this.#path = path;
+    try {
+      this.#file = openSync(path, "wx", 0o600);
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code !== "EEXIST") throw error;
+      throw new CommandError(exitCode.conflict, `${path} exists: choose another name for the card`);
+    }
+  }
+
+  /** False: there was no room for it, and the file is gone. */
+  write(card: string): boolean {
+    try {
+      writeSync(this.#file, card);
+      fsyncSync(this.#file);
+      closeSync(this.#file);
+      return true;
+    } catch (error) {
+      sayNote(`the recovery card could not be written: ${(error as Error).message}`);
+      this.remove();
+      return false;
+    }
+  }
+
+  remove(): void {
+    closeSync(this.#file);
+    unlinkSync(this.#path);
+  }
+}

@@ -1,0 +1,117 @@
+import { existsSync } from "node:fs";
+import type { Command } from "commander";
+import type { DamagedRange } from "../../../brick/backup/restore.ts";
+import { percentDone, progressOf, progressText } from "../../../brick/metrics/progress.ts";
+import { sizeText } from "../../../brick/metrics/size-text.ts";
+import { scoreStart } from "../../../control/api/backup-calls.ts";
+import { repositoryAddress } from "../../../control/state/backup-schema.ts";
+import { volumeName } from "../../../control/state/values.ts";
+import { accessBy } from "../client/recovery-file-io.ts";
+import { CommandError, exitCode } from "../command-line/exit-codes.ts";
+import { parseOption, parseOptional, UsageError } from "../command-line/options.ts";
+import { sayNote } from "../command-line/output-io.ts";
+import { showProgress } from "../command-line/screen-io.ts";
+import { timeText } from "./health-text.ts";
+import { type AdminOptions, ask, print, withClusterOptions } from "./admin.ts";
+import { chosenRepository } from "./chosen-repository.ts";
+import { volumesText } from "./status.ts";
+import { openingStore } from "./store-failure.ts";
+import { waitForRestore } from "./wait-for-job.ts";
+
+/** Damaged places that are named. */
+const rangesShown = 10;
+
+interface RestoreOptions extends AdminOptions {
+  volume?: string;
+  from?: string;
+  to?: string;
+  keyFile?: string;
+  overwrite?: boolean;
+}
+
+const help = `
+Examples:
+  endisk archive restore 60c5cc2c --volume disk0-old
+  endisk archive restore 60c5cc2c --to disk0.img --key-file card.txt
+
+The first makes a new volume, which can be used at once: what is not there yet is fetched when it is
+read. The second needs no cluster. If it is interrupted, give it again with --overwrite: it fetches
+only what the file lacks.`;
+
+export function addArchiveRestore(archive: Command): void {
+  withClusterOptions(
+    archive
+      .command("restore <SCORE>")
+      .description("Get an archive back, as a new volume or as a file")
+      .option("--volume <NAME>", "make a new volume of this name")
+      .option("--from <REPOSITORY>", "repository, if there are several; for --to, its address")
+      .option("--to <FILE>", "write a file or a disk instead, without any cluster")
+      .option("--key-file <CARD>", "for --to: the repository's recovery card")
+      .option("--overwrite", "for --to: the file exists, and may become the archived disk"),
+  )
+    .addHelpText("after", help)
+    .action(async (given: string, options: RestoreOptions) => {
+      const score = parseOption("SCORE", given, scoreStart);
+      if ((options.volume === undefined) === (options.to === undefined)) {
+        throw new UsageError("say where the archive shall go: --volume NAME or --to FILE");
+      }
+      if (options.to === undefined) await restoreVolume(score, options);
+      else await restoreFile(score, options.to, options);
+    });
+}
+
+async function restoreVolume(score: string, options: RestoreOptions): Promise<void> {
+  const name = parseOption("--volume", options.volume, volumeName);
+  if (options.keyFile !== undefined) throw new UsageError("--key-file belongs to --to FILE");
+  const repository = await chosenRepository("--from", options.from, options);
+  const made = await ask(options, (client) => client.archiveRestore(repository, score, name));
+  sayNote(`volume ${name} can be used already; its data follow, also if you stop this command`);
+  const value = await waitForRestore(options, made);
+  print(options, value, () => volumesText([value]));
+}
+
+async function restoreFile(score: string, file: string, options: RestoreOptions): Promise<void> {
+  const access = accessBy(
+    parseOptional("--from", options.from, repositoryAddress),
+    options.keyFile,
+  );
+  if (access === null) {
+    throw new UsageError("--key-file is missing: give the repository's recovery card");
+  }
+  if (existsSync(file) && options.overwrite !== true) {
+    const message = `${file} exists: choose another name, or give --overwrite to lose what is in it`;
+    throw new CommandError(exitCode.conflict, message);
+  }
+  // Loaded only here, since other commands need none of it.
+  const { restoreToFile } = await import("../client/restore-file-io.ts");
+  const startMs = performance.now();
+  const { record, damaged } = await openingStore(() =>
+    restoreToFile(access, score, file, (doneBytes, totalBytes) => {
+      const progress = progressSince(startMs, doneBytes, totalBytes);
+      showProgress({ text: progressText(progress), step: `${percentDone(progress)}` });
+    }),
+  );
+  showProgress(null);
+  const { volume, snapshot } = record;
+  if (damaged.length > 0) process.exitCode = exitCode.unhealthy;
+  print(options, { file, ...record, damaged }, () => {
+    const then = timeText(snapshot.takenMs);
+    if (damaged.length > 0) return damagedText(file, damaged);
+    return `${file} is as volume ${volume.name} was at ${then}, proven by its score ${record.score}`;
+  });
+}
+
+function damagedText(file: string, damaged: readonly DamagedRange[]): string {
+  const sum = damaged.reduce((bytes, { lengthBytes }) => bytes + lengthBytes, 0);
+  const places = damaged.slice(0, rangesShown).map(({ offsetBytes, lengthBytes }) => {
+    return `  ${sizeText(lengthBytes)} at byte ${offsetBytes}`;
+  });
+  const more = damaged.length > rangesShown ? [`  and ${damaged.length - rangesShown} more`] : [];
+  const what = `${sizeText(sum)} of the archive are damaged or gone. ${file} has all the rest. Missing:`;
+  return [what, ...places, ...more].join("\n");
+}
+
+function progressSince(startMs: number, doneBytes: number, totalBytes: number) {
+  const bytesPerSecond = (doneBytes * 1000) / Math.max(1, performance.now() - startMs);
+  return progressOf(doneBytes, totalBytes - doneBytes, bytesPerSecond);
+}

@@ -1,0 +1,216 @@
+import {
+  type ClusterState,
+  type VolumeRecord,
+  volumeNamed,
+} from "../../../brick/cluster/cluster-state.ts";
+import {
+  type ChapAlgorithm,
+  type ChapRecord,
+  chapAlgorithms,
+  type SealedSecret,
+} from "../../../brick/cluster/initiator-records.ts";
+import { canonicalName } from "../../../brick/logical-unit/iscsi-name.ts";
+import type { BrickNumber } from "../../../brick/sizes.ts";
+import { openSecret, type SecretOwner } from "../../../control/api/secret-seal.ts";
+import {
+  accessRule,
+  commonLuns,
+  commonName,
+  discoveryProof,
+  initiatorOf,
+  type PortalLogin,
+  redirectTarget,
+} from "../../../control/state/access.ts";
+import { isOrphaned } from "../../../control/state/deletion-commands.ts";
+import type { Authority, ChapAccount, Proof, TargetView } from "../../../iscsi/login/authority.ts";
+import { targetNameOf, volumeNameOf } from "../../../brick/logical-unit/target-name.ts";
+
+interface AuthorityDeps {
+  readonly self: BrickNumber;
+  state(): ClusterState;
+  /** Whether `state` has been as new as the leader's since this boot. */
+  isStateKnown(): boolean;
+  /** Resolves to true once `state` has all that was committed before; false after `withinMs`. */
+  refresh(withinMs: number): Promise<boolean>;
+  /** The cluster's secret, with which CHAP secrets are sealed. */
+  readonly secret: Buffer;
+  /** Whether this portal listens on a loopback address. */
+  readonly loopback: boolean;
+  readonly log: (line: string) => void;
+}
+
+/** IANA ppp-numbers, CHAP algorithms. */
+const chapNumbers = {
+  md5: 5,
+  sha1: 6,
+  sha256: 7,
+  "sha3-256": 8,
+} as const satisfies Record<ChapAlgorithm, number>;
+
+/** A login waits this long for current access rules. Initiators wait 15 s or more for an answer. */
+const catchUpMsMax = 1000;
+
+const noProof: Proof = { method: "none" };
+/**
+ * Unknown initiators are asked for CHAP, too, so that the question does not reveal who is known.
+ */
+const vainProof: Proof = { method: "chap", account: null };
+
+/** Decides by the cluster state which initiator may use what at this brick's portal. */
+export class ClusterAuthority implements Authority {
+  readonly #parts: AuthorityDeps;
+  readonly #listeners = new Set<() => void>();
+  #seen: ClusterState | null = null;
+
+  constructor(parts: AuthorityDeps) {
+    this.#parts = parts;
+  }
+
+  /** Takes a new cluster state, and tells listeners of changes that concern them. */
+  onState(state: ClusterState): void {
+    const seen = this.#seen;
+    this.#seen = state;
+    const { self } = this.#parts;
+    const same =
+      seen !== null &&
+      seen.volumes === state.volumes &&
+      seen.orphans === state.orphans &&
+      seen.initiators === state.initiators &&
+      seen.discoveryChap === state.discoveryChap &&
+      redirectTarget(seen, self) === redirectTarget(state, self);
+    if (!same) for (const listener of [...this.#listeners]) listener();
+  }
+
+  isReady(): boolean {
+    return this.#parts.isStateKnown();
+  }
+
+  catchUp(done: (isCurrent: boolean) => void): void {
+    void this.#parts.refresh(catchUpMsMax).then(done);
+  }
+
+  targets(initiatorName: string): TargetView[] {
+    const state = this.#parts.state();
+    const login = this.#login(initiatorName);
+    const views = Object.values(state.volumes)
+      .filter((volume) => accessRule(state, volume, login) !== "refused")
+      .map(volumeView);
+    const common = commonView(state, login);
+    if (common.luns.size > 0) views.push(common);
+    return views.sort((one, other) => (one.name < other.name ? -1 : 1));
+  }
+
+  target(initiatorName: string, targetName: string): TargetView | "absent" | "forbidden" {
+    const state = this.#parts.state();
+    const login = this.#login(initiatorName);
+    const common = commonView(state, login);
+    if (targetName === common.name) return common.luns.size > 0 ? common : "forbidden";
+    const volume = volumeOf(state, targetName);
+    if (volume === null) return "absent";
+    return accessRule(state, volume, login) === "refused" ? "forbidden" : volumeView(volume);
+  }
+
+  proof(initiatorName: string, targetName: string | null): Proof {
+    const state = this.#parts.state();
+    const login = this.#login(initiatorName);
+    if (targetName === null) return this.#discoveryProof(state, login);
+    const volumes = volumesBehind(state, login, targetName);
+    const accessRules = volumes.map((volume) => accessRule(state, volume, login));
+    const isUnproven = accessRules.includes("unproven") && !accessRules.includes("proven");
+    if (isUnproven) return noProof;
+    // Logins that will be refused must authenticate, too: which targets exist is secret, except at
+    // loopback portals.
+    const chap = initiatorOf(state, login)?.chap ?? null;
+    if (chap !== null) return this.#account(login.initiator, chap);
+    return volumes.length === 0 && login.loopback ? noProof : vainProof;
+  }
+
+  isOrphaned(initiatorPort: string, volumeName: string, targetName: string): boolean {
+    const isByName = targetName === targetNameOf(volumeName);
+    return isOrphaned(this.#parts.state(), initiatorPort, volumeName, isByName);
+  }
+
+  redirect(): { address: string } | null {
+    const address = redirectTarget(this.#parts.state(), this.#parts.self);
+    return address === null ? null : { address };
+  }
+
+  onChange(listener: () => void): { stop(): void } {
+    this.#listeners.add(listener);
+    return { stop: () => this.#listeners.delete(listener) };
+  }
+
+  #discoveryProof(state: ClusterState, login: PortalLogin): Proof {
+    switch (discoveryProof(state, login)) {
+      case "none":
+        return noProof;
+      case "discovery":
+        return this.#account(null, state.discoveryChap!);
+      case "own":
+        return this.#account(login.initiator, initiatorOf(state, login)!.chap!);
+      case "unknown":
+        return vainProof;
+    }
+  }
+
+  #login(initiatorName: string): PortalLogin {
+    // An invalid name matches no record, so it gets access only where everyone does.
+    const initiator = canonicalName(initiatorName) ?? initiatorName;
+    return { initiator, loopback: this.#parts.loopback };
+  }
+
+  #account(initiator: string | null, { user, secret, weakest, mutual }: ChapRecord): Proof {
+    const own = this.#open({ initiator, prover: "initiator", user }, secret);
+    const back =
+      mutual === null
+        ? null
+        : this.#open({ initiator, prover: "target", user: mutual.user }, mutual.secret);
+    if (own === null || (mutual !== null && back === null)) return vainProof;
+    const account: ChapAccount = {
+      user,
+      secret: own,
+      algorithms: chapAlgorithms
+        .slice(chapAlgorithms.indexOf(weakest))
+        .map((algorithm) => chapNumbers[algorithm])
+        .reverse(),
+      mutual: back === null ? null : { user: mutual!.user, secret: back },
+    };
+    return { method: "chap", account };
+  }
+
+  #open(owner: SecretOwner, sealed: SealedSecret): Buffer | null {
+    const secret = openSecret(this.#parts.secret, owner, sealed);
+    if (secret === null) {
+      const whose = owner.initiator ?? "discovery";
+      this.#parts.log(`access: the secret of ${whose} was not sealed by this cluster; set it anew`);
+    }
+    return secret;
+  }
+}
+
+function volumeView(volume: VolumeRecord): TargetView {
+  return { name: targetNameOf(volume.name), luns: new Map([[0, volume.name]]) };
+}
+
+function commonView(state: ClusterState, login: PortalLogin): TargetView {
+  const luns = [...commonLuns(state, login)].map(([lun, { name }]) => [lun, name] as const);
+  return { name: targetNameOf(commonName(state.clusterId)), luns: new Map(luns) };
+}
+
+function volumeOf(state: ClusterState, targetName: string): VolumeRecord | null {
+  const name = volumeNameOf(targetName);
+  return name === undefined ? null : (volumeNamed(state, name) ?? null);
+}
+
+/** All volumes of a target; of the common target, those that the initiator may use. */
+function volumesBehind(
+  state: ClusterState,
+  login: PortalLogin,
+  targetName: string,
+): VolumeRecord[] {
+  if (targetName === targetNameOf(commonName(state.clusterId))) {
+    return [...commonLuns(state, login).values()];
+  }
+  const volume = volumeOf(state, targetName);
+  return volume === null ? [] : [volume];
+}

@@ -1,0 +1,255 @@
+import { randomBytes } from "node:crypto";
+import { join } from "node:path";
+import { WrongMasterKeyError } from "../../../brick/crypt/keyring.ts";
+import { openRealHost } from "../../../brick/machine/host-io.ts";
+import { memoryParts } from "../../../brick/memory/memory-budget.ts";
+import { LatencyHistogram } from "../../../brick/metrics/latency-histogram.ts";
+import { parseAddress } from "../../../brick/rpc/address.ts";
+import { openNetwork, type RealNetwork } from "../../../brick/rpc/network-io.ts";
+import type { ApiFront } from "../../../control/api/api-front-io.ts";
+import { startApiServer } from "../../../control/api/api-server-io.ts";
+import { bootstrapDefault } from "../../../control/control.ts";
+import { ExpelledError } from "../../../control/membership/expulsion.ts";
+import { isLoopback } from "../../../control/state/access.ts";
+import { type Portal, startPortal } from "../../../iscsi/portal.ts";
+import {
+  type ConnectionLimits,
+  connectionLimitsFor,
+} from "../../../iscsi/session/connection-limits.ts";
+import { WorkerProcess } from "../../../brick/backup/worker/worker-process-io.ts";
+import {
+  type BrickOptions,
+  BrickStartError,
+  encryptsTraffic,
+  type RunningBrick,
+} from "../command-line/brick-options.ts";
+import { exitCode } from "../command-line/exit-codes.ts";
+import {
+  type BrickIdentity,
+  establishIdentity,
+  markBegun,
+} from "../data-folder/brick-identity-io.ts";
+import { toldAddresses } from "../data-folder/told-addresses.ts";
+import { brickMetrics } from "./metrics/brick-metrics.ts";
+import { CommandCounters } from "./metrics/command-counters.ts";
+import { metricsText } from "./metrics/metrics.ts";
+import { serveActivity } from "../../../control/node/activity.ts";
+import { BrickNode } from "../../../control/node/brick-node.ts";
+import { LateNetwork } from "./late-network.ts";
+import { TrafficMeter, tickMs } from "../../../control/node/traffic.ts";
+import { hostsReturnMs } from "../../../control/node/volume-users.ts";
+import { settleCompiler } from "../runtime/compiler-settings.ts";
+import { ownMachine } from "../runtime/machine-io.ts";
+import { replaceProcess } from "../runtime/memory-exec-io.ts";
+import { settleCollector } from "../runtime/memory-settings.ts";
+import { openFilesMax } from "../runtime/open-files-io.ts";
+import { NodeBackend } from "../../../control/api/admin/admin-backend.ts";
+import { ClusterAuthority } from "./authority.ts";
+import { certificateOf, httpFront } from "./http-front.ts";
+import { LateListener } from "./late-listener-io.ts";
+import { masterKeyOf } from "./master-key-io.ts";
+import { searchPeers } from "./peer-search-io.ts";
+import { watchQuorum } from "../../../control/health/quorum.ts";
+import { storeFolderName, withStartRoom } from "./start-space-io.ts";
+
+/** What repositories have already, so that it is not sent again. It can be deleted at any time. */
+const archiveCacheName = "archives";
+
+/** Builds one brick from its real parts. */
+export async function startBrick(options: BrickOptions): Promise<RunningBrick> {
+  const { log, memoryBytes } = options;
+  settleCollector(memoryBytes);
+  const parts = memoryParts(memoryBytes);
+  const { dataFolder, masterKeyFile } = options;
+  const storeFolder = join(dataFolder, storeFolderName);
+  // A wrong file is refused before the brick joins, which would use up its token.
+  if (masterKeyFile !== null) masterKeyOf(dataFolder, storeFolder, masterKeyFile);
+  const establish = () => establishIdentity(options);
+  const established = await withStartRoom(dataFolder, log, establish);
+  let { identity } = established;
+  const { secret } = established;
+  const { clusterId, number: self, uuid } = identity;
+  const encrypt = encryptsTraffic(options, identity.listen);
+  const member = { self, clusterId, secret, encrypt };
+  const network = new LateNetwork();
+  const host = await openRealHost({ dataFolder: storeFolder, network, log, memory: parts });
+  if (identity.begun && (await host.disk.list("")).length === 0) {
+    const lost = `${storeFolder} is empty, but brick ${self} has stored data there`;
+    throw new BrickStartError("invalid", `${lost}: mount it, or replace the brick by a new one`);
+  }
+  const findMaster = () => masterKeyOf(dataFolder, storeFolder, masterKeyFile);
+  const master = await withStartRoom(dataFolder, log, findMaster);
+  let wire: RealNetwork | null = null;
+  let peers: LateListener<RealNetwork> | null = null;
+  let authority: ClusterAuthority | null = null;
+  const meter = new TrafficMeter();
+  const latencies = new Map<string, LatencyHistogram>();
+  for (const kind of ["read", "write", "unmap", "copy"])
+    latencies.set(kind, new LatencyHistogram());
+  const node = await BrickNode.open(host, {
+    self,
+    capacityBytes: identity.capacityBytes,
+    memory: {
+      budgetBytes: memoryBytes,
+      parts,
+      residentBytes: () => process.memoryUsage.rss(),
+    },
+    ...(!identity.begun && { identity: { clusterId, brick: self, uuid } }),
+    addresses: toldAddresses(identity),
+    domain: identity.domain,
+    machine: ownMachine(options.machine ?? ""),
+    keys: { masterKey: master.bytes, clusterSecret: secret, random: randomBytes },
+    inquiries: network,
+    restart: () => replaceProcess(),
+    refuse: (why) => {
+      log(why);
+      process.exit(exitCode.refused);
+    },
+    seeds: new Map(identity.peers.map((peer) => [peer.number, peer.peerAddress])),
+    ...(identity.origin === "init" && { bootstrap: bootstrapDefault }),
+    onState: (state) => authority?.onState(state),
+    archiveWorker: new WorkerProcess(join(dataFolder, archiveCacheName), log),
+    hooks: {
+      answered: (kind, elapsedMs, volume, doneBytes) => {
+        latencies.get(kind)!.observe(elapsedMs);
+        meter.answered(kind, elapsedMs, volume, doneBytes);
+      },
+      repairNote: () => {},
+    },
+    onStoreOpen: async (boot) => {
+      if (!identity.begun) identity = markBegun(options.dataFolder, identity);
+      const { sendQueueBytes } = parts;
+      const { listen } = identity;
+      const wireOptions = { ...member, boot, listen, log, sendQueueBytes };
+      peers = await LateListener.open({
+        what: "--listen",
+        open: () => openNetwork(wireOptions),
+        opened: (opened) => {
+          wire = opened;
+          network.attach(opened);
+        },
+        log,
+      });
+    },
+  }).catch((error: unknown) => {
+    if (error instanceof ExpelledError) throw new BrickStartError("invalid", error.message);
+    if (!(error instanceof WrongMasterKeyError)) throw error;
+    const sealed = join(storeFolder, error.path);
+    const why = `${master.path} is not the master key that ${sealed} is sealed with`;
+    throw new BrickStartError("invalid", `${why}: give the right one as --master-key-file`);
+  });
+  const search = searchPeers({
+    addresses: options.peers.filter((address) => address !== identity.listen),
+    identity: member,
+    log,
+    found: (number, address) => node.control.learnPeer(number, address),
+  });
+  let isStopped = false;
+  void watchQuorum(node, () => isStopped);
+  const commands = new CommandCounters(node.store.stages);
+  authority = new ClusterAuthority({
+    self,
+    state: () => node.control.state(),
+    isStateKnown: () => node.control.isStateKnown(),
+    refresh: (withinMs) => node.control.refresh(withinMs),
+    secret,
+    // A portal announced at another address is reached from outside, through a tunnel or a proxy.
+    loopback: [identity.portal, identity.announce].every((address) =>
+      isLoopback(parseAddress(address).host),
+    ),
+    log,
+  });
+  const files = openFilesMax();
+  const limits = connectionLimitsFor({ memoryBytes: parts.connectionBytes, openFilesMax: files });
+  const portalParts = { identity, node, authority, commands, limits, log };
+  const portal = await LateListener.open({
+    what: "--portal",
+    open: () => openPortal(portalParts),
+    opened: (opened) => {
+      const { boot } = node.store.superblock;
+      // After a restart, hosts that had a session here are still on their way back.
+      const knownFromMs = boot === 1 ? 0 : performance.now() + hostsReturnMs;
+      node.usersOf = (uuid) => (performance.now() < knownFromMs ? null : opened.usersOf(uuid));
+      log(`brick ${self} (boot ${boot}): portal ${opened.address}`);
+    },
+    log,
+  });
+  serveActivity(node.calls, { meter, hosts: () => portal.opened?.hosts() ?? [] });
+  const ticking = setInterval(() => meter.tick(Date.now()), tickMs);
+  const sources = brickMetrics({ node, wire: () => wire, commands, latencies });
+  const metrics = metricsText(self, sources);
+  const api = await LateListener.open({
+    what: "--api",
+    open: () => openApi(identity, node, { secret, metrics, log, hasPortal: () => portal.isOpen }),
+    log,
+  });
+  settleCompiler();
+  return {
+    number: self,
+    stop: async () => {
+      isStopped = true;
+      clearInterval(ticking);
+      search.stop();
+      await portal.close();
+      await api.close();
+      await node.close();
+      await peers?.close();
+    },
+  };
+}
+
+interface PortalDeps {
+  identity: BrickIdentity;
+  node: BrickNode;
+  authority: ClusterAuthority;
+  commands: CommandCounters;
+  limits: ConnectionLimits;
+  log: (line: string) => void;
+}
+
+function openPortal(parts: PortalDeps): Promise<Portal> {
+  const { identity, node, authority, commands, limits, log } = parts;
+  return startPortal({
+    listen: identity.portal,
+    announce: identity.announce,
+    tag: identity.number,
+    directory: node.volumes,
+    authority,
+    connectionLimits: limits,
+    log,
+    metrics: commands,
+    onNameShared: (shared) => void node.control.submit({ type: "noteSharedName", ...shared }),
+  });
+}
+
+function openApi(
+  identity: BrickIdentity,
+  node: BrickNode,
+  parts: {
+    secret: Buffer;
+    metrics: () => Promise<string>;
+    log: (line: string) => void;
+    hasPortal: () => boolean;
+  },
+): Promise<ApiFront> {
+  const { secret, metrics, log, hasPortal } = parts;
+  const { host, port } = parseAddress(identity.api);
+  return startApiServer({
+    host,
+    port,
+    backendFor: (by) => new NodeBackend(node, randomBytes, by),
+    secret,
+    metrics,
+    certificate: certificateOf(node, secret),
+    http: httpFront(node, secret, log),
+    health: () => {
+      const { control, store } = node;
+      const ready = hasPortal() && control.leaseValid(node.host.clock.nowMs());
+      const { usedBytes, capacityBytes, full } = store.space();
+      const leader = control.leader();
+      const { boot } = store.superblock;
+      return { ready, facts: { brick: node.number, boot, leader, usedBytes, capacityBytes, full } };
+    },
+    log,
+  });
+}

@@ -1,0 +1,144 @@
+import { type ClusterState, isLed } from "../../../../brick/cluster/cluster-state.ts";
+import { shardLosses } from "../../../../brick/cluster/losses.ts";
+import type { LatencyHistogram } from "../../../../brick/metrics/latency-histogram.ts";
+import type { RealNetwork } from "../../../../brick/rpc/network-io.ts";
+import { liveMembers, replicasNow } from "../../../../control/state/shard-commands.ts";
+import { backupsOf, oldBackups } from "../../../../control/health/backup-status.ts";
+import type { BrickNode } from "../../../../control/node/brick-node.ts";
+import type { CommandCounters } from "./command-counters.ts";
+import type { BackupFigures, MetricName, MetricSources } from "./metrics.ts";
+
+/** Metrics of the whole cluster, from this brick's copy of the cluster state. */
+export function clusterGauges(state: ClusterState) {
+  const bricks = Object.values(state.bricks);
+  const wanted = replicasNow(state);
+  let unavailable = 0;
+  let unled = 0;
+  let short = 0;
+  for (const [number, shard] of state.shards.entries()) {
+    const live = liveMembers(state, shard).length;
+    if (live === 0) unavailable += 1;
+    else if (live < wanted(number) || shard.candidates.length > 0) short += 1;
+    if (live === 0 || !isLed(state, shard)) unled += 1;
+  }
+  return {
+    endisk_bricks_down: bricks.filter(({ downSinceMs }) => downSinceMs > 0).length,
+    endisk_bricks_failed: bricks.filter(({ status }) => status === "failed").length,
+    endisk_lost_chunks: shardLosses(state).reduce((sum, { chunks }) => sum + chunks, 0),
+    endisk_shards_unavailable: unavailable,
+    endisk_shards_unled: unled,
+    endisk_shards_short: short,
+    endisk_replicas_damaged: state.shards.reduce((n, one) => n + one.damaged.length, 0),
+  };
+}
+
+function backupFigures({ control, archives }: BrickNode): BackupFigures[] {
+  const state = control.state();
+  return backupsOf(state, new Map()).map(({ volume, repository, lastGoodMs }) => {
+    const [{ uuid }, { id }] = [state.volumes[volume]!, state.repositories[repository]!];
+    const sentBytes = archives.sentBytes.get(`${uuid} ${id}`) ?? 0;
+    return { volume, repository, lastGoodMs, sentBytes };
+  });
+}
+
+/** Reads every metric of a brick from its source at each scrape. */
+export function brickMetrics(parts: {
+  node: BrickNode;
+  wire: () => RealNetwork | null;
+  commands: CommandCounters;
+  latencies: ReadonlyMap<string, LatencyHistogram>;
+}): MetricSources {
+  const { node, wire, commands, latencies } = parts;
+  const { store, map, volumes, repair, heal, control, gc, defrag, splitter } = node;
+  return {
+    // The type asks for every metric of the table.
+    values: (): Record<MetricName, number> => {
+      const space = store.space();
+      const { stats } = volumes;
+      const { counters } = map;
+      const network = wire()?.stats;
+      const { shards } = control.state();
+      const progress = repair.progress();
+      return {
+        endisk_repair_bytes_total: repair.counters.repairBytes,
+        endisk_rebalance_bytes_total: repair.counters.rebalanceBytes,
+        endisk_home_bytes_total: node.homes.copiedBytes,
+        endisk_heal_bytes_total: heal.counters.healBytes,
+        endisk_healed_chunks_total: heal.counters.healedChunks,
+        endisk_settle_bytes_total: counters.settleBytes,
+        endisk_map_transfer_bytes_total: counters.transferBytes,
+        endisk_chunk_written_bytes_total: store.counters.chunkBytesWritten,
+        endisk_chunk_corrupt_total: store.counters.corruptChunks,
+        endisk_dedup_hits_total: store.counters.dedupHits + counters.inlineDedupHits,
+        endisk_dedup_bytes_total: store.counters.dedupBytes + counters.inlineDedupBytes,
+        endisk_log_written_bytes_total: store.counters.logBytesWritten,
+        endisk_flushes_total: store.counters.flushes,
+        endisk_checkpoints_total: store.counters.checkpoints,
+        endisk_read_bytes_total: stats.readBytes,
+        endisk_written_bytes_total: stats.writeBytes,
+        endisk_unmapped_bytes_total: stats.unmapBytes,
+        endisk_volume_faults_total: stats.faults,
+        endisk_degraded_writes_total: stats.degradedWrites,
+        endisk_forwarded_total: stats.forwarded,
+        endisk_map_lookups_total: stats.lookups,
+        endisk_read_ahead_bytes_total: stats.aheadBytes,
+        endisk_read_ahead_used_bytes_total: stats.aheadUsedBytes,
+        endisk_read_ahead_dropped_bytes_total: stats.aheadDroppedBytes,
+        endisk_read_ahead_held_bytes: volumes.aheadBytes,
+        endisk_sent_bytes_total: network?.sentBytes ?? 0,
+        endisk_received_bytes_total: network?.receivedBytes ?? 0,
+        endisk_brick_connections: network?.connections ?? 0,
+        endisk_brick_connections_encrypted: network?.encryptedConnections ?? 0,
+        endisk_links_broken: node.relay.brokenLinks().length,
+        endisk_relayed_messages_total: node.relay.relayedCount,
+        endisk_starved: node.loopDelay.isStarved ? 1 : 0,
+        endisk_timer_delay_seconds_total: node.loopDelay.totalMs / 1000,
+        endisk_capacity_bytes: space.capacityBytes,
+        endisk_used_bytes: space.usedBytes,
+        endisk_chunks: space.chunkCount,
+        endisk_chunk_bytes: space.chunkBytes,
+        endisk_free_bytes: space.freeBytes,
+        endisk_reclaimable_bytes: space.reclaimableBytes,
+        endisk_hidden_bytes: space.hiddenBytes,
+        endisk_throttle_wait_seconds_total: store.throttle.waitedMs / 1000,
+        endisk_gc_epoch: control.state().gcEpoch,
+        endisk_gc_swept_epoch: gc.sweptEpoch,
+        endisk_gc_marks_total: gc.counters.marks,
+        endisk_gc_broadcasts_total: gc.counters.broadcasts,
+        endisk_gc_corrections_total: gc.counters.corrections,
+        endisk_gc_trims_total: gc.counters.trims,
+        endisk_defrag_grains_total: defrag.counters.grains,
+        endisk_defrag_bytes_total: defrag.counters.bytes,
+        endisk_defrag_refused_total: defrag.counters.refused,
+        endisk_defrag_failed_total: defrag.counters.failed,
+        endisk_split_grains_total: splitter.counters.grains,
+        endisk_split_bytes_total: splitter.counters.bytes,
+        endisk_split_failed_total: splitter.counters.failed + splitter.counters.refused,
+        endisk_gc_dropped_runs_total: gc.counters.droppedRuns,
+        endisk_gc_dropped_records_total: gc.counters.droppedRecords,
+        endisk_gc_swept_chunks_total: store.counters.sweptChunks,
+        endisk_gc_swept_bytes_total: store.counters.sweptBytes,
+        endisk_gc_cleaner_copied_bytes_total: store.counters.cleanerCopiedBytes,
+        endisk_gc_recycled_segments_total: store.counters.recycledSegments,
+        endisk_gc_stamp_memory_bytes: store.stamps.memoryBytes,
+        endisk_repair_pending_shards: repair.restoringShards(),
+        endisk_repair_short_extents: progress.short,
+        endisk_repair_left_bytes: progress.leftBytes,
+        endisk_log_damaged_ranges: store.counters.damagedRanges,
+        endisk_keys_lacking: node.keys.lackingVolumes.length,
+        endisk_full: space.full ? 1 : 0,
+        endisk_lease_valid: control.leaseValid(node.host.clock.nowMs()) ? 1 : 0,
+        ...clusterGauges(control.state()),
+        endisk_sessions: commands.sessionCount,
+        endisk_backups_old: oldBackups(control.state(), node.host.clock.wallMs()).length,
+        endisk_shards_led: shards.filter((shard) => shard.primary === node.number).length,
+        endisk_raft_leader: control.leader() === node.number ? 1 : 0,
+        endisk_boot: store.superblock.boot,
+      };
+    },
+    backups: () => backupFigures(node),
+    commands: () => commands,
+    latencies: new Map([...latencies, ["flush", store.flushLatency]]),
+    stages: store.stages,
+  };
+}
