@@ -20,8 +20,8 @@ import { KeepaliveSender } from "./membership/keepalive-sender.ts";
 import { isLeaseValid, noLease, reachVersion, takeGrant } from "./membership/lease.ts";
 import type { MapControl } from "./membership/map-control.ts";
 import { defaultTiming, type MembershipTiming } from "./membership/membership.ts";
-import { type PeerPlace, peersOf } from "./membership/peers.ts";
 import { placesFile, readPeers, writePeers } from "./membership/peer-files.ts";
+import { type PeerPlace, peersOf } from "./membership/peers.ts";
 import { Proposals } from "./membership/proposals.ts";
 import { Recoveries, serveRecovery } from "./membership/recovery.ts";
 import { Submitter } from "./membership/submitter.ts";
@@ -36,7 +36,7 @@ import { applyEntry } from "./state/committed-entry.ts";
 import type { EventLog } from "./state/events.ts";
 import { levelTooLow } from "./state/levels.ts";
 import { decodeSnapshot, emptyMachine, encodeSnapshot } from "./state/replicated-machine.ts";
-import { roomRefusal } from "./state/state-size.ts";
+import { spaceRefusal } from "./state/state-size.ts";
 import { earlyRefusal } from "./state/unit-commands.ts";
 
 interface ControlOptions {
@@ -158,7 +158,7 @@ export class Control {
     const refusal = (id: CommandId, command: Command) => {
       const message = levelTooLow(this.state(), command, this.#levels.commands);
       if (message !== null) return { code: "not_now", message } as const;
-      return roomRefusal(this.#stateBytes, command) ?? earlyRefusal(this.state(), id, command);
+      return spaceRefusal(this.#stateBytes, command) ?? earlyRefusal(this.state(), id, command);
     };
     this.#submitter = new Submitter({ host, calls, self, raft, proposals, timeMs, refusal });
     this.#recoveries = new Recoveries({

@@ -39,7 +39,7 @@ import type { CommandResult } from "./state/command-result.ts";
 import type { Command, CommandOf } from "./state/commands.ts";
 import { previewCommand } from "./state/committed-entry.ts";
 import { destructionsDue } from "./state/deletion-commands.ts";
-import { isShortOfRoom } from "./state/free-space.ts";
+import { isShortOfSpace } from "./state/free-space.ts";
 import { grownBricks } from "./state/growth.ts";
 import { levelCommand } from "./state/levels.ts";
 import { restartsDue } from "./state/loss-commands.ts";
@@ -287,7 +287,7 @@ export class Leadership {
 
   #destroyDeleted(state: ClusterState): void {
     const nowMs = this.timeMs();
-    const isShort = Object.keys(state.deleted).length > 0 && isShortOfRoom(state);
+    const isShort = Object.keys(state.deleted).length > 0 && isShortOfSpace(state);
     this.#shortSinceMs = isShort ? (this.#shortSinceMs ?? nowMs) : null;
     for (const command of destructionsDue(state, nowMs, this.#shortSinceMs ?? nowMs)) {
       this.#decideIfValid(command);

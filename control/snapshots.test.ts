@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { decodeMoments } from "../brick/cluster/recovery-points.ts";
+import { decodeRecoveryPoints } from "../brick/cluster/recovery-points.ts";
 import type { Command } from "./state/commands.ts";
 import { uuid } from "./state/testing/test-cluster.ts";
 import { ControlCluster } from "./testing/control-cluster.ts";
@@ -30,9 +30,11 @@ class KeeperScene extends ControlCluster {
     return this.state().snapshots;
   }
 
-  momentsOf(volume: string): number[] {
+  recoveryPointsOf(volume: string): number[] {
     const { lines } = this.state().journals[volume]!;
-    return lines.flatMap(({ moments }) => decodeMoments(moments)).map(({ clusterS }) => clusterS);
+    return lines
+      .flatMap(({ recoveryPoints }) => decodeRecoveryPoints(recoveryPoints))
+      .map(({ clusterS }) => clusterS);
   }
 }
 
@@ -64,7 +66,7 @@ test("a scheduled snapshot that fails is tried again after a minute, and stops n
   await cluster.world.runUntil(() => cluster.snapshots().length === 2, 30 * second);
 });
 
-test("volumes that are written get their moments together, by two commands", async () => {
+test("volumes that are written get their recovery points together, by two commands", async () => {
   const cluster = new KeeperScene(3);
   const uuids = await cluster.begin(5);
   for (const volume of uuids) await cluster.submit({ type: "setJournal", uuid: volume, journal });
@@ -73,17 +75,17 @@ test("volumes that are written get their moments together, by two commands", asy
   await cluster.world.runFor(12 * second);
   const before = cluster.oracle.log.length;
   await cluster.world.runFor(30 * second);
-  const times = busy.map((volume) => cluster.momentsOf(volume).slice(-3));
+  const times = busy.map((volume) => cluster.recoveryPointsOf(volume).slice(-3));
   assert.equal(new Set(times.map(String)).size, 1);
   assert.ok(times[0]![2]! - times[0]![0]! <= 22, `${times[0]}`);
-  assert.equal(cluster.momentsOf(idle).length, 1);
+  assert.equal(cluster.recoveryPointsOf(idle).length, 1);
   const types = cluster.oracle.log
     .slice(before)
     .map((entry) => String(entry).match(/"type":"(\w+)"/)![1]);
   assert.equal(types.filter((type) => type !== "advanceTime").length, 2 * 3, `${types}`);
 });
 
-test("a volume that cannot be cut does not keep the others from getting moments", async () => {
+test("a volume that cannot be cut does not keep the others from getting recovery points", async () => {
   const cluster = new KeeperScene(4);
   const uuids = await cluster.begin(3);
   for (const volume of uuids) {
@@ -93,13 +95,15 @@ test("a volume that cannot be cut does not keep the others from getting moments"
   const [sick, well] = uuids as [string, string];
   cluster.stuck.add(sick);
   await cluster.world.runFor(2 * second);
-  const [sickBefore, wellBefore] = [sick, well].map((volume) => cluster.momentsOf(volume).length);
+  const [sickBefore, wellBefore] = [sick, well].map(
+    (volume) => cluster.recoveryPointsOf(volume).length,
+  );
   await cluster.world.runFor(30 * second);
-  assert.equal(cluster.momentsOf(sick).length, sickBefore);
-  assert.ok(cluster.momentsOf(well).length >= wellBefore! + 2);
+  assert.equal(cluster.recoveryPointsOf(sick).length, sickBefore);
+  assert.ok(cluster.recoveryPointsOf(well).length >= wellBefore! + 2);
   cluster.stuck.clear();
   await cluster.world.runFor(12 * second);
-  assert.ok(cluster.momentsOf(sick).length > sickBefore!);
+  assert.ok(cluster.recoveryPointsOf(sick).length > sickBefore!);
 });
 
 test("the snapshot of a brick that died is removed, and another one can be taken", async () => {

@@ -3,13 +3,13 @@ import { areBricksFull } from "../brick/cluster/full-bricks.ts";
 import type { Host } from "../brick/host/host.ts";
 import type { SnapshotRequest, SnapshotTaken } from "../brick/volume/attach/snapshot-taker.ts";
 import {
-  archiveSnapshotsDue,
-  archiveSnapshotsGivenUp,
-  archivesDue,
+  backupSnapshotsDue,
+  backupSnapshotsGivenUp,
+  backupsDue,
 } from "./planning/backup-planner.ts";
-import { isTrimDue, journalsShortened, momentsDue } from "./planning/journal-planner.ts";
+import { isTrimDue, journalsShortened, recoveryPointsDue } from "./planning/journal-planner.ts";
 import { snapshotsDue, snapshotsExpired } from "./planning/schedule-planner.ts";
-import { archiveFaultMax } from "./state/backup-schema.ts";
+import { backupFaultMax } from "./state/backup-schema.ts";
 import type { Command } from "./state/commands.ts";
 import { isGarbageUncounted } from "./state/free-space.ts";
 import { cutsAbandoned } from "./state/snapshot-commands.ts";
@@ -32,24 +32,29 @@ interface SnapshotKeeperDeps {
   state(): ClusterState;
   /** The cluster's time by the leader's clock. */
   timeMs(): number;
-  /** Volumes that were changed since their newest moment, by uuid. */
+  /** Volumes that were changed since their newest recovery point, by uuid. */
   changed(): ReadonlySet<string>;
   /** Commits a command that would not be refused. */
   decide(command: Command): Promise<boolean>;
   readonly takeSnapshot: TakeSnapshot;
 }
 
-/** If a scheduled snapshot or that of an archive cannot be taken, the next try comes after this. */
+/** If a scheduled snapshot or that of a backup cannot be taken, the next try comes after this. */
 const scheduleAgainMs = 60_000;
 /** A brick's report of its space may be this much older than a change of its shards. */
 const reportsLateMs = 3000;
 /** Snapshots that the leader takes at the same time. */
 const takesMax = 16;
-/** The same while only volumes are left whose last moment failed, each of which may take long. */
+/**
+ * The same while only volumes are left whose last recovery point failed, each of which may take
+ * long.
+ */
 const takesAloneMax = takesMax / 2;
-/** Outdated snapshots and moments are looked for this often. */
+/** Outdated snapshots and recovery points are looked for this often. */
 const tidyEveryMs = 60_000;
-/** Journals that are looked at in one review, so that thousands of moments delay nothing. */
+/**
+ * Journals that are looked at in one review, so that thousands of recovery points delay nothing.
+ */
 const journalsAtOnce = 8;
 
 /** What the Raft leader does by itself about snapshots. */
@@ -57,13 +62,13 @@ export class SnapshotKeeper {
   readonly #deps: SnapshotKeeperDeps;
   /** Volumes in a snapshot that is being taken. */
   readonly #busy = new Set<string>();
-  /** Volumes whose scheduled snapshot failed a moment ago. */
+  /** Volumes whose scheduled snapshot failed a recovery point ago. */
   readonly #paused = new Set<string>();
-  /** The same for archive runs, by id. */
+  /** The same for backup runs, by id. */
   readonly #pausedRuns = new Set<string>();
   /**
-   * Volumes whose last moment failed. They get the next one alone, because a single volume that
-   * cannot be cut makes the snapshot fail for all.
+   * Volumes whose last recovery point failed. They get the next one alone, because a single volume
+   * that cannot be cut makes the snapshot fail for all.
    */
   readonly #alone = new Set<string>();
   #takes = 0;
@@ -83,7 +88,7 @@ export class SnapshotKeeper {
     const state = this.#deps.state();
     for (const command of cutsAbandoned(state, timeMs())) decide(command);
     this.#followSchedules(state);
-    this.#followArchives(state);
+    this.#followBackups(state);
     this.#followJournals(state);
     this.#makeSpace(state);
     this.#trimJournals(state);
@@ -94,7 +99,9 @@ export class SnapshotKeeper {
     if (ids.length > 0) decide({ type: "deleteSnapshots", ids, why: "expired" });
   }
 
-  /** Gives old moments and spare snapshots up, unless the shortage may be uncounted garbage. */
+  /**
+   * Gives old recovery points and spare snapshots up, unless the shortage may be uncounted garbage.
+   */
   #makeSpace(state: ClusterState): void {
     const { decide, timeMs } = this.#deps;
     const nowMs = timeMs();
@@ -103,7 +110,7 @@ export class SnapshotKeeper {
     if (!isCounted && !areBricksFull(state, replicasWanted(state))) return;
     const shortened = journalsShortened(state, nowMs);
     if (shortened !== null) decide(shortened);
-    const givenUp = archiveSnapshotsGivenUp(state).slice(0, snapshotIdsMax);
+    const givenUp = backupSnapshotsGivenUp(state).slice(0, snapshotIdsMax);
     if (givenUp.length > 0) decide({ type: "deleteSnapshots", ids: givenUp, why: "space" });
   }
 
@@ -122,19 +129,19 @@ export class SnapshotKeeper {
   }
 
   /** Begins runs that are due, and takes the snapshots that runs wait for. */
-  #followArchives(state: ClusterState): void {
+  #followBackups(state: ClusterState): void {
     const { decide, host } = this.#deps;
     const wallMs = host.clock.wallMs();
-    for (const due of archivesDue(state, wallMs)) {
+    for (const due of backupsDue(state, wallMs)) {
       const [id, snapshot] = [this.#newId(), this.#newId()];
-      decide({ type: "beginArchive", id, snapshot, ...due, scheduled: true });
+      decide({ type: "beginBackup", id, snapshot, ...due, scheduled: true });
     }
-    for (const { run, id, name, uuids } of archiveSnapshotsDue(state, wallMs)) {
-      if (uuids.length === 0) decide({ type: "endArchive", id: run, archives: [], sentBytes: 0 });
+    for (const { run, id, name, uuids } of backupSnapshotsDue(state, wallMs)) {
+      if (uuids.length === 0) decide({ type: "endBackup", id: run, backups: [], sentBytes: 0 });
       else if (!this.#pausedRuns.has(run)) {
-        this.#take({ id, name, kind: "archive", uuids }, takesMax, (taken) => {
-          const fault = taken.ok ? "" : taken.fault.message.slice(0, archiveFaultMax);
-          decide({ type: "noteArchiveFault", id: run, fault });
+        this.#take({ id, name, kind: "backup", uuids }, takesMax, (taken) => {
+          const fault = taken.ok ? "" : taken.fault.message.slice(0, backupFaultMax);
+          decide({ type: "noteBackupFault", id: run, fault });
           if (taken.ok) return;
           this.#pausedRuns.add(run);
           host.clock.after(scheduleAgainMs, () => this.#pausedRuns.delete(run));
@@ -145,19 +152,19 @@ export class SnapshotKeeper {
 
   #followJournals(state: ClusterState): void {
     const { timeMs, changed } = this.#deps;
-    const due = momentsDue(state, { nowMs: timeMs(), changed: changed() });
+    const due = recoveryPointsDue(state, { nowMs: timeMs(), changed: changed() });
     const free = due.filter((uuid) => !this.#busy.has(uuid));
     const together = free.filter((uuid) => !this.#alone.has(uuid));
     for (let at = 0; at < together.length; at += snapshotVolumesMax) {
-      this.#takeMoment(together.slice(at, at + snapshotVolumesMax), takesMax);
+      this.#takeRecoveryPoint(together.slice(at, at + snapshotVolumesMax), takesMax);
     }
     for (const uuid of free) {
-      if (this.#alone.has(uuid)) this.#takeMoment([uuid], takesAloneMax);
+      if (this.#alone.has(uuid)) this.#takeRecoveryPoint([uuid], takesAloneMax);
     }
   }
 
-  #takeMoment(uuids: readonly string[], atOnceMax: number): void {
-    this.#take({ name: "", kind: "moment", uuids }, atOnceMax, ({ ok }) => {
+  #takeRecoveryPoint(uuids: readonly string[], atOnceMax: number): void {
+    this.#take({ name: "", kind: "recoveryPoint", uuids }, atOnceMax, ({ ok }) => {
       for (const uuid of uuids) {
         if (ok) this.#alone.delete(uuid);
         else this.#alone.add(uuid);
@@ -182,7 +189,7 @@ export class SnapshotKeeper {
     });
   }
 
-  /** Journals are trimmed with each new moment. This is for volumes that nobody writes. */
+  /** Journals are trimmed with each new recovery point. This is for volumes that nobody writes. */
   #trimJournals(state: ClusterState): void {
     const all = Object.keys(state.journals);
     const from = all.indexOf(this.#lookedAt) + 1;

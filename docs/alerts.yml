@@ -180,7 +180,7 @@ groups:
           problem: backup_old
         annotations:
           summary: "the last good backup of a volume is older than twice the time between two"
-          action: "`endisk archive status` says which one, and why"
+          action: "`endisk backup status` says which one, and why"
       - alert: EndiskFlushSlow
         expr: >-
           histogram_quantile(0.99, sum by (brick, le)

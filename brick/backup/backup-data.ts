@@ -1,4 +1,4 @@
-/** What the archives need from a cluster, and what a cluster gets from them. Grains are 64 KiB. */
+/** What the backups need from a cluster, and what a cluster gets from them. Grains are 64 KiB. */
 
 /** What a run has to do with a grain. */
 export const grainState = {
@@ -22,11 +22,11 @@ export interface SnapshotSource {
   read(grains: readonly number[]): Promise<Buffer[]>;
 }
 
-/** An archive, as a volume reads it while it is being restored. */
-export interface ArchivedVolume {
+/** A backup, as a volume reads it while it is being restored. */
+export interface VolumeBackup {
   readonly sizeBytes: number;
   /**
-   * The plaintext of `count` grains, checked against the archive's score; null: a grain of zeros.
+   * The plaintext of `count` grains, checked against the backup's digest; null: a grain of zeros.
    * Rejects with a StoreError while the repository cannot be read.
    */
   read(firstGrain: number, count: number): Promise<(Buffer | null)[]>;

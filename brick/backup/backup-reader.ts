@@ -1,25 +1,25 @@
 import { grainBytes } from "../sizes.ts";
-import type { ArchiveRecord } from "./backup-record.ts";
-import type { ArchivedVolume } from "./backup-data.ts";
-import { type Entries, type Entry, entryIn, isZero } from "./page.ts";
-import { DamagedArchiveError, type Repository } from "./repository.ts";
+import type { VolumeBackup } from "./backup-data.ts";
+import type { BackupRecord } from "./backup-record.ts";
 import { blockHash, fanOut } from "./digest.ts";
+import { type Entries, type Entry, entryIn, isZero } from "./page.ts";
+import { DamagedBackupError, type Repository } from "./repository.ts";
 
 /** Lowest pages kept in memory: 3 MiB. */
 const pagesMax = 256;
 
-/** Reads a volume out of an archive. Whatever it answers is proven by the archive's score. */
-export class ArchiveReader implements ArchivedVolume {
-  readonly record: ArchiveRecord;
+/** Reads a volume out of a backup. Whatever it answers is proven by the backup's digest. */
+export class BackupReader implements VolumeBackup {
+  readonly record: BackupRecord;
   readonly #repository: Repository;
   readonly #leaves: Entries;
   readonly #pages = new Map<number, Promise<Buffer>>();
 
-  static async open(repository: Repository, record: ArchiveRecord): Promise<ArchiveReader> {
-    return new ArchiveReader(repository, record, await repository.leaves(record));
+  static async open(repository: Repository, record: BackupRecord): Promise<BackupReader> {
+    return new BackupReader(repository, record, await repository.leaves(record));
   }
 
-  private constructor(repository: Repository, record: ArchiveRecord, leaves: Entries) {
+  private constructor(repository: Repository, record: BackupRecord, leaves: Entries) {
     this.#repository = repository;
     this.record = record;
     this.#leaves = leaves;
@@ -29,14 +29,14 @@ export class ArchiveReader implements ArchivedVolume {
     return this.record.sizeBytes;
   }
 
-  /** Rejects with a DamagedArchiveError if a block is damaged or gone. */
+  /** Rejects with a DamagedBackupError if a block is damaged or gone. */
   async read(firstGrain: number, count: number): Promise<(Buffer | null)[]> {
     const blocks = await this.readSound(firstGrain, count);
     return blocks.map((block, at) => {
       if (block !== "damaged") return block;
       const what = `the block at ${(firstGrain + at) * grainBytes} of ${this.record.volume.name}`;
       const where = this.#repository.objects.address;
-      throw new DamagedArchiveError(`${what} is damaged or gone in ${where}`);
+      throw new DamagedBackupError(`${what} is damaged or gone in ${where}`);
     });
   }
 

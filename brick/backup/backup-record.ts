@@ -1,6 +1,6 @@
 import { z } from "zod";
+import { digestOf, zeroHash } from "./digest.ts";
 import { type Entry, placeBytes, zeroEntry } from "./page.ts";
-import { scoreOf, zeroHash } from "./digest.ts";
 
 /** JSON objects of a repository. */
 
@@ -17,10 +17,10 @@ export const repositoryFile = z.object({
 });
 export type RepositoryFile = z.infer<typeof repositoryFile>;
 
-const archiveSchema = z.object({
+const backupSchema = z.object({
   version: z.literal(1),
   /** Proves the whole content (digest.ts). */
-  score: hex(32),
+  digest: hex(32),
   sizeBytes: count,
   /** The highest page. */
   top: z.object({ hash: hex(32), place: hex(placeBytes) }),
@@ -33,63 +33,69 @@ const archiveSchema = z.object({
     name: z.string(),
     /** Wall clock, ms since 1970. */
     takenMs: count,
-    /** How many volumes it has. Each gets an archive of its own. */
+    /** How many volumes it has. Each gets a backup of its own. */
     volumeCount: count,
   }),
   /** The removal lists that none of its blocks is on. */
   checkedLists: z.array(z.string()),
   /** When its run last looked at the lists, by the store's clock; absent: it is not complete. */
   lookedMs: count.optional(),
-  /** The lowest pages that a run has finished; absent: the archive is complete. */
+  /** The lowest pages that a run has finished; absent: the backup is complete. */
   doneLeaves: count.optional(),
 });
 
 /** One snapshot of one volume. `doneLeaves`: a run is still at work on it. */
-export type ArchiveRecord = z.infer<typeof archiveSchema>;
+export type BackupRecord = z.infer<typeof backupSchema>;
 
-/** An archive and the object that it is recorded in. */
-export interface NamedArchive {
+/** A backup and the object that it is recorded in. */
+export interface NamedBackup {
   readonly name: string;
-  readonly record: ArchiveRecord;
+  readonly record: BackupRecord;
 }
 
-export const archivesFolder = "archives/";
+export const backupsFolder = "archives/";
 export const unfinishedFolder = "unfinished/";
 
-/** `unique`: random bytes, because several volumes may be equal at the same moment. */
-export function archiveName({ score, snapshot }: ArchiveRecord, unique: Buffer): string {
+/** `unique`: random bytes, because several volumes may be equal at the same point in time. */
+export function backupName({ digest, snapshot }: BackupRecord, unique: Buffer): string {
   const taken = new Date(snapshot.takenMs).toISOString();
-  return `${archivesFolder}${score}/${taken}-${unique.toString("hex")}`;
+  return `${backupsFolder}${digest}/${taken}-${unique.toString("hex")}`;
 }
 
-/** When the snapshot was taken, from the name of an archive, in ms since 1970. */
+/** When the snapshot was taken, from the name of a backup, in ms since 1970. */
 export function takenMsInName(name: string): number {
   const taken = /\/([^/]*Z)-[0-9a-f]*$/.exec(name)?.[1] ?? "";
   return Date.parse(taken) || 0;
 }
 
-/** The score in the name of an archive. */
-export function scoreInName(name: string): string {
-  return name.slice(archivesFolder.length).split("/")[0]!;
+/** The digest in the name of a backup. */
+export function digestInName(name: string): string {
+  return name.slice(backupsFolder.length).split("/")[0]!;
 }
 
 export function unfinishedName(snapshotId: string, uuid: string): string {
   return `${unfinishedFolder}${snapshotId}-${uuid}`;
 }
 
-export function encodeArchive(record: ArchiveRecord): Buffer {
-  return Buffer.from(`${JSON.stringify(record, null, 2)}\n`);
+/** The stored object has the digest in the field `score`, which is Venti's word for it. */
+const storedBackup = z.preprocess(
+  (stored) => ({ ...Object(stored), digest: Object(stored).score }),
+  backupSchema,
+);
+
+export function encodeBackup({ version, digest, ...rest }: BackupRecord): Buffer {
+  return Buffer.from(`${JSON.stringify({ version, score: digest, ...rest }, null, 2)}\n`);
 }
 
-/** null: malformed, or the score does not fit the rest. */
-export function decodeArchive(bytes: Buffer): ArchiveRecord | null {
-  const record = parsed(archiveSchema, bytes);
+/** null: malformed, or the digest does not fit the rest. */
+export function decodeBackup(bytes: Buffer): BackupRecord | null {
+  const record = parsed(storedBackup, bytes);
   if (record === null) return null;
-  const score = scoreOf(record.sizeBytes, topOf(record).hash).toString("hex");
-  return record.score === score ? record : null;
+  const digest = digestOf(record.sizeBytes, topOf(record).hash).toString("hex");
+  return record.digest === digest ? record : null;
 }
 
-export function topOf({ top }: Pick<ArchiveRecord, "top">): Entry {
+export function topOf({ top }: Pick<BackupRecord, "top">): Entry {
   const hash = Buffer.from(top.hash, "hex");
   return hash.equals(zeroHash) ? zeroEntry : { hash, place: Buffer.from(top.place, "hex") };
 }

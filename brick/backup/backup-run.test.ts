@@ -1,83 +1,80 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { MiB, TiB } from "../sizes.ts";
-import { ArchiveReader } from "./backup-reader.ts";
-import type { NamedArchive } from "./backup-record.ts";
-import { archiveVolume, type RunDeps } from "./backup-run.ts";
-import { removeArchive } from "./keeping.ts";
+import { BackupReader } from "./backup-reader.ts";
+import type { NamedBackup } from "./backup-record.ts";
+import { backUpVolume, type RunDeps } from "./backup-run.ts";
+import { removeBackup } from "./keeping.ts";
 import { prune } from "./prune.ts";
 import type { NamedList } from "./removal-list.ts";
 import type { Repository } from "./repository.ts";
-import { scoreOfSource } from "./source-digest.ts";
+import { digestOfSource } from "./source-digest.ts";
 import {
-  ArchiveScene,
+  BackupScene,
   beginScene,
   type MemorySnapshot,
   MemoryVolume,
 } from "./testing/backup-scene.ts";
 
-async function restored(repository: Repository, { record }: NamedArchive): Promise<Buffer> {
-  const reader = await ArchiveReader.open(repository, record);
+async function restored(repository: Repository, { record }: NamedBackup): Promise<Buffer> {
+  const reader = await BackupReader.open(repository, record);
   const blocks = await reader.read(0, reader.sizeBytes / 65_536);
   return Buffer.concat(blocks.map((block) => block ?? Buffer.alloc(65_536)));
 }
 
-async function assertHolds(repository: Repository, archive: NamedArchive, was: MemorySnapshot) {
-  assert.ok(
-    (await restored(repository, archive)).equals(was.bytes()),
-    "the archive has other data",
-  );
+async function assertHolds(repository: Repository, backup: NamedBackup, was: MemorySnapshot) {
+  assert.ok((await restored(repository, backup)).equals(was.bytes()), "the backup has other data");
 }
 
-test("an archive gives back what the snapshot held, and later ones send only what changed", async () => {
-  const scene = new ArchiveScene();
+test("a backup gives back what the snapshot held, and later ones send only what changed", async () => {
+  const scene = new BackupScene();
   const repository = await scene.create();
   const deps = scene.deps(repository);
   const volume = new MemoryVolume(1);
   for (let grain = 0; grain < 300; grain += 1) volume.write(grain, 1);
   volume.writeZeros(301);
   const first = volume.snapshot();
-  const archive = await archiveVolume(deps, scene.about(volume), first.since(null), null);
-  await assertHolds(repository, archive, first);
+  const backup = await backUpVolume(deps, scene.about(volume), first.since(null), null);
+  await assertHolds(repository, backup, first);
 
   volume.write(5, 2);
   volume.unmap(7);
   volume.write(600, 2);
   const second = volume.snapshot();
   const source = second.since(first);
-  const later = await archiveVolume(deps, scene.about(volume), source, archive);
+  const later = await backUpVolume(deps, scene.about(volume), source, backup);
   assert.deepEqual(
     source.readGrains.toSorted((a, b) => a - b),
     [5, 600],
   );
   await assertHolds(repository, later, second);
-  await assertHolds(repository, archive, first);
-  assert.notEqual(later.record.score, archive.record.score);
+  await assertHolds(repository, backup, first);
+  assert.notEqual(later.record.digest, backup.record.digest);
 });
 
 test("nothing is read of a volume that has not changed, though most of it was never written", async () => {
-  const scene = new ArchiveScene();
+  const scene = new BackupScene();
   const repository = await scene.create();
   const volume = new MemoryVolume(1, 256 * MiB);
   for (const grain of [0, 5, 3000]) volume.write(grain, 1);
   const first = volume.snapshot();
   const about = scene.about(volume);
-  const archive = await archiveVolume(scene.deps(repository), about, first.since(null), null);
+  const backup = await backUpVolume(scene.deps(repository), about, first.since(null), null);
   const source = volume.snapshot().since(first);
-  const later = await archiveVolume(scene.deps(repository), about, source, archive);
+  const later = await backUpVolume(scene.deps(repository), about, source, backup);
   assert.deepEqual(source.readGrains, []);
-  assert.equal(later.record.score, archive.record.score);
+  assert.equal(later.record.digest, backup.record.digest);
 });
 
-test("equal content has the same score, and is sent once for all clusters", async () => {
-  const scene = new ArchiveScene();
+test("equal content has the same digest, and is sent once for all clusters", async () => {
+  const scene = new BackupScene();
   const repository = await scene.create();
   const [one, other] = [new MemoryVolume(1), new MemoryVolume(2)];
   for (let grain = 0; grain < 40; grain += 1) one.write(grain, 1);
   // Written in another order, over something else.
   for (let grain = 39; grain >= 0; grain -= 1) other.write(grain, 9);
   for (let grain = 39; grain >= 0; grain -= 1) other.write(grain, 1);
-  const first = await archiveVolume(
+  const first = await backUpVolume(
     scene.deps(repository),
     scene.about(one),
     one.snapshot().since(null),
@@ -85,21 +82,21 @@ test("equal content has the same score, and is sent once for all clusters", asyn
   );
   const sentBytes = scene.store.usedBytes();
   // A cluster that has never used this repository.
-  const second = await archiveVolume(
+  const second = await backUpVolume(
     scene.deps(repository),
     scene.about(other),
     other.snapshot().since(null),
     null,
   );
-  assert.equal(second.record.score, first.record.score);
+  assert.equal(second.record.digest, first.record.digest);
   assert.notEqual(second.name, first.name);
   assert.ok(scene.store.usedBytes() - sentBytes < 2048, "blocks were sent twice");
 });
 
-test("a run stores anew what was freed of the last archive while it stood still", async () => {
+test("a run stores anew what was freed of the last backup while it stood still", async () => {
   const { scene, repository, deps, volume, snapshot: first } = await beginScene();
-  const last = await archiveVolume(deps, scene.about(volume), first.since(null), null);
-  await removeArchive(repository, last.name);
+  const last = await backUpVolume(deps, scene.about(volume), first.since(null), null);
+  await removeBackup(repository, last.name);
   const pages = [...scene.store.objects].filter(([name]) => name.startsWith("pages/"));
   await scene.prunes(repository, 2);
   // The prune was killed after it had freed the blocks.
@@ -107,7 +104,7 @@ test("a run stores anew what was freed of the last archive while it stood still"
 
   volume.write(5, 2);
   const second = volume.snapshot();
-  const later = await archiveVolume(deps, scene.about(volume), second.since(first), last);
+  const later = await backUpVolume(deps, scene.about(volume), second.since(first), last);
   await assertHolds(repository, later, second);
 });
 
@@ -120,101 +117,101 @@ test("a run that stood still for days notices that its own blocks were freed mea
     return true;
   };
   const source = snapshot.since(null);
-  const archive = await archiveVolume({ ...deps, confirm }, scene.about(volume), source, null);
-  await assertHolds(repository, archive, snapshot);
+  const backup = await backUpVolume({ ...deps, confirm }, scene.about(volume), source, null);
+  await assertHolds(repository, backup, snapshot);
   assert.equal(asked, 2);
 });
 
-test("a run stores anew what is on a removal list, also if a newer archive uses it", async () => {
+test("a run stores anew what is on a removal list, also if a newer backup uses it", async () => {
   const { scene, repository, deps, volume, snapshot } = await beginScene();
-  const archive = (known: RunDeps = deps) =>
-    archiveVolume(known, scene.about(volume), snapshot.since(null), null);
-  const { name } = await archive();
+  const backup = (known: RunDeps = deps) =>
+    backUpVolume(known, scene.about(volume), snapshot.since(null), null);
+  const { name } = await backup();
   const record = scene.store.objects.get(name)!;
-  await removeArchive(repository, name);
+  await removeBackup(repository, name);
   await scene.prunes(repository, 1);
   deps.known.forgetListed((await repository.removalLists()) as readonly NamedList[]);
   // Another run did not know of the list yet when it published this one.
   scene.store.objects.set(name, record);
   scene.wallMs += 25 * 3_600_000;
   const confirm = async () => {
-    await removeArchive(repository, name);
+    await removeBackup(repository, name);
     await prune(deps);
     return true;
   };
-  await assertHolds(repository, await archive({ ...deps, confirm }), snapshot);
+  await assertHolds(repository, await backup({ ...deps, confirm }), snapshot);
 });
 
 test("a brick forgets blocks that were freed, also once the removal list is gone", async () => {
-  const scene = new ArchiveScene();
+  const scene = new BackupScene();
   const repository = await scene.create();
   const deps = scene.deps(repository);
   const [large, small, alone] = [new MemoryVolume(1), new MemoryVolume(2), new MemoryVolume(3)];
   for (let grain = 0; grain < 40; grain += 1) large.write(grain, 1);
   small.write(0, 1);
   alone.write(0, 2);
-  const archive = (volume: MemoryVolume) =>
-    archiveVolume(deps, scene.about(volume), volume.snapshot().since(null), null);
-  const old = [await archive(large), await archive(alone)];
+  const backup = (volume: MemoryVolume) =>
+    backUpVolume(deps, scene.about(volume), volume.snapshot().since(null), null);
+  const old = [await backup(large), await backup(alone)];
   // Keeps one block of their common pack.
-  await archive(small);
-  for (const { name } of old) await removeArchive(repository, name);
+  await backup(small);
+  for (const { name } of old) await removeBackup(repository, name);
   await scene.prunes(repository, 3);
   const [list] = await repository.removalLists();
   for (let months = 0; months < 3; months += 1) {
-    await archive(small);
+    await backup(small);
     scene.wallMs += 31 * 24 * 3_600_000;
   }
   await prune(deps);
   const lists = await repository.removalLists();
   assert.ok(lists.every(({ name }) => name !== list?.name));
-  await assertHolds(repository, await archive(large), large.snapshot());
-  await assertHolds(repository, await archive(alone), alone.snapshot());
+  await assertHolds(repository, await backup(large), large.snapshot());
+  await assertHolds(repository, await backup(alone), alone.snapshot());
 });
 
-test("an archive that was published days late is replaced by the next try", async () => {
+test("a backup that was published days late is replaced by the next try", async () => {
   const { scene, repository, deps, volume, snapshot } = await beginScene();
   const about = scene.about(volume);
-  const { name } = await archiveVolume(deps, about, snapshot.since(null), null);
+  const { name } = await backUpVolume(deps, about, snapshot.since(null), null);
   const record = scene.store.objects.get(name)!;
-  await removeArchive(repository, name);
+  await removeBackup(repository, name);
   await scene.prunes(repository, 2);
   // As if its run had been killed right after it was published, and before it saw how late it was.
   scene.store.objects.set(name, record);
-  const archive = await archiveVolume(deps, about, snapshot.since(null), null);
-  await assertHolds(repository, archive, snapshot);
+  const backup = await backUpVolume(deps, about, snapshot.since(null), null);
+  await assertHolds(repository, backup, snapshot);
   assert.equal(scene.store.objects.has(name), false);
 });
 
-test("prunes right before an archive is published take nothing that it uses", async () => {
+test("prunes right before a backup is published take nothing that it uses", async () => {
   const { scene, repository, deps, volume, snapshot } = await beginScene();
-  const archive = async (confirm: () => Promise<boolean>) => {
+  const backup = async (confirm: () => Promise<boolean>) => {
     const source = snapshot.since(null);
-    const made = await archiveVolume({ ...deps, confirm }, scene.about(volume), source, null);
+    const made = await backUpVolume({ ...deps, confirm }, scene.about(volume), source, null);
     await assertHolds(repository, made, snapshot);
     return made.name;
   };
-  const first = await archive(async () => {
+  const first = await backup(async () => {
     // What was stored just now is not even listed.
     assert.deepEqual(await prune(deps), { freedBytes: 0, laterBytes: 0 });
     return true;
   });
-  await removeArchive(repository, first);
+  await removeBackup(repository, first);
   scene.wallMs += 25 * 3_600_000;
-  await archive(async () => {
+  await backup(async () => {
     assert.ok((await prune(deps)).laterBytes > 0);
     assert.equal((await prune(deps)).freedBytes, 0);
     return true;
   });
 });
 
-test("a volume that is too large to be archived is refused before memory is used", async () => {
-  const scene = new ArchiveScene();
+test("a volume that is too large to be backed up is refused before memory is used", async () => {
+  const scene = new BackupScene();
   const repository = await scene.create();
   const volume = new MemoryVolume(1, 65 * TiB);
   const source = volume.snapshot().since(null);
   const about = scene.about(volume);
-  const run = async () => archiveVolume(scene.deps(repository), about, source, null);
+  const run = async () => backUpVolume(scene.deps(repository), about, source, null);
   await assert.rejects(run, /up to 64TiB, and this one has 65TiB/);
-  await assert.rejects(scoreOfSource(source), /up to 64TiB/);
+  await assert.rejects(digestOfSource(source), /up to 64TiB/);
 });

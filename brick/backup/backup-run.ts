@@ -2,14 +2,15 @@ import { chunkKey } from "../chunk/key.ts";
 import { grainsPerShardRun } from "../cluster/cluster-state.ts";
 import type { Clock } from "../host/host.ts";
 import { grainBytes } from "../sizes.ts";
+import { grainState, type SnapshotSource } from "./backup-data.ts";
 import {
-  type ArchiveRecord,
-  encodeArchive,
-  type NamedArchive,
+  type BackupRecord,
+  encodeBackup,
+  type NamedBackup,
   unfinishedName,
 } from "./backup-record.ts";
-import { grainState, type SnapshotSource } from "./backup-data.ts";
-import { removeArchive, unlessDenied } from "./keeping.ts";
+import { blockHash, digestOf, fanOut, pageCounts } from "./digest.ts";
+import { removeBackup, unlessDenied } from "./keeping.ts";
 import type { KnownBlocks } from "./known-blocks.ts";
 import { inParallel } from "./pack-reader.ts";
 import { PackWriter } from "./pack-writer.ts";
@@ -27,7 +28,6 @@ import {
 } from "./page.ts";
 import { DeadPlaces, isClearOf, type NamedList } from "./removal-list.ts";
 import { ifSound, type Repository } from "./repository.ts";
-import { blockHash, fanOut, pageCounts, scoreOf } from "./digest.ts";
 import { storeNowMs } from "./store-time.ts";
 import { listDamaged } from "./verify.ts";
 
@@ -48,12 +48,12 @@ export interface RunDeps {
   random(bytes: number): Buffer;
   /**
    * Whether the snapshot still exists, so that all that was read from it is right. Asked right
-   * before the archive is published.
+   * before the backup is published.
    */
   confirm(): Promise<boolean>;
   /** Ends the run: it rejects. What it has sent can be used by the next one. */
   readonly signal: AbortSignal;
-  /** Bytes of the volume that were archived, of those that may be new, and bytes sent for them. */
+  /** Bytes of the volume that were backed up, of those that may be new, and bytes sent for them. */
   progress(doneBytes: number, totalBytes: number, sentBytes: number): void;
 }
 
@@ -62,33 +62,33 @@ export class SnapshotGoneError extends Error {
   override readonly name = "SnapshotGoneError";
 }
 
-/** What the archive is about. */
-export type ArchiveAbout = Pick<ArchiveRecord, "volume" | "clusterId" | "snapshot" | "isScheduled">;
+/** What the backup is about. */
+export type BackupAbout = Pick<BackupRecord, "volume" | "clusterId" | "snapshot" | "isScheduled">;
 
 /**
- * Archives one snapshot of one volume. `base` is the archive of the older snapshot that the source
+ * Backups one snapshot of one volume. `base` is the backup of the older snapshot that the source
  * compares with; null: there is none. A run that was stopped goes on from where it last saved.
  */
-export function archiveVolume(
+export function backUpVolume(
   deps: RunDeps,
-  about: ArchiveAbout,
+  about: BackupAbout,
   source: SnapshotSource,
-  base: NamedArchive | null,
-): Promise<NamedArchive> {
-  return new ArchiveRun(deps, about, source, base).run();
+  base: NamedBackup | null,
+): Promise<NamedBackup> {
+  return new BackupRun(deps, about, source, base).run();
 }
 
 /** Finds the entry for a grain of a page; null: the grain has to be read. */
 type KnownEntry = (at: number) => Entry | null;
 
-class ArchiveRun {
+class BackupRun {
   readonly #deps: RunDeps;
-  readonly #about: ArchiveAbout;
+  readonly #about: BackupAbout;
   readonly #source: SnapshotSource;
-  readonly #base: NamedArchive | null;
+  readonly #base: NamedBackup | null;
   readonly #blocks: PackWriter;
   readonly #pages: PackWriter;
-  /** The lowest pages of the archive. */
+  /** The lowest pages of the backup. */
   readonly #leaves: Entries;
   /** Which grains are not empty, and for each lowest page, how many of them may be new. */
   readonly #filled: Buffer;
@@ -97,17 +97,12 @@ class ArchiveRun {
   #dead = new DeadPlaces([]);
   /** All removal lists that there were when it last looked. */
   #lists: readonly NamedList[] = [];
-  /** Removal lists that no place of the archive is on. */
+  /** Removal lists that no place of the backup is on. */
   readonly #checked = new Set<string>();
   #doneBytes = 0;
   #totalBytes = 0;
 
-  constructor(
-    deps: RunDeps,
-    about: ArchiveAbout,
-    source: SnapshotSource,
-    base: NamedArchive | null,
-  ) {
+  constructor(deps: RunDeps, about: BackupAbout, source: SnapshotSource, base: NamedBackup | null) {
     this.#deps = deps;
     this.#about = about;
     this.#source = source;
@@ -132,7 +127,7 @@ class ArchiveRun {
     this.#changed = new Uint16Array(leafCount);
   }
 
-  async run(): Promise<NamedArchive> {
+  async run(): Promise<NamedBackup> {
     const { repository, known, clock } = this.#deps;
     if (clock.wallMs() - known.usedMs > cacheMsMax) known.forgetAll();
     await known.learn(repository);
@@ -142,18 +137,18 @@ class ArchiveRun {
     await this.#survey();
     const begun = await this.#resume();
     for (const list of this.#lists) {
-      // What comes from older archives may be on a list that these were not checked with.
+      // What comes from older backups may be on a list that these were not checked with.
       const isClear = this.#base === null || isClearOf(this.#base, list);
       const isBegunClear = begun === null || begun.checkedLists.includes(list.name);
       if (isClear && isBegunClear) this.#checked.add(list.name);
     }
-    await this.#archiveLeaves(begun?.doneLeaves ?? 0);
+    await this.#backupLeaves(begun?.doneLeaves ?? 0);
     for (;;) {
       const unchecked = this.#lists.filter(({ name }) => !this.#checked.has(name));
       if (unchecked.length > 0) await this.#replaceDead(unchecked);
       for (const { name } of unchecked) this.#checked.add(name);
       const top = await this.#storeTree();
-      // Right before publishing: a prune that begins now will see this archive before it deletes.
+      // Right before publishing: a prune that begins now will see this backup before it deletes.
       const lookedMs = await storeNowMs(repository.objects);
       await this.#loadLists();
       if (this.#lists.some(({ name }) => !this.#checked.has(name))) continue;
@@ -166,23 +161,23 @@ class ArchiveRun {
   }
 
   /**
-   * null: this process stood still before the archive was published, and something of it may be
+   * null: this process stood still before the backup was published, and something of it may be
    * gone by now. The next one takes its place.
    */
-  async #publish(top: Entry, lookedMs: number): Promise<NamedArchive | null> {
+  async #publish(top: Entry, lookedMs: number): Promise<NamedBackup | null> {
     const { repository, random } = this.#deps;
     const { objects } = repository;
     const record = { ...this.#record(top), lookedMs: Math.floor(lookedMs) };
-    const { archive, isNew, doubtful } = await repository.publish(record, this.#lists, random(4));
-    if (isNew && !(await repository.isInTime(archive))) {
-      await unlessDenied(objects.remove([archive.name]));
+    const { backup, isNew, doubtful } = await repository.publish(record, this.#lists, random(4));
+    if (isNew && !(await repository.isInTime(backup))) {
+      await unlessDenied(objects.remove([backup.name]));
       return null;
     }
     // A store may allow its clusters to add objects, and not to delete any. Locked ones stay, too.
-    for (const name of doubtful) await unlessDenied(removeArchive(repository, name));
+    for (const name of doubtful) await unlessDenied(removeBackup(repository, name));
     await unlessDenied(objects.remove([this.#unfinished]));
     this.#tellProgress();
-    return archive;
+    return backup;
   }
 
   async #loadLists(): Promise<void> {
@@ -190,7 +185,7 @@ class ArchiveRun {
     const found = await repository.removalLists();
     const lists = found.flatMap(({ name, list }) => (list === null ? [] : [{ name, list }]));
     if (lists.length < found.length) {
-      // Anything may be on a damaged list, but nothing that an archive uses.
+      // Anything may be on a damaged list, but nothing that a backup uses.
       known.forgetAll();
       await known.learn(repository);
     }
@@ -201,7 +196,7 @@ class ArchiveRun {
 
   /**
    * Packs that were there once, and were lost or deleted by something else than a prune, go on a
-   * removal list. So what new archives need of them is stored again. False: there are none.
+   * removal list. So what new backups need of them is stored again. False: there are none.
    */
   async #listMissing(): Promise<boolean> {
     const { repository, known, random } = this.#deps;
@@ -212,11 +207,11 @@ class ArchiveRun {
     return missing.length > 0;
   }
 
-  #record(top: Entry): ArchiveRecord {
+  #record(top: Entry): BackupRecord {
     const { sizeBytes } = this.#source;
     return {
       version: 1,
-      score: scoreOf(sizeBytes, top.hash).toString("hex"),
+      digest: digestOf(sizeBytes, top.hash).toString("hex"),
       sizeBytes,
       top: { hash: top.hash.toString("hex"), place: top.place.toString("hex") },
       ...this.#about,
@@ -248,9 +243,9 @@ class ArchiveRun {
     return unfinishedName(this.#about.snapshot.id, this.#about.volume.uuid);
   }
 
-  async #resume(): Promise<ArchiveRecord | null> {
+  async #resume(): Promise<BackupRecord | null> {
     const { repository } = this.#deps;
-    const begun = await ifSound(() => repository.archive(this.#unfinished));
+    const begun = await ifSound(() => repository.backup(this.#unfinished));
     if (begun === null) return null;
     const { record } = begun;
     const leaves = await ifSound(() => repository.leaves(record));
@@ -264,15 +259,15 @@ class ArchiveRun {
 
   async #save(doneLeaves: number): Promise<void> {
     const record = { ...this.#record(await this.#storeTree()), doneLeaves };
-    await this.#deps.repository.objects.put(this.#unfinished, [encodeArchive(record)]);
+    await this.#deps.repository.objects.put(this.#unfinished, [encodeBackup(record)]);
   }
 
   // The lowest pages.
 
-  async #archiveLeaves(from: number): Promise<void> {
+  async #backupLeaves(from: number): Promise<void> {
     const { repository, clock } = this.#deps;
     const { record = null } = this.#base ?? {};
-    // The older archive may have been deleted since the run began.
+    // The older backup may have been deleted since the run began.
     const old = record && (await ifSound(() => repository.leaves(record)));
     let savedMs = clock.nowMs();
     for (let first = from; first < this.#leaves.count; first += leavesAtOnce) {
@@ -288,7 +283,7 @@ class ArchiveRun {
     }
   }
 
-  /** `old`: what the older archive has there; null: nobody knows. */
+  /** `old`: what the older backup has there; null: nobody knows. */
   async #leaf(index: number, old: Entry | null): Promise<Entry> {
     const filled = this.#filledIn(index);
     if (filled.every((bits) => bits === 0)) return zeroEntry;
@@ -352,7 +347,7 @@ class ArchiveRun {
 
   /**
    * A page that is there already is used again only if it has the same places, too: those of a page
-   * that belonged to a deleted archive may be gone.
+   * that belonged to a deleted backup may be gone.
    */
   async #storePage(page: Buffer): Promise<Entry> {
     const hash = pageHash(page);
@@ -379,7 +374,7 @@ class ArchiveRun {
     return level.at(0);
   }
 
-  /** Stores anew what the archive has on removal lists that it was not checked with yet. */
+  /** Stores anew what the backup has on removal lists that it was not checked with yet. */
   async #replaceDead(lists: readonly NamedList[]): Promise<void> {
     const dead = new DeadPlaces(lists);
     const indexes = Array.from({ length: this.#leaves.count }, (_, index) => index);

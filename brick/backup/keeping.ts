@@ -1,27 +1,27 @@
 import { type KeepRule, keptBy } from "../cluster/keep-rule.ts";
-import { archivesFolder, type NamedArchive } from "./backup-record.ts";
-import { DamagedArchiveError, type Repository } from "./repository.ts";
+import { backupsFolder, type NamedBackup } from "./backup-record.ts";
+import { DamagedBackupError, type Repository } from "./repository.ts";
 import { StoreError } from "./store/backup-store.ts";
 import { storeNowMs } from "./store-time.ts";
 import { packsOf } from "./used-places.ts";
 
-/** Which archives are kept: locks, retention and deletion. All times are those of the store. */
+/** Which backups are kept: locks, retention and deletion. All times are those of the store. */
 
 const locksFolder = "locks/";
 const reserveMs = 3 * 24 * 3_600_000;
 
-/** Complete archives, newest first; damaged records are left out. */
-export async function listArchives(repository: Repository): Promise<NamedArchive[]> {
-  const archives = await repository.archives();
-  return archives
+/** Complete backups, newest first; damaged records are left out. */
+export async function listBackups(repository: Repository): Promise<NamedBackup[]> {
+  const backups = await repository.backups();
+  return backups
     .flatMap(({ name, record }) => (record === null ? [] : [{ name, record }]))
     .sort((a, b) => b.record.snapshot.takenMs - a.record.snapshot.takenMs);
 }
 
-/** By the archives' names: until when nobody can delete them. */
+/** By the backups' names: until when nobody can delete them. */
 export async function locksIn(repository: Repository): Promise<Map<string, number>> {
   const locks = await lockObjects(repository);
-  return new Map(Array.from(locks, ([archive, { untilMs }]) => [archive, untilMs]));
+  return new Map(Array.from(locks, ([backup, { untilMs }]) => [backup, untilMs]));
 }
 
 /**
@@ -34,39 +34,39 @@ async function lockObjects({
   const locks = new Map<string, { untilMs: number; names: string[] }>();
   for await (const { name } of objects.list(locksFolder)) {
     const end = name.lastIndexOf("/");
-    const archive = archivesFolder + name.slice(locksFolder.length, end);
-    const lock = locks.get(archive) ?? { untilMs: 0, names: [] };
+    const backup = backupsFolder + name.slice(locksFolder.length, end);
+    const lock = locks.get(backup) ?? { untilMs: 0, names: [] };
     lock.untilMs = Math.max(lock.untilMs, Date.parse(name.slice(end + 1)) || 0);
     lock.names.push(name);
-    locks.set(archive, lock);
+    locks.set(backup, lock);
   }
   return locks;
 }
 
-async function putLock({ objects }: Repository, archive: string, untilMs: number): Promise<void> {
+async function putLock({ objects }: Repository, backup: string, untilMs: number): Promise<void> {
   const until = new Date(untilMs).toISOString();
-  const name = `${locksFolder}${archive.slice(archivesFolder.length)}/${until}`;
-  await objects.put(name, [Buffer.from("The archive stays until then.\n")]);
+  const name = `${locksFolder}${backup.slice(backupsFolder.length)}/${until}`;
+  await objects.put(name, [Buffer.from("The backup stays until then.\n")]);
 }
 
 /**
- * Nobody can delete the archive before that time, ms since 1970; a longer lock stays as it is.
- * Where the store itself can lock objects, it protects everything that the archive needs. Answers
+ * Nobody can delete the backup before that time, ms since 1970; a longer lock stays as it is.
+ * Where the store itself can lock objects, it protects everything that the backup needs. Answers
  * whether it does.
  */
-export async function lockArchive(
+export async function lockBackup(
   repository: Repository,
   name: string,
   untilMs: number,
 ): Promise<boolean> {
   const { objects } = repository;
-  const archive = await repository.archive(name);
-  if (archive === null) throw new StoreError("wrong", `${name} does not exist any more`);
+  const backup = await repository.backup(name);
+  if (backup === null) throw new StoreError("wrong", `${name} does not exist any more`);
   const known = (await locksIn(repository)).get(name) ?? 0;
   if (untilMs > known) await putLock(repository, name, untilMs);
   try {
     // Also if it was locked before: the last try may have ended halfway.
-    for (const one of [name, ...(await packsOf(repository, archive))]) {
+    for (const one of [name, ...(await packsOf(repository, backup))]) {
       await objects.lock(one, Math.max(untilMs, known));
     }
     return true;
@@ -77,25 +77,22 @@ export async function lockArchive(
 }
 
 /**
- * Nobody deletes the archive for the next days, because a volume is being restored from it, perhaps
+ * Nobody deletes the backup for the next days, because a volume is being restored from it, perhaps
  * in a cluster that the others do not know.
  */
-export async function reserveArchive(repository: Repository, name: string): Promise<void> {
+export async function reserveBackup(repository: Repository, name: string): Promise<void> {
   const untilMs = (await storeNowMs(repository.objects)) + reserveMs;
   if (((await locksIn(repository)).get(name) ?? 0) < untilMs) {
     await putLock(repository, name, untilMs);
   }
 }
 
-/** Rejects with a StoreError ("locked") while the archive is locked, for anybody. */
-export async function removeArchive(repository: Repository, name: string): Promise<void> {
+/** Rejects with a StoreError ("locked") while the backup is locked, for anybody. */
+export async function removeBackup(repository: Repository, name: string): Promise<void> {
   const { untilMs, names } = (await lockObjects(repository)).get(name) ?? { untilMs: 0, names: [] };
   if (untilMs > (await storeNowMs(repository.objects))) {
     const until = new Date(untilMs).toISOString();
-    throw new StoreError(
-      "locked",
-      `the archive is locked until ${until}, and nobody can delete it`,
-    );
+    throw new StoreError("locked", `the backup is locked until ${until}, and nobody can delete it`);
   }
   await repository.objects.remove([name, ...names]);
 }
@@ -111,18 +108,18 @@ export async function unlessDenied(change: Promise<void>): Promise<void> {
 }
 
 /**
- * Deletes the archives that schedules have made of a volume, and that the rule does not keep. The
+ * Deletes the backups that schedules have made of a volume, and that the rule does not keep. The
  * newest one of all, locked ones and those that are in use always stay.
  */
-export async function expireArchives(
+export async function expireBackups(
   repository: Repository,
   volume: { readonly clusterId: string; readonly uuid: string },
   { keep, used }: { readonly keep: KeepRule; readonly used: readonly string[] },
 ): Promise<void> {
-  const archives = (await listArchives(repository)).filter(
+  const backups = (await listBackups(repository)).filter(
     ({ record }) => record.clusterId === volume.clusterId && record.volume.uuid === volume.uuid,
   );
-  const taken = archives
+  const taken = backups
     .filter(({ record }) => record.isScheduled)
     .map(({ name, record: { snapshot } }) => ({
       name,
@@ -131,7 +128,7 @@ export async function expireArchives(
     }));
   // There may be several of a snapshot, and perhaps only one of them is whole.
   const kept = new Set([
-    archives[0]?.record.snapshot.id,
+    backups[0]?.record.snapshot.id,
     ...keptBy(keep, taken).map(({ id }) => id),
   ]);
   const expired = taken.filter(({ name, id }) => !kept.has(id) && !used.includes(name));
@@ -143,11 +140,11 @@ export async function expireArchives(
   await repository.objects.remove(names);
 }
 
-/** The archive whose score begins with these digits. Rejects if there is none, or several. */
-export function archiveWithScore(archives: readonly NamedArchive[], digits: string): NamedArchive {
-  const found = archives.filter(({ record }) => record.score.startsWith(digits));
-  const scores = new Set(found.map(({ record }) => record.score));
-  if (scores.size === 1) return found[0]!;
-  const what = scores.size === 0 ? "no archive has" : `${scores.size} archives have`;
-  throw new DamagedArchiveError(`${what} a score that begins with ${digits}`);
+/** The backup whose digest begins with these digits. Rejects if there is none, or several. */
+export function backupWithDigest(backups: readonly NamedBackup[], digits: string): NamedBackup {
+  const found = backups.filter(({ record }) => record.digest.startsWith(digits));
+  const digests = new Set(found.map(({ record }) => record.digest));
+  if (digests.size === 1) return found[0]!;
+  const what = digests.size === 0 ? "no backup has" : `${digests.size} backups have`;
+  throw new DamagedBackupError(`${what} a digest that begins with ${digits}`);
 }

@@ -1,23 +1,23 @@
 import { chunkKey } from "../chunk/key.ts";
 import type { Kv, KvChange } from "../host/host.ts";
 import { keyAfter } from "../host/kv-key.ts";
-import type { ArchiveRecord } from "./backup-record.ts";
+import type { BackupRecord } from "./backup-record.ts";
+import { fanOut } from "./digest.ts";
 import type { PackFolder, Stored } from "./pack-writer.ts";
 import { decodePlace, type Entry, entryIn, filledBits, isZero } from "./page.ts";
 import { DeadPlaces, type NamedList } from "./removal-list.ts";
-import { DamagedArchiveError, type Repository } from "./repository.ts";
-import { fanOut } from "./digest.ts";
+import { DamagedBackupError, type Repository } from "./repository.ts";
 
 /**
  * The blocks and pages that a repository has, so that none is sent twice. It is a cache on the
- * brick's disk: if it is lost, `learn` makes it anew from the archives. Never from `pages/`,
- * because pages of deleted archives may linger there, whose blocks are gone.
+ * brick's disk: if it is lost, `learn` makes it anew from the backups. Never from `pages/`,
+ * because pages of deleted backups may linger there, whose blocks are gone.
  *
  *     "b" hash[32] of a block -> place[16]
  *     "p" hash[32] of all bytes of a page, places included -> place[16]
  *     "f" place[16] of a page -> which of its entries are not zeros[32]
  *     "k" folder and ID of a pack, as "blocks/ID" -> nothing: some of the above is in it
- *     "a" name of an archive -> nothing: it was learnt
+ *     "a" name of a backup -> nothing: it was learnt
  *     "l" name of a removal list -> nothing: what is on it was forgotten
  *     "t" -> wall clock of the last run, as text
  */
@@ -76,22 +76,22 @@ export class KnownBlocks {
     return missing;
   }
 
-  /** Learns of the archives that it does not know yet, such as those of other clusters. */
+  /** Learns of the backups that it does not know yet, such as those of other clusters. */
   async learn(repository: Repository): Promise<void> {
-    for (const { name, record } of await repository.archives()) {
+    for (const { name, record } of await repository.backups()) {
       const key = keyOf("a", Buffer.from(name));
       if (record === null || this.#kv.get(key) !== undefined) continue;
       try {
-        await this.#learnArchive(repository, record);
+        await this.#learnBackup(repository, record);
         this.#write([{ key, value: Buffer.alloc(0) }]);
       } catch (error) {
         // It was deleted meanwhile, or is damaged, which must not keep others from being made.
-        if (!(error instanceof DamagedArchiveError)) throw error;
+        if (!(error instanceof DamagedBackupError)) throw error;
       }
     }
   }
 
-  async #learnArchive(repository: Repository, record: ArchiveRecord): Promise<void> {
+  async #learnBackup(repository: Repository, record: BackupRecord): Promise<void> {
     const higher: Stored[] = [];
     const leaves = await repository.leaves(record, (entry, page) => {
       higher.push(storedPage(entry, page));

@@ -2,7 +2,7 @@ import { KiB, MiB } from "../sizes.ts";
 import { decompressed, type Frame, readSeekTable, tableBytesMax } from "./pack.ts";
 import type { PackFolder } from "./pack-writer.ts";
 import { decodePlace } from "./page.ts";
-import { type ArchiveStore, DamagedObjectError } from "./store/backup-store.ts";
+import { type BackupStore, DamagedObjectError } from "./store/backup-store.ts";
 
 /** Frames with less than this between them are fetched by one request. */
 const gapBytesMax = 128 * KiB;
@@ -20,11 +20,11 @@ interface Fetch {
 
 /** Reads blocks or pages out of packs. */
 export class PackReader {
-  readonly #objects: ArchiveStore;
+  readonly #objects: BackupStore;
   readonly #folder: PackFolder;
   readonly #tables = new Map<string, readonly Frame[]>();
 
-  constructor(objects: ArchiveStore, folder: PackFolder) {
+  constructor(objects: BackupStore, folder: PackFolder) {
     this.#objects = objects;
     this.#folder = folder;
   }

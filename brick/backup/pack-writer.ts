@@ -1,6 +1,6 @@
 import { compressed, packBytesMax, packOf, packSlotsMax } from "./pack.ts";
 import { encodePlace, packIdBytes } from "./page.ts";
-import type { ArchiveStore } from "./store/backup-store.ts";
+import type { BackupStore } from "./store/backup-store.ts";
 
 /** Packs on their way to the store. */
 const putsInFlightMax = 4;
@@ -18,7 +18,7 @@ export interface Packed {
 }
 
 export interface PackWriterDeps {
-  readonly objects: ArchiveStore;
+  readonly objects: BackupStore;
   readonly folder: PackFolder;
   /** Unpredictable bytes, for the names of packs. */
   random(bytes: number): Buffer;

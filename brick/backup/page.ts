@@ -84,7 +84,7 @@ export class Entries {
     return page;
   }
 
-  /** Takes over what a page names. Entries that there is no room for must be zeros. */
+  /** Takes over what a page names. Entries that there is no backup server for must be zeros. */
   setPage(index: number, page: Buffer): void {
     const count = Math.min(fanOut, this.count - index);
     page.copy(this.#hashes, index * hashBytes, 0, count * hashBytes);

@@ -1,6 +1,6 @@
 import { grainBytes } from "../sizes.ts";
-import { type ArchiveRecord, unfinishedFolder } from "./backup-record.ts";
-import { removeArchive, unlessDenied } from "./keeping.ts";
+import { type BackupRecord, unfinishedFolder } from "./backup-record.ts";
+import { removeBackup, unlessDenied } from "./keeping.ts";
 import { compressed, decompressed, type Frame, packOf, packSlotsMax } from "./pack.ts";
 import { inParallel, unlessDamaged } from "./pack-reader.ts";
 import type { PackFolder } from "./pack-writer.ts";
@@ -20,13 +20,13 @@ import { storeNowMs } from "./store-time.ts";
 import { findUsage, type UsedPlaces } from "./used-places.ts";
 
 /**
- * Frees what no archive uses. It takes two steps, at least a day apart:
+ * Frees what no backup uses. It takes two steps, at least a day apart:
  *
  * 1. A removal list names the places that nobody uses.
- * 2. A day later, what archives use by then is taken off the list, and the rest is freed.
+ * 2. A day later, what backups use by then is taken off the list, and the rest is freed.
  *
- * A run looks at all lists right before it publishes an archive, and stores anew what it has on
- * one. An archive that was published without a look at some list is there when that is carried out.
+ * A run looks at all lists right before it publishes a backup, and stores anew what it has on
+ * one. A backup that was published without a look at some list is there when that is carried out.
  * So any number of clusters can write and prune at the same time, and a crash at any moment costs
  * only repeated work. All times are those of the store's own clock.
  */
@@ -69,7 +69,7 @@ export async function prune(deps: PruneDeps): Promise<Pruned> {
   const isDone = (one: NamedList) => freed.has(freedName(one));
   const due = lists.filter((one) => !isDone(one) && ageMs(one) >= waitMs);
   const usage = await findUsage(repository);
-  for (const name of usage.spare) await unlessDenied(removeArchive(repository, name));
+  for (const name of usage.spare) await unlessDenied(removeBackup(repository, name));
   let freedBytes = 0;
   for (const one of due) freedBytes += await carryOut(repository, one, usage);
   const running = await unfinishedRuns(repository);
@@ -92,10 +92,10 @@ function freedName({ name }: NamedList): string {
 }
 
 /** Their newest saved state; null: it is damaged. */
-async function unfinishedRuns(repository: Repository): Promise<(ArchiveRecord | null)[]> {
-  const runs: (ArchiveRecord | null)[] = [];
+async function unfinishedRuns(repository: Repository): Promise<(BackupRecord | null)[]> {
+  const runs: (BackupRecord | null)[] = [];
   for (const name of await repository.namesIn(unfinishedFolder)) {
-    const run = await ifSound(() => repository.archive(name));
+    const run = await ifSound(() => repository.backup(name));
     runs.push(run?.record ?? null);
   }
   return runs;
@@ -114,13 +114,13 @@ async function dropAbandoned(repository: Repository, nowMs: number): Promise<voi
 /** Writes a removal list, and returns how many bytes are on it. */
 async function listUnused(
   { repository, random }: PruneDeps,
-  { used, archives }: { used: UsedPlaces; archives: readonly string[] },
+  { used, backups }: { used: UsedPlaces; backups: readonly string[] },
   others: readonly NamedList[],
   nowMs: number,
 ): Promise<number> {
   const list: RemovalList = {
     version: 1,
-    archives: [...archives],
+    backups: [...backups],
     blocks: {},
     pages: {},
   };
@@ -138,7 +138,7 @@ async function listUnused(
       // There a pack is freed only as a whole, so its blocks may be used again until then.
       if (!isEmpty && repository.objects.isInFragments) return;
       const frames = isEmpty ? [] : await repository[folder].frames(pack);
-      // A damaged pack stays: verifying names the archives that need it.
+      // A damaged pack stays: verifying names the backups that need it.
       if (frames === null || (!isEmpty && frames.every((_, slot) => hasBit(live, slot)))) return;
       list[folder][pack] = liveBitsText(live);
       laterBytes += isEmpty ? sizeBytes : deadBytes(frames, live);

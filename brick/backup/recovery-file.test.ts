@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { readCard, recoveryCard, recoveryKeyIn } from "./recovery-file.ts";
+import { parseRecoveryFile, recoveryFileText, recoveryKeyIn } from "./recovery-file.ts";
 
 const folder = {
   address: "/srv/my backup",
@@ -19,30 +19,31 @@ const bucket = {
   identity: `AGE-SECRET-KEY-1${"Q".repeat(58)}`,
 };
 
-const rooms = {
+const servers = {
   ...folder,
-  address: "rooms:friends",
-  secretAccessKey: "code 1+1\nroom://a:b@h:1/x?size=1#00\nroom://c:d@h:2/y?size=1#00",
+  address: "servers:friends",
+  secretAccessKey:
+    "code 1+1\nendisk-backup://a:b@h:1/x?size=1#00\nendisk-backup://c:d@h:2/y?size=1#00",
   identity: bucket.identity,
 };
 
-test("endisk reads a card as it was written, also with other line ends and indented", () => {
-  for (const access of [folder, bucket, rooms]) {
-    const card = recoveryCard("offsite", access);
-    assert.deepEqual(readCard(card), access);
-    assert.deepEqual(readCard(card.replaceAll("\n", "\r\n  ")), access);
+test("endisk reads a recovery file as it was written, also with other line ends and indented", () => {
+  for (const access of [folder, bucket, servers]) {
+    const recoveryFile = recoveryFileText("offsite", access);
+    assert.deepEqual(parseRecoveryFile(recoveryFile), access);
+    assert.deepEqual(parseRecoveryFile(recoveryFile.replaceAll("\n", "\r\n  ")), access);
   }
-  assert.ok(!recoveryCard("offsite", folder).includes("Secret access key"));
+  assert.ok(!recoveryFileText("offsite", folder).includes("Secret access key"));
 });
 
-test("a text that is no card is not taken for one", () => {
-  assert.equal(readCard(bucket.identity), null);
-  assert.equal(readCard(""), null);
+test("a text that is no recovery file is not taken for one", () => {
+  assert.equal(parseRecoveryFile(bucket.identity), null);
+  assert.equal(parseRecoveryFile(""), null);
   assert.equal(recoveryKeyIn("AGE-SECRET-KEY-1"), null);
 });
 
-test("the key is found on a card, and in a file that has nothing else", () => {
-  for (const text of [recoveryCard("offsite", bucket), `${bucket.identity.toLowerCase()}\n`]) {
+test("the key is found on a recovery file, and in a file that has nothing else", () => {
+  for (const text of [recoveryFileText("offsite", bucket), `${bucket.identity.toLowerCase()}\n`]) {
     assert.equal(recoveryKeyIn(text), bucket.identity);
   }
 });

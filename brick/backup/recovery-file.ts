@@ -1,7 +1,7 @@
 import type { RepositoryAccess } from "./store/repository-access.ts";
 
 /**
- * The recovery card of a repository: text for people, which `endisk` reads as well. With it, any
+ * The recovery file of a repository: text for people, which `endisk` reads as well. With it, any
  * machine gets the data back when the cluster and everything in it is lost.
  */
 
@@ -14,43 +14,43 @@ const lines = {
   secretAccessKey: "Secret access key",
   identity: "Recovery key",
 } as const satisfies Record<keyof RepositoryAccess, string>;
-/** For rooms, in the place of the secret: there are several. */
-const invitationLine = "Invitation";
+/** For backup servers, in the place of the secret: there are several. */
+const accessTokenLine = "Access token";
 
 const fields = Object.keys(lines) as (keyof RepositoryAccess)[];
 const width = Math.max(...fields.map((field) => lines[field].length)) + 3;
 
 function factLines(access: RepositoryAccess): string[] {
-  const isRooms = access.address.startsWith("rooms:");
+  const isServers = access.address.startsWith("servers:");
   return fields.flatMap((field) => {
-    const label = isRooms && field === "secretAccessKey" ? invitationLine : lines[field];
+    const label = isServers && field === "secretAccessKey" ? accessTokenLine : lines[field];
     const values = access[field].split("\n").filter((value) => value !== "");
     return values.map((value) => `${`${label}:`.padEnd(width)}${value}`);
   });
 }
 
-export function recoveryCard(name: string, access: RepositoryAccess): string {
-  // Only endisk can put together what lies in rooms.
-  const isRooms = access.address.startsWith("rooms:");
+export function recoveryFileText(name: string, access: RepositoryAccess): string {
+  // Only endisk can put together what lies in backup servers.
+  const isServers = access.address.startsWith("servers:");
   return [
-    `Recovery card of the repository ${name}`,
+    `Recovery file of the repository ${name}`,
     "",
-    "Keep it outside the cluster, where no fire or thief can take both. It says where the archives",
+    "Keep it outside the cluster, where no fire or thief can take both. It says where the backups",
     `are and how to reach them${access.identity === "" ? "." : ". Once the cluster is lost, nobody can read them without it."}`,
     "",
     ...factLines(access),
     "",
-    "To get a volume back, save this card as card.txt on a machine that has endisk:",
+    "To get a volume back, save this recovery file as recovery.txt on a machine that has endisk:",
     "",
-    "  endisk archive list --key-file card.txt",
-    "  endisk archive restore SCORE --key-file card.txt --to disk.img",
+    "  endisk backup list --recovery-file recovery.txt",
+    "  endisk backup restore DIGEST --recovery-file recovery.txt --to disk.img",
     "",
-    ...(isRooms ? [] : ["README.txt in the repository tells how to do it without endisk.", ""]),
+    ...(isServers ? [] : ["README.txt in the repository tells how to do it without endisk.", ""]),
   ].join("\n");
 }
 
-/** What a card says; null: the text has no address, so it is none. */
-export function readCard(text: string): RepositoryAccess | null {
+/** What a recovery file says; null: the text has no address, so it is none. */
+export function parseRecoveryFile(text: string): RepositoryAccess | null {
   const valueAfter = (label: string) => {
     const start = `${label}:`;
     const found = text.split("\n").map((line) => line.trim());
@@ -60,11 +60,13 @@ export function readCard(text: string): RepositoryAccess | null {
   const address = valueAfter(lines.address);
   if (address === "") return null;
   return {
-    address,
+    // Older files have the former words for backup servers and their access tokens.
+    address: address.replace(/^rooms:/, "servers:"),
     endpoint: valueAfter(lines.endpoint),
     region: valueAfter(lines.region),
     accessKeyId: valueAfter(lines.accessKeyId),
-    secretAccessKey: valueAfter(lines.secretAccessKey) || valueAfter(invitationLine),
+    secretAccessKey:
+      valueAfter(lines.secretAccessKey) || valueAfter(accessTokenLine) || valueAfter("Invitation"),
     identity: valueAfter(lines.identity),
   };
 }

@@ -5,9 +5,9 @@ import type { PackFolder } from "./pack-writer.ts";
 import { decodePlace, hasBit } from "./page.ts";
 
 /**
- * Nothing is deleted from a repository at once. A removal list names places that no archive uses.
+ * Nothing is deleted from a repository at once. A removal list names places that no backup uses.
  * It never changes. They are freed a day later at the earliest, and until long after that no new
- * archive may use them. So runs and prunes of several clusters need no locks between them
+ * backup may use them. So runs and prunes of several clusters need no locks between them
  * (prune.ts).
  */
 
@@ -19,8 +19,8 @@ export const freedFolder = "freed/";
 const packs = z.record(z.string(), z.string());
 const listSchema = z.object({
   version: z.literal(1),
-  /** The complete archives that use none of these places. */
-  archives: z.array(z.string()),
+  /** The complete backups that use none of these places. */
+  backups: z.array(z.string()),
   blocks: packs,
   pages: packs,
 });
@@ -83,7 +83,7 @@ export class DeadPlaces {
 
 /** A list of packs that are gone or damaged as a whole; `names`: those of their objects. */
 export function listOfPacks(names: Iterable<string>): RemovalList {
-  const list: RemovalList = { version: 1, archives: [], blocks: {}, pages: {} };
+  const list: RemovalList = { version: 1, backups: [], blocks: {}, pages: {} };
   for (const name of names) {
     const [folder, pack] = name.split("/") as [PackFolder, string];
     list[folder][pack] = "";
@@ -91,10 +91,10 @@ export function listOfPacks(names: Iterable<string>): RemovalList {
   return list;
 }
 
-/** Whether none of the archive's places can be on the list. */
+/** Whether none of the backup's places can be on the list. */
 export function isClearOf(
   { name, record }: { name: string; record: { checkedLists: readonly string[] } },
   removal: NamedList,
 ): boolean {
-  return record.checkedLists.includes(removal.name) || removal.list.archives.includes(name);
+  return record.checkedLists.includes(removal.name) || removal.list.backups.includes(name);
 }

@@ -3,19 +3,19 @@ import { test } from "node:test";
 import { generateIdentity } from "age-encryption";
 import { GiB, grainBytes, MiB } from "../sizes.ts";
 import { FakeTime } from "../volume/testing/fake-time.ts";
-import { ArchiveReader } from "./backup-reader.ts";
+import { BackupReader } from "./backup-reader.ts";
 import { unfinishedName } from "./backup-record.ts";
-import { archiveVolume } from "./backup-run.ts";
-import { expireArchives, listArchives, lockArchive, removeArchive } from "./keeping.ts";
+import { backUpVolume } from "./backup-run.ts";
+import { fanOut } from "./digest.ts";
+import { expireBackups, listBackups, lockBackup, removeBackup } from "./keeping.ts";
 import { prune } from "./prune.ts";
 import { Repository } from "./repository.ts";
 import { restoreTo } from "./restore.ts";
-import { fanOut } from "./digest.ts";
 import { StoreError } from "./store/backup-store.ts";
 import { clockOf } from "./store/testing/fake-clock.ts";
 import { MemoryStore } from "./store/testing/memory-store.ts";
-import { ArchiveScene, MemoryVolume } from "./testing/backup-scene.ts";
-import { verifyArchives } from "./verify.ts";
+import { BackupScene, MemoryVolume } from "./testing/backup-scene.ts";
+import { verifyBackups } from "./verify.ts";
 
 const day = 24 * 3_600_000;
 
@@ -28,12 +28,12 @@ const isStoreFault = (fault: string) => (error: unknown) =>
   error instanceof StoreError && error.fault === fault;
 
 test("an encrypted repository opens with its key alone, and holds nothing in the clear", async () => {
-  const scene = new ArchiveScene();
+  const scene = new BackupScene();
   const identity = await generateIdentity();
   const repository = await scene.create(identity);
   const volume = filled(new MemoryVolume(1), 60);
   const snapshot = volume.snapshot();
-  await archiveVolume(scene.deps(repository), scene.about(volume), snapshot.since(null), null);
+  await backUpVolume(scene.deps(repository), scene.about(volume), snapshot.since(null), null);
   for (const [name, { bytes }] of scene.store.objects) {
     assert.ok(name === "repository.json" || bytes.includes("age-encryption.org/v1"), name);
   }
@@ -43,8 +43,8 @@ test("an encrypted repository opens with its key alone, and holds nothing in the
     isStoreFault("wrong"),
   );
   const again = await Repository.open(scene.store, identity);
-  const [archive] = await listArchives(again);
-  const reader = await ArchiveReader.open(again, archive!.record);
+  const [backup] = await listBackups(again);
+  const reader = await BackupReader.open(again, backup!.record);
   // Pieces of 64 KiB are opened one by one.
   for (const grain of [59, 0, 17, 60]) {
     const [block] = await reader.read(grain, 1);
@@ -53,11 +53,11 @@ test("an encrypted repository opens with its key alone, and holds nothing in the
 });
 
 test("a restore writes only what the target lacks", async () => {
-  const scene = new ArchiveScene();
+  const scene = new BackupScene();
   const repository = await scene.create();
   const volume = filled(new MemoryVolume(1), 50);
   const snapshot = volume.snapshot();
-  const { record } = await archiveVolume(
+  const { record } = await backUpVolume(
     scene.deps(repository),
     scene.about(volume),
     snapshot.since(null),
@@ -72,7 +72,7 @@ test("a restore writes only what the target lacks", async () => {
       block.copy(disk, at);
     },
   };
-  const reader = await ArchiveReader.open(repository, record);
+  const reader = await BackupReader.open(repository, record);
   await restoreTo(reader, target, () => {});
   assert.ok(disk.equals(snapshot.bytes()));
   assert.equal(written.length, 50);
@@ -88,7 +88,7 @@ test("a restore writes only what the target lacks", async () => {
 });
 
 test("a run that is stopped goes on from where it last saved", async () => {
-  const scene = new ArchiveScene();
+  const scene = new BackupScene();
   const repository = await scene.create();
   const volume = new MemoryVolume(1, 768 * MiB);
   for (let grain = 0; grain < volume.grainCount; grain += 13) volume.write(grain, 1);
@@ -102,19 +102,19 @@ test("a run that is stopped goes on from where it last saved", async () => {
     if (doneBytes >= 0.9 * all * grainBytes) stop.abort();
   };
   const deps = { ...scene.deps(repository), signal: stop.signal, progress };
-  await assert.rejects(archiveVolume(deps, about, snapshot.since(null), null));
+  await assert.rejects(backUpVolume(deps, about, snapshot.since(null), null));
   const again = snapshot.since(null);
-  const archive = await archiveVolume(scene.deps(repository), about, again, null);
+  const backup = await backUpVolume(scene.deps(repository), about, again, null);
   const share = again.readGrains.length / all;
   assert.ok(share < 0.4, `${share} of the volume was read again`);
-  const reader = await ArchiveReader.open(repository, archive.record);
+  const reader = await BackupReader.open(repository, backup.record);
   for (const grain of [0, 13 * 500, 13 * (all - 1)]) {
     assert.deepEqual((await reader.read(grain, 1))[0], snapshot.grains.get(grain));
   }
 });
 
-test("locked archives and the newest one stay, whatever the rule says", async () => {
-  const scene = new ArchiveScene();
+test("locked backups and the newest one stay, whatever the rule says", async () => {
+  const scene = new BackupScene();
   const repository = await scene.create();
   const deps = scene.deps(repository);
   const volume = filled(new MemoryVolume(1), 10);
@@ -123,110 +123,110 @@ test("locked archives and the newest one stay, whatever the rule says", async ()
     scene.wallMs += day;
     volume.write(3, 100 + count);
     const source = volume.snapshot().since(null);
-    names.push((await archiveVolume(deps, scene.about(volume), source, null)).name);
+    names.push((await backUpVolume(deps, scene.about(volume), source, null)).name);
   }
-  await lockArchive(repository, names[1]!, scene.wallMs + 10 * day);
+  await lockBackup(repository, names[1]!, scene.wallMs + 10 * day);
   // A shorter lock changes nothing.
-  await lockArchive(repository, names[1]!, scene.wallMs + day);
+  await lockBackup(repository, names[1]!, scene.wallMs + day);
   scene.wallMs += 2 * day;
-  await assert.rejects(removeArchive(repository, names[1]!), isStoreFault("locked"));
+  await assert.rejects(removeBackup(repository, names[1]!), isStoreFault("locked"));
   const one = { clusterId: "c".repeat(32), uuid: volume.uuid };
-  await expireArchives(repository, one, { keep: {}, used: [names[2]!] });
-  const left = (await listArchives(repository)).map(({ name }) => name);
+  await expireBackups(repository, one, { keep: {}, used: [names[2]!] });
+  const left = (await listBackups(repository)).map(({ name }) => name);
   assert.deepEqual(left, [names[4], names[2], names[1]]);
 });
 
-test("verifying names the archives that need a damaged block", async () => {
-  const scene = new ArchiveScene();
+test("verifying names the backups that need a damaged block", async () => {
+  const scene = new BackupScene();
   const repository = await scene.create();
   const [one, other] = [filled(new MemoryVolume(1), 20), filled(new MemoryVolume(2), 20, 2)];
-  const first = await archiveVolume(
+  const first = await backUpVolume(
     scene.deps(repository),
     scene.about(one),
     one.snapshot().since(null),
     null,
   );
   const packs = new Set(scene.store.objects.keys());
-  await archiveVolume(
+  await backUpVolume(
     scene.deps(repository),
     scene.about(other),
     other.snapshot().since(null),
     null,
   );
-  assert.deepEqual((await verifyArchives(repository, 1, 0, scene.random)).damaged, []);
+  assert.deepEqual((await verifyBackups(repository, 1, 0, scene.random)).damaged, []);
   const pack = [...packs].find((name) => name.startsWith("blocks/"))!;
   scene.store.objects.get(pack)!.bytes[100]! ^= 1;
-  const damaged = await verifyArchives(repository, 1, 0, scene.random);
+  const damaged = await verifyBackups(repository, 1, 0, scene.random);
   assert.deepEqual(damaged.damaged, [first.name]);
   scene.store.objects.delete(pack);
-  const missing = await verifyArchives(repository, 0, 0, scene.random);
+  const missing = await verifyBackups(repository, 0, 0, scene.random);
   assert.deepEqual(missing.damaged, [first.name]);
 });
 
-test("what was lost or damaged in the repository is stored again by the next archive", async () => {
+test("what was lost or damaged in the repository is stored again by the next backup", async () => {
   for (const loss of ["a pack is gone", "a pack is damaged", "a page is gone"] as const) {
-    const scene = new ArchiveScene();
+    const scene = new BackupScene();
     const repository = await scene.create();
     const deps = scene.deps(repository);
     const volume = filled(new MemoryVolume(1), 300);
     const first = volume.snapshot();
-    const archive = await archiveVolume(deps, scene.about(volume), first.since(null), null);
+    const backup = await backUpVolume(deps, scene.about(volume), first.since(null), null);
     const folder = loss === "a page is gone" ? "pages/" : "blocks/";
     const name = [...scene.store.objects.keys()].find((one) => one.startsWith(folder))!;
     if (loss === "a pack is damaged") {
       scene.store.objects.get(name)!.bytes[50]! ^= 1;
-      const { damaged } = await verifyArchives(repository, 1, 0, scene.random);
-      assert.deepEqual(damaged, [archive.name]);
+      const { damaged } = await verifyBackups(repository, 1, 0, scene.random);
+      assert.deepEqual(damaged, [backup.name]);
     } else scene.store.objects.delete(name);
     volume.write(3, 2);
     const second = volume.snapshot();
-    const again = await archiveVolume(deps, scene.about(volume), second.since(first), archive);
-    const reader = await ArchiveReader.open(repository, again.record);
+    const again = await backUpVolume(deps, scene.about(volume), second.since(first), backup);
+    const reader = await BackupReader.open(repository, again.record);
     for (const [grain, block] of (await reader.read(0, 300)).entries()) {
       assert.ok(block!.equals(second.grains.get(grain)!), `${loss}: grain ${grain}`);
     }
   }
 });
 
-test("a damaged record or list keeps no other archive from being made, read or pruned", async () => {
-  const scene = new ArchiveScene();
+test("a damaged record or list keeps no other backup from being made, read or pruned", async () => {
+  const scene = new BackupScene();
   const repository = await scene.create(await generateIdentity());
   const deps = scene.deps(repository);
   const [one, other] = [filled(new MemoryVolume(1), 20), filled(new MemoryVolume(2), 20, 2)];
-  const bad = await archiveVolume(deps, scene.about(one), one.snapshot().since(null), null);
-  const good = await archiveVolume(deps, scene.about(other), other.snapshot().since(null), null);
+  const bad = await backUpVolume(deps, scene.about(one), one.snapshot().since(null), null);
+  const good = await backUpVolume(deps, scene.about(other), other.snapshot().since(null), null);
   scene.store.objects.get(bad.name)!.bytes[300]! ^= 1;
-  const listed = (await listArchives(repository)).map(({ name }) => name);
+  const listed = (await listBackups(repository)).map(({ name }) => name);
   assert.deepEqual(listed, [good.name]);
-  const { damaged } = await verifyArchives(repository, 1, 0, scene.random);
+  const { damaged } = await verifyBackups(repository, 1, 0, scene.random);
   assert.deepEqual(damaged, [bad.name]);
-  await archiveVolume(deps, scene.about(one), one.snapshot().since(null), null);
+  await backUpVolume(deps, scene.about(one), one.snapshot().since(null), null);
   // Nobody knows what the damaged one needs, so nothing is freed before it is deleted.
-  await assert.rejects(prune({ repository, random: scene.random }), /archive delete/);
-  await removeArchive(repository, bad.name);
-  await removeArchive(repository, good.name);
+  await assert.rejects(prune({ repository, random: scene.random }), /backup delete/);
+  await removeBackup(repository, bad.name);
+  await removeBackup(repository, good.name);
   scene.wallMs += 3 * day;
   await prune({ repository, random: scene.random });
   const list = [...scene.store.objects.keys()].find((name) => name.startsWith("removals/"))!;
   scene.store.objects.get(list)!.bytes[300]! ^= 1;
-  const again = await archiveVolume(deps, scene.about(one), one.snapshot().since(null), null);
+  const again = await backUpVolume(deps, scene.about(one), one.snapshot().since(null), null);
   scene.wallMs += 3 * day;
   await prune({ repository, random: scene.random });
   assert.equal(scene.store.objects.has(list), false);
-  const reader = await ArchiveReader.open(repository, again.record);
+  const reader = await BackupReader.open(repository, again.record);
   assert.deepEqual((await reader.read(7, 1))[0], one.snapshot().grains.get(7));
 });
 
-test("what an archive shares with a damaged unfinished one is not freed", async () => {
-  const scene = new ArchiveScene();
+test("what a backup shares with a damaged unfinished one is not freed", async () => {
+  const scene = new BackupScene();
   const repository = await scene.create();
   const deps = scene.deps(repository);
   const volume = filled(new MemoryVolume(1), 3 * fanOut);
   const first = volume.snapshot();
-  const archive = await archiveVolume(deps, scene.about(volume), first.since(null), null);
+  const backup = await backUpVolume(deps, scene.about(volume), first.since(null), null);
   volume.write(2 * fanOut, 2);
   const about = scene.about(volume);
-  const begun = await archiveVolume(deps, about, volume.snapshot().since(first), archive);
+  const begun = await backUpVolume(deps, about, volume.snapshot().since(first), backup);
   const { objects } = scene.store;
   objects.set(unfinishedName(about.snapshot.id, volume.uuid), objects.get(begun.name)!);
   objects.delete(begun.name);
@@ -237,16 +237,16 @@ test("what an archive shares with a damaged unfinished one is not freed", async 
     scene.wallMs += 2 * day;
     await prune({ repository, random: scene.random });
   }
-  const { damaged } = await verifyArchives(repository, 1, 0, scene.random);
+  const { damaged } = await verifyBackups(repository, 1, 0, scene.random);
   assert.deepEqual(damaged, []);
 });
 
 test("a restore goes on behind a damaged block, and says where it is", async () => {
-  const scene = new ArchiveScene();
+  const scene = new BackupScene();
   const repository = await scene.create();
   const volume = filled(new MemoryVolume(1), 10);
   const source = volume.snapshot().since(null);
-  const { record } = await archiveVolume(scene.deps(repository), scene.about(volume), source, null);
+  const { record } = await backUpVolume(scene.deps(repository), scene.about(volume), source, null);
   const pack = [...scene.store.objects.keys()].find((name) => name.startsWith("blocks/"))!;
   scene.store.objects.get(pack)!.bytes[40]! ^= 1;
   const disk = Buffer.alloc(volume.sizeBytes);
@@ -254,7 +254,7 @@ test("a restore goes on behind a damaged block, and says where it is", async () 
     read: async (at: number) => disk.subarray(at, at + grainBytes),
     write: async (at: number, block: Buffer) => void block.copy(disk, at),
   };
-  const damaged = await restoreTo(await ArchiveReader.open(repository, record), target, () => {});
+  const damaged = await restoreTo(await BackupReader.open(repository, record), target, () => {});
   assert.deepEqual(damaged, [{ offsetBytes: damaged[0]!.offsetBytes, lengthBytes: grainBytes }]);
   const whole = volume.snapshot().bytes();
   whole.fill(0, damaged[0]!.offsetBytes, damaged[0]!.offsetBytes + grainBytes);
@@ -262,7 +262,7 @@ test("a restore goes on behind a damaged block, and says where it is", async () 
 });
 
 test("a mistyped recovery key is refused without showing it", async () => {
-  const scene = new ArchiveScene();
+  const scene = new BackupScene();
   const identity = await generateIdentity();
   await scene.create(identity);
   const typo = identity.replace(/.$/, (last) => (last === "Q" ? "P" : "Q"));
@@ -272,12 +272,12 @@ test("a mistyped recovery key is refused without showing it", async () => {
 });
 
 test("over a line of 50 ms, a restored volume of 128 GiB has its first data within a second", async () => {
-  const scene = new ArchiveScene();
+  const scene = new BackupScene();
   const repository = await scene.create();
   const volume = new MemoryVolume(1, 128 * GiB);
   for (let grain = 0; grain < volume.grainCount; grain += 5_021) volume.write(grain, 1);
   const snapshot = volume.snapshot();
-  await archiveVolume(scene.deps(repository), scene.about(volume), snapshot.since(null), null);
+  await backUpVolume(scene.deps(repository), scene.about(volume), snapshot.since(null), null);
   const time = new FakeTime();
   const store = new MemoryStore(clockOf(time));
   for (const [name, object] of scene.store.objects) store.objects.set(name, object);
@@ -286,8 +286,8 @@ test("over a line of 50 ms, a restored volume of 128 GiB has its first data with
   const first = await time.until(
     (async () => {
       const opened = await Repository.open(store, "");
-      const [archive] = await listArchives(opened);
-      const reader = await ArchiveReader.open(opened, archive!.record);
+      const [backup] = await listBackups(opened);
+      const reader = await BackupReader.open(opened, backup!.record);
       return reader.read(5_021 * 100, 1);
     })(),
   );

@@ -1,16 +1,17 @@
 import {
-  type ArchiveRecord,
-  archiveName,
-  archivesFolder,
-  decodeArchive,
-  encodeArchive,
-  type NamedArchive,
+  type BackupRecord,
+  backupName,
+  backupsFolder,
+  decodeBackup,
+  digestInName,
+  encodeBackup,
+  type NamedBackup,
   parsed,
   type RepositoryFile,
   repositoryFile,
-  scoreInName,
   topOf,
 } from "./backup-record.ts";
+import { fanOut, pageCounts } from "./digest.ts";
 import { inParallel, PackReader } from "./pack-reader.ts";
 import { decodePlace, Entries, type Entry, isZero, pageHash } from "./page.ts";
 import {
@@ -20,19 +21,18 @@ import {
   type RemovalList,
   removalsFolder,
 } from "./removal-list.ts";
-import { fanOut, pageCounts } from "./digest.ts";
-import { type ArchiveStore, DamagedObjectError, StoreError } from "./store/backup-store.ts";
+import { type BackupStore, DamagedObjectError, StoreError } from "./store/backup-store.ts";
 import { recipientOf, SealedStore } from "./store/sealed-store.ts";
 
 export const repositoryFileName = "repository.json";
 /**
- * From a run's last look at the removal lists until its archive is there; prunes wait for a day.
+ * From a run's last look at the removal lists until its backup is there; prunes wait for a day.
  */
 const publishMsMax = 60 * 60_000;
 
-/** Something that an archive needs is damaged or gone. */
-export class DamagedArchiveError extends Error {
-  override readonly name = "DamagedArchiveError";
+/** Something that a backup needs is damaged or gone. */
+export class DamagedBackupError extends Error {
+  override readonly name = "DamagedBackupError";
   /** The pack of pages that it is in; absent: it is something else. */
   readonly pagePack: string | undefined;
   constructor(message: string, pagePack?: string) {
@@ -46,36 +46,36 @@ export async function ifSound<Value>(read: () => Promise<Value>): Promise<Value 
   try {
     return await read();
   } catch (error) {
-    if (error instanceof DamagedArchiveError) return null;
+    if (error instanceof DamagedBackupError) return null;
     throw error;
   }
 }
 
-/** What became of an archive that was to be published. */
+/** What became of a backup that was to be published. */
 export interface Published {
-  readonly archive: NamedArchive;
+  readonly backup: NamedBackup;
   /** False: another process had published the same snapshot before. */
   readonly isNew: boolean;
   /** Older ones of the same snapshot, whose blocks may be gone. */
   readonly doubtful: readonly string[];
 }
 
-/** A folder, bucket or group of rooms that holds archives of any number of clusters. */
+/** A folder, bucket or group of backup servers that holds backups of any number of clusters. */
 export class Repository {
   readonly file: RepositoryFile;
   /** Its objects as plaintext. */
-  readonly objects: ArchiveStore;
+  readonly objects: BackupStore;
   readonly blocks: PackReader;
   readonly pages: PackReader;
   /** Without encryption. */
-  readonly #store: ArchiveStore;
+  readonly #store: BackupStore;
 
   /**
    * Begins a repository in an empty store. `identity`: "AGE-SECRET-KEY-1..."; "": nothing is to be
    * encrypted. `guide`: files that say how to read it without END.
    */
   static async create(
-    store: ArchiveStore,
+    store: BackupStore,
     identity: string,
     about: { readonly id: string; readonly madeMs: number },
     guide: ReadonlyMap<string, Buffer>,
@@ -92,7 +92,7 @@ export class Repository {
   }
 
   /** Rejects with a StoreError ("wrong") if there is none, or the key is that of another one. */
-  static async open(store: ArchiveStore, identity: string): Promise<Repository> {
+  static async open(store: BackupStore, identity: string): Promise<Repository> {
     const found = await store.get(repositoryFileName);
     if (found === null) throw new StoreError("wrong", `there is no repository in ${store.address}`);
     const file = parsed(repositoryFile, found.bytes);
@@ -102,7 +102,10 @@ export class Repository {
     }
     if (file.recipient === "") return new Repository(store, store, file);
     if (identity === "") {
-      throw new StoreError("wrong", `${store.address} is encrypted: give the key of its card`);
+      throw new StoreError(
+        "wrong",
+        `${store.address} is encrypted: give the key of its recovery file`,
+      );
     }
     if ((await recipientOf(identity)) !== file.recipient) {
       throw new StoreError("wrong", `the key is not that of the repository in ${store.address}`);
@@ -110,7 +113,7 @@ export class Repository {
     return new Repository(store, await SealedStore.open(store, identity), file);
   }
 
-  private constructor(store: ArchiveStore, objects: ArchiveStore, file: RepositoryFile) {
+  private constructor(store: BackupStore, objects: BackupStore, file: RepositoryFile) {
     this.#store = store;
     this.file = file;
     this.objects = objects;
@@ -118,11 +121,11 @@ export class Repository {
     this.pages = new PackReader(objects, "pages");
   }
 
-  // Archives.
+  // Backups.
 
-  /** The complete archives, in order of their names; a damaged record is null. */
-  async archives(): Promise<{ name: string; record: ArchiveRecord | null }[]> {
-    return this.#records(await this.namesIn(archivesFolder));
+  /** The complete backups, in order of their names; a damaged record is null. */
+  async backups(): Promise<{ name: string; record: BackupRecord | null }[]> {
+    return this.#records(await this.namesIn(backupsFolder));
   }
 
   async namesIn(prefix: string): Promise<string[]> {
@@ -133,8 +136,8 @@ export class Repository {
 
   async #records(
     names: readonly string[],
-  ): Promise<{ name: string; record: ArchiveRecord | null }[]> {
-    const found = await this.#readAll(names, decodeArchive);
+  ): Promise<{ name: string; record: BackupRecord | null }[]> {
+    const found = await this.#readAll(names, decodeBackup);
     return found.map(({ name, value }) => ({ name, record: value }));
   }
 
@@ -160,43 +163,43 @@ export class Repository {
   }
 
   /** null: there is none of that name. */
-  async archive(name: string): Promise<NamedArchive | null> {
+  async backup(name: string): Promise<NamedBackup | null> {
     const [found] = await this.#records([name]);
     if (found === undefined) return null;
     const { record } = found;
     if (record !== null) return { name, record };
-    const score = scoreInName(name).slice(0, 8);
-    const advice = `\`endisk archive delete ${score}\` removes it`;
-    throw new DamagedArchiveError(`the record of archive ${score} is damaged: ${advice}`);
+    const digest = digestInName(name).slice(0, 8);
+    const advice = `\`endisk backup delete ${digest}\` removes it`;
+    throw new DamagedBackupError(`the record of backup ${digest} is damaged: ${advice}`);
   }
 
   /**
-   * From here on the archive exists. Everything that it uses must be durable, and on none of the
+   * From here on the backup exists. Everything that it uses must be durable, and on none of the
    * lists, which are all that there are. `unique`: random bytes.
    */
   async publish(
-    record: ArchiveRecord,
+    record: BackupRecord,
     lists: readonly NamedList[],
     unique: Buffer,
   ): Promise<Published> {
-    const { score, snapshot, volume } = record;
-    const equal = await this.#records(await this.namesIn(`${archivesFolder}${score}/`));
+    const { digest, snapshot, volume } = record;
+    const equal = await this.#records(await this.namesIn(`${backupsFolder}${digest}/`));
     const same = equal.flatMap(({ name, record: other }) => {
       const isSame = other?.snapshot.id === snapshot.id && other.volume.uuid === volume.uuid;
       return isSame ? [{ name, record: other }] : [];
     });
-    for (const archive of same) {
-      const isClear = lists.every((list) => isClearOf(archive, list));
-      if (isClear && (await this.isInTime(archive))) return { archive, isNew: false, doubtful: [] };
+    for (const backup of same) {
+      const isClear = lists.every((list) => isClearOf(backup, list));
+      if (isClear && (await this.isInTime(backup))) return { backup, isNew: false, doubtful: [] };
     }
     await this.#requireSame();
-    const name = archiveName(record, unique);
-    await this.objects.put(name, [encodeArchive(record)]);
-    return { archive: { name, record }, isNew: true, doubtful: same.map((one) => one.name) };
+    const name = backupName(record, unique);
+    await this.objects.put(name, [encodeBackup(record)]);
+    return { backup: { name, record }, isNew: true, doubtful: same.map((one) => one.name) };
   }
 
-  /** Whether no prune can have freed anything of a complete archive before it saw it. */
-  async isInTime({ name, record }: NamedArchive): Promise<boolean> {
+  /** Whether no prune can have freed anything of a complete backup before it saw it. */
+  async isInTime({ name, record }: NamedBackup): Promise<boolean> {
     for await (const found of this.objects.list(name)) {
       if (found.name === name) return found.storedMs - (record.lookedMs ?? 0) <= publishMsMax;
     }
@@ -219,20 +222,20 @@ export class Repository {
 
   // Pages.
 
-  /** The pages, checked; rejects with a DamagedArchiveError. Entries of zeros have no page. */
+  /** The pages, checked; rejects with a DamagedBackupError. Entries of zeros have no page. */
   async readPages(entries: readonly Entry[]): Promise<Buffer[]> {
     const pages = await this.pages.read(entries.map(({ place }) => place));
     return pages.map((page, index) => {
       const { hash, place } = entries[index]!;
       if (page !== null && pageHash(page).equals(hash)) return page;
       const { pack } = decodePlace(place);
-      throw new DamagedArchiveError(`page ${hash.toString("hex")} is damaged or gone`, pack);
+      throw new DamagedBackupError(`page ${hash.toString("hex")} is damaged or gone`, pack);
     });
   }
 
-  /** The entries of an archive's lowest pages. `onPage` sees the higher ones. */
+  /** The entries of a backup's lowest pages. `onPage` sees the higher ones. */
   async leaves(
-    record: Pick<ArchiveRecord, "top" | "sizeBytes">,
+    record: Pick<BackupRecord, "top" | "sizeBytes">,
     onPage: (entry: Entry, page: Buffer) => void = () => {},
   ): Promise<Entries> {
     const counts = pageCounts(record.sizeBytes);

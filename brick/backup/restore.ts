@@ -1,29 +1,29 @@
 import { grainBytes } from "../sizes.ts";
-import type { ArchiveReader } from "./backup-reader.ts";
+import type { BackupReader } from "./backup-reader.ts";
+import { blockHash, fanOut } from "./digest.ts";
 import { inParallel } from "./pack-reader.ts";
 import { ifSound } from "./repository.ts";
-import { blockHash, fanOut } from "./digest.ts";
 
-/** A file or a disk that an archive is written to. */
+/** A file or a disk that a backup is written to. */
 export interface RestoreTarget {
   /** 64 KiB. */
   read(offsetBytes: number): Promise<Buffer>;
   write(offsetBytes: number, block: Buffer): Promise<void>;
 }
 
-/** A part of the volume that the archive cannot give back. */
+/** A part of the volume that the backup cannot give back. */
 export interface DamagedRange {
   readonly offsetBytes: number;
   readonly lengthBytes: number;
 }
 
 /**
- * Writes an archive to a target as large as the volume. Answers what is damaged or gone, and stays
+ * Writes a backup to a target as large as the volume. Answers what is damaged or gone, and stays
  * as it was in the target. What the target has already is not fetched, so an interrupted restore
  * goes on, and a disk that changed little is soon back.
  */
 export async function restoreTo(
-  reader: ArchiveReader,
+  reader: BackupReader,
   target: RestoreTarget,
   progress: (doneBytes: number, totalBytes: number) => void,
 ): Promise<DamagedRange[]> {

@@ -1,32 +1,32 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { ArchiveReader } from "./backup-reader.ts";
-import type { NamedArchive } from "./backup-record.ts";
-import { archiveVolume } from "./backup-run.ts";
+import { BackupReader } from "./backup-reader.ts";
+import type { NamedBackup } from "./backup-record.ts";
+import { backUpVolume } from "./backup-run.ts";
 import {
-  expireArchives,
-  listArchives,
-  lockArchive,
+  expireBackups,
+  listBackups,
+  lockBackup,
   locksIn,
-  removeArchive,
-  reserveArchive,
+  removeBackup,
+  reserveBackup,
 } from "./keeping.ts";
 import { prune } from "./prune.ts";
 import type { Repository } from "./repository.ts";
-import type { ArchiveStore } from "./store/backup-store.ts";
+import type { BackupStore } from "./store/backup-store.ts";
 import { beginScene, MemoryVolume } from "./testing/backup-scene.ts";
 
 /** What others do in a repository between two steps of a run, a prune or a lock. */
 
 const day = 24 * 3_600_000;
 
-async function assertWhole(repository: Repository, { record }: NamedArchive): Promise<void> {
-  const reader = await ArchiveReader.open(repository, record);
+async function assertWhole(repository: Repository, { record }: NamedBackup): Promise<void> {
+  const reader = await BackupReader.open(repository, record);
   assert.ok((await reader.read(0, 40)).every((block) => block !== null));
 }
 
 /** Calls `before` once, right before something is stored under a name with this beginning. */
-function beforePut(store: ArchiveStore, prefix: string, before: () => Promise<unknown>): void {
+function beforePut(store: BackupStore, prefix: string, before: () => Promise<unknown>): void {
   const put = store.put.bind(store);
   store.put = async (name, parts) => {
     if (name.startsWith(prefix)) {
@@ -37,9 +37,9 @@ function beforePut(store: ArchiveStore, prefix: string, before: () => Promise<un
   };
 }
 
-test("a removal list does not vouch for an archive that was deleted while it was made", async () => {
+test("a removal list does not vouch for a backup that was deleted while it was made", async () => {
   const { scene, repository, deps, volume, snapshot } = await beginScene();
-  const base = await archiveVolume(deps, scene.about(volume), snapshot.since(null), null);
+  const base = await backUpVolume(deps, scene.about(volume), snapshot.since(null), null);
   scene.wallMs += 2 * day;
   const get = scene.store.get.bind(scene.store);
   scene.store.get = async (name, range) => {
@@ -59,25 +59,25 @@ test("a removal list does not vouch for an archive that was deleted while it was
     await prune(deps);
     return read(grains);
   };
-  const archive = await archiveVolume(deps, scene.about(volume), source, base);
-  await assertWhole(repository, archive);
+  const backup = await backUpVolume(deps, scene.about(volume), source, base);
+  await assertWhole(repository, backup);
 });
 
-test("an archive that a dying brick published days late does no harm beside a whole one", async () => {
+test("a backup that a dying brick published days late does no harm beside a whole one", async () => {
   const { scene, repository, deps, volume, snapshot } = await beginScene();
   const about = scene.about(volume);
-  const first = await archiveVolume(deps, about, snapshot.since(null), null);
+  const first = await backUpVolume(deps, about, snapshot.since(null), null);
   const record = scene.store.objects.get(first.name)!;
-  await removeArchive(repository, first.name);
+  await removeBackup(repository, first.name);
   await scene.prunes(repository, 2);
-  const whole = await archiveVolume(scene.deps(repository), about, snapshot.since(null), null);
+  const whole = await backUpVolume(scene.deps(repository), about, snapshot.since(null), null);
   scene.store.objects.set(first.name, record);
   const one = { clusterId: "c".repeat(32), uuid: volume.uuid };
-  await expireArchives(repository, one, { keep: { daily: 1 }, used: [] });
+  await expireBackups(repository, one, { keep: { daily: 1 }, used: [] });
   assert.ok(scene.store.objects.has(whole.name));
   await prune(deps);
   assert.deepEqual(
-    (await listArchives(repository)).map(({ name }) => name),
+    (await listBackups(repository)).map(({ name }) => name),
     [whole.name],
   );
   await assertWhole(repository, whole);
@@ -85,10 +85,10 @@ test("an archive that a dying brick published days late does no harm beside a wh
 
 test("a reservation does not shorten a lock that is made at the same time", async () => {
   const { scene, repository, deps, volume, snapshot } = await beginScene();
-  const { name } = await archiveVolume(deps, scene.about(volume), snapshot.since(null), null);
+  const { name } = await backUpVolume(deps, scene.about(volume), snapshot.since(null), null);
   const untilMs = scene.wallMs + 365 * day;
-  beforePut(scene.store, "locks/", () => lockArchive(repository, name, untilMs));
-  await reserveArchive(repository, name);
+  beforePut(scene.store, "locks/", () => lockBackup(repository, name, untilMs));
+  await reserveBackup(repository, name);
   assert.equal((await locksIn(repository)).get(name), untilMs);
 });
 
@@ -97,18 +97,18 @@ test("a run that is repeated does not delete what it published when that is lock
   const other = new MemoryVolume(2);
   other.write(0, 7);
   const source = other.snapshot().since(null);
-  const old = await archiveVolume(deps, scene.about(other), source, null);
-  await removeArchive(repository, old.name);
+  const old = await backUpVolume(deps, scene.about(other), source, null);
+  await removeBackup(repository, old.name);
   scene.wallMs += 2 * day;
-  // The prune's list does not know the archive that is published meanwhile.
+  // The prune's list does not know the backup that is published meanwhile.
   const about = scene.about(volume);
-  const made: NamedArchive[] = [];
+  const made: NamedBackup[] = [];
   const run = async () => {
-    made.push(await archiveVolume(scene.deps(repository), about, snapshot.since(null), null));
+    made.push(await backUpVolume(scene.deps(repository), about, snapshot.since(null), null));
   };
   beforePut(scene.store, "removals/", run);
   await prune(deps);
-  await reserveArchive(repository, made[0]!.name);
+  await reserveBackup(repository, made[0]!.name);
   await run();
   assert.notEqual(made[1]!.name, made[0]!.name);
   assert.ok(scene.store.objects.has(made[0]!.name));

@@ -1,14 +1,14 @@
 import { grainBytes } from "../sizes.ts";
 import { grainState, type SnapshotSource } from "./backup-data.ts";
+import { blockHash, digestOf, fanOut, pageCounts } from "./digest.ts";
 import { inParallel } from "./pack-reader.ts";
 import { Entries, type Entry, pageHash, zeroEntry } from "./page.ts";
-import { blockHash, fanOut, pageCounts, scoreOf } from "./digest.ts";
 
 /** Blocks read at a time: 2 MiB. */
 const readGrainsMax = 32;
 
-/** The score that an archive of the snapshot has, wherever it lies. All its data are read. */
-export async function scoreOfSource(source: SnapshotSource): Promise<Buffer> {
+/** The digest that a backup of the snapshot has, wherever it lies. All its data are read. */
+export async function digestOfSource(source: SnapshotSource): Promise<Buffer> {
   const { sizeBytes } = source;
   const leafCount = pageCounts(sizeBytes)[0]!;
   let level = new Entries(leafCount);
@@ -21,7 +21,7 @@ export async function scoreOfSource(source: SnapshotSource): Promise<Buffer> {
     }
     level = above;
   }
-  return scoreOf(sizeBytes, level.at(0).hash);
+  return digestOf(sizeBytes, level.at(0).hash);
 }
 
 async function leafOf(source: SnapshotSource, index: number): Promise<Entry> {
@@ -40,7 +40,7 @@ async function leafOf(source: SnapshotSource, index: number): Promise<Entry> {
   return named(pageHash(page.page(0)));
 }
 
-/** Places do not matter for a score. */
+/** Places do not matter for a digest. */
 function named(hash: Buffer): Entry {
   return { hash, place: zeroEntry.place };
 }

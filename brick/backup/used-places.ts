@@ -1,20 +1,20 @@
 import {
-  type ArchiveRecord,
-  archivesFolder,
-  type NamedArchive,
+  type BackupRecord,
+  backupsFolder,
+  type NamedBackup,
   unfinishedFolder,
 } from "./backup-record.ts";
+import { fanOut } from "./digest.ts";
 import { packSlotsMax } from "./pack.ts";
 import { inParallel } from "./pack-reader.ts";
 import type { PackFolder } from "./pack-writer.ts";
 import { decodePlace, type Entry, entryIn, hasBit, isZero, setBit } from "./page.ts";
-import { DamagedArchiveError, ifSound, type Repository } from "./repository.ts";
-import { fanOut } from "./digest.ts";
+import { DamagedBackupError, ifSound, type Repository } from "./repository.ts";
 
 /** Pages read at a time. */
 const pagesAtOnce = 64;
 
-/** The places of a repository that some archives use, one bit each. */
+/** The places of a repository that some backups use, one bit each. */
 export class UsedPlaces {
   /** The live slots of each pack. */
   readonly blocks = new Map<string, Buffer>();
@@ -43,12 +43,12 @@ export class UsedPlaces {
 export interface Usage {
   readonly used: UsedPlaces;
   /**
-   * Damaged archives of snapshots that another archive has as well. A brick that stood still for
+   * Damaged backups of snapshots that another backup has as well. A brick that stood still for
    * days may have published one, after another brick had taken its run over.
    */
   readonly spare: readonly string[];
-  /** The complete archives that were looked at. */
-  readonly archives: readonly string[];
+  /** The complete backups that were looked at. */
+  readonly backups: readonly string[];
 }
 
 /** Gets blocks that were not known to be used. */
@@ -56,8 +56,8 @@ type Visit = (blocks: readonly Entry[]) => Promise<void>;
 const visitNothing = async () => {};
 
 /**
- * Walks the pages of all archives. Those of unfinished ones come first: a run publishes its archive
- * before it removes the unfinished one, so none can be missed. Rejects with a DamagedArchiveError
+ * Walks the pages of all backups. Those of unfinished ones come first: a run publishes its backup
+ * before it removes the unfinished one, so none can be missed. Rejects with a DamagedBackupError
  * when a page of a complete one cannot be read: what that names would be taken for unused. Only
  * those that nobody needs may lack something.
  */
@@ -65,69 +65,69 @@ export async function findUsage(repository: Repository): Promise<Usage> {
   const used = new UsedPlaces();
   for (const name of await repository.namesIn(unfinishedFolder)) {
     // A run that stood still may have saved pages that are gone by now. It makes them anew.
-    await ifSound(() => walkArchive(repository, name, used));
+    await ifSound(() => walkBackup(repository, name, used));
   }
-  const archives: string[] = [];
-  const damaged: { name: string; error: DamagedArchiveError }[] = [];
-  for (const name of await repository.namesIn(archivesFolder)) {
+  const backups: string[] = [];
+  const damaged: { name: string; error: DamagedBackupError }[] = [];
+  for (const name of await repository.namesIn(backupsFolder)) {
     try {
-      if (await walkArchive(repository, name, used)) archives.push(name);
+      if (await walkBackup(repository, name, used)) backups.push(name);
     } catch (error) {
-      if (!(error instanceof DamagedArchiveError)) throw error;
+      if (!(error instanceof DamagedBackupError)) throw error;
       damaged.push({ name, error });
     }
   }
   for (const { name, error } of damaged) {
-    if (!(await hasTwin(repository, name, archives))) throw error;
+    if (!(await hasTwin(repository, name, backups))) throw error;
   }
-  return { archives, used, spare: damaged.map(({ name }) => name) };
+  return { backups, used, spare: damaged.map(({ name }) => name) };
 }
 
-/** Whether one of these archives is of the same snapshot of the same volume. */
+/** Whether one of these backups is of the same snapshot of the same volume. */
 async function hasTwin(
   repository: Repository,
   name: string,
-  archives: readonly string[],
+  backups: readonly string[],
 ): Promise<boolean> {
-  const archive = await repository.archive(name);
-  if (archive === null) return true;
-  const { snapshot, volume } = archive.record;
+  const backup = await repository.backup(name);
+  if (backup === null) return true;
+  const { snapshot, volume } = backup.record;
   const folder = name.slice(0, name.lastIndexOf("/") + 1);
-  for (const other of archives.filter((one) => one.startsWith(folder))) {
-    const twin = (await repository.archive(other))?.record;
+  for (const other of backups.filter((one) => one.startsWith(folder))) {
+    const twin = (await repository.backup(other))?.record;
     if (twin?.snapshot.id === snapshot.id && twin.volume.uuid === volume.uuid) return true;
   }
   return false;
 }
 
-/** The objects with everything that the archive needs besides its record. */
-export async function packsOf(repository: Repository, { name }: NamedArchive): Promise<string[]> {
+/** The objects with everything that the backup needs besides its record. */
+export async function packsOf(repository: Repository, { name }: NamedBackup): Promise<string[]> {
   const used = new UsedPlaces();
-  await walkArchive(repository, name, used);
+  await walkBackup(repository, name, used);
   return [
     ...[...used.blocks.keys()].map((pack) => `blocks/${pack}`),
     ...[...used.pages.keys()].map((pack) => `pages/${pack}`),
   ];
 }
 
-/** Adds the places that an archive uses. false: it has been deleted since it was listed. */
-export async function walkArchive(
+/** Adds the places that a backup uses. false: it has been deleted since it was listed. */
+export async function walkBackup(
   repository: Repository,
   name: string,
   used: UsedPlaces,
   visit: Visit = visitNothing,
 ): Promise<boolean> {
   for (;;) {
-    const archive = await repository.archive(name);
-    if (archive === null) return false;
+    const backup = await repository.backup(name);
+    if (backup === null) return false;
     try {
-      await walkPages(repository, archive.record, used, visit);
+      await walkPages(repository, backup.record, used, visit);
       return true;
     } catch (error) {
-      if (!(error instanceof DamagedArchiveError)) throw error;
+      if (!(error instanceof DamagedBackupError)) throw error;
       // Its pages are gone rightly if it was deleted, or its run has saved a newer state.
-      const now = await repository.archive(name);
-      if (now?.record.top.place === archive.record.top.place) throw error;
+      const now = await repository.backup(name);
+      if (now?.record.top.place === backup.record.top.place) throw error;
     }
   }
 }
@@ -135,7 +135,7 @@ export async function walkArchive(
 /** A page counts as known only once it was read, and all that it names is in `used`. */
 async function walkPages(
   repository: Repository,
-  record: ArchiveRecord,
+  record: BackupRecord,
   used: UsedPlaces,
   visit: Visit,
 ): Promise<void> {

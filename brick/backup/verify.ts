@@ -1,9 +1,9 @@
+import { blockHash } from "./digest.ts";
 import { decodePlace, type Entry } from "./page.ts";
 import { DeadPlaces, encodeList, listOfPacks, removalsFolder } from "./removal-list.ts";
-import { DamagedArchiveError, type Repository } from "./repository.ts";
-import { blockHash } from "./digest.ts";
+import { DamagedBackupError, type Repository } from "./repository.ts";
 import { storeNowMs } from "./store-time.ts";
-import { UsedPlaces, walkArchive } from "./used-places.ts";
+import { UsedPlaces, walkBackup } from "./used-places.ts";
 
 /** Blocks compared at a time: 2 MiB. */
 const blocksAtOnce = 32;
@@ -11,25 +11,25 @@ const blocksAtOnce = 32;
 export interface Verified {
   /** Plaintext that was read and compared with its hashes. */
   readonly readBytes: number;
-  /** The names of archives that cannot be restored whole. */
+  /** The names of backups that cannot be restored whole. */
   readonly damaged: readonly string[];
 }
 
 /**
- * Looks for damage: every page of every archive is read, every pack must be there, and of a part of
- * the packs, each block that an archive needs is compared with its hash. `share`: the size of that
+ * Looks for damage: every page of every backup is read, every pack must be there, and of a part of
+ * the packs, each block that a backup needs is compared with its hash. `share`: the size of that
  * part, 0 to 1. `turn`, 0 to 1, chooses it. Damaged packs go on a removal list. So the next
- * archives do not use them, and store again what the clusters still have.
+ * backups do not use them, and store again what the clusters still have.
  */
-export async function verifyArchives(
+export async function verifyBackups(
   repository: Repository,
   share: number,
   turn: number,
   random: (bytes: number) => Buffer,
 ): Promise<Verified> {
-  const archives = await repository.archives();
-  const names = archives.flatMap(({ name, record }) => (record === null ? [] : [name]));
-  const unreadable = archives.filter(({ record }) => record === null).map(({ name }) => name);
+  const backups = await repository.backups();
+  const names = backups.flatMap(({ name, record }) => (record === null ? [] : [name]));
+  const unreadable = backups.filter(({ record }) => record === null).map(({ name }) => name);
   const used = new UsedPlaces();
   const bad = new Set<string>();
   let readBytes = 0;
@@ -60,7 +60,7 @@ export async function verifyArchives(
   for (const name of names) {
     const own = new UsedPlaces();
     const fault = await faultOf(repository, name, own, async () => {});
-    // The damaged block may be one that this archive does not need, but nobody should rely on that.
+    // The damaged block may be one that this backup does not need, but nobody should rely on that.
     const isBad = (pack: string) => bad.has(`blocks/${pack}`);
     if (fault !== null || [...own.blocks.keys()].some(isBad)) damaged.push(name);
   }
@@ -82,23 +82,23 @@ export async function listDamaged(
   await repository.objects.put(name, [encodeList(listOfPacks(news))]);
 }
 
-/** null: all pages of the archive can be read. */
+/** null: all pages of the backup can be read. */
 async function faultOf(
   repository: Repository,
   name: string,
   used: UsedPlaces,
   visit: (blocks: readonly Entry[]) => Promise<void>,
-): Promise<DamagedArchiveError | null> {
+): Promise<DamagedBackupError | null> {
   try {
-    await walkArchive(repository, name, used, visit);
+    await walkBackup(repository, name, used, visit);
     return null;
   } catch (error) {
-    if (error instanceof DamagedArchiveError) return error;
+    if (error instanceof DamagedBackupError) return error;
     throw error;
   }
 }
 
-/** The names of packs that archives use, and that are not there. */
+/** The names of packs that backups use, and that are not there. */
 async function missingPacks(repository: Repository, used: UsedPlaces): Promise<Set<string>> {
   const missing = new Set<string>();
   for (const folder of ["blocks", "pages"] as const) {

@@ -208,8 +208,8 @@ export class ChunkCache {
     while (this.#table[gap] !== entry) gap = (gap + 1) & mask;
     // Moves later entries into the gap if a look-up would otherwise stop there.
     for (let at = (gap + 1) & mask; this.#table[at] !== nobody; at = (at + 1) & mask) {
-      const home = this.#hashes[this.#table[at]!]! & mask;
-      if (((at - home) & mask) < ((at - gap) & mask)) continue;
+      const pin = this.#hashes[this.#table[at]!]! & mask;
+      if (((at - pin) & mask) < ((at - gap) & mask)) continue;
       this.#table[gap] = this.#table[at]!;
       gap = at;
     }

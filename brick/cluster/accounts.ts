@@ -21,7 +21,7 @@ export interface CertificateRecord {
 }
 
 /** `look` may see everything but secrets; `change` may do all that the command line can. */
-export const roles = ["look", "change"] as const;
+export const roles = ["viewer", "admin"] as const;
 export type Role = (typeof roles)[number];
 
 export interface UserRecord {

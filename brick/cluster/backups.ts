@@ -2,7 +2,7 @@ import type { BrickNumber } from "../sizes.ts";
 import type { KeepRule } from "./keep-rule.ts";
 
 /**
- * What the cluster state knows of archives, which are snapshots kept outside the cluster. Ids have
+ * What the cluster state knows of backups, which are snapshots kept outside the cluster. Ids have
  * 32 hex digits. Times are those of the leader's wall clock, in ms since 1970.
  */
 
@@ -16,7 +16,7 @@ export interface RepositoryRecord {
   readonly isEncrypted: boolean;
   /** It needs no recovery key, or somebody has typed that in again. */
   readonly isConfirmed: boolean;
-  /** The most bytes per second that archiving sends; 0: no limit. */
+  /** The most bytes per second that backing up sends; 0: no limit. */
   readonly rateBytes: number;
   /** The only brick that can reach it; 0: every brick can. */
   readonly brick: BrickNumber;
@@ -27,17 +27,17 @@ export interface RepositoryRecord {
   readonly sealed: string;
   /** When it was last tidied up and checked, or added if it never was. */
   readonly tendedMs: number;
-  /** The damaged archives that were found then. */
+  /** The damaged backups that were found then. */
   readonly damagedCount: number;
 }
 
-export interface ArchiveScheduleRecord {
-  /** Volumes that are archived as they were at one moment. Some may be deleted at present. */
+export interface BackupScheduleRecord {
+  /** Volumes that are backed up as they were at one moment. Some may be deleted at present. */
   readonly uuids: readonly string[];
   /** The repository's id. */
   readonly repository: string;
   readonly everyMs: number;
-  /** Which of their archives are kept. */
+  /** Which of their backups are kept. */
   readonly keep: KeepRule;
   readonly setMs: number;
   /** When the newest run of all these volumes began; 0: there was none yet. */
@@ -45,10 +45,10 @@ export interface ArchiveScheduleRecord {
 }
 
 /**
- * A run that is not finished: it archives volumes as they were at one moment. First the leader
+ * A run that is not finished: it backups volumes as they were at one moment. First the leader
  * takes the snapshot, then the brick that serves the repository reads it.
  */
-export interface ArchiveRunRecord {
+export interface BackupRunRecord {
   readonly id: string;
   /** The repository's id. */
   readonly repository: string;
@@ -63,15 +63,15 @@ export interface ArchiveRunRecord {
   readonly faultSinceMs: number;
 }
 
-/** The newest archive of a volume in a repository. */
-export interface ArchivedRecord {
+/** The newest backup of a volume in a repository. */
+export interface BackedUpRecord {
   readonly uuid: string;
   /** The repository's id. */
   readonly repository: string;
   /** The next run compares with this snapshot, if nobody has deleted it. */
   readonly snapshot: string;
   /** 64 hex digits. */
-  readonly score: string;
+  readonly digest: string;
   /** When the snapshot was taken. */
   readonly takenMs: number;
 }

@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { pastBranch } from "./branch-numbers.ts";
 import { Branches, liveGeneration } from "./branches.ts";
 import type { ClusterState, Point, VolumeRecord } from "./cluster-state.ts";
-import { encodeMoments } from "./recovery-points.ts";
+import { encodeRecoveryPoints } from "./recovery-points.ts";
 
 /** Volumes by branch: the copies, the newest generation and the origins. */
 type Volumes = { [branch: string]: [copies: number, generation: number, ...origins: Point[]] };
@@ -58,11 +58,11 @@ test("a clone reads its origins, in as many copies as it wants", () => {
   assert.equal(branches.isReadBetween(state, 3, 7, liveGeneration), false);
 });
 
-test("a snapshot that is being taken and every moment of a journal are read", () => {
+test("a snapshot that is being taken and every recovery point of a journal are read", () => {
   const branches = new Branches();
   const volume = { uuid: "a", branch: 3, copies: 2, generation: 9, origins: [] };
   const origins = [{ branch: 1, generation: 4 }];
-  const moments = encodeMoments(
+  const recoveryPoints = encodeRecoveryPoints(
     [5, 8].map((generation) => ({ generation, clusterS: generation, wallS: generation })),
   );
   const state = {
@@ -70,7 +70,7 @@ test("a snapshot that is being taken and every moment of a journal are read", ()
     deleted: {},
     snapshots: [],
     cuts: { id: { volumes: { a: { branch: 3, generation: 9, origins } } } },
-    journals: { a: { lines: [{ branch: 2, origins, sizeBytes: 1, moments }] } },
+    journals: { a: { lines: [{ branch: 2, origins, sizeBytes: 1, recoveryPoints }] } },
     branchNext: 10,
   } as unknown as ClusterState;
   const isRead = (branch: number, generation: number) =>

@@ -8,7 +8,7 @@ import {
   type VolumeRecord,
 } from "./cluster-state.ts";
 import { lineSummary } from "./recovery-points.ts";
-import { archivedGeneration, type GrainRange, unrestoredGrains } from "./restore.ts";
+import { backedUpGeneration, type GrainRange, unrestoredGrains } from "./restore.ts";
 
 /**
  * Who reads which branches of the address map. A branch number is never used again, so a branch
@@ -19,7 +19,7 @@ import { archivedGeneration, type GrainRange, unrestoredGrains } from "./restore
 export const liveGeneration = 2 ** 32 - 1;
 
 /** The full copy of a volume and its past that a brick keeps (pins.ts). */
-export interface HomeCopy {
+export interface PinnedCopy {
   readonly uuid: string;
   readonly brick: BrickNumber;
 }
@@ -27,28 +27,31 @@ export interface HomeCopy {
 /** A volume, a snapshot of one, or a line of its journal. */
 export interface Reader {
   readonly copies: number;
-  /** Absent: the volume has no home. */
-  readonly home?: HomeCopy;
+  /** Absent: the volume has no pinned brick. */
+  readonly pin?: PinnedCopy;
   /** Where it looks for a grain: in its own branch first, then at each origin. */
   readonly points: readonly Point[];
   /**
-   * For a line of a journal: the generations of its moments, ascending. `points` has the first,
-   * because what hides an origin from that one hides it from the later ones, too.
+   * For a line of a journal: the generations of its recovery points, ascending. `points` has the
+   * first, because what hides an origin from that one hides it from the later ones, too.
    */
-  readonly moments?: Uint32Array;
+  readonly recoveryPoints?: Uint32Array;
 }
 
 interface BranchReaders {
   readonly readers: readonly Reader[];
-  /** The generations at which its own volume, snapshots and moments read it; each list ascends. */
+  /**
+   * The generations at which its own volume, snapshots and recovery points read it; each list
+   * ascends.
+   */
   readonly direct: readonly ArrayLike<number>[];
   /** Those at which clones read it as an origin of theirs, ascending. */
   readonly asOrigin: readonly number[];
   /** The most copies that any of the readers wants. */
   readonly copies: number;
-  /** The generations that belong to each home copy; each list ascends. */
-  readonly homes: readonly {
-    readonly home: HomeCopy;
+  /** The generations that belong to each pinned copy; each list ascends. */
+  readonly pins: readonly {
+    readonly pin: PinnedCopy;
     readonly generations: readonly ArrayLike<number>[];
   }[];
 }
@@ -65,7 +68,7 @@ export class Branches {
   #state: ClusterState | null = null;
   /** From each table of the state that has readers. */
   #tables: readonly ReadersByBranch[] = [];
-  /** Volumes by the branch that they write, and the branches that archives are restored to. */
+  /** Volumes by the branch that they write, and the branches that backups are restored to. */
   #written: ReadonlyMap<number, WrittenBranch> = new Map();
 
   /**
@@ -80,15 +83,15 @@ export class Branches {
   }
 
   /**
-   * The home copies to which it belongs what the branch holds at a generation above `after`, up to
-   * `upTo`.
+   * The pinned copies to which it belongs what the branch holds at a generation above `after`, up
+   * to `upTo`.
    */
-  homesBetween(state: ClusterState, branch: number, after: number, upTo: number): HomeCopy[] {
-    const found = new Map<string, HomeCopy>();
-    for (const { homes } of this.#find(state, branch)) {
-      for (const { home, generations } of homes) {
-        if (found.has(home.uuid)) continue;
-        if (generations.some((list) => hasBetween(list, after, upTo))) found.set(home.uuid, home);
+  pinsBetween(state: ClusterState, branch: number, after: number, upTo: number): PinnedCopy[] {
+    const found = new Map<string, PinnedCopy>();
+    for (const { pins } of this.#find(state, branch)) {
+      for (const { pin, generations } of pins) {
+        if (found.has(pin.uuid)) continue;
+        if (generations.some((list) => hasBetween(list, after, upTo))) found.set(pin.uuid, pin);
       }
     }
     return [...found.values()];
@@ -96,7 +99,7 @@ export class Branches {
 
   /**
    * Whether a volume's present data are in the branch, or may be as far as this state knows; or an
-   * archive's, while they are still coming.
+   * backup's, while they are still coming.
    */
   isWritten(state: ClusterState, branch: number): boolean {
     this.#follow(state);
@@ -113,7 +116,7 @@ export class Branches {
   }
 
   /**
-   * The grains of the branch's volume whose data may be in an archive alone. An old state names
+   * The grains of the branch's volume whose data may be in a backup alone. An old state names
    * too many, never too few.
    */
   unrestoredIn(state: ClusterState, branch: number): GrainRange {
@@ -150,25 +153,25 @@ export class Branches {
   }
 
   /**
-   * Who alone reads the branch in between: the generation of a snapshot, or the moments of a
-   * journal, however many. null: nobody, several snapshots, or a clone.
+   * Who alone reads the branch in between: the generation of a snapshot, or the recovery points of
+   * a journal, however many. null: nobody, several snapshots, or a clone.
    */
   onlyReaderBetween(
     state: ClusterState,
     branch: number,
     after: number,
     upTo: number,
-  ): number | "moments" | null {
+  ): number | "recoveryPoints" | null {
     const found = this.#find(state, branch);
     if (found.some(({ asOrigin }) => hasBetween(asOrigin, after, upTo))) return null;
-    const isMoment = found.some(({ direct: [, ...moments] }) =>
-      moments.some((list) => hasBetween(list, after, upTo)),
+    const isRecoveryPoint = found.some(({ direct: [, ...recoveryPoints] }) =>
+      recoveryPoints.some((list) => hasBetween(list, after, upTo)),
     );
     const points = found.flatMap(({ direct: [points] }) => {
       const at = firstAbove(points!, after);
       return [points![at], points![at + 1]].filter((point) => point !== undefined && point <= upTo);
     });
-    if (isMoment) return points.length === 0 ? "moments" : null;
+    if (isRecoveryPoint) return points.length === 0 ? "recoveryPoints" : null;
     return points.length === 1 ? points[0]! : null;
   }
 
@@ -224,10 +227,10 @@ export class Branches {
 function writtenBranches(volume: VolumeRecord): [number, WrittenBranch][] {
   const { branch, restore } = volume;
   if (restore === undefined) return [[branch, volume]];
-  const archived = { uuid: volume.uuid, generation: archivedGeneration, origins: [] };
+  const backedUp = { uuid: volume.uuid, generation: backedUpGeneration, origins: [] };
   return [
     [branch, volume],
-    [restore.branch, archived],
+    [restore.branch, backedUp],
   ];
 }
 
@@ -237,10 +240,10 @@ function asReader(volume: VolumeRecord): Reader {
 }
 
 /** How the volume's data are to be kept. */
-function wishesOf(volume: VolumeRecord | undefined): Pick<Reader, "copies" | "home"> {
+function wishesOf(volume: VolumeRecord | undefined): Pick<Reader, "copies" | "pin"> {
   if (volume === undefined) return { copies: 0 };
-  const { uuid, copies, home } = volume;
-  return { copies, ...(home !== undefined && { home: { uuid, brick: home } }) };
+  const { uuid, copies, pin } = volume;
+  return { copies, ...(pin !== undefined && { pin: { uuid, brick: pin } }) };
 }
 
 function snapshotReaders(
@@ -259,16 +262,16 @@ function journalReaders(state: ClusterState): Reader[] {
   const kept = keptByUuid(state);
   return Object.entries(state.journals).flatMap(([uuid, { lines }]) =>
     lines.map((line) => {
-      const moments = lineSummary(line).generations;
-      const oldest = { branch: line.branch, generation: moments[0]! };
-      return { ...wishesOf(kept.get(uuid)), points: [oldest, ...line.origins], moments };
+      const recoveryPoints = lineSummary(line).generations;
+      const oldest = { branch: line.branch, generation: recoveryPoints[0]! };
+      return { ...wishesOf(kept.get(uuid)), points: [oldest, ...line.origins], recoveryPoints };
     }),
   );
 }
 
 /**
- * Snapshots want as many copies as their volume, and the same home. When it wants others, their
- * records are new.
+ * Snapshots want as many copies as their volume, and the same pinned brick. When it wants others,
+ * their records are new.
  */
 function keptByUuid(state: ClusterState): ReadonlyMap<string, VolumeRecord> {
   return new Map(keptVolumes(state).map((volume) => [volume.uuid, volume]));
@@ -276,7 +279,7 @@ function keptByUuid(state: ClusterState): ReadonlyMap<string, VolumeRecord> {
 
 /**
  * Tables of a state are never changed in place, so what was derived from one stays valid. Thus a
- * new moment of a journal costs the same however many snapshots there are.
+ * new recovery point of a journal costs the same however many snapshots there are.
  */
 const derived = new WeakMap<object, ReadersByBranch>();
 
@@ -362,41 +365,44 @@ function difference(
 function summary(branch: number, readers: readonly Reader[]): BranchReaders {
   const points = new Set<number>();
   const asOrigin = new Set<number>();
-  const moments: Uint32Array[] = [];
+  const recoveryPoints: Uint32Array[] = [];
   let copies = 0;
   for (const reader of readers) {
     copies = Math.max(copies, reader.copies);
     for (const [at, point] of reader.points.entries()) {
       if (point.branch !== branch) continue;
       if (at > 0) asOrigin.add(point.generation);
-      else if (reader.moments === undefined) points.add(point.generation);
-      else moments.push(reader.moments);
+      else if (reader.recoveryPoints === undefined) points.add(point.generation);
+      else recoveryPoints.push(reader.recoveryPoints);
     }
   }
-  const direct = [ascending(points), ...moments];
+  const direct = [ascending(points), ...recoveryPoints];
   return {
     readers,
     copies,
     direct,
     asOrigin: ascending(asOrigin),
-    homes: homesIn(branch, readers),
+    pins: pinsIn(branch, readers),
   };
 }
 
-function homesIn(branch: number, readers: readonly Reader[]): BranchReaders["homes"] {
-  const found = new Map<string, { home: HomeCopy; points: Set<number>; moments: Uint32Array[] }>();
-  for (const { home, points, moments } of readers) {
-    if (home === undefined) continue;
-    const known = found.get(home.uuid) ?? { home, points: new Set<number>(), moments: [] };
-    found.set(home.uuid, known);
+function pinsIn(branch: number, readers: readonly Reader[]): BranchReaders["pins"] {
+  const found = new Map<
+    string,
+    { pin: PinnedCopy; points: Set<number>; recoveryPoints: Uint32Array[] }
+  >();
+  for (const { pin, points, recoveryPoints } of readers) {
+    if (pin === undefined) continue;
+    const known = found.get(pin.uuid) ?? { pin, points: new Set<number>(), recoveryPoints: [] };
+    found.set(pin.uuid, known);
     for (const [at, point] of points.entries()) {
       if (point.branch !== branch) continue;
-      if (at === 0 && moments !== undefined) known.moments.push(moments);
+      if (at === 0 && recoveryPoints !== undefined) known.recoveryPoints.push(recoveryPoints);
       else known.points.add(point.generation);
     }
   }
-  return [...found.values()].map(({ home, points, moments }) => {
-    return { home, generations: [ascending(points), ...moments] };
+  return [...found.values()].map(({ pin, points, recoveryPoints }) => {
+    return { pin, generations: [ascending(points), ...recoveryPoints] };
   });
 }
 

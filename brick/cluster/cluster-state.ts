@@ -2,12 +2,12 @@ import type { UnitRecord } from "../logical-unit/unit-record.ts";
 import type { BrickNumber } from "../sizes.ts";
 import type { Accounts, CertificateRecord } from "./accounts.ts";
 import type {
-  ArchivedRecord,
-  ArchiveRunRecord,
-  ArchiveScheduleRecord,
+  BackedUpRecord,
+  BackupRunRecord,
+  BackupScheduleRecord,
   GivenUpRecord,
   RepositoryRecord,
-} from "./backup-status.ts";
+} from "./backups.ts";
 import type { ChapRecord, InitiatorRecord } from "./initiator-records.ts";
 import type { KeepRule } from "./keep-rule.ts";
 import type { AuditRecord } from "./loss-records.ts";
@@ -51,18 +51,18 @@ export interface ClusterState {
   readonly cuts: { readonly [id: string]: CutRecord };
   /** Snapshots that the leader takes and deletes by itself. No volume has two schedules. */
   readonly schedules: readonly ScheduleRecord[];
-  /** Moments that are kept of volumes besides their snapshots, by volume uuid. */
+  /** Recovery points that are kept of volumes besides their snapshots, by volume uuid. */
   readonly journals: { readonly [uuid: string]: JournalRecord };
-  /** Where snapshots are archived outside the cluster, by name. */
+  /** Where snapshots are backed up outside the cluster, by name. */
   readonly repositories: { readonly [name: string]: RepositoryRecord };
-  /** Archives that the leader begins by itself. No volume has two of them for one repository. */
-  readonly archiveSchedules: readonly ArchiveScheduleRecord[];
+  /** Backups that the leader begins by itself. No volume has two of them for one repository. */
+  readonly backupSchedules: readonly BackupScheduleRecord[];
   /** Runs that are not finished, by id. No volume is in two of them for one repository. */
-  readonly archiveRuns: { readonly [id: string]: ArchiveRunRecord };
-  /** The newest archive of each volume in each repository. */
-  readonly archived: readonly ArchivedRecord[];
+  readonly backupRuns: { readonly [id: string]: BackupRunRecord };
+  /** The newest backup of each volume in each repository. */
+  readonly backedUp: readonly BackedUpRecord[];
   /** Backups that were given up since then; absent: none. */
-  readonly archivesGivenUp?: readonly GivenUpRecord[];
+  readonly backupsGivenUp?: readonly GivenUpRecord[];
   /** What is known of lost data; absent: nothing was ever suspected. */
   readonly audit?: AuditRecord;
   /** Sessions whose volume was deleted or renamed under them, the oldest first. */
@@ -86,9 +86,9 @@ export interface ClusterState {
   /** The progress of garbage collection. */
   readonly gc: GcRecord;
   /** The newest destruction of a deleted volume for want of space; absent: there was none. */
-  readonly roomMade?: RoomMadeRecord;
+  readonly spaceFreed?: SpaceFreedRecord;
   /** The same for the last time that journals were shortened for want of space. */
-  readonly journalRoomMade?: RoomMadeRecord;
+  readonly journalSpaceFreed?: SpaceFreedRecord;
   /** When chunks are moved to growing bricks. */
   readonly rebalance: RebalanceMode;
   /** Who may administer the cluster by its HTTP API. */
@@ -186,7 +186,7 @@ export interface SpacePressure {
   readonly hiddenBytes: number;
   /** What its last sweep has freed. */
   readonly lastSweptBytes: number;
-  /** It may have to hold chunks back at any moment. */
+  /** It may have to hold chunks back at any recovery point. */
   readonly short: boolean;
   /** It has held chunks back in the last seconds. */
   readonly throttled: boolean;
@@ -225,8 +225,8 @@ export interface GcRecord {
   readonly steady: { readonly [number: string]: SteadyBrick };
 }
 
-/** Tells when the space of a destroyed volume, or of old moments, should be free. */
-export interface RoomMadeRecord {
+/** Tells when the space of a destroyed volume, or of old recovery points, should be free. */
+export interface SpaceFreedRecord {
   /** The cluster time of the destruction. */
   readonly atMs: number;
   /** Once this epoch is marked, bricks drop what nobody reads any more. */
@@ -285,8 +285,8 @@ export interface ShardRecord extends ShardView {
    */
   readonly interrupted: boolean;
   /**
-   * Homes of volumes that are away for so long that the chain has ended without them. They keep the
-   * records that they have, and get only what has changed since; absent: none.
+   * Pinned bricks of volumes that are away for so long that the chain has ended without them. They
+   * keep the records that they have, and get only what has changed since; absent: none.
    */
   readonly awaited?: readonly AwaitedReplica[];
   /** The shard was lost, and began again empty in this view: older replicas are void. */
@@ -329,7 +329,7 @@ export interface VolumeRecord {
   /** As many copies do all its data have while more are being made; absent: all of them. */
   readonly copiesMade?: number;
   /** The brick that keeps a full copy of it (pins.ts); absent: none. */
-  readonly home?: BrickNumber;
+  readonly pin?: BrickNumber;
   /** Whether writes may be acknowledged with fewer copies while fewer bricks are up. */
   readonly degradedWrites: boolean;
   /** The branch of its history that is written now. */
@@ -340,10 +340,10 @@ export interface VolumeRecord {
   readonly generation: number;
   /**
    * Where the data lie that were never written in this branch, the nearest point first. Empty
-   * unless the volume is a clone, was rolled back or was made from an archive.
+   * unless the volume is a clone, was rolled back or was made from a backup.
    */
   readonly origins: readonly Point[];
-  /** It is made from an archive that is not all here yet; absent: it lacks nothing. */
+  /** It is made from a backup that is not all here yet; absent: it lacks nothing. */
   readonly restore?: RestoreRecord;
   /** No initiator may write to it. */
   readonly readOnly: boolean;
@@ -370,7 +370,7 @@ export interface Point {
   readonly generation: number;
 }
 
-/** One or several volumes as they were at one moment. */
+/** One or several volumes as they were at one recovery point. */
 export interface SnapshotRecord {
   /** 32 hex digits, chosen by the client, so that a command can be repeated. */
   readonly id: string;
@@ -393,10 +393,10 @@ export interface SnapshotVolume extends Point {
 }
 
 /**
- * People name snapshots, schedules take them, journals keep moments without a name, and runs read
- * what they archive from snapshots of their own.
+ * People name snapshots, schedules take them, journals keep recovery points without a name, and
+ * runs read what they backup from snapshots of their own.
  */
-export const snapshotKinds = ["named", "scheduled", "moment", "archive"] as const;
+export const snapshotKinds = ["named", "scheduled", "recoveryPoint", "backup"] as const;
 export type SnapshotKind = (typeof snapshotKinds)[number];
 
 /** A snapshot whose volumes' shards are being told of the new generation. */
@@ -418,23 +418,23 @@ export interface ScheduleRecord {
   readonly takenMs: number;
 }
 
-/** Keeps moments of a volume, so that people can return to almost any time. */
+/** Keeps recovery points of a volume, so that people can return to almost any time. */
 export interface JournalRecord {
   /** How far back it reaches, in cluster time. It gives way when space is short. */
   readonly windowMs: number;
-  /** The least time between two moments. */
+  /** The least time between two recovery points. */
   readonly everyMs: number;
   /** Oldest first. */
   readonly lines: readonly JournalLine[];
 }
 
-/** Moments of one branch, of which the volume's size was the same. */
+/** Recovery points of one branch, of which the volume's size was the same. */
 export interface JournalLine {
   readonly branch: number;
   readonly origins: readonly Point[];
   readonly sizeBytes: number;
   /** At least one, oldest first, encoded as in moments.ts. */
-  readonly moments: string;
+  readonly recoveryPoints: string;
 }
 
 /**

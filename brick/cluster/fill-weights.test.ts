@@ -7,7 +7,7 @@ import type { BrickRecord, ClusterState } from "./cluster-state.ts";
 import { writableBytes } from "./fill-weights.ts";
 import { localCopyPlacement, writePlacement } from "./placement.ts";
 
-test("writable bytes leave room for every copy on a different brick", () => {
+test("writable bytes leave space for every copy on a different brick", () => {
   const free = fc.array(fc.nat(50), { maxLength: 6 });
   fc.assert(
     fc.property(free, fc.integer({ min: 1, max: 4 }), (free, copies) => {
@@ -31,7 +31,7 @@ interface Filling {
   /** The brick of the gateway that writes; null: it keeps no copies of its own. */
   readonly gateway?: BrickNumber | null;
   readonly domains?: readonly string[];
-  /** The share of its room that a brick has used already. */
+  /** The share of its space that a brick has used already. */
   readonly usedShares?: readonly number[];
 }
 

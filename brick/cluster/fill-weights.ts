@@ -3,7 +3,7 @@ import type { ClusterState } from "./cluster-state.ts";
 import { domainsOf } from "./failure-domain.ts";
 
 /** Space that new chunks may take on a brick. */
-export interface Room {
+export interface Space {
   readonly number: BrickNumber;
   readonly bytes: number;
   /** Equal for bricks that fail together. */
@@ -12,7 +12,7 @@ export interface Room {
 
 /** The weight of a brick that must have a copy of every chunk. */
 const weightMax = 32;
-/** Also a brick without room has its place in the order. */
+/** Also a brick without space has its place in the order. */
 const weightMin = 1 / 2 ** 20;
 
 /**
@@ -43,25 +43,25 @@ export function writableBytesOn(
   copies: number,
 ): number {
   const { of } = domainsOf(state);
-  const rooms = [...freeBytes].map(([number, bytes]) => ({ number, bytes, domain: of(number) }));
-  const domains = bytesByDomain(rooms);
+  const spaces = [...freeBytes].map(([number, bytes]) => ({ number, bytes, domain: of(number) }));
+  const domains = bytesByDomain(spaces);
   const apartBytes = writableBytes([...domains.values()], copies);
-  const left = rooms.map(({ bytes, domain }) => {
+  const left = spaces.map(({ bytes, domain }) => {
     const domainBytes = domains.get(domain)!;
     return domainBytes <= apartBytes ? 0 : bytes - (apartBytes * bytes) / domainBytes;
   });
   return apartBytes + writableBytes(left, copies);
 }
 
-function bytesByDomain(rooms: readonly Room[]): Map<string, number> {
+function bytesByDomain(spaces: readonly Space[]): Map<string, number> {
   const domains = new Map<string, number>();
-  for (const { domain, bytes } of rooms) domains.set(domain, (domains.get(domain) ?? 0) + bytes);
+  for (const { domain, bytes } of spaces) domains.set(domain, (domains.get(domain) ?? 0) + bytes);
   return domains;
 }
 
 /**
  * Weights for rendezvous hashing with which all bricks become full at the same time, however large
- * they are. When x more bytes can be written, a brick with room for f of them must be among the
+ * they are. When x more bytes can be written, a brick with space for f of them must be among the
  * holders of a share s = f / x of all chunks, and of every chunk if f >= x.
  *
  * The order of the bricks for a key is that in which independent events with these rates occur
@@ -69,19 +69,19 @@ function bytesByDomain(rooms: readonly Room[]): Map<string, number> {
  * share s takes a rate in proportion to -ln(1 - s).
  *
  * Each failure domain has one copy before any has a second, so the shares are those of domains.
- * Within a domain the rates add up, and its bricks divide them by their room.
+ * Within a domain the rates add up, and its bricks divide them by their space.
  */
-export function fillWeights(rooms: readonly Room[], copies: number): Map<BrickNumber, number> {
-  const domains = bytesByDomain(rooms);
-  if (domains.size < Math.min(copies, rooms.length)) {
-    const alone = rooms.map((room) => ({ ...room, domain: `${room.number}` }));
+export function fillWeights(spaces: readonly Space[], copies: number): Map<BrickNumber, number> {
+  const domains = bytesByDomain(spaces);
+  if (domains.size < Math.min(copies, spaces.length)) {
+    const alone = spaces.map((space) => ({ ...space, domain: `${space.number}` }));
     return fillWeights(alone, copies);
   }
   // With as many copies as domains, each holds everything, and only the order is left to decide.
   const copiesApart = Math.max(1, Math.min(copies, domains.size - 1));
   const possibleBytes = Math.max(1, writableBytes([...domains.values()], copiesApart));
   return new Map(
-    rooms.map(({ number, bytes, domain }) => {
+    spaces.map(({ number, bytes, domain }) => {
       const domainBytes = Math.max(1, domains.get(domain)!);
       const share = Math.min(1, domainBytes / possibleBytes);
       const rate = Math.min(weightMax, -Math.log(1 - share));

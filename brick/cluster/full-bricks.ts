@@ -1,7 +1,7 @@
 import type { BrickNumber } from "../sizes.ts";
 import { type BrickRecord, brickOf, type ClusterState, isReachable } from "./cluster-state.ts";
 import { type Crowd, clusterUsedShare, isCrowded, isLasting } from "./placement.ts";
-import { isRoomComing } from "./space-freed.ts";
+import { isSpaceComing } from "./space-freed.ts";
 
 /**
  * What the lack of space on some bricks means for the others (docs/space.md). A brick that has
@@ -20,7 +20,7 @@ export function isOutOfSpace(brick: BrickRecord | undefined): boolean {
  * other one. `alsoOut` names bricks that the state does not know to be out of space yet. `isUp`
  * says which bricks to count on.
  */
-export function leavingForRoom(
+export function leavingForSpace(
   state: ClusterState,
   alsoOut: readonly BrickNumber[] = [],
   isUp: (brick: BrickRecord) => boolean = isReachable,
@@ -35,7 +35,7 @@ export function leavingForRoom(
 
 /** Whether the bricks of a view can log further writes. */
 export type SpaceInView =
-  | "room"
+  | "space"
   /** A brick that is out of space is about to leave the view: try again. */
   | "soon"
   /** No other brick can take its place. */
@@ -49,8 +49,8 @@ export function spaceInView(
   const out = replicas.filter((brick) => {
     return alsoOut.includes(brick) || isOutOfSpace(brickOf(state, brick));
   });
-  if (out.length === 0) return "room";
-  const leaving = leavingForRoom(state, alsoOut);
+  if (out.length === 0) return "space";
+  const leaving = leavingForSpace(state, alsoOut);
   return out.every((brick) => leaving.has(brick)) ? "soon" : "none";
 }
 
@@ -62,7 +62,7 @@ export function isSpaceExhausted(state: ClusterState, copies: number): boolean {
   // The leader destroys deleted volumes for space.
   const isDestroying =
     Object.keys(state.deleted).length > 0 ||
-    isRoomComing(state.roomMade, state.clusterTimeMs, true);
+    isSpaceComing(state.spaceFreed, state.clusterTimeMs, true);
   return !isBalancing && !isDestroying && areBricksFull(state, copies);
 }
 
@@ -73,7 +73,7 @@ export function isSpaceExhausted(state: ClusterState, copies: number): boolean {
 export function areBricksFull(state: ClusterState, copies: number): boolean {
   const lasting = Object.values(state.bricks).filter(isLasting);
   // A brick that is out of space may be left out only once those that are down have returned.
-  const leaving = leavingForRoom(state, [], () => true);
+  const leaving = leavingForSpace(state, [], () => true);
   const counted = lasting.filter(({ number }) => !leaving.has(number));
   const hopeful = counted.filter((brick) => {
     return !brick.full || (isReachable(brick) && brick.pressure?.reclaiming === true);

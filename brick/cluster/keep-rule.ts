@@ -1,5 +1,5 @@
 /**
- * Which snapshots and archives of a volume are kept. All days are those of UTC.
+ * Which snapshots and backups of a volume are kept. All days are those of UTC.
  */
 
 const hour = 3_600_000;

@@ -30,7 +30,7 @@ export interface BranchLoss {
   readonly branch: number;
   /** What the volume lacks that writes the branch. */
   readonly present: LostBytes;
-  /** What any of its snapshots and moments lack. */
+  /** What any of its snapshots and recovery points lack. */
   readonly past: LostBytes;
   /** The generations of those snapshots, ascending. */
   readonly generations: readonly number[];

@@ -5,10 +5,10 @@ import { isOutOfSpace } from "./full-bricks.ts";
 import { isLasting, takesNew } from "./placement.ts";
 
 /**
- * A volume may have a home: one brick that keeps a full copy of it, so that the disk of that brick
- * alone gives the volume back. The home takes a copy of every new chunk, and has a replica of each
- * shard that maps the volume. Nothing waits for a home that is away or full. It gets what it lacks
- * later (brick/upkeep/home/).
+ * A volume may have a pinned brick: one brick that keeps a full copy of it, so that the disk of
+ * that brick alone gives the volume back. The pinned brick takes a copy of every new chunk, and has
+ * a replica of each shard that maps the volume. Nothing waits for a pinned brick that is away or
+ * full. It gets what it lacks later (brick/upkeep/pin/).
  */
 
 type VolumesByShard = ReadonlyMap<number, readonly VolumeRecord[]>;
@@ -17,7 +17,7 @@ type VolumesByShard = ReadonlyMap<number, readonly VolumeRecord[]>;
 const derived = new WeakMap<ClusterState["volumes"], VolumesByShard>();
 const none: readonly VolumeRecord[] = [];
 
-function withHomeIn(
+function withPinIn(
   state: ClusterState,
   table: ClusterState["volumes"],
   shard: number,
@@ -33,7 +33,7 @@ function withHomeIn(
 function byShard(state: ClusterState, volumes: readonly VolumeRecord[]): VolumesByShard {
   const found = new Map<number, VolumeRecord[]>();
   for (const volume of volumes) {
-    if (volume.home === undefined) continue;
+    if (volume.pin === undefined) continue;
     for (const shard of shardsOfFamily(state, volume.family)) {
       const others = found.get(shard);
       if (others === undefined) found.set(shard, [volume]);
@@ -44,52 +44,52 @@ function byShard(state: ClusterState, volumes: readonly VolumeRecord[]): Volumes
 }
 
 /**
- * The volumes that have a home and are mapped by the shard. Deleted ones count until they are
- * destroyed.
+ * The volumes that have a pinned brick and are mapped by the shard. Deleted ones count until they
+ * are destroyed.
  */
-export function volumesWithHome(state: ClusterState, shard: number): readonly VolumeRecord[] {
-  const inUse = withHomeIn(state, state.volumes, shard);
-  const deleted = withHomeIn(state, state.deleted, shard);
+export function volumesWithPin(state: ClusterState, shard: number): readonly VolumeRecord[] {
+  const inUse = withPinIn(state, state.volumes, shard);
+  const deleted = withPinIn(state, state.deleted, shard);
   return deleted.length === 0 ? inUse : [...inUse, ...deleted];
 }
 
-/** The homes of these volumes, as far as they are expected to stay. */
-export function homesOfShard(state: ClusterState, shard: number): BrickNumber[] {
-  const volumes = volumesWithHome(state, shard);
+/** The pinned bricks of these volumes, as far as they are expected to stay. */
+export function pinsOfShard(state: ClusterState, shard: number): BrickNumber[] {
+  const volumes = volumesWithPin(state, shard);
   if (volumes.length === 0) return [];
-  return [...new Set(volumes.map(({ home }) => home!))].filter((number) => {
+  return [...new Set(volumes.map(({ pin }) => pin!))].filter((number) => {
     const brick = brickOf(state, number);
     return brick !== undefined && isLasting(brick);
   });
 }
 
 /** The same without bricks that are out of space, which hold no replicas while others can. */
-export function homesWithRoom(state: ClusterState, shard: number): BrickNumber[] {
-  return homesOfShard(state, shard).filter((number) => !isOutOfSpace(brickOf(state, number)));
+export function pinsWithSpace(state: ClusterState, shard: number): BrickNumber[] {
+  return pinsOfShard(state, shard).filter((number) => !isOutOfSpace(brickOf(state, number)));
 }
 
 /**
- * How many replicas a shard needs so that each home has one, and the replicas are in as many
- * failure domains as without homes. `usual`: how many that are.
+ * How many replicas a shard needs so that each pinned brick has one, and the replicas are in as
+ * many failure domains as without pinned bricks. `usual`: how many that are.
  */
-export function replicasWithHomes(state: ClusterState, shard: number, usual: number): number {
-  const homes = homesWithRoom(state, shard);
-  return homes.length + Math.max(0, usual - domainCount(state, homes));
+export function replicasWithPins(state: ClusterState, shard: number, usual: number): number {
+  const pins = pinsWithSpace(state, shard);
+  return pins.length + Math.max(0, usual - domainCount(state, pins));
 }
 
 /**
- * Whether a brick that is the home of volumes takes new data now: it is neither away nor full, and
- * it does not leave.
+ * Whether a brick that is the pinned brick of volumes takes new data now: it is neither away nor
+ * full, and it does not leave.
  */
-export function isHomeOpen(state: ClusterState, home: BrickNumber): boolean {
-  const brick = brickOf(state, home);
+export function isPinOpen(state: ClusterState, pin: BrickNumber): boolean {
+  const brick = brickOf(state, pin);
   return brick !== undefined && takesNew(brick);
 }
 
-/** The volume's home if it takes new data now; null: nothing waits for it. */
-export function openHome(
+/** The volume's pinned brick if it takes new data now; null: nothing waits for it. */
+export function openPin(
   state: ClusterState,
-  { home }: { readonly home?: BrickNumber },
+  { pin }: { readonly pin?: BrickNumber },
 ): BrickNumber | null {
-  return home !== undefined && isHomeOpen(state, home) ? home : null;
+  return pin !== undefined && isPinOpen(state, pin) ? pin : null;
 }

@@ -107,7 +107,7 @@ export function repairPlacement(
   first: BrickNumber | null = null,
 ): Placement {
   return remembered(state, `repair ${copies} ${first}`, () =>
-    placementOf(state, { copies, eligible: takesNew, roomOf: freeBytesOf, first }),
+    placementOf(state, { copies, eligible: takesNew, spaceOf: freeBytesOf, first }),
   );
 }
 
@@ -134,7 +134,7 @@ export function writePlacement(
     placementOf(state, {
       copies,
       eligible: (brick) => takesNew(brick) || (isDraining(brick) && canTake(brick)),
-      roomOf: writableBytesOf,
+      spaceOf: writableBytesOf,
       comesLast: isDraining,
       first,
     }),
@@ -167,34 +167,34 @@ export function reservePlacement(state: ClusterState, copies: number): Placement
     placementOf(state, {
       copies,
       eligible: ({ status, reachable, spare }) => status === "up" && reachable && !spare,
-      roomOf: writableBytesOf,
+      spaceOf: writableBytesOf,
       comesLast: ({ full }) => full,
     }),
   );
 }
 
 /**
- * The bricks for data that replace a chunk, the best first. After the `homes` come those with
+ * The bricks for data that replace a chunk, the best first. After the `pins` come those with
  * space, so that full ones get some back. Among full ones the chunk's holders come first.
  */
 export function replacingOrder(
   state: ClusterState,
   copies: number,
   { key, holders }: { readonly key: Buffer; readonly holders: readonly BrickNumber[] },
-  homes: readonly BrickNumber[] = [],
+  pins: readonly BrickNumber[] = [],
 ): BrickNumber[] {
   const rankOf = (brick: BrickNumber) =>
     brickOf(state, brick)!.full ? (holders.includes(brick) ? 1 : 2) : 0;
   const all = reservePlacement(state, copies).order(key);
-  const others = all.filter((brick) => !homes.includes(brick));
+  const others = all.filter((brick) => !pins.includes(brick));
   others.sort((a, b) => rankOf(a) - rankOf(b));
-  return [...homes, ...spreadOverDomains(state, homes, others)];
+  return [...pins, ...spreadOverDomains(state, pins, others)];
 }
 
 /** Where chunks belong in the long run: by capacity alone, however full the bricks are. */
 export function lastingPlacement(state: ClusterState, copies: number): Placement {
   return remembered(state, `lasting ${copies}`, () =>
-    placementOf(state, { copies, eligible: isLasting, roomOf: capacityBytes }),
+    placementOf(state, { copies, eligible: isLasting, spaceOf: capacityBytes }),
   );
 }
 
@@ -208,7 +208,7 @@ export function isCrowded(
   clusterShare: number,
   { least, above, aboveFree = 1 }: Crowd,
 ): boolean {
-  // The fuller the cluster, the less room is left for differences.
+  // The fuller the cluster, the less space is left for differences.
   const marginShare = Math.min(above, (1 - clusterShare) * aboveFree);
   const isAbove = usedShareOf([brick]) > Math.max(least, clusterShare + marginShare);
   return isAbove || brick.pressure?.outOfSpace === true;
@@ -220,7 +220,7 @@ export function isCrowded(
  */
 export function readPlacement(state: ClusterState): Placement {
   return remembered(state, "read", () =>
-    placementOf(state, { copies: copiesUsual, eligible: mayHoldChunks, roomOf: capacityBytes }),
+    placementOf(state, { copies: copiesUsual, eligible: mayHoldChunks, spaceOf: capacityBytes }),
   );
 }
 
@@ -253,21 +253,21 @@ function remembered({ bricks }: ClusterState, rule: string, make: () => Placemen
 interface PlacementRule {
   readonly copies: number;
   readonly eligible: (brick: BrickRecord) => boolean;
-  readonly roomOf: (brick: BrickRecord) => number;
+  readonly spaceOf: (brick: BrickRecord) => number;
   readonly comesLast?: (brick: BrickRecord) => boolean;
   readonly first?: BrickNumber | null;
 }
 
 function placementOf(
   state: ClusterState,
-  { copies, eligible, roomOf, comesLast = () => false, first = null }: PlacementRule,
+  { copies, eligible, spaceOf, comesLast = () => false, first = null }: PlacementRule,
 ): Placement {
   const bricks = Object.values(state.bricks)
     .filter(eligible)
     .map((brick) => {
       const last = comesLast(brick);
-      // The room of bricks that come last is not counted on.
-      const bytes = last ? 0 : roomOf(brick);
+      // The space of bricks that come last is not counted on.
+      const bytes = last ? 0 : spaceOf(brick);
       const domain = domainsOf(state).of(brick.number);
       return { number: brick.number, domain, bytes, last };
     });

@@ -1,11 +1,15 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
-import { decodeMoments, encodeMoments, type Moment } from "./recovery-points.ts";
+import {
+  decodeRecoveryPoints,
+  encodeRecoveryPoints,
+  type RecoveryPoint,
+} from "./recovery-points.ts";
 
 const wallS = 1_798_113_600;
 
-test("moments are read as they were written, also when the wall clock jumps", () => {
+test("recovery points are read as they were written, also when the wall clock jumps", () => {
   const step = fc.record({
     generations: fc.nat(2 ** 20),
     passedS: fc.nat(10 ** 7),
@@ -13,22 +17,22 @@ test("moments are read as they were written, also when the wall clock jumps", ()
   });
   const property = fc.property(fc.array(step), (steps) => {
     let [generation, clusterS] = [0, 0];
-    const moments = steps.map((next): Moment => {
+    const recoveryPoints = steps.map((next): RecoveryPoint => {
       generation += next.generations;
       clusterS += next.passedS;
       return { generation, clusterS, wallS: next.wallS };
     });
-    assert.deepEqual(decodeMoments(encodeMoments(moments)), moments);
+    assert.deepEqual(decodeRecoveryPoints(encodeRecoveryPoints(recoveryPoints)), recoveryPoints);
   });
   fc.assert(property);
 });
 
-test("a moment takes a few characters", () => {
+test("a recovery point takes a few characters", () => {
   const every = (periodS: number) =>
     Array.from({ length: 360 }, (_, at) => {
       return { generation: 10 + at, clusterS: 1000 + periodS * at, wallS: wallS + periodS * at };
     });
-  const lengthOf = (periodS: number) => encodeMoments(every(periodS)).length / 360;
+  const lengthOf = (periodS: number) => encodeRecoveryPoints(every(periodS)).length / 360;
   assert.ok(lengthOf(10) < 3.1);
   assert.ok(lengthOf(600) < 4.1);
 });

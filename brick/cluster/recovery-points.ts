@@ -2,12 +2,12 @@ import { assert } from "../assert.ts";
 import type { JournalLine, JournalRecord } from "./cluster-state.ts";
 
 /**
- * A journal may keep thousands of moments, and a cluster hundreds of journals. So the cluster state
- * has a few characters for each moment instead of a record.
+ * A journal may keep thousands of recovery points, and a cluster hundreds of journals. So the
+ * cluster state has a few characters for each recovery point instead of a record.
  */
 
 /** A volume as it was at some time, in a branch that its journal line names. */
-export interface Moment {
+export interface RecoveryPoint {
   /** The point of the branch, as in `Point`. */
   readonly generation: number;
   /** Cluster time, in whole seconds. */
@@ -24,29 +24,30 @@ for (const [value, digit] of [...digits].entries()) digitValues[digit.charCodeAt
 const base = 32;
 
 /**
- * The text has three numbers for each moment, each as its difference from the moment before: the
- * generation, the cluster time, and by how much the wall clock moved more than that. The first
- * moment differs from zero. The last number may be negative: n becomes 2n, and -n becomes 2n - 1.
+ * The text has three numbers for each recovery point, each as its difference from the recovery
+ * point before: the generation, the cluster time, and by how much the wall clock moved more than
+ * that. The first recovery point differs from zero. The last number may be negative: n becomes 2n,
+ * and -n becomes 2n - 1.
  */
-export function encodeMoments(moments: readonly Moment[]): string {
+export function encodeRecoveryPoints(recoveryPoints: readonly RecoveryPoint[]): string {
   let text = "";
-  let last: Moment = { generation: 0, clusterS: 0, wallS: 0 };
-  for (const moment of moments) {
-    text += encodedAfter(last, moment);
-    last = moment;
+  let last: RecoveryPoint = { generation: 0, clusterS: 0, wallS: 0 };
+  for (const recoveryPoint of recoveryPoints) {
+    text += encodedAfter(last, recoveryPoint);
+    last = recoveryPoint;
   }
   return text;
 }
 
-function encodedAfter(last: Moment, { generation, clusterS, wallS }: Moment): string {
+function encodedAfter(last: RecoveryPoint, { generation, clusterS, wallS }: RecoveryPoint): string {
   const passedS = clusterS - last.clusterS;
   const driftS = wallS - last.wallS - passedS;
   const drift = driftS < 0 ? -2 * driftS - 1 : 2 * driftS;
   return encoded(generation - last.generation) + encoded(passedS) + encoded(drift);
 }
 
-export function decodeMoments(text: string): Moment[] {
-  const moments: Moment[] = [];
+export function decodeRecoveryPoints(text: string): RecoveryPoint[] {
+  const recoveryPoints: RecoveryPoint[] = [];
   let at = 0;
   const next = () => {
     let value = 0;
@@ -64,9 +65,9 @@ export function decodeMoments(text: string): Moment[] {
     const drift = next();
     clusterS += passedS;
     wallS += passedS + (drift % 2 === 0 ? drift / 2 : -(drift + 1) / 2);
-    moments.push({ generation, clusterS, wallS });
+    recoveryPoints.push({ generation, clusterS, wallS });
   }
-  return moments;
+  return recoveryPoints;
 }
 
 function encoded(value: number): string {
@@ -81,8 +82,8 @@ function encoded(value: number): string {
 interface LineSummary {
   /** Ascending. */
   readonly generations: Uint32Array;
-  readonly oldest: Moment;
-  readonly newest: Moment;
+  readonly oldest: RecoveryPoint;
+  readonly newest: RecoveryPoint;
 }
 
 /** Lines are never changed in place, so a summary stays valid. */
@@ -91,36 +92,39 @@ const summaries = new WeakMap<JournalLine, LineSummary>();
 export function lineSummary(line: JournalLine): LineSummary {
   let summary = summaries.get(line);
   if (summary === undefined) {
-    const moments = decodeMoments(line.moments);
-    const generations = Uint32Array.from(moments, ({ generation }) => generation);
-    summary = { generations, oldest: moments[0]!, newest: moments.at(-1)! };
+    const recoveryPoints = decodeRecoveryPoints(line.recoveryPoints);
+    const generations = Uint32Array.from(recoveryPoints, ({ generation }) => generation);
+    summary = { generations, oldest: recoveryPoints[0]!, newest: recoveryPoints.at(-1)! };
     summaries.set(line, summary);
   }
   return summary;
 }
 
-/** The line with one more moment, which is newer than the others. */
-export function withMoment(line: JournalLine, moment: Moment): JournalLine {
+/** The line with one more recovery point, which is newer than the others. */
+export function withRecoveryPoint(line: JournalLine, recoveryPoint: RecoveryPoint): JournalLine {
   const { generations, oldest, newest } = lineSummary(line);
-  const longer = { ...line, moments: line.moments + encodedAfter(newest, moment) };
+  const longer = {
+    ...line,
+    recoveryPoints: line.recoveryPoints + encodedAfter(newest, recoveryPoint),
+  };
   const more = new Uint32Array(generations.length + 1);
   more.set(generations);
-  more[generations.length] = moment.generation;
-  summaries.set(longer, { generations: more, oldest, newest: moment });
+  more[generations.length] = recoveryPoint.generation;
+  summaries.set(longer, { generations: more, oldest, newest: recoveryPoint });
   return longer;
 }
 
-export function momentCount({ lines }: JournalRecord): number {
+export function recoveryPointCount({ lines }: JournalRecord): number {
   return lines.reduce((count, line) => count + lineSummary(line).generations.length, 0);
 }
 
-/** null: the journal has no moment yet. */
-export function newestMoment({ lines }: JournalRecord): Moment | null {
+/** null: the journal has no recovery point yet. */
+export function newestRecoveryPoint({ lines }: JournalRecord): RecoveryPoint | null {
   const line = lines.at(-1);
   return line === undefined ? null : lineSummary(line).newest;
 }
 
-export function oldestMoment({ lines }: JournalRecord): Moment | null {
+export function oldestRecoveryPoint({ lines }: JournalRecord): RecoveryPoint | null {
   const [line] = lines;
   return line === undefined ? null : lineSummary(line).oldest;
 }

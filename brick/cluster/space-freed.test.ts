@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { destroyedForSpace } from "./space-freed.ts";
 
 test("volumes that were destroyed in an earlier shortage do not count for the next", () => {
-  const roomMade = { atMs: 1000, epoch: 5, markedMs: 11_000, count: 60 };
-  const counts = [1000, 80_000, 600_000].map((nowMs) => destroyedForSpace({ roomMade }, nowMs));
+  const spaceFreed = { atMs: 1000, epoch: 5, markedMs: 11_000, count: 60 };
+  const counts = [1000, 80_000, 600_000].map((nowMs) => destroyedForSpace({ spaceFreed }, nowMs));
   assert.deepEqual(counts, [60, 60, 0]);
 });

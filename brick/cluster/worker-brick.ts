@@ -1,5 +1,5 @@
 import type { BrickNumber } from "../sizes.ts";
-import type { RepositoryRecord } from "./backup-status.ts";
+import type { RepositoryRecord } from "./backups.ts";
 import { brickOf, type ClusterState, isReachable } from "./cluster-state.ts";
 import { Placement } from "./placement.ts";
 

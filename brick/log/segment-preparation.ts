@@ -26,7 +26,7 @@ const idleMs = 5000;
 /** How often a full disk is checked again. */
 const retryMs = 1000;
 /** The disk counts as full until this part of the floor is free above it. */
-export const roomAboveFloorShare = 1 / 4;
+export const spaceAboveFloorShare = 1 / 4;
 
 /** Control records may use a little of the space below the floor. */
 const belowFloor = { floorBytes: 0, stepBytes: zeroBlockBytes };
@@ -188,7 +188,7 @@ export class SegmentPreparation {
 
   #noteDiskFull(why: string): void {
     if (!this.#isDiskFull)
-      this.#host.log(`log: the file system has no room for more of it, writes wait (${why})`);
+      this.#host.log(`log: the file system has no space for more of it, writes wait (${why})`);
     this.#isDiskFull = true;
     this.#takePrepared();
     this.#events.changed();
@@ -221,7 +221,7 @@ export class SegmentPreparation {
     try {
       await this.#prepareForControl();
       const freeBytes = await this.#host.disk.freeBytes();
-      if (freeBytes < this.#limits.diskFloorBytes * (1 + roomAboveFloorShare)) {
+      if (freeBytes < this.#limits.diskFloorBytes * (1 + spaceAboveFloorShare)) {
         throw new DiskError("ENOSPC", `${freeBytes} bytes are left of the file system`);
       }
       const segment = this.#isStopped ? null : this.#segmentToPrepare();

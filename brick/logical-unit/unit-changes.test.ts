@@ -96,7 +96,7 @@ test("notices name a bounded number of nexuses in all", () => {
     assert.ok(named.length <= noticedNexusesMax);
     assert.deepEqual(unit.told(many[1]!), ["reservationsPreempted"]);
   }
-  assert.ok((unit.record.notices[0]?.sequence ?? 0) > 1, "the oldest have made room");
+  assert.ok((unit.record.notices[0]?.sequence ?? 0) > 1, "the oldest have made space");
 });
 
 test("the RESERVE(6) of a lost portal is released, and its nexus told of a reset", () => {

@@ -8,7 +8,7 @@ import { GiB, MiB } from "../sizes.ts";
 import { reserveFileSpace } from "./c-library-io.ts";
 
 async function fileIn(t: TestContext, parent: string) {
-  const folder = await mkdtemp(path.join(parent, "endisk-room-"));
+  const folder = await mkdtemp(path.join(parent, "endisk-space-"));
   const file = await open(path.join(folder, "one"), "w+");
   t.after(async () => {
     await file.close();
@@ -24,7 +24,7 @@ test("reserved space reads as zeros", async (t) => {
   assert.deepEqual(await Promise.all(made), [true, true], "TMPDIR's file system has no fallocate");
   const { size, blocks } = await file.stat();
   assert.equal(size, 6 * MiB);
-  assert.ok(blocks * 512 >= 4 * MiB, "the file takes no room");
+  assert.ok(blocks * 512 >= 4 * MiB, "the file takes no space");
   const { buffer } = await file.read(Buffer.alloc(MiB, 1), 0, MiB, 5 * MiB);
   assert.ok(buffer.every((byte) => byte === 0));
 });

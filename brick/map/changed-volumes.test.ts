@@ -1,28 +1,30 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { encodeMoments } from "../cluster/recovery-points.ts";
+import { encodeRecoveryPoints } from "../cluster/recovery-points.ts";
 import { branch, type MapCluster } from "./testing/map-cluster.ts";
 import { begin, writeAll } from "./testing/map-cluster-writes.ts";
 
 const epoch = 5;
 
-/** Takes a moment of the only volume, whose uuid is its name. */
-async function takeMoment(cluster: MapCluster, generation: number): Promise<void> {
+/** Takes a recovery point of the only volume, whose uuid is its name. */
+async function takeRecoveryPoint(cluster: MapCluster, generation: number): Promise<void> {
   assert.equal((await cluster.fence(epoch, generation)).status, "ok");
-  const moments = encodeMoments([{ generation, clusterS: generation, wallS: generation }]);
-  const lines = [{ branch, origins: [], sizeBytes: 2 ** 20, moments }];
+  const recoveryPoints = encodeRecoveryPoints([
+    { generation, clusterS: generation, wallS: generation },
+  ]);
+  const lines = [{ branch, origins: [], sizeBytes: 2 ** 20, recoveryPoints }];
   cluster.journals = { volume1: { windowMs: 3_600_000, everyMs: 10_000, lines } };
   cluster.tell();
 }
 
-test("a primary tells which volumes have changed since the newest moment", async () => {
+test("a primary tells which volumes have changed since the newest recovery point", async () => {
   const { cluster, expected } = await begin(1, 4);
   const changed = () => [1, 2].map((brick) => cluster.nodes.get(brick)!.map.changedVolumes());
-  await takeMoment(cluster, 2);
+  await takeRecoveryPoint(cluster, 2);
   assert.deepEqual(changed(), [[], []]);
   await writeAll(cluster, expected, 0, 1, 2000);
   assert.deepEqual(changed(), [["volume1"], []], "only its primary tells");
-  await takeMoment(cluster, 3);
+  await takeRecoveryPoint(cluster, 3);
   assert.deepEqual(changed(), [[], []]);
   cluster.view({ primary: 2, members: [1, 2] });
   await writeAll(cluster, expected, 0, 1, 3000);
@@ -31,9 +33,9 @@ test("a primary tells which volumes have changed since the newest moment", async
   assert.deepEqual(changed(), [["volume1"], []], "what it has applied as a backup counts, too");
 });
 
-test("after a restart from a checkpoint, a volume counts as changed until its next moment", async () => {
+test("after a restart from a checkpoint, a volume counts as changed until its next recovery point", async () => {
   const { cluster } = await begin(2, 4);
-  await takeMoment(cluster, 2);
+  await takeRecoveryPoint(cluster, 2);
   for (const { store } of cluster.nodes.values()) store.checkpoint();
   await cluster.world.runFor(500);
   cluster.crash(1);
@@ -42,6 +44,6 @@ test("after a restart from a checkpoint, a volume counts as changed until its ne
   cluster.view({ primary: 1, members: [1, 2] });
   const changed = () => cluster.nodes.get(1)!.map.changedVolumes();
   assert.deepEqual(changed(), ["volume1"]);
-  await takeMoment(cluster, 3);
+  await takeRecoveryPoint(cluster, 3);
   assert.deepEqual(changed(), []);
 });

@@ -100,7 +100,7 @@ test("the past of a destroyed volume can be read without its window", async () =
 
 test("an origin that is still being written keeps its readers waiting", async () => {
   const { cluster } = await begin(7, 2);
-  // Data of an archive come to a branch that never has a snapshot.
+  // Data of a backup come to a branch that never has a snapshot.
   assert.equal(changes(cluster, pointsAt(2), 0), null);
   cluster.volumes = volumesOf([]);
   cluster.tell();

@@ -7,7 +7,7 @@ import type { PutResult, StoreParticipant } from "../store/store-options.ts";
 import { type Entry, originOf } from "./messages/entry.ts";
 import { checkpointImage, replayRecord, restore, shardOfRecord } from "./replica/replay.ts";
 import { isLiveIncarnation, newReplica, truncate } from "./replica/replica.ts";
-import { emptyFacts } from "./replica/replica-facts.ts";
+import { emptyMetadata } from "./replica/replica-facts.ts";
 import type { Replica, ReplicaEffects } from "./replica/replica-state.ts";
 import { MapTable } from "./table/map-table.ts";
 
@@ -51,7 +51,7 @@ export class MapLog implements StoreParticipant {
   #isUnreadable = false;
   /** The brick has lost records, perhaps all of a shard that it now knows nothing of. */
   #hasLostRecords = false;
-  /** Records that wait for room are being abandoned. */
+  /** Records that wait for space are being abandoned. */
   #isAbandoning = false;
   #closed = false;
 
@@ -92,7 +92,7 @@ export class MapLog implements StoreParticipant {
     for (const { shard, state } of this.table.states()) {
       const replica = this.getOrMake(shard);
       if (restore(replica, state)) continue;
-      replica.facts = emptyFacts(brokenIncarnation);
+      replica.facts = emptyMetadata(brokenIncarnation);
       replica.broken = true;
     }
   }
@@ -149,7 +149,7 @@ export class MapLog implements StoreParticipant {
     if (store.cut || store.damaged) {
       // This checkpoint remembers the loss, so the superblock need not any more.
       const settled = this.checkpoint().then(() => store.settleLoss());
-      // While there is no room for a checkpoint, the superblock goes on remembering it.
+      // While there is no space for a checkpoint, the superblock goes on remembering it.
       if (!store.postponesCheckpoints) await settled;
       else settled.catch((error: unknown) => this.#host.crash(error));
     }
@@ -234,7 +234,7 @@ export class MapLog implements StoreParticipant {
             origin: originOf(inline),
           };
     const logged = (ok: boolean) => {
-      // The log never refuses a record of the map: without room the record waits, and nothing is
+      // The log never refuses a record of the map: without space the record waits, and nothing is
       // acknowledged. Only its own shard abandons it, or the end of the process.
       assert(
         ok || this.#closed || this.#isAbandoning,
@@ -254,7 +254,7 @@ export class MapLog implements StoreParticipant {
     this.#host.clock.after(sweepEveryMs, () => {
       if (this.#closed) return;
       const isLive = (shard: number, incarnation: number) =>
-        isLiveIncarnation(this.#replicas.get(shard)?.facts ?? emptyFacts(0), incarnation);
+        isLiveIncarnation(this.#replicas.get(shard)?.facts ?? emptyMetadata(0), incarnation);
       this.table.sweep(isLive, sweepStepRecords);
       this.#sweepLater();
     });

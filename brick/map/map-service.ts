@@ -9,7 +9,7 @@ import {
   volumeByUuid,
 } from "../cluster/cluster-state.ts";
 import { spaceInView } from "../cluster/full-bricks.ts";
-import { newestMoment } from "../cluster/recovery-points.ts";
+import { newestRecoveryPoint } from "../cluster/recovery-points.ts";
 import type { Host } from "../host/host.ts";
 import { type MemoryParts, memoryPartsDefault } from "../memory/memory-budget.ts";
 import { NumberMap } from "../memory/number-map.ts";
@@ -101,20 +101,20 @@ export class MapService {
   }
 
   /**
-   * Volumes that were changed since the newest moment of their journals, in the shards led here. By
-   * uuid.
+   * Volumes that were changed since the newest recovery point of their journals, in the shards led
+   * here. By uuid.
    */
   changedVolumes(): string[] {
     const state = this.#state;
     if (state === null) return [];
     return Object.entries(state.journals).flatMap(([uuid, journal]) => {
       const volume = volumeByUuid(state, uuid);
-      const moment = newestMoment(journal);
-      if (volume === undefined || moment === null) return [];
+      const recoveryPoint = newestRecoveryPoint(journal);
+      if (volume === undefined || recoveryPoint === null) return [];
       const isChanged = shardsOfFamily(state, volume.family).some((shard) => {
         const replica = this.log.get(shard);
         if (replica?.role.is !== "primary") return false;
-        return replica.facts.windows.changedIn(volume.branch) >= moment.generation;
+        return replica.facts.windows.changedIn(volume.branch) >= recoveryPoint.generation;
       });
       return isChanged ? [uuid] : [];
     });
@@ -285,7 +285,7 @@ export class MapService {
       unrestoredIn: (branch) => this.#branches.unrestoredIn(this.#state!, branch),
       spaceIn: (bricks) => {
         const out = this.log.isOutOfSpace ? [this.#self] : [];
-        if (this.#state === null) return out.length === 0 ? "room" : "soon";
+        if (this.#state === null) return out.length === 0 ? "space" : "soon";
         return spaceInView(this.#state, bricks, out);
       },
       send: (to, parts) => this.#calls.tell(to, messageType.mapReplica, parts),

@@ -40,7 +40,7 @@ export class NumberMap<V> {
       this.#values[this.#places[found]! - 1] = value;
       return this;
     }
-    if (this.#filled === this.#keys.length) this.#makeRoom();
+    if (this.#filled === this.#keys.length) this.#makeSpace();
     const slot = this.#filled;
     this.#filled += 1;
     this.size += 1;
@@ -125,7 +125,7 @@ export class NumberMap<V> {
   }
 
   /** All slots are used: closes the holes if there are many, else doubles the tables. */
-  #makeRoom(): void {
+  #makeSpace(): void {
     const keys = this.#keys;
     const values = this.#values;
     const slots = keys.length;

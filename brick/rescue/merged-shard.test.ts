@@ -6,7 +6,11 @@ import { liveGeneration } from "../cluster/branches.ts";
 import type { ShardView } from "../cluster/cluster-state.ts";
 import { Prng } from "../host/prng.ts";
 import { recordTagBytes, recordType } from "../map/replica/replica.ts";
-import { emptyFacts, encodeFacts, type ReplicaFacts } from "../map/replica/replica-facts.ts";
+import {
+  emptyMetadata,
+  encodeMetadata,
+  type ReplicaMetadata,
+} from "../map/replica/replica-facts.ts";
 import { MergedShard } from "./merged-shard.ts";
 import { StoppedMap } from "./stopped-map.ts";
 
@@ -22,14 +26,14 @@ const firstView: ShardView = {
 const nextView: ShardView = { ...firstView, view: 2, primary: 2, members: [2] };
 
 /** The map of brick 1, which took part in the first view and saw only the old branch. */
-async function stoppedMap(changes: Partial<ReplicaFacts> = {}): Promise<StoppedMap> {
+async function stoppedMap(changes: Partial<ReplicaMetadata> = {}): Promise<StoppedMap> {
   const kv = await stoppedFiles(new SimDiskStore(new Prng(1))).emptyKv();
   const map = new StoppedMap(1, { kv, lost: [], fault: null });
-  const facts = { ...emptyFacts(1), number: 1, promised: 1, accepted: 1, ...changes };
+  const facts = { ...emptyMetadata(1), number: 1, promised: 1, accepted: 1, ...changes };
   facts.windows.fence(oldBranch, 1, 1);
   const tag = Buffer.alloc(recordTagBytes);
   tag[0] = recordType.facts;
-  map.replay(Buffer.concat([tag, encodeFacts(0, facts, 0, facts.windows)]));
+  map.replay(Buffer.concat([tag, encodeMetadata(0, facts, 0, facts.windows)]));
   return map;
 }
 

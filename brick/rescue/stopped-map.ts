@@ -8,7 +8,7 @@ import {
   recordType,
   truncate,
 } from "../map/replica/replica.ts";
-import { decodeFacts, emptyFacts, type FactsImage } from "../map/replica/replica-facts.ts";
+import { decodeMetadata, emptyMetadata, type FactsImage } from "../map/replica/replica-facts.ts";
 import type { Replica, ReplicaEffects } from "../map/replica/replica-state.ts";
 import { MapTable } from "../map/table/map-table.ts";
 import {
@@ -111,7 +111,7 @@ export class StoppedMap {
     const last = replicas.at(-1)!;
     if (last === first && isFromElsewhere(first, record)) first.broken = true;
     else if (last === first || record[0] === recordType.entry) replayRecord(last, record);
-    else followFacts(last, decodeFacts(record.subarray(recordTagBytes))!);
+    else followFacts(last, decodeMetadata(record.subarray(recordTagBytes))!);
     if (!last.broken) return;
     last.facts.damaged = true;
     const next = this.#beginBehind(last, record);
@@ -146,7 +146,7 @@ export class StoppedMap {
       const ops = { baseOp: op, commitOp: op, lastOp: op };
       // Facts in the log are older than this table, or cannot be told from older ones.
       const number = Number.MAX_SAFE_INTEGER;
-      replica.facts = { ...emptyFacts(incarnation), ...ops, number, damaged: true };
+      replica.facts = { ...emptyMetadata(incarnation), ...ops, number, damaged: true };
     }
   }
 
@@ -164,7 +164,7 @@ export class StoppedMap {
   /** The replica that begins with the record which `last` could not follow; null: none can. */
   #beginBehind(last: Replica, record: Buffer): Replica | null {
     const replica = newReplica(last.shard, this.#brick, this.table, stoppedEffects);
-    const facts = { ...emptyFacts(this.#incarnationNext), damaged: true };
+    const facts = { ...emptyMetadata(this.#incarnationNext), damaged: true };
     this.#incarnationNext += 1;
     if (record[0] === recordType.entry) {
       const decoded = decodeEntry(record, recordTagBytes);
@@ -173,7 +173,7 @@ export class StoppedMap {
       replica.facts = { ...facts, promised, accepted, starts, ...endAt(decoded.entry.op - 1) };
       replayRecord(replica, record);
     } else {
-      const { promised, accepted, starts, commitOp } = decodeFacts(
+      const { promised, accepted, starts, commitOp } = decodeMetadata(
         record.subarray(recordTagBytes),
       )!.facts;
       replica.facts = { ...facts, promised, accepted, starts, ...endAt(commitOp) };
@@ -188,7 +188,7 @@ export class StoppedMap {
  */
 function isFromElsewhere({ facts }: Replica, record: Buffer): boolean {
   if (record[0] !== recordType.facts) return false;
-  const next = decodeFacts(record.subarray(recordTagBytes))!.facts;
+  const next = decodeMetadata(record.subarray(recordTagBytes))!.facts;
   return next.incarnation > facts.incarnation && next.baseOp > 0;
 }
 

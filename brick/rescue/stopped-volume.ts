@@ -90,7 +90,7 @@ export class StoppedVolume {
     const byNumber = new Map(grains.map((found) => [found.grain, found]));
     const end = Math.min(firstGrain + count, unrestored.endGrain);
     for (let grain = Math.max(firstGrain, unrestored.firstGrain); grain < end; grain += 1) {
-      // Only an archive may have the rest, which must not read as zeros.
+      // Only a backup may have the rest, which must not read as zeros.
       byNumber.set(grain, { grain, extents: byNumber.get(grain)?.extents ?? [], isWhole: false });
     }
     for (let grain = firstGrain; grain < firstGrain + count; grain += 1) {

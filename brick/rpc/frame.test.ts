@@ -24,10 +24,10 @@ function frame(message: Message, from: number): Buffer {
 function read(reader: FrameReader, bytes: Buffer, pieces: readonly number[]) {
   const frames: Frame[] = [];
   for (let at = 0, turn = 0; at < bytes.length; turn += 1) {
-    const room = reader.nextBuffer();
-    assert.ok(room.length > 0);
-    const piece = bytes.subarray(at, at + Math.min(pieces[turn % pieces.length]!, room.length));
-    piece.copy(room);
+    const space = reader.nextBuffer();
+    assert.ok(space.length > 0);
+    const piece = bytes.subarray(at, at + Math.min(pieces[turn % pieces.length]!, space.length));
+    piece.copy(space);
     reader.noteReceived(piece.length);
     at += piece.length;
     for (let next = reader.nextFrame(); next !== null; next = reader.nextFrame()) {

@@ -15,10 +15,10 @@ export const messageType = {
   /** control: what hosts do at a brick now, and did in the last minutes, for the dashboard. */
   brickActivity: 7,
   trafficHistory: 8,
-  /** archive: work on a repository, for the brick that serves it. */
-  archiveWork: 9,
-  /** archive: read grains of an archive that a volume is being restored from. */
-  archiveRead: 10,
+  /** backup: work on a repository, for the brick that serves it. */
+  backupWork: 9,
+  /** backup: read grains of a backup that a volume is being restored from. */
+  backupRead: 10,
   /** rpc: which links work; another message, on its way around a link that does not. */
   heartbeat: 11,
   relayed: 12,

@@ -18,7 +18,7 @@ export const readBytesMax = 32 * MiB;
  * A gateway holds so much of long reads until other portals have fetched it; further reads wait.
  */
 export const heldReadsBytesMax = 64 * MiB;
-/** Long reads held or waiting; more get no answer until there is room. */
+/** Long reads held or waiting; more get no answer until there is space. */
 export const heldReadsMax = 4096;
 /** One copy, because its ranges stay locked until it has ended. */
 export const copyBytesMax = 1 * GiB;

@@ -10,10 +10,10 @@ import type {
   JoinDetails,
   VolumeSummary,
 } from "./api.ts";
-import { ApiClient } from "./client/api-client-io.ts";
 import { startApiServer } from "./api-server-io.ts";
 import type { AdminBackend } from "./backend.ts";
 import { replyBytesMax } from "./call-limits.ts";
+import { ApiClient } from "./client/api-client-io.ts";
 import { joinCluster } from "./client/join-client-io.ts";
 import { openGrant, parseJoinToken, sealGrant } from "./join-token.ts";
 
@@ -32,7 +32,7 @@ function volumeNamed(name: string, sizeBytes: number, copies: number): VolumeSum
     sizeBytes,
     copies,
     copiesMade: copies,
-    home: null,
+    pin: null,
     loopback: true,
     usedBytes: 5,
     usedKnown: true,
@@ -69,7 +69,7 @@ class EchoBackend implements AdminBackend {
   get snapshots(): never {
     throw new Error("snapshot-calls.test.ts has a backend for these calls");
   }
-  get archives(): never {
+  get backups(): never {
     throw new Error("backup-calls.test.ts has a backend for these calls");
   }
 
@@ -110,7 +110,7 @@ class EchoBackend implements AdminBackend {
   async volumeProtect(name: string, copies: number) {
     return { ok: true as const, value: volumeNamed(name, 2 ** 20, copies) };
   }
-  volumeHome = this.volumeShow;
+  volumePin = this.volumeShow;
   volumeRename = this.volumeShow;
   async volumeDelete() {
     return { ok: true as const, value: { deleted: null } };
@@ -473,7 +473,7 @@ test("a client that sends its first bytes one at a time is still understood", as
   });
 });
 
-test("a reply has room for all volumes, each with many initiators", () => {
+test("a reply has space for all volumes, each with many initiators", () => {
   const access = Array.from({ length: 64 }, (_, lun) => {
     return { initiator: `iqn.1998-01.com.vmware:esx-${lun}.example.com:1234567890:64`, lun };
   });

@@ -85,7 +85,7 @@ export interface VolumeSummary {
   /** As many copies do all its data have; fewer than `copies` while more are being made. */
   copiesMade: number;
   /** The brick that keeps a full copy of it; null: none does. */
-  home: HomeSummary | null;
+  pin: PinSummary | null;
   /** Mapped bytes, before copies and deduplication. */
   usedBytes: number;
   /** false: they are still being counted, as after a start of the cluster, or cannot be now. */
@@ -104,7 +104,7 @@ export interface VolumeSummary {
 }
 
 /** The full copy of a volume, with its snapshots, on one brick. */
-export interface HomeSummary {
+export interface PinSummary {
   brick: number;
   /** With the disk of that brick alone, everything would be there. */
   complete: boolean;
@@ -171,7 +171,7 @@ export interface ClusterStatus {
   usedBytes: number;
   freeBytes: number;
   /** What hosts can still write, in as many copies as most volumes have. */
-  roomBytes: number;
+  writableBytes: number;
   /** capacity = used + free + reserve + what is unused on bricks that do not answer. */
   reserveBytes: number;
   chunkCount: number;
@@ -224,9 +224,9 @@ export interface ProblemEffect {
 
 /**
  * `repair`: missing copies are made; `drain`: a brick is emptied; `fill`: a new brick gets data;
- * `erase`: an initiator has a volume sanitized; `protect`: a volume gets more copies; `home`: the
- * home of a volume gets what it lacks; `archive`: volumes are archived to a repository; `restore`:
- * a new volume gets an archive's data.
+ * `erase`: an initiator has a volume sanitized; `protect`: a volume gets more copies; `pin`: the
+ * pinned brick of a volume gets what it lacks; `backup`: volumes are backed up to a repository;
+ * `restore`: a new volume gets a backup's data.
  */
 export type JobKind =
   | "repair"
@@ -234,8 +234,8 @@ export type JobKind =
   | "fill"
   | "erase"
   | "protect"
-  | "home"
-  | "archive"
+  | "pin"
+  | "backup"
   | "restore";
 
 /** A long job. All of them are reported in this shape. */

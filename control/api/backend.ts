@@ -12,13 +12,13 @@ import type {
   JoinGrant,
   VolumeSummary,
 } from "./api.ts";
-import type { ArchiveBackend } from "./backup-api.ts";
+import type { BackupBackend } from "./backup-api.ts";
 import type { SnapshotBackend } from "./snapshot-api.ts";
 
 /** The brick behind the api port. Every method may be called on any brick of the cluster. */
 export interface AdminBackend {
   readonly snapshots: SnapshotBackend;
-  readonly archives: ArchiveBackend;
+  readonly backups: BackupBackend;
   /** Fails if this brick hears of no leader, and so can change nothing. */
   ready(): Promise<AdminReply<null>>;
   status(): Promise<AdminReply<ClusterStatus>>;
@@ -68,7 +68,7 @@ export interface AdminBackend {
   /** Changes how many bricks keep a copy of its data. It takes effect in the background. */
   volumeProtect(name: string, copies: number): Promise<AdminReply<VolumeSummary>>;
   /** That brick keeps a full copy of the volume from now on; null: none does. */
-  volumeHome(name: string, brick: number | null): Promise<AdminReply<VolumeSummary>>;
+  volumePin(name: string, brick: number | null): Promise<AdminReply<VolumeSummary>>;
   /**
    * `force`: even while initiators use it. `now`: it cannot be restored; this also takes the name
    * or uuid of a volume that is deleted already. `deleted` is null when the volume is gone.

@@ -5,7 +5,7 @@ import type { AdminReply, VolumeSummary } from "./api.ts";
 
 export type { StoreCheck };
 
-/** Repositories and archives in the administration interface. */
+/** Repositories and backups in the administration interface. */
 
 export interface RepositorySummary {
   name: string;
@@ -14,7 +14,7 @@ export interface RepositorySummary {
   encrypted: boolean;
   /** Somebody has typed the recovery key in again, so it was written down. */
   confirmed: boolean;
-  /** The most bytes per second that archiving sends; 0: no limit. */
+  /** The most bytes per second that backing up sends; 0: no limit. */
   rateBytes: number;
   /** The only brick that can reach it, as for a folder on its machine; 0: every brick can. */
   brick: number;
@@ -36,15 +36,15 @@ export interface NewRepository {
 
 export interface RepositoryMade {
   repository: RepositorySummary;
-  /** The recovery card: all that is needed to get the data back. It is shown only this once. */
-  card: string;
+  /** The recovery file: all that is needed to get the data back. It is shown only this once. */
+  recoveryFile: string;
 }
 
 /** A snapshot of one volume in a repository. */
-export interface ArchiveSummary {
+export interface BackupSummary {
   repository: string;
   /** 64 hex digits, which prove its whole content. */
-  score: string;
+  digest: string;
   /** The name that the volume had then. */
   volume: string;
   sizeBytes: number;
@@ -56,7 +56,7 @@ export interface ArchiveSummary {
   lockedUntilMs: number;
 }
 
-export interface ArchiveSchedule {
+export interface BackupSchedule {
   volumes: string[];
   repository: string;
   everyMs: number;
@@ -65,13 +65,13 @@ export interface ArchiveSchedule {
 }
 
 /** How a volume is backed up to one repository. */
-export interface BackupSummary {
+export interface BackupStatusSummary {
   volume: string;
   repository: string;
-  /** Wall clock of the newest snapshot that was archived as a whole; 0: there is none. */
+  /** Wall clock of the newest snapshot that was backed up as a whole; 0: there is none. */
   lastGoodMs: number;
-  /** Its score; "": there is none. */
-  score: string;
+  /** Its digest; "": there is none. */
+  digest: string;
   /** The run that goes on now; null: there is none. */
   progress: Progress | null;
   /** Why it cannot go on, and what would help; "": nothing is wrong. */
@@ -79,50 +79,49 @@ export interface BackupSummary {
   faultSinceMs: number;
 }
 
-export interface ArchiveBackend {
+export interface BackupBackend {
   repositoryCreate(repository: NewRepository): Promise<AdminReply<RepositoryMade>>;
   repositoryList(): Promise<AdminReply<{ repositories: RepositorySummary[] }>>;
-  /** `identity`: the key on the recovery card. */
+  /** `identity`: the key on the recovery file. */
   repositoryConfirm(name: string, identity: string): Promise<AdminReply<RepositorySummary>>;
   /** Tries what the store really does. */
   repositoryTest(name: string): Promise<AdminReply<{ checks: StoreCheck[] }>>;
   /** The cluster forgets it. Everything in it stays. */
   repositoryForget(name: string): Promise<AdminReply<RepositorySummary>>;
-  /** Frees what no archive uses any more. Answers the bytes freed now, and later. */
+  /** Frees what no backup uses any more. Answers the bytes freed now, and later. */
   repositoryPrune(name: string): Promise<AdminReply<{ freedBytes: number; laterBytes: number }>>;
-  /** Reads that share of the data, 0 to 1, and says which archives are damaged. */
+  /** Reads that share of the data, 0 to 1, and says which backups are damaged. */
   repositoryVerify(
     name: string,
     share: number,
-  ): Promise<AdminReply<{ readBytes: number; damaged: ArchiveSummary[] }>>;
-  /** Begins to archive volumes as they are now, all at the same moment. */
-  archiveCreate(
+  ): Promise<AdminReply<{ readBytes: number; damaged: BackupSummary[] }>>;
+  /** Begins to back up volumes as they are now, all at the same point in time. */
+  backupCreate(
     volumes: readonly string[],
     repository: string,
-  ): Promise<AdminReply<{ backups: BackupSummary[] }>>;
+  ): Promise<AdminReply<{ backupStatuses: BackupStatusSummary[] }>>;
   /** Newest first. `volume`: "" for all. */
-  archiveList(
+  backupList(repository: string, volume: string): Promise<AdminReply<{ backups: BackupSummary[] }>>;
+  /** `digest`: its first digits are enough, as long as they name a single backup. */
+  backupDelete(repository: string, digest: string): Promise<AdminReply<BackupSummary>>;
+  backupLock(
     repository: string,
-    volume: string,
-  ): Promise<AdminReply<{ archives: ArchiveSummary[] }>>;
-  /** `score`: its first digits are enough, as long as they name a single archive. */
-  archiveDelete(repository: string, score: string): Promise<AdminReply<ArchiveSummary>>;
-  archiveLock(
-    repository: string,
-    score: string,
+    digest: string,
     untilMs: number,
-  ): Promise<AdminReply<ArchiveSummary>>;
-  /** null: the volumes are not archived by themselves any more. */
-  archiveSchedule(
+  ): Promise<AdminReply<BackupSummary>>;
+  /** null: the volumes are not backed up by themselves any more. */
+  backupSchedule(
     volumes: readonly string[],
     repository: string,
     rule: { everyMs: number; keep: KeepRule } | null,
-  ): Promise<AdminReply<{ schedules: ArchiveSchedule[] }>>;
+  ): Promise<AdminReply<{ schedules: BackupSchedule[] }>>;
   /** Makes a new volume of it, which can be used at once. The data follow in the background. */
-  archiveRestore(
+  backupRestore(
     repository: string,
-    score: string,
+    digest: string,
     volume: string,
   ): Promise<AdminReply<VolumeSummary>>;
-  backups(): Promise<AdminReply<{ backups: BackupSummary[]; schedules: ArchiveSchedule[] }>>;
+  backupStatuses(): Promise<
+    AdminReply<{ backupStatuses: BackupStatusSummary[]; schedules: BackupSchedule[] }>
+  >;
 }

@@ -1,15 +1,15 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { AdminReply } from "./api.ts";
-import type { ArchiveBackend } from "./backup-api.ts";
-import type { archiveCalls } from "./backup-calls.ts";
 import type { AdminBackend } from "./backend.ts";
+import type { BackupBackend } from "./backup-api.ts";
+import type { backupCalls } from "./backup-calls.ts";
 import { callBackend } from "./member-calls.ts";
 
-type ArchiveCallName = keyof typeof archiveCalls;
+type BackupCallName = keyof typeof backupCalls;
 
 /** Answers each method with its name and what it was asked. */
-const archives = new Proxy({} as ArchiveBackend, {
+const backups = new Proxy({} as BackupBackend, {
   get:
     (_target, method) =>
     async (...asked: unknown[]): Promise<AdminReply<never>> => ({
@@ -18,8 +18,8 @@ const archives = new Proxy({} as ArchiveBackend, {
     }),
 });
 
-async function answerTo(method: ArchiveCallName, request: object): Promise<unknown> {
-  const backend = { archives, ready: async () => ({ ok: true }) } as unknown as AdminBackend;
+async function answerTo(method: BackupCallName, request: object): Promise<unknown> {
+  const backend = { backups, ready: async () => ({ ok: true }) } as unknown as AdminBackend;
   const reply = await callBackend(backend, method, request, (bytes) => Buffer.alloc(bytes));
   if (reply.ok) throw new Error("nothing was done");
   const { code, message } = reply.fault;
@@ -39,11 +39,11 @@ const repository = {
   rateBytes: 0,
   brick: 0,
 };
-const score = "60c5cc2c";
+const digest = "60c5cc2c";
 const offsite = { repository: "offsite" };
 
-test("calls about archives reach the cluster with their values", async () => {
-  const cases: [ArchiveCallName, object, unknown[]][] = [
+test("calls about backups reach the cluster with their values", async () => {
+  const cases: [BackupCallName, object, unknown[]][] = [
     ["RepositoryCreate", repository, ["repositoryCreate", repository]],
     ["RepositoryList", {}, ["repositoryList"]],
     [
@@ -55,21 +55,21 @@ test("calls about archives reach the cluster with their values", async () => {
     ["RepositoryForget", { name: "offsite" }, ["repositoryForget", "offsite"]],
     ["RepositoryPrune", { name: "offsite" }, ["repositoryPrune", "offsite"]],
     ["RepositoryVerify", { name: "offsite", share: 0.05 }, ["repositoryVerify", "offsite", 0.05]],
-    ["ArchiveCreate", { volumes: ["a"], ...offsite }, ["archiveCreate", ["a"], "offsite"]],
-    ["ArchiveList", { volume: "", ...offsite }, ["archiveList", "offsite", ""]],
-    ["ArchiveDelete", { score, ...offsite }, ["archiveDelete", "offsite", score]],
-    ["ArchiveLock", { score, untilMs: 5, ...offsite }, ["archiveLock", "offsite", score, 5]],
+    ["BackupCreate", { volumes: ["a"], ...offsite }, ["backupCreate", ["a"], "offsite"]],
+    ["BackupList", { volume: "", ...offsite }, ["backupList", "offsite", ""]],
+    ["BackupDelete", { digest, ...offsite }, ["backupDelete", "offsite", digest]],
+    ["BackupLock", { digest, untilMs: 5, ...offsite }, ["backupLock", "offsite", digest, 5]],
     [
-      "ArchiveSchedule",
+      "BackupSchedule",
       { volumes: ["a"], rule: null, ...offsite },
-      ["archiveSchedule", ["a"], "offsite", null],
+      ["backupSchedule", ["a"], "offsite", null],
     ],
     [
-      "ArchiveRestore",
-      { score, volume: "old", ...offsite },
-      ["archiveRestore", "offsite", score, "old"],
+      "BackupRestore",
+      { digest, volume: "old", ...offsite },
+      ["backupRestore", "offsite", digest, "old"],
     ],
-    ["Backups", {}, ["backups"]],
+    ["BackupStatuses", {}, ["backups"]],
   ];
   for (const [method, request, expected] of cases) {
     assert.deepEqual(await answerTo(method, request), expected, method);
@@ -77,14 +77,14 @@ test("calls about archives reach the cluster with their values", async () => {
 });
 
 test("wrong values reach nothing, and secrets are not shown", async () => {
-  const cases: [ArchiveCallName, object, RegExp][] = [
+  const cases: [BackupCallName, object, RegExp][] = [
     ["RepositoryCreate", { ...repository, address: "backup" }, /^invalid: address "backup" is not/],
     ["RepositoryCreate", { ...repository, address: "s3://x" }, /write a folder such as \/srv/],
     ["RepositoryCreate", { ...repository, endpoint: "s3.example" }, /as in https:\/\/s3/],
     ["RepositoryConfirm", { name: "offsite", identity: "1234" }, /^invalid: identity: must be/],
-    ["ArchiveDelete", { score: "60c", ...offsite }, /at least its first 6 digits/],
+    ["BackupDelete", { digest: "60c", ...offsite }, /at least its first 6 digits/],
     [
-      "ArchiveSchedule",
+      "BackupSchedule",
       { volumes: ["a"], rule: { everyMs: 1, keep: { daily: 7 } }, ...offsite },
       /^invalid: rule.everyMs 1 must be at least/,
     ],

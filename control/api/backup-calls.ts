@@ -1,7 +1,7 @@
 import { z } from "zod";
 import {
-  archiveEveryMs,
-  archiveRate,
+  backupEveryMs,
+  backupRate,
   repositoryAddress,
   repositoryName,
   storeEndpoint,
@@ -12,21 +12,21 @@ import { recoveryKey, volumeName } from "../state/values.ts";
 import { type MemberCall, memberCall } from "./member-call.ts";
 import { wallTime } from "./read-time.ts";
 
-/** Calls of the command line about repositories and archives. */
+/** Calls of the command line about repositories and backups. */
 
 const repository = z.object({ name: repositoryName });
 const volumes = z.array(volumeName).min(1, "name at least one volume").max(snapshotVolumesMax);
 const brick = z.int().min(0).max(65_535);
-/** The invitations to a group of rooms take some KiB. */
+/** The access tokens to a group of backup servers take some KiB. */
 const credential = z.string().max(8192);
 
-/** Enough digits that a person would not hit an archive by chance. */
-const scoreDigitsMin = 6;
-export const scoreStart = z
+/** Enough digits that a person would not hit a backup by chance. */
+const digestDigitsMin = 6;
+export const digestStart = z
   .string()
   .regex(
-    new RegExp(`^[0-9a-f]{${scoreDigitsMin},64}$`),
-    `is not the score of an archive: write at least its first ${scoreDigitsMin} digits, as in 60c5cc2c`,
+    new RegExp(`^[0-9a-f]{${digestDigitsMin},64}$`),
+    `is not the digest of a backup: write at least its first ${digestDigitsMin} digits, as in 60c5cc2c`,
   );
 
 export const newRepository = z.object({
@@ -38,56 +38,54 @@ export const newRepository = z.object({
   secretAccessKey: credential,
   encrypt: z.boolean(),
   identity: z.literal("").or(recoveryKey),
-  rateBytes: archiveRate,
+  rateBytes: backupRate,
   brick,
 });
 
-const archive = z.object({ repository: repositoryName, score: scoreStart });
+const backup = z.object({ repository: repositoryName, digest: digestStart });
 
-export const archiveCalls = {
-  RepositoryCreate: memberCall(newRepository, ({ archives }, asked) =>
-    archives.repositoryCreate(asked),
+export const backupCalls = {
+  RepositoryCreate: memberCall(newRepository, ({ backups }, asked) =>
+    backups.repositoryCreate(asked),
   ),
-  RepositoryList: memberCall(z.object({}), ({ archives }) => archives.repositoryList()),
+  RepositoryList: memberCall(z.object({}), ({ backups }) => backups.repositoryList()),
   RepositoryConfirm: memberCall(
     repository.extend({ identity: recoveryKey }),
-    ({ archives }, { name, identity }) => archives.repositoryConfirm(name, identity),
+    ({ backups }, { name, identity }) => backups.repositoryConfirm(name, identity),
   ),
-  RepositoryTest: memberCall(repository, ({ archives }, { name }) => archives.repositoryTest(name)),
-  RepositoryForget: memberCall(repository, ({ archives }, { name }) =>
-    archives.repositoryForget(name),
+  RepositoryTest: memberCall(repository, ({ backups }, { name }) => backups.repositoryTest(name)),
+  RepositoryForget: memberCall(repository, ({ backups }, { name }) =>
+    backups.repositoryForget(name),
   ),
-  RepositoryPrune: memberCall(repository, ({ archives }, { name }) =>
-    archives.repositoryPrune(name),
-  ),
+  RepositoryPrune: memberCall(repository, ({ backups }, { name }) => backups.repositoryPrune(name)),
   RepositoryVerify: memberCall(
     repository.extend({ share: z.number().gt(0).max(1) }),
-    ({ archives }, { name, share }) => archives.repositoryVerify(name, share),
+    ({ backups }, { name, share }) => backups.repositoryVerify(name, share),
   ),
-  ArchiveCreate: memberCall(
+  BackupCreate: memberCall(
     z.object({ volumes, repository: repositoryName }),
-    ({ archives }, asked) => archives.archiveCreate(asked.volumes, asked.repository),
+    ({ backups }, asked) => backups.backupCreate(asked.volumes, asked.repository),
   ),
-  ArchiveList: memberCall(
+  BackupList: memberCall(
     z.object({ repository: repositoryName, volume: z.literal("").or(volumeName) }),
-    ({ archives }, asked) => archives.archiveList(asked.repository, asked.volume),
+    ({ backups }, asked) => backups.backupList(asked.repository, asked.volume),
   ),
-  ArchiveDelete: memberCall(archive, ({ archives }, asked) =>
-    archives.archiveDelete(asked.repository, asked.score),
+  BackupDelete: memberCall(backup, ({ backups }, asked) =>
+    backups.backupDelete(asked.repository, asked.digest),
   ),
-  ArchiveLock: memberCall(archive.extend({ untilMs: wallTime }), ({ archives }, asked) =>
-    archives.archiveLock(asked.repository, asked.score, asked.untilMs),
+  BackupLock: memberCall(backup.extend({ untilMs: wallTime }), ({ backups }, asked) =>
+    backups.backupLock(asked.repository, asked.digest, asked.untilMs),
   ),
-  ArchiveSchedule: memberCall(
+  BackupSchedule: memberCall(
     z.object({
       volumes,
       repository: repositoryName,
-      rule: z.object({ everyMs: archiveEveryMs, keep: keepRule }).nullable(),
+      rule: z.object({ everyMs: backupEveryMs, keep: keepRule }).nullable(),
     }),
-    ({ archives }, asked) => archives.archiveSchedule(asked.volumes, asked.repository, asked.rule),
+    ({ backups }, asked) => backups.backupSchedule(asked.volumes, asked.repository, asked.rule),
   ),
-  ArchiveRestore: memberCall(archive.extend({ volume: volumeName }), ({ archives }, asked) =>
-    archives.archiveRestore(asked.repository, asked.score, asked.volume),
+  BackupRestore: memberCall(backup.extend({ volume: volumeName }), ({ backups }, asked) =>
+    backups.backupRestore(asked.repository, asked.digest, asked.volume),
   ),
-  Backups: memberCall(z.object({}), ({ archives }) => archives.backups()),
+  BackupStatuses: memberCall(z.object({}), ({ backups }) => backups.backupStatuses()),
 } as const satisfies Record<string, MemberCall>;

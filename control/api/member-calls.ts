@@ -5,8 +5,8 @@ import { bricksMax } from "../state/brick-commands.ts";
 import { tokenValidMsMax, volumeName } from "../state/values.ts";
 import { wrongValuesText } from "../state/wrong-values.ts";
 import { type AdminReply, checkVolume, invalid } from "./api.ts";
-import { archiveCalls } from "./backup-calls.ts";
 import type { AdminBackend } from "./backend.ts";
+import { backupCalls } from "./backup-calls.ts";
 import { makeJoinToken } from "./join-token.ts";
 import { type MemberCall, memberCall, type RandomBytes } from "./member-call.ts";
 import { snapshotCalls } from "./snapshot-calls.ts";
@@ -78,9 +78,9 @@ export const memberCalls = {
   VolumeProtect: memberCall(named.extend({ copies: z.number() }), (backend, { name, copies }) =>
     backend.volumeProtect(name, copies),
   ),
-  VolumeHome: memberCall(
+  VolumePin: memberCall(
     named.extend({ brick: z.number().nullable() }),
-    (backend, { name, brick }) => backend.volumeHome(name, brick),
+    (backend, { name, brick }) => backend.volumePin(name, brick),
   ),
   VolumeDelete: memberCall(
     z.object({ name: text, force: z.boolean(), now: z.boolean() }),
@@ -118,7 +118,7 @@ export const memberCalls = {
     backend.discoveryChap(chap),
   ),
   ...snapshotCalls,
-  ...archiveCalls,
+  ...backupCalls,
   Token: memberCall(
     z.object({ validMs: z.int().min(1000).max(tokenValidMsMax) }),
     (backend, { validMs }, random) => makeJoinToken(backend, validMs, random),

@@ -26,14 +26,14 @@ export interface ScheduleSummary {
   takenMs: number;
 }
 
-/** The moments of a volume to which it can go back besides its snapshots. */
+/** The recovery points of a volume to which it can go back besides its snapshots. */
 export interface JournalSummary {
   volume: string;
-  /** How far back it shall reach, and the least time between two moments. */
+  /** How far back it shall reach, and the least time between two recovery points. */
   windowMs: number;
   everyMs: number;
-  momentCount: number;
-  /** Wall clock of the oldest and the newest moment; 0: there is none. */
+  recoveryPointCount: number;
+  /** Wall clock of the oldest and the newest recovery point; 0: there is none. */
   oldestMs: number;
   newestMs: number;
   /** Bytes before copies that its end would free; -1: not known now. */
@@ -86,10 +86,10 @@ export interface ChangedRanges {
   nextBytes: number;
 }
 
-export interface SnapshotScore {
+export interface SnapshotDigest {
   volume: string;
   /** 64 hex digits. */
-  score: string;
+  digest: string;
 }
 
 export interface SnapshotBackend {
@@ -105,10 +105,10 @@ export interface SnapshotBackend {
   delete(choice: SnapshotChoice): Promise<AdminReply<SnapshotSummary>>;
   lock(choice: SnapshotChoice, untilMs: number): Promise<AdminReply<SnapshotSummary>>;
   /**
-   * The scores that archives of it have, which prove its content. All data are read for them, and
+   * The digests that backups of it have, which prove its content. All data are read for them, and
    * that may take hours.
    */
-  scores(choice: SnapshotChoice): Promise<AdminReply<{ scores: SnapshotScore[] }>>;
+  digests(choice: SnapshotChoice): Promise<AdminReply<{ digests: SnapshotDigest[] }>>;
   /** null: no more snapshots by themselves. */
   schedule(volumes: readonly string[], keep: KeepRule | null): Promise<AdminReply<PastSummary>>;
   clone(

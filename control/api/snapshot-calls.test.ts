@@ -18,7 +18,7 @@ const snapshots: SnapshotBackend = {
   list: (...asked) => echo("list", asked),
   delete: (...asked) => echo("delete", asked),
   lock: (...asked) => echo("lock", asked),
-  scores: (...asked) => echo("scores", asked),
+  digests: (...asked) => echo("digests", asked),
   schedule: (...asked) => echo("schedule", asked),
   clone: (...asked) => echo("clone", asked),
   rollback: (...asked) => echo("rollback", asked),
@@ -44,7 +44,7 @@ test("calls about snapshots reach the cluster with their values", async () => {
   assert.deepEqual(created, ["create", id, "before", ["a", "b"]]);
   assert.deepEqual(await answerTo("SnapshotList", { volume: "" }), ["list", ""]);
   assert.deepEqual(await answerTo("SnapshotDelete", choice), ["delete", choice]);
-  assert.deepEqual(await answerTo("SnapshotScores", choice), ["scores", choice]);
+  assert.deepEqual(await answerTo("SnapshotDigests", choice), ["digests", choice]);
   const locked = await answerTo("SnapshotLock", { choice, untilMs: past.atMs });
   assert.deepEqual(locked, ["lock", choice, past.atMs]);
   const cloned = await answerTo("VolumeClone", {

@@ -27,7 +27,7 @@ export const snapshotCalls = {
   SnapshotLock: memberCall(z.object({ choice, untilMs: wallTime }), ({ snapshots }, asked) =>
     snapshots.lock(asked.choice, asked.untilMs),
   ),
-  SnapshotScores: memberCall(choice, ({ snapshots }, asked) => snapshots.scores(asked)),
+  SnapshotDigests: memberCall(choice, ({ snapshots }, asked) => snapshots.digests(asked)),
   SnapshotSchedule: memberCall(
     z.object({ volumes, keep: keepRule.nullable() }),
     ({ snapshots }, asked) => snapshots.schedule(asked.volumes, asked.keep),

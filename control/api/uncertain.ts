@@ -10,7 +10,7 @@ import type { AdminBackend } from "./backend.ts";
 
 /** Calls of the command line that can be repeated freely. Every other call counts as a change. */
 const repeatable =
-  /^(?:Status|Events|Backups|ForceQuorum|\w+(?:List|Show|Scores)|Repository(?:Test|Verify))$/;
+  /^(?:Status|Events|Backups|ForceQuorum|\w+(?:List|Show|Digests)|Repository(?:Test|Verify))$/;
 
 export function isChange(call: string): boolean {
   return !repeatable.test(call);
@@ -19,8 +19,8 @@ export function isChange(call: string): boolean {
 /** What to tell the operator after `why`. `call`: the name of a call, or the path of a route. */
 export function uncertainText(why: string, call: string): string {
   // What happens inside a repository leaves no event.
-  const isInRepository = /^Archive(?:Delete|Lock)$|^\/v1\/archives\/.*(?:delete|lock)$/.test(call);
-  const look = isInRepository ? "endisk archive list" : "endisk events";
+  const isInRepository = /^Backup(?:Delete|Lock)$|^\/v1\/backups\/.*(?:delete|lock)$/.test(call);
+  const look = isInRepository ? "endisk backup list" : "endisk events";
   return `${why}. The command may have been carried out, or may still be: look at \`${look}\` before you repeat it`;
 }
 

@@ -1,29 +1,29 @@
-import type { ArchivedVolume } from "../../brick/backup/backup-data.ts";
+import { assert } from "../../brick/assert.ts";
+import type { VolumeBackup } from "../../brick/backup/backup-data.ts";
 import { StoreError } from "../../brick/backup/store/backup-store.ts";
 import type { RepositoryAccess } from "../../brick/backup/store/repository-access.ts";
-import { assert } from "../../brick/assert.ts";
-import { repositoryById } from "../../brick/cluster/backup-status.ts";
+import type { BackupWorker } from "../../brick/backup/worker/backup-worker.ts";
+import { repositoryById } from "../../brick/cluster/backups.ts";
 import type { ClusterState, VolumeRecord } from "../../brick/cluster/cluster-state.ts";
 import { workerBrickOf } from "../../brick/cluster/worker-brick.ts";
 import type { Calls } from "../../brick/rpc/calls.ts";
 import { messageType } from "../../brick/rpc/message-types.ts";
 import { grainBytes } from "../../brick/sizes.ts";
-import type { ArchiveSource } from "../../brick/volume/restore/volume-restore.ts";
-import type { ArchiveWorker } from "../../brick/backup/worker/backup-worker.ts";
+import type { BackupSource } from "../../brick/volume/restore/volume-restore.ts";
 import type { RepositoryKeys } from "./repository-keys.ts";
 
 /**
- * Reads archives for volumes that are being restored, wherever their gateways are: the brick that
+ * Reads backups for volumes that are being restored, wherever their gateways are: the brick that
  * serves the repository does it for all. Messages, big-endian:
  *
- *     archiveRead: repository[16], first grain[8], count[4], name of the archive in UTF-8
+ *     backupRead: repository[16], first grain[8], count[4], name of the backup in UTF-8
  *     its answer: status[1] = 0, for each grain 1 if it has data, else 0[count], the data of those
  *                 status[1] = 1, the reason in UTF-8
  */
 
-export interface ArchiveReadsDeps {
+export interface BackupReadsDeps {
   readonly calls: Calls;
-  readonly worker: ArchiveWorker;
+  readonly worker: BackupWorker;
   readonly keys: RepositoryKeys;
   state(): ClusterState;
 }
@@ -31,19 +31,19 @@ export interface ArchiveReadsDeps {
 /** A message holds this many, and a few bytes more. */
 const grainsPerMessage = 16;
 const readTimeoutMs = 30_000;
-/** Archives that a brick keeps open. */
+/** Backups that a brick keeps open. */
 const openMax = 8;
 const headBytes = 28;
 const idBytes = 16;
 
-export class ArchiveReads implements ArchiveSource {
-  readonly #deps: ArchiveReadsDeps;
+export class BackupReads implements BackupSource {
+  readonly #deps: BackupReadsDeps;
   /** By repository and name, the one that was read last at the end. */
-  readonly #open = new Map<string, Promise<ArchivedVolume>>();
+  readonly #open = new Map<string, Promise<VolumeBackup>>();
 
-  constructor(deps: ArchiveReadsDeps) {
+  constructor(deps: BackupReadsDeps) {
     this.#deps = deps;
-    deps.calls.serve(messageType.archiveRead, (_from, body, reply) => {
+    deps.calls.serve(messageType.backupRead, (_from, body, reply) => {
       const request = decodeRead(body);
       if (request === null) return;
       this.#read(request).then(
@@ -56,11 +56,11 @@ export class ArchiveReads implements ArchiveSource {
     });
   }
 
-  /** The archive that a volume is made from. */
-  async open({ restore }: VolumeRecord): Promise<ArchivedVolume> {
+  /** The backup that a volume is made from. */
+  async open({ restore }: VolumeRecord): Promise<VolumeBackup> {
     assert(restore !== undefined);
-    const { repository, archive, sizeBytes } = restore;
-    const from = { repository, archive };
+    const { repository, backup, sizeBytes } = restore;
+    const from = { repository, backup };
     return {
       sizeBytes,
       read: async (firstGrain, count) => {
@@ -80,17 +80,17 @@ export class ArchiveReads implements ArchiveSource {
     const brick = repository === undefined ? null : workerBrickOf(state(), repository);
     if (brick === null) return Promise.reject(unreachable("no brick serves the repository now"));
     return new Promise((resolve, reject) => {
-      calls.call(brick, messageType.archiveRead, encodeRead(request), readTimeoutMs, (reply) => {
+      calls.call(brick, messageType.backupRead, encodeRead(request), readTimeoutMs, (reply) => {
         const answer = reply.ok ? decodeGrains(reply.body, request.count) : "no answer in time";
         if (typeof answer !== "string") resolve(answer);
-        else reject(unreachable(`brick ${brick} cannot read the archive: ${answer}`));
+        else reject(unreachable(`brick ${brick} cannot read the backup: ${answer}`));
       });
     });
   }
 
-  async #read({ repository, archive, firstGrain, count }: ReadRequest) {
-    const name = `${repository} ${archive}`;
-    const opened = this.#open.get(name) ?? this.#openArchive(repository, archive);
+  async #read({ repository, backup, firstGrain, count }: ReadRequest) {
+    const name = `${repository} ${backup}`;
+    const opened = this.#open.get(name) ?? this.#openBackup(repository, backup);
     this.#open.delete(name);
     this.#open.set(name, opened);
     for (const [oldest] of this.#open) {
@@ -105,21 +105,21 @@ export class ArchiveReads implements ArchiveSource {
     }
   }
 
-  async #openArchive(id: string, archive: string): Promise<ArchivedVolume> {
+  async #openBackup(id: string, backup: string): Promise<VolumeBackup> {
     const { state, keys, worker } = this.#deps;
     const repository = repositoryById(state(), id);
     const access: RepositoryAccess | null =
       repository === undefined ? null : keys.accessTo(repository);
     if (access === null) throw unreachable("it lacks the key of the repository");
-    return worker.open(access, archive);
+    return worker.open(access, backup);
   }
 }
 
 interface ReadRequest {
   /** The repository's id. */
   readonly repository: string;
-  /** How the worker finds the archive there. */
-  readonly archive: string;
+  /** How the worker finds the backup there. */
+  readonly backup: string;
   readonly firstGrain: number;
   readonly count: number;
 }
@@ -128,12 +128,12 @@ function unreachable(message: string): StoreError {
   return new StoreError("unreachable", message);
 }
 
-function encodeRead({ repository, archive, firstGrain, count }: ReadRequest): Buffer[] {
+function encodeRead({ repository, backup, firstGrain, count }: ReadRequest): Buffer[] {
   const head = Buffer.alloc(headBytes);
   head.write(repository, "hex");
   head.writeBigUInt64BE(BigInt(firstGrain), idBytes);
   head.writeUInt32BE(count, idBytes + 8);
-  return [head, Buffer.from(archive)];
+  return [head, Buffer.from(backup)];
 }
 
 function decodeRead(body: Buffer): ReadRequest | null {
@@ -142,7 +142,7 @@ function decodeRead(body: Buffer): ReadRequest | null {
   if (count > grainsPerMessage) return null;
   return {
     repository: body.toString("hex", 0, idBytes),
-    archive: body.toString("utf8", headBytes),
+    backup: body.toString("utf8", headBytes),
     firstGrain: Number(body.readBigUInt64BE(idBytes)),
     count,
   };

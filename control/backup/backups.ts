@@ -1,37 +1,36 @@
+import type { BackupReport, BackupWorker } from "../../brick/backup/worker/backup-worker.ts";
 import type { ClusterState } from "../../brick/cluster/cluster-state.ts";
-import { ArchiveReads } from "./backup-reads.ts";
-import type { ArchiveReport, ArchiveWorker } from "../../brick/backup/worker/backup-worker.ts";
+import { BackupReads } from "./backup-reads.ts";
 import { RepositoryKeys, type RepositoryKeysDeps } from "./repository-keys.ts";
 import { RepositoryUpkeep } from "./repository-upkeep.ts";
 import { RepositoryWork, type RepositoryWorkDeps } from "./repository-work.ts";
-import { ArchiveRunner, type ArchiveRunnerDeps } from "./run-backups.ts";
+import { BackupRunner, type BackupRunnerDeps } from "./run-backups.ts";
 
-export type ArchivesDeps = Omit<ArchiveRunnerDeps & RepositoryWorkDeps, "keys"> &
-  RepositoryKeysDeps;
+export type BackupsDeps = Omit<BackupRunnerDeps & RepositoryWorkDeps, "keys"> & RepositoryKeysDeps;
 
-/** A brick's part in archives: everything that it does on repositories, for itself and others. */
-export class Archives {
+/** A brick's part in backups: everything that it does on repositories, for itself and others. */
+export class Backups {
   readonly keys: RepositoryKeys;
   readonly work: RepositoryWork;
-  readonly reads: ArchiveReads;
-  readonly #runner: ArchiveRunner;
+  readonly reads: BackupReads;
+  readonly #runner: BackupRunner;
   readonly #upkeep: RepositoryUpkeep;
-  readonly #worker: ArchiveWorker;
-  readonly #openSnapshot: ArchivesDeps["openSnapshot"];
+  readonly #worker: BackupWorker;
+  readonly #openSnapshot: BackupsDeps["openSnapshot"];
 
-  constructor(deps: ArchivesDeps) {
+  constructor(deps: BackupsDeps) {
     const { keys: _dataKeys, ...parts } = deps;
     this.keys = new RepositoryKeys(deps);
     this.work = new RepositoryWork({ ...parts, keys: this.keys });
-    this.reads = new ArchiveReads({ ...parts, keys: this.keys });
-    this.#runner = new ArchiveRunner({ ...parts, keys: this.keys });
+    this.reads = new BackupReads({ ...parts, keys: this.keys });
+    this.#runner = new BackupRunner({ ...parts, keys: this.keys });
     this.#upkeep = new RepositoryUpkeep({ ...parts, keys: this.keys });
     this.#worker = deps.worker;
     this.#openSnapshot = deps.openSnapshot;
   }
 
-  /** What this brick archives now. */
-  get reports(): readonly (ArchiveReport & { readonly repository: string })[] {
+  /** What this brick backups now. */
+  get reports(): readonly (BackupReport & { readonly repository: string })[] {
     return this.#runner.reports;
   }
 
@@ -40,12 +39,12 @@ export class Archives {
     return this.#runner.sentBytes;
   }
 
-  /** The score of a volume in a snapshot, by uuid and id; null: the snapshot is gone. */
-  async scoreOf(volume: string, snapshot: string): Promise<string | null> {
+  /** The digest of a volume in a snapshot, by uuid and id; null: the snapshot is gone. */
+  async digestOf(volume: string, snapshot: string): Promise<string | null> {
     const source = this.#openSnapshot({ snapshot, volume, older: "" });
     if (source === null) return null;
-    const score = await this.#worker.score(source);
-    return (await source.confirm()) ? score : null;
+    const digest = await this.#worker.digest(source);
+    return (await source.confirm()) ? digest : null;
   }
 
   onState(_state: ClusterState): void {

@@ -1,5 +1,5 @@
 import type { RepositoryAccess } from "../../brick/backup/store/repository-access.ts";
-import type { RepositoryRecord } from "../../brick/cluster/backup-status.ts";
+import type { RepositoryRecord } from "../../brick/cluster/backups.ts";
 import type { ClusterState } from "../../brick/cluster/cluster-state.ts";
 import type { KeyService } from "../../brick/crypt/key-service.ts";
 import { nonceBytes } from "../../brick/crypt/master-key.ts";

@@ -4,13 +4,13 @@ import { clockOf } from "../../brick/backup/store/testing/fake-clock.ts";
 import { workerBrickOf } from "../../brick/cluster/worker-brick.ts";
 import type { Host } from "../../brick/host/host.ts";
 import { FakeTime } from "../../brick/volume/testing/fake-time.ts";
-import { ArchiveScene } from "../state/testing/backup-scene.ts";
+import { BackupScene } from "../state/testing/backup-scene.ts";
 import { RepositoryUpkeep } from "./repository-upkeep.ts";
 
 const hourMs = 3_600_000;
 
 test("the brick that serves a repository looks after it once a day, and tries again in an hour", async () => {
-  const scene = new ArchiveScene();
+  const scene = new BackupScene();
   const time = new FakeTime();
   const begunMs = scene.state.wallTimeMs;
   const clock = { ...clockOf(time), wallMs: () => begunMs + time.nowMs };
@@ -52,8 +52,8 @@ test("the brick that serves a repository looks after it once a day, and tries ag
   await sleep(24.5);
   assert.deepEqual(prunedHours, [24]);
   assert.deepEqual(lines, [
-    "archives: offsite cannot be pruned now: the store is away",
-    "archives: offsite cannot be verified now: the store is away",
+    "backups: offsite cannot be pruned now: the store is away",
+    "backups: offsite cannot be verified now: the store is away",
   ]);
   isAway = false;
   await sleep(50);

@@ -1,10 +1,10 @@
 import type { RepositoryAccess } from "../../brick/backup/store/repository-access.ts";
-import type { RepositoryRecord } from "../../brick/cluster/backup-status.ts";
+import type { BackupWorker } from "../../brick/backup/worker/backup-worker.ts";
+import type { RepositoryRecord } from "../../brick/cluster/backups.ts";
 import type { ClusterState } from "../../brick/cluster/cluster-state.ts";
 import { workerBrickOf } from "../../brick/cluster/worker-brick.ts";
 import type { Host, TimerHandle } from "../../brick/host/host.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
-import type { ArchiveWorker } from "../../brick/backup/worker/backup-worker.ts";
 
 interface NoteRepository {
   readonly type: "noteRepository";
@@ -15,7 +15,7 @@ interface NoteRepository {
 export interface RepositoryUpkeepDeps {
   readonly host: Host;
   readonly self: BrickNumber;
-  readonly worker: Pick<ArchiveWorker, "prune" | "verify">;
+  readonly worker: Pick<BackupWorker, "prune" | "verify">;
   readonly keys: { accessTo(repository: RepositoryRecord): RepositoryAccess | null };
   state(): ClusterState;
   submit(command: NoteRepository): Promise<unknown>;
@@ -31,7 +31,7 @@ const everyMs = 24 * lookEveryMs;
 const readShare = 1 / 100;
 
 /**
- * Once a day, the brick that serves a repository frees what no archive uses any more, and looks for
+ * Once a day, the brick that serves a repository frees what no backup uses any more, and looks for
  * damage. The cluster state has the last time, so restarts and other bricks change nothing.
  */
 export class RepositoryUpkeep {
@@ -66,7 +66,7 @@ export class RepositoryUpkeep {
     if (access === null) return;
     const tell = (what: string) => (error: unknown) => {
       const why = error instanceof Error ? error.message : String(error);
-      host.log(`archives: ${name} cannot be ${what} now: ${why}`);
+      host.log(`backups: ${name} cannot be ${what} now: ${why}`);
       return null;
     };
     // A repository may forbid its clusters to delete anything. Then it is pruned by others.

@@ -1,3 +1,4 @@
+import type { BackupWorker } from "../../brick/backup/worker/backup-worker.ts";
 import type { ClusterState } from "../../brick/cluster/cluster-state.ts";
 import { workerBrickOf } from "../../brick/cluster/worker-brick.ts";
 import { crc32 } from "../../brick/crc32.ts";
@@ -7,7 +8,6 @@ import type { Calls } from "../../brick/rpc/calls.ts";
 import { messageType } from "../../brick/rpc/message-types.ts";
 import { type BrickNumber, MiB } from "../../brick/sizes.ts";
 import type { AdminFaultCode, AdminReply } from "../api/api.ts";
-import type { ArchiveWorker } from "../../brick/backup/worker/backup-worker.ts";
 import type { RepositoryKeys, SealedRepository } from "./repository-keys.ts";
 import { faultCodeOf, storeFaultText } from "./store-fault.ts";
 import {
@@ -25,7 +25,7 @@ export interface RepositoryWorkDeps {
   readonly host: Host;
   readonly calls: Calls;
   readonly self: BrickNumber;
-  readonly worker: ArchiveWorker;
+  readonly worker: BackupWorker;
   readonly keys: RepositoryKeys;
   state(): ClusterState;
 }
@@ -57,7 +57,7 @@ export class RepositoryWork {
 
   constructor(deps: RepositoryWorkDeps) {
     this.#deps = deps;
-    deps.calls.serve(messageType.archiveWork, (_from, body, reply) => {
+    deps.calls.serve(messageType.backupWork, (_from, body, reply) => {
       this.#serve(body).then((answer) => {
         if (answer !== null) reply(answer);
       });
@@ -109,7 +109,7 @@ export class RepositoryWork {
   #askBrick(brick: BrickNumber, request: object): Promise<Buffer | null> {
     const body = [Buffer.from(JSON.stringify(request))];
     return new Promise((resolve) => {
-      this.#deps.calls.call(brick, messageType.archiveWork, body, askTimeoutMs, (reply) => {
+      this.#deps.calls.call(brick, messageType.backupWork, body, askTimeoutMs, (reply) => {
         resolve(reply.ok && reply.body.length >= answerHeadBytes ? reply.body : null);
       });
     });
@@ -166,10 +166,7 @@ export class RepositoryWork {
   async #do(repository: SealedRepository, work: Work): Promise<WorkOutcome> {
     const access = this.#deps.keys.accessTo(repository);
     if (access === null) {
-      return fault(
-        "unavailable",
-        "the brick that works on it lacks its key; try again in a moment",
-      );
+      return fault("unavailable", "the brick that works on it lacks its key; try again shortly");
     }
     try {
       return { ok: true, value: await this.#carryOut(repository, access, work) };
@@ -183,7 +180,7 @@ export class RepositoryWork {
 
   async #carryOut(
     repository: SealedRepository,
-    access: Parameters<ArchiveWorker["list"]>[0],
+    access: Parameters<BackupWorker["list"]>[0],
     work: Work,
   ): Promise<WorkAnswer<WorkName>> {
     const { worker, keys } = this.#deps;
@@ -199,10 +196,10 @@ export class RepositoryWork {
       case "list":
         return worker.list(access);
       case "remove":
-        await worker.remove(access, work.archive);
+        await worker.remove(access, work.backup);
         return null;
       case "lock":
-        await worker.lock(access, work.archive, work.untilMs);
+        await worker.lock(access, work.backup, work.untilMs);
         return null;
       case "prune":
         return worker.prune(access);

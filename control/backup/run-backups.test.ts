@@ -1,27 +1,27 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { clockOf } from "../../brick/backup/store/testing/fake-clock.ts";
+import type { BackupRun, BackupRunDone } from "../../brick/backup/worker/backup-worker.ts";
 import { workerBrickOf } from "../../brick/cluster/worker-brick.ts";
 import type { Host } from "../../brick/host/host.ts";
 import { SnapshotFault } from "../../brick/volume/past/snapshot-fault.ts";
 import { FakeTime } from "../../brick/volume/testing/fake-time.ts";
 import type { Command } from "../state/commands.ts";
-import { ArchiveScene, offsite, score } from "../state/testing/backup-scene.ts";
+import { BackupScene, digest, offsite } from "../state/testing/backup-scene.ts";
 import { red } from "../state/testing/snapshot-scene.ts";
-import type { ArchiveRun, ArchiveRunDone } from "../../brick/backup/worker/backup-worker.ts";
-import { ArchiveRunner } from "./run-backups.ts";
+import { BackupRunner } from "./run-backups.ts";
 
 const minute = 60_000;
-const done: ArchiveRunDone = { archives: [{ uuid: red, score }], sentBytes: 5 };
+const done: BackupRunDone = { backups: [{ uuid: red, digest }], sentBytes: 5 };
 
 /** The brick that serves the repository, with a run to carry out. */
-class RunnerScene extends ArchiveScene {
+class RunnerScene extends BackupScene {
   readonly time = new FakeTime();
   readonly submitted: Command[] = [];
-  readonly runner: ArchiveRunner;
+  readonly runner: BackupRunner;
   runs = 0;
 
-  constructor(run: (run: ArchiveRun) => Promise<ArchiveRunDone>) {
+  constructor(run: (run: BackupRun) => Promise<BackupRunDone>) {
     super();
     this.takeSnapshotOf(this.beginRun([red]));
     const host = { clock: clockOf(this.time) } as Host;
@@ -32,12 +32,12 @@ class RunnerScene extends ArchiveScene {
       confirm: () => Promise.resolve(true),
     };
     const worker = {
-      run: (_access: unknown, order: ArchiveRun) => {
+      run: (_access: unknown, order: BackupRun) => {
         this.runs += 1;
         return run(order);
       },
     };
-    this.runner = new ArchiveRunner({
+    this.runner = new BackupRunner({
       host,
       self: workerBrickOf(this.state, this.state.repositories.offsite!)!,
       worker: worker as never,
@@ -67,7 +67,7 @@ test("a run is carried out once, though the news of its end is late", async () =
   assert.equal(scene.runs, 1);
   assert.deepEqual(
     scene.submitted.map(({ type }) => type),
-    ["endArchive"],
+    ["endBackup"],
   );
   assert.equal(scene.runner.sentBytes.get(`${red} ${offsite}`), 5);
 });
@@ -76,7 +76,7 @@ test("a run that fails is tried again after longer and longer pauses", async () 
   const scene = new RunnerScene(() => Promise.reject(new Error("the process has ended")));
   await scene.pass(10 * minute);
   assert.ok(scene.runs >= 7 && scene.runs <= 9, `${scene.runs} tries`);
-  assert.equal(scene.submitted[0]!.type, "noteArchiveFault");
+  assert.equal(scene.submitted[0]!.type, "noteBackupFault");
 });
 
 test("a run is given up once no brick has some of its data any more", async () => {
@@ -85,9 +85,9 @@ test("a run is given up once no brick has some of its data any more", async () =
     return done;
   });
   await scene.pass(minute / 6);
-  const [id] = Object.keys(scene.state.archiveRuns);
+  const [id] = Object.keys(scene.state.backupRuns);
   assert.deepEqual(scene.submitted, [
-    { type: "noteArchiveFault", id, fault: "no brick has byte 0" },
-    { type: "endArchive", id, archives: [], sentBytes: 0 },
+    { type: "noteBackupFault", id, fault: "no brick has byte 0" },
+    { type: "endBackup", id, backups: [], sentBytes: 0 },
   ]);
 });

@@ -1,11 +1,17 @@
 import type { SnapshotSource } from "../../brick/backup/backup-data.ts";
 import { StoreError } from "../../brick/backup/store/backup-store.ts";
+import type {
+  BackupReport,
+  BackupRunDone,
+  BackupWorker,
+  VolumeToBackUp,
+} from "../../brick/backup/worker/backup-worker.ts";
 import {
-  type ArchiveRunRecord,
+  type BackupRunRecord,
   type RepositoryRecord,
   repositoryById,
-} from "../../brick/cluster/backup-status.ts";
-import { archivesInUse } from "../../brick/cluster/backups-in-use.ts";
+} from "../../brick/cluster/backups.ts";
+import { backupsInUse } from "../../brick/cluster/backups-in-use.ts";
 import {
   type ClusterState,
   keptVolumes,
@@ -17,22 +23,16 @@ import type { Host } from "../../brick/host/host.ts";
 import { pauseFor } from "../../brick/host/pause.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 import { SnapshotFault } from "../../brick/volume/past/snapshot-fault.ts";
-import { archiveFaultMax } from "../state/backup-schema.ts";
+import { backupFaultMax } from "../state/backup-schema.ts";
 import type { CommandResult } from "../state/command-result.ts";
 import type { Command } from "../state/commands.ts";
-import type {
-  ArchiveReport,
-  ArchiveRunDone,
-  ArchiveWorker,
-  VolumeToArchive,
-} from "../../brick/backup/worker/backup-worker.ts";
 import type { RepositoryKeys } from "./repository-keys.ts";
 import { storeFaultText } from "./store-fault.ts";
 
-export interface ArchiveRunnerDeps {
+export interface BackupRunnerDeps {
   readonly host: Host;
   readonly self: BrickNumber;
-  readonly worker: ArchiveWorker;
+  readonly worker: BackupWorker;
   readonly keys: RepositoryKeys;
   state(): ClusterState;
   submit(command: Command): Promise<CommandResult>;
@@ -51,11 +51,11 @@ export interface OpenSnapshot extends SnapshotSource {
 
 /** A run that this brick carries out. */
 interface Active {
-  readonly run: ArchiveRunRecord;
+  readonly run: BackupRunRecord;
   readonly begunMs: number;
   readonly abort: AbortController;
   /** The newest report about each volume. */
-  readonly reports: Map<string, ArchiveReport>;
+  readonly reports: Map<string, BackupReport>;
   /** Why the snapshot can never be read as a whole; "": it can. */
   lost: string;
 }
@@ -78,11 +78,11 @@ const submitAgainMs = 1000;
 
 /**
  * Carries out the runs of the repositories that this brick serves, one after the other for each of
- * them. A run stays in the cluster state until its archives are durable, so whichever brick serves
+ * them. A run stays in the cluster state until its backups are durable, so whichever brick serves
  * the repository next goes on with it.
  */
-export class ArchiveRunner {
-  readonly #deps: ArchiveRunnerDeps;
+export class BackupRunner {
+  readonly #deps: BackupRunnerDeps;
   /** By the repository's id. */
   readonly #active = new Map<string, Active>();
   /** Runs that are not begun now, by id. */
@@ -91,12 +91,12 @@ export class ArchiveRunner {
   readonly sentBytes = new Map<string, number>();
   #closed = false;
 
-  constructor(deps: ArchiveRunnerDeps) {
+  constructor(deps: BackupRunnerDeps) {
     this.#deps = deps;
   }
 
   /** How far the runs are that go on now, by volume. */
-  get reports(): readonly (ArchiveReport & { readonly repository: string })[] {
+  get reports(): readonly (BackupReport & { readonly repository: string })[] {
     return [...this.#active].flatMap(([repository, { reports }]) =>
       [...reports.values()].map((report) => ({ ...report, repository })),
     );
@@ -110,10 +110,10 @@ export class ArchiveRunner {
       if (!this.#isOurs(state, run)) abort.abort();
     }
     for (const id of this.#pauses.keys()) {
-      if (state.archiveRuns[id] === undefined) this.#pauses.delete(id);
+      if (state.backupRuns[id] === undefined) this.#pauses.delete(id);
     }
     const nowMs = this.#deps.host.clock.nowMs();
-    const waiting = Object.values(state.archiveRuns)
+    const waiting = Object.values(state.backupRuns)
       .filter((run) => (this.#pauses.get(run.id)?.untilMs ?? 0) <= nowMs)
       .sort((a, b) => a.begunMs - b.begunMs);
     for (const run of waiting) {
@@ -129,14 +129,14 @@ export class ArchiveRunner {
     for (const { abort } of this.#active.values()) abort.abort();
   }
 
-  #isOurs(state: ClusterState, { id, repository }: ArchiveRunRecord): boolean {
+  #isOurs(state: ClusterState, { id, repository }: BackupRunRecord): boolean {
     const record = repositoryById(state, repository);
-    const isKnown = record !== undefined && state.archiveRuns[id] !== undefined;
+    const isKnown = record !== undefined && state.backupRuns[id] !== undefined;
     return isKnown && workerBrickOf(state, record) === this.#deps.self;
   }
 
   async #begin(
-    run: ArchiveRunRecord,
+    run: BackupRunRecord,
     repository: RepositoryRecord,
     snapshot: SnapshotRecord,
   ): Promise<void> {
@@ -145,7 +145,7 @@ export class ArchiveRunner {
     const active: Active = { run, begunMs, abort, reports: new Map(), lost: "" };
     this.#active.set(run.repository, active);
     try {
-      const done = await this.#archive(active, repository, snapshot);
+      const done = await this.#backup(active, repository, snapshot);
       if (!(await this.#end(active, done))) return;
       // This brick's state may still have the run for a moment.
       this.#pauses.set(run.id, { failures: 0, untilMs: Number.POSITIVE_INFINITY });
@@ -160,11 +160,11 @@ export class ArchiveRunner {
     }
   }
 
-  async #archive(
+  async #backup(
     active: Active,
     repository: RepositoryRecord,
     snapshot: SnapshotRecord,
-  ): Promise<ArchiveRunDone> {
+  ): Promise<BackupRunDone> {
     const { worker, keys, state } = this.#deps;
     const access = keys.accessTo(repository);
     if (access === null) throw new Error("this brick lacks the key of the repository");
@@ -185,19 +185,19 @@ export class ArchiveRunner {
     });
   }
 
-  /** Each volume with what the next archive of it has in common with the last one. */
+  /** Each volume with what the next backup of it has in common with the last one. */
   #volumesOf(
     active: Active,
     { id, volumes }: SnapshotRecord,
-  ): (VolumeToArchive & { readonly source: OpenSnapshot })[] {
+  ): (VolumeToBackUp & { readonly source: OpenSnapshot })[] {
     const state = this.#deps.state();
     const { repository, uuids } = active.run;
     const names = new Map(keptVolumes(state).map(({ uuid, name }) => [uuid, name]));
     return uuids
       .filter((uuid) => volumes[uuid] !== undefined)
       .map((uuid) => {
-        const last = state.archived.find(
-          (archive) => archive.uuid === uuid && archive.repository === repository,
+        const last = state.backedUp.find(
+          (backup) => backup.uuid === uuid && backup.repository === repository,
         );
         const isThere = last !== undefined && snapshotById(state, last.snapshot) !== undefined;
         const older = isThere ? last.snapshot : "";
@@ -206,33 +206,33 @@ export class ArchiveRunner {
         const source = watched(opened, (why) => {
           active.lost = why;
         });
-        return { uuid, name: names.get(uuid) ?? uuid, base: isThere ? last.score : "", source };
+        return { uuid, name: names.get(uuid) ?? uuid, base: isThere ? last.digest : "", source };
       });
   }
 
-  #report(active: Active, report: ArchiveReport): void {
+  #report(active: Active, report: BackupReport): void {
     active.reports.set(report.uuid, report);
     const { run, begunMs } = active;
     const isLasting = this.#deps.host.clock.nowMs() - begunMs >= soundAfterMs;
-    const isKnown = this.#deps.state().archiveRuns[run.id] !== undefined;
+    const isKnown = this.#deps.state().backupRuns[run.id] !== undefined;
     if (isLasting && isKnown && report.sentBytes > 0) this.#note(run, "");
   }
 
   /**
-   * The archives are durable: the cluster must learn of them, however long that takes. False if it
+   * The backups are durable: the cluster must learn of them, however long that takes. False if it
    * has not when another brick takes the run over.
    */
-  async #end({ run, abort }: Active, { archives, sentBytes }: ArchiveRunDone): Promise<boolean> {
-    for (const { uuid } of archives) {
+  async #end({ run, abort }: Active, { backups, sentBytes }: BackupRunDone): Promise<boolean> {
+    for (const { uuid } of backups) {
       const key = `${uuid} ${run.repository}`;
-      const share = Math.round(sentBytes / archives.length);
+      const share = Math.round(sentBytes / backups.length);
       this.sentBytes.set(key, (this.sentBytes.get(key) ?? 0) + share);
     }
     while (!abort.signal.aborted) {
       const command = {
-        type: "endArchive",
+        type: "endBackup",
         id: run.id,
-        archives: [...archives],
+        backups: [...backups],
         sentBytes,
       } as const;
       const result = await this.#deps.submit(command);
@@ -248,23 +248,23 @@ export class ArchiveRunner {
    */
   async #giveUp({ run, lost }: Active): Promise<void> {
     const { id } = run;
-    const fault = lost.slice(0, archiveFaultMax);
-    await this.#deps.submit({ type: "noteArchiveFault", id, fault });
-    await this.#deps.submit({ type: "endArchive", id, archives: [], sentBytes: 0 });
+    const fault = lost.slice(0, backupFaultMax);
+    await this.#deps.submit({ type: "noteBackupFault", id, fault });
+    await this.#deps.submit({ type: "endBackup", id, backups: [], sentBytes: 0 });
   }
 
-  /** Deletes archives that the schedule does not keep. */
-  async #expire(run: ArchiveRunRecord, repository: RepositoryRecord): Promise<void> {
+  /** Deletes backups that the schedule does not keep. */
+  async #expire(run: BackupRunRecord, repository: RepositoryRecord): Promise<void> {
     const { state, keys, worker } = this.#deps;
     const access = keys.accessTo(repository);
-    const schedule = state().archiveSchedules.find(
+    const schedule = state().backupSchedules.find(
       ({ repository: to, uuids }) =>
         to === repository.id && uuids.some((uuid) => run.uuids.includes(uuid)),
     );
     if (schedule === undefined || access === null) return;
     const { uuids, keep } = schedule;
     try {
-      const used = [...archivesInUse(state(), repository.id).keys()];
+      const used = [...backupsInUse(state(), repository.id).keys()];
       await worker.expire(access, { clusterId: state().clusterId, uuids, keep, used });
     } catch {
       // The next run tries again. A repository may well forbid its clusters to delete anything.
@@ -272,7 +272,7 @@ export class ArchiveRunner {
   }
 
   /** Answers how often the run has failed here. */
-  #tryLater({ id }: ArchiveRunRecord): number {
+  #tryLater({ id }: BackupRunRecord): number {
     const { clock } = this.#deps.host;
     const failures = (this.#pauses.get(id)?.failures ?? 0) + 1;
     const delayMs = Math.min(againMsMax, againMsMin * 2 ** (failures - 1));
@@ -281,18 +281,18 @@ export class ArchiveRunner {
     return failures;
   }
 
-  #noteFailure(run: ArchiveRunRecord, error: unknown, failures: number): void {
+  #noteFailure(run: BackupRunRecord, error: unknown, failures: number): void {
     // What may pass by itself is reported only if it comes again.
     const isLasting = error instanceof StoreError && error.fault !== "unreachable";
     if (failures === 1 && !isLasting) return;
     const { state, self } = this.#deps;
     const address = repositoryById(state(), run.repository)?.address ?? "";
-    this.#note(run, storeFaultText(error, address, self).slice(0, archiveFaultMax));
+    this.#note(run, storeFaultText(error, address, self).slice(0, backupFaultMax));
   }
 
-  #note({ id }: ArchiveRunRecord, fault: string): void {
-    if (this.#deps.state().archiveRuns[id]?.fault === fault) return;
-    this.#deps.submit({ type: "noteArchiveFault", id, fault });
+  #note({ id }: BackupRunRecord, fault: string): void {
+    if (this.#deps.state().backupRuns[id]?.fault === fault) return;
+    this.#deps.submit({ type: "noteBackupFault", id, fault });
   }
 }
 

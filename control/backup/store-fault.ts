@@ -19,7 +19,7 @@ const codes: Record<StoreFault, AdminFaultCode> = {
   wrong: "invalid",
 };
 
-/** What work on archives has failed of. Whatever is not the store's fault may pass by itself. */
+/** What work on backups has failed of. Whatever is not the store's fault may pass by itself. */
 export function faultCodeOf(error: unknown): AdminFaultCode {
   return error instanceof StoreError ? codes[error.fault] : "unavailable";
 }

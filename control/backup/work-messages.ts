@@ -21,10 +21,10 @@ const repository: z.ZodType<SealedRepository> = z.object({
   sealed: text,
 });
 
-const archive = z.object({
-  archive: text,
+const backup = z.object({
+  backup: text,
   uuid: text,
-  score: text,
+  digest: text,
   volume: text,
   sizeBytes: count,
   takenMs: count,
@@ -34,14 +34,14 @@ const archive = z.object({
 
 /** What can be asked, and the form of each answer. */
 export const workAnswers = {
-  /** The box with what `ArchiveWorker.make` answered, and whether that has a recovery key. */
+  /** The box with what `BackupWorker.make` answered, and whether that has a recovery key. */
   make: z.object({ sealed: text, isEncrypted: z.boolean() }),
   test: z.array(z.object({ what: text, ok: z.boolean(), result: text })),
-  list: z.array(archive),
+  list: z.array(backup),
   remove: z.null(),
   lock: z.null(),
   prune: z.object({ freedBytes: count, laterBytes: count }),
-  verify: z.object({ readBytes: count, damaged: z.array(archive) }),
+  verify: z.object({ readBytes: count, damaged: z.array(backup) }),
 } as const;
 
 export type WorkName = keyof typeof workAnswers;
@@ -51,8 +51,8 @@ export const workSchema = z.discriminatedUnion("name", [
   z.object({ name: z.literal("make"), encrypt: z.boolean() }),
   z.object({ name: z.literal("test") }),
   z.object({ name: z.literal("list") }),
-  z.object({ name: z.literal("remove"), archive: text }),
-  z.object({ name: z.literal("lock"), archive: text, untilMs: count }),
+  z.object({ name: z.literal("remove"), backup: text }),
+  z.object({ name: z.literal("lock"), backup: text, untilMs: count }),
   z.object({ name: z.literal("prune") }),
   z.object({ name: z.literal("verify"), share: z.number().min(0).max(1) }),
 ]);

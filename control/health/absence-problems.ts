@@ -12,7 +12,7 @@ import { type CopyLimit, repairLimit } from "./copy-limit.ts";
 import {
   causesOf,
   type Finding,
-  type HealthFacts,
+  type HealthInput,
   linkOf,
   notedAt,
   processorOf,
@@ -26,7 +26,7 @@ const togetherMs = 60_000;
 const startCommand = "`endisk brick --data DIR`";
 
 /** Problems of bricks that are away, lost, leaving, or not there yet. */
-export function absenceProblems(facts: HealthFacts): Finding[] {
+export function absenceProblems(facts: HealthInput): Finding[] {
   const bricks = Object.values(facts.state.bricks);
   return [
     ...downTogether(bricks).map((down) => downProblem(facts, down)),
@@ -49,7 +49,7 @@ function downTogether(bricks: readonly BrickRecord[]): BrickRecord[][] {
   return groups;
 }
 
-function downProblem(facts: HealthFacts, down: readonly BrickRecord[]): Finding {
+function downProblem(facts: HealthInput, down: readonly BrickRecord[]): Finding {
   const { state, permanentAfterMs } = facts;
   const numbers = down.map(({ number }) => number).sort((a, b) => a - b);
   const sinceMs = Math.min(...down.map(({ downSinceMs }) => downSinceMs));
@@ -102,7 +102,7 @@ function giveUpText(state: ClusterState, numbers: readonly number[]): string {
 }
 
 /** A brick that drains or was lost, until it is removed and nothing needs it any more. */
-function leavingProblem(facts: HealthFacts, brick: BrickRecord): Finding | null {
+function leavingProblem(facts: HealthInput, brick: BrickRecord): Finding | null {
   const { number, status, moving } = brick;
   if (status === "draining") {
     return isReachable(brick) ? draining(facts, brick) : drainingDown(facts, brick);
@@ -128,14 +128,14 @@ function leavingProblem(facts: HealthFacts, brick: BrickRecord): Finding | null 
   };
 }
 
-function copyingText(facts: HealthFacts, { number, moving }: BrickRecord, limit: CopyLimit | null) {
+function copyingText(facts: HealthInput, { number, moving }: BrickRecord, limit: CopyLimit | null) {
   if (!moving) return "all its data has its copies on other bricks";
   const progress = progressText(copyProgress(facts, number));
   const waits = limit === null ? "" : `; it cannot be completed: ${limit.what}`;
   return `its data is copied to other bricks: ${progress}${waits}`;
 }
 
-function draining(facts: HealthFacts, brick: BrickRecord): Finding {
+function draining(facts: HealthInput, brick: BrickRecord): Finding {
   const { number, moving } = brick;
   const subject = `brick ${number}`;
   const common = {
@@ -163,7 +163,7 @@ function draining(facts: HealthFacts, brick: BrickRecord): Finding {
   };
 }
 
-function drainingDown(facts: HealthFacts, brick: BrickRecord): Finding {
+function drainingDown(facts: HealthInput, brick: BrickRecord): Finding {
   const { number, moving, downSinceMs } = brick;
   const limit = repairLimit(facts.state);
   return {
@@ -180,7 +180,7 @@ function drainingDown(facts: HealthFacts, brick: BrickRecord): Finding {
 }
 
 /** A brick that the cluster expects, but that does not answer yet or right now. */
-function arrivalProblem(facts: HealthFacts, brick: BrickRecord): Finding | null {
+function arrivalProblem(facts: HealthInput, brick: BrickRecord): Finding | null {
   const { number, status, peerAddress } = brick;
   const subject = `brick ${number}`;
   if (status === "joining") {

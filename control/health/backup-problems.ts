@@ -1,30 +1,30 @@
-import { repositoryById } from "../../brick/cluster/backup-status.ts";
+import { repositoryById } from "../../brick/cluster/backups.ts";
 import { snapshotById, volumeByUuid } from "../../brick/cluster/cluster-state.ts";
 import { durationText } from "../../brick/metrics/duration-text.ts";
 import { counted } from "../state/counted-text.ts";
 import { volumesText } from "../state/event-rules-snapshots.ts";
 import { type OldBackup, obstacleOf, oldBackups } from "./backup-status.ts";
-import { causesOf, type Finding, type HealthFacts } from "./facts.ts";
+import { causesOf, type Finding, type HealthInput } from "./facts.ts";
 
 /** Backups that are too old, runs that cannot go on, and keys that nobody may have written down. */
-export function archiveProblems(facts: HealthFacts): Finding[] {
+export function backupProblems(facts: HealthInput): Finding[] {
   const old = oldBackups(facts.state, facts.wallMs).map(oldBackup);
   // Why a run is stuck comes before the old backups that follow from it.
   return [
     ...stuckRuns(facts),
     ...givenUp(facts),
     ...old,
-    ...damagedArchives(facts),
+    ...damagedBackups(facts),
     ...unconfirmedKeys(facts),
   ];
 }
 
-function stuckRuns({ state }: HealthFacts): Finding[] {
-  return Object.values(state.archiveRuns).flatMap((run) => {
+function stuckRuns({ state }: HealthInput): Finding[] {
+  return Object.values(state.backupRuns).flatMap((run) => {
     const obstacle = obstacleOf(state, run);
     if (obstacle === null) return [];
     const { name, brick } = repositoryById(state, run.repository)!;
-    const what = `${volumesText(state, run.uuids)} cannot be archived to ${name}: ${obstacle.why}`;
+    const what = `${volumesText(state, run.uuids)} cannot be backed up to ${name}: ${obstacle.why}`;
     // The repository is not asked before the run has its snapshot.
     const lacksSnapshot = obstacle.why === run.fault && !snapshotById(state, run.snapshot);
     // A full store, or one that denies some calls, may well pass the test.
@@ -46,8 +46,8 @@ function stuckRuns({ state }: HealthFacts): Finding[] {
   });
 }
 
-function givenUp({ state }: HealthFacts): Finding[] {
-  return (state.archivesGivenUp ?? []).flatMap(({ uuid, repository: id, fault, sinceMs }) => {
+function givenUp({ state }: HealthInput): Finding[] {
+  return (state.backupsGivenUp ?? []).flatMap(({ uuid, repository: id, fault, sinceMs }) => {
     const [volume, repository] = [volumeByUuid(state, uuid), repositoryById(state, id)];
     if (volume === undefined || repository === undefined) return [];
     return {
@@ -56,7 +56,7 @@ function givenUp({ state }: HealthFacts): Finding[] {
       what: `the last backup of volume ${volume.name} to ${repository.name} was given up: ${fault}`,
       sinceMs,
       doing: "older backups are not affected, and a schedule goes on trying",
-      advice: `mend what it says, then \`endisk archive create ${volume.name} --to ${repository.name}\``,
+      advice: `mend what it says, then \`endisk backup create ${volume.name} --to ${repository.name}\``,
       isCause: [`backup of ${uuid} to ${id}`],
       because: [`loss in ${uuid}`],
     };
@@ -71,25 +71,25 @@ function oldBackup({ volume, repository, everyMs, sinceMs, isFirst }: OldBackup)
     what: `volume ${volume.name} has ${none} in ${repository.name}, though one is due every ${durationText(everyMs)}`,
     sinceMs,
     doing: "the next backup has everything that was written meanwhile",
-    advice: "`endisk archive status` shows what goes on; if it only takes long, archive less often",
+    advice: "`endisk backup status` shows what goes on; if it only takes long, backup less often",
     because: [`repository ${repository.name}`, `backup of ${volume.uuid} to ${repository.id}`],
   };
 }
 
-function damagedArchives({ state }: HealthFacts): Finding[] {
+function damagedBackups({ state }: HealthInput): Finding[] {
   return Object.values(state.repositories)
     .filter(({ damagedCount }) => damagedCount > 0)
     .map(({ name, damagedCount, tendedMs }) => ({
-      code: "archives_damaged",
+      code: "backups_damaged",
       subject: `repository ${name}`,
-      what: `${counted(damagedCount, "archive")} in repository ${name} cannot be read whole`,
+      what: `${counted(damagedCount, "backup")} in repository ${name} cannot be read whole`,
       sinceMs: tendedMs,
-      doing: "the other archives are not affected",
-      advice: `\`endisk repository verify ${name}\` names them; archive what you need again`,
+      doing: "the other backups are not affected",
+      advice: `\`endisk repository verify ${name}\` names them; backup what you need again`,
     }));
 }
 
-function unconfirmedKeys({ state }: HealthFacts): Finding[] {
+function unconfirmedKeys({ state }: HealthInput): Finding[] {
   return Object.values(state.repositories)
     .filter(({ isConfirmed }) => !isConfirmed)
     .map(({ name }) => ({
@@ -98,6 +98,6 @@ function unconfirmedKeys({ state }: HealthFacts): Finding[] {
       what: `nobody has confirmed that the recovery key of repository ${name} is written down`,
       sinceMs: 0,
       doing: "backups go on, but if the cluster is lost, nobody can read them without that key",
-      advice: `type the key on its recovery card into \`endisk repository confirm ${name}\``,
+      advice: `type the key on its recovery file into \`endisk repository confirm ${name}\``,
     }));
 }

@@ -1,8 +1,8 @@
 import {
-  type ArchiveRunRecord,
+  type BackupRunRecord,
   type RepositoryRecord,
   repositoryById,
-} from "../../brick/cluster/backup-status.ts";
+} from "../../brick/cluster/backups.ts";
 import {
   type ClusterState,
   type VolumeRecord,
@@ -11,10 +11,10 @@ import {
 import { workerBrickOf } from "../../brick/cluster/worker-brick.ts";
 import { type Progress, progressOf } from "../../brick/metrics/progress.ts";
 import type { JobSummary } from "../api/api.ts";
-import type { BackupSummary } from "../api/backup-api.ts";
-import { volumesText } from "../state/event-rules-snapshots.ts";
+import type { BackupStatusSummary } from "../api/backup-api.ts";
 import type { BrickStats } from "../node/brick-stats.ts";
-import type { HealthFacts } from "./facts.ts";
+import { volumesText } from "../state/event-rules-snapshots.ts";
+import type { HealthInput } from "./facts.ts";
 
 type Stats = ReadonlyMap<number, BrickStats>;
 
@@ -33,33 +33,35 @@ function byPair<Item extends Pair>(items: readonly Item[]): Map<string, Item> {
 }
 
 /** How each volume in use is backed up to each repository that has to do with it. */
-export function backupsOf(state: ClusterState, stats: Stats): BackupSummary[] {
+export function backupStatusesOf(state: ClusterState, stats: Stats): BackupStatusSummary[] {
   const ofEachVolume = <Group extends { uuids: readonly string[] }>(group: Group) =>
     group.uuids.map((uuid) => ({ ...group, uuid }));
-  const runs = byPair(Object.values(state.archiveRuns).flatMap(ofEachVolume));
-  const newest = byPair(state.archived);
-  const scheduled = byPair(state.archiveSchedules.flatMap(ofEachVolume));
+  const runs = byPair(Object.values(state.backupRuns).flatMap(ofEachVolume));
+  const newest = byPair(state.backedUp);
+  const scheduled = byPair(state.backupSchedules.flatMap(ofEachVolume));
   const pairs = new Map<string, Pair>([...scheduled, ...runs, ...newest]);
-  const backups = [...pairs].flatMap(([pair, { uuid, repository }]): BackupSummary[] => {
-    const volume = volumeByUuid(state, uuid);
-    if (volume === undefined) return [];
-    const last = newest.get(pair);
-    const run = runs.get(pair);
-    const stuck = run === undefined ? null : obstacleOf(state, run);
-    return [
-      {
-        volume: volume.name,
-        repository: repositoryById(state, repository)!.name,
-        lastGoodMs: last?.takenMs ?? 0,
-        score: last?.score ?? "",
-        progress: run === undefined ? null : (progressIn(stats, run, [uuid])[0] ?? notCounted),
-        fault: stuck?.why ?? "",
-        faultSinceMs: stuck?.sinceMs ?? 0,
-      },
-    ];
-  });
-  const order = ({ volume, repository }: BackupSummary) => `${volume} ${repository}`;
-  return backups.sort((a, b) => (order(a) < order(b) ? -1 : 1));
+  const backupStatuses = [...pairs].flatMap(
+    ([pair, { uuid, repository }]): BackupStatusSummary[] => {
+      const volume = volumeByUuid(state, uuid);
+      if (volume === undefined) return [];
+      const last = newest.get(pair);
+      const run = runs.get(pair);
+      const stuck = run === undefined ? null : obstacleOf(state, run);
+      return [
+        {
+          volume: volume.name,
+          repository: repositoryById(state, repository)!.name,
+          lastGoodMs: last?.takenMs ?? 0,
+          digest: last?.digest ?? "",
+          progress: run === undefined ? null : (progressIn(stats, run, [uuid])[0] ?? notCounted),
+          fault: stuck?.why ?? "",
+          faultSinceMs: stuck?.sinceMs ?? 0,
+        },
+      ];
+    },
+  );
+  const order = ({ volume, repository }: BackupStatusSummary) => `${volume} ${repository}`;
+  return backupStatuses.sort((a, b) => (order(a) < order(b) ? -1 : 1));
 }
 
 export interface OldBackup {
@@ -73,8 +75,8 @@ export interface OldBackup {
 
 /** Scheduled volumes whose last good backup is older than twice the time between two. */
 export function oldBackups(state: ClusterState, wallMs: number): OldBackup[] {
-  const newest = byPair(state.archived);
-  return state.archiveSchedules.flatMap(({ uuids, repository: id, everyMs, setMs }) => {
+  const newest = byPair(state.backedUp);
+  return state.backupSchedules.flatMap(({ uuids, repository: id, everyMs, setMs }) => {
     const repository = repositoryById(state, id)!;
     return uuids.flatMap((uuid) => {
       const volume = volumeByUuid(state, uuid);
@@ -87,17 +89,17 @@ export function oldBackups(state: ClusterState, wallMs: number): OldBackup[] {
 }
 
 /** Runs that go on now, or wait. */
-export function archiveJobs({ state, stats }: HealthFacts): JobSummary[] {
-  return Object.values(state.archiveRuns).map((run) => {
+export function backupJobs({ state, stats }: HealthInput): JobSummary[] {
+  return Object.values(state.backupRuns).map((run) => {
     const repository = repositoryById(state, run.repository)!;
     const { uuids } = run;
     // What later volumes have to send is not counted yet.
     const begun = progressIn(stats, run, uuids);
     const which = uuids.length === 1 ? "" : `, number ${begun.length || 1} of ${uuids.length}`;
     return {
-      kind: "archive",
+      kind: "backup",
       brick: 0,
-      what: `archiving ${volumesText(state, uuids)} to ${repository.name}${which}`,
+      what: `backing up ${volumesText(state, uuids)} to ${repository.name}${which}`,
       progress: begun.at(-1) ?? notCounted,
       waitsFor: obstacleOf(state, run)?.why ?? "",
     };
@@ -107,7 +109,7 @@ export function archiveJobs({ state, stats }: HealthFacts): JobSummary[] {
 /** Why a run cannot go on; null: nothing is known to be in the way. */
 export function obstacleOf(
   state: ClusterState,
-  { repository: id, fault, faultSinceMs, begunMs }: ArchiveRunRecord,
+  { repository: id, fault, faultSinceMs, begunMs }: BackupRunRecord,
 ): { readonly why: string; readonly sinceMs: number } | null {
   const repository = repositoryById(state, id)!;
   if (repository.brick !== 0 && workerBrickOf(state, repository) === null) {
@@ -117,14 +119,14 @@ export function obstacleOf(
   return fault === "" ? null : { why: fault, sinceMs: faultSinceMs };
 }
 
-/** How far the volumes of a run are, in the order in which they are archived. */
+/** How far the volumes of a run are, in the order in which they are backed up. */
 function progressIn(
   stats: Stats,
-  { repository }: ArchiveRunRecord,
+  { repository }: BackupRunRecord,
   uuids: readonly string[],
 ): Progress[] {
   return [...stats.values()]
-    .flatMap(({ archives }) => archives)
+    .flatMap(({ backups }) => backups)
     .filter((report) => report.repository === repository && uuids.includes(report.uuid))
     .map(({ progress }) => progress);
 }

@@ -2,9 +2,9 @@ import type { BrickRecord } from "../../brick/cluster/cluster-state.ts";
 import { isRefilling } from "../../brick/cluster/losses.ts";
 import { mayHoldChunks } from "../../brick/cluster/placement.ts";
 import { durationText } from "../../brick/metrics/duration-text.ts";
-import { bricksText, counted, isAre } from "../state/counted-text.ts";
 import type { BrickStats } from "../node/brick-stats.ts";
-import { diskOf, type Finding, type HealthFacts, notedAt } from "./facts.ts";
+import { bricksText, counted, isAre } from "../state/counted-text.ts";
+import { diskOf, type Finding, type HealthInput, notedAt } from "./facts.ts";
 import { hasDamagedLog, mayLackChunks } from "./safety.ts";
 
 /** Clocks of bricks may differ by this much before it is a problem. */
@@ -12,7 +12,7 @@ export const clockDifferenceMsMax = 10_000;
 const cloneShownMs = 3_600_000;
 
 /** Problems that bricks report about themselves. */
-export function brickProblems(facts: HealthFacts): Finding[] {
+export function brickProblems(facts: HealthInput): Finding[] {
   const own = Object.values(facts.state.bricks).flatMap((brick) => {
     const stats = facts.stats.get(brick.number);
     if (brick.status === "removed" || stats === undefined) return [];
@@ -27,7 +27,7 @@ export function brickProblems(facts: HealthFacts): Finding[] {
   ];
 }
 
-function olderCopies(facts: HealthFacts): Finding[] {
+function olderCopies(facts: HealthInput): Finding[] {
   return Object.values(facts.state.bricks)
     .filter((brick) => isRefilling(brick) && mayHoldChunks(brick))
     .map(({ number }) => ({
@@ -42,7 +42,7 @@ function olderCopies(facts: HealthFacts): Finding[] {
 }
 
 /** The clone has ended, so only its event tells of it. */
-function refusedClones({ events, wallMs }: HealthFacts): Finding[] {
+function refusedClones({ events, wallMs }: HealthInput): Finding[] {
   // The clock may have been set back since.
   const recent = events.records.filter(
     (event) => event.kind === "clone_refused" && Math.abs(wallMs - event.wallMs) < cloneShownMs,
@@ -58,7 +58,7 @@ function refusedClones({ events, wallMs }: HealthFacts): Finding[] {
 }
 
 /** Damage is a warning until it is healed. Then it is a note, because the disk may be failing. */
-function damagedDisk(facts: HealthFacts, brick: BrickRecord, stats: BrickStats): Finding[] {
+function damagedDisk(facts: HealthInput, brick: BrickRecord, stats: BrickStats): Finding[] {
   const { number } = brick;
   const { corruptChunks, healedChunks, damagedRanges, chunksInDoubt } = stats;
   const subject = `brick ${number}`;
@@ -102,7 +102,7 @@ function damagedDisk(facts: HealthFacts, brick: BrickRecord, stats: BrickStats):
 }
 
 function missingKeys(
-  facts: HealthFacts,
+  facts: HealthInput,
   { number }: BrickRecord,
   { keysLacking }: BrickStats,
 ): Finding[] {
@@ -122,7 +122,7 @@ function missingKeys(
 }
 
 /** One message for an upgrade that is not finished, however many bricks it concerns. */
-function differentBuilds({ stats, build }: HealthFacts): Finding[] {
+function differentBuilds({ stats, build }: HealthInput): Finding[] {
   const others = [...stats].filter(([, one]) => one.build !== build);
   if (others.length === 0) return [];
   const named = bricksText(others.map(([number]) => number));
@@ -140,7 +140,7 @@ function differentBuilds({ stats, build }: HealthFacts): Finding[] {
 }
 
 /** If it is the clock of the reporting brick that is wrong, all others differ from it. */
-function differentClocks({ stats, wallMs }: HealthFacts): Finding[] {
+function differentClocks({ stats, wallMs }: HealthInput): Finding[] {
   const awayMs = ({ wallMs: theirs }: BrickStats) => Math.abs(theirs - wallMs);
   const others = [...stats].filter(([, one]) => awayMs(one) > clockDifferenceMsMax);
   if (others.length === 0) return [];

@@ -1,16 +1,16 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { DeletedVolume } from "../../brick/cluster/cluster-state.ts";
+import { healthText } from "../../tools/endisk/command-line/health-text.ts";
 import { withEvents } from "../state/events.ts";
-import type { HealthFacts } from "./facts.ts";
-import { healthText } from "../../tools/endisk/commands/health-text.ts";
+import type { HealthInput } from "./facts.ts";
 import { problemsOf } from "./problems.ts";
 import {
   clusterMs,
   downFor,
+  healthyInput,
   moving,
   wallMs,
-  wellFacts,
   withBrick,
   without,
   withShards,
@@ -21,14 +21,14 @@ import {
 /** One cause is one problem, which names what follows from it. */
 
 /** Each problem's code, with those of its effects. */
-function codes(facts: HealthFacts): string[][] {
+function codes(facts: HealthInput): string[][] {
   return problemsOf(facts).map(({ code, effects }) => [code, ...effects.map((one) => one.code)]);
 }
 
 const shortSinceMs = clusterMs - 90_000;
 
 test("a dead brick is one problem, whatever follows from it", () => {
-  const facts = withShards(downFor(without(wellFacts(), 3), 90_000), {
+  const facts = withShards(downFor(without(healthyInput(), 3), 90_000), {
     members: [1, 3],
     shortSinceMs,
   });
@@ -40,7 +40,7 @@ test("a dead brick is one problem, whatever follows from it", () => {
 });
 
 test("a dead brick that holds the only copy of something is critical", () => {
-  const facts = withShards(downFor(without(wellFacts(), 3), 90_000), {
+  const facts = withShards(downFor(without(healthyInput(), 3), 90_000), {
     members: [3],
     primary: 3,
     shortSinceMs,
@@ -53,19 +53,19 @@ test("a dead brick that holds the only copy of something is critical", () => {
 });
 
 test("bricks that went down together are one problem, and an older loss is another", () => {
-  const down = (facts: HealthFacts, number: number, agoMs: number) =>
+  const down = (facts: HealthInput, number: number, agoMs: number) =>
     withBrick(without(facts, number), number, {
       status: "down",
       reachable: false,
       voter: false,
       downSinceMs: clusterMs - agoMs,
     });
-  const together = down(down(wellFacts(), 2, 40_000), 3, 90_000);
+  const together = down(down(healthyInput(), 2, 40_000), 3, 90_000);
   assert.deepEqual(
     problemsOf(together).map(({ subject }) => subject),
     ["bricks 2, 3"],
   );
-  const apart = down(down(wellFacts(), 2, 40_000), 3, 900_000);
+  const apart = down(down(healthyInput(), 2, 40_000), 3, 900_000);
   assert.deepEqual(
     problemsOf(apart).map(({ subject }) => subject),
     ["brick 2", "brick 3"],
@@ -76,10 +76,10 @@ test("full bricks of a full cluster, and damage on one disk, are told once", () 
   const full = [1, 2, 3].reduce(
     (facts, number) =>
       withBrick(withStats(facts, number, { usedBytes: 90, freeBytes: 0 }), number, { full: true }),
-    wellFacts(),
+    healthyInput(),
   );
   assert.deepEqual(codes(full), [["space_exhausted", "brick_full", "brick_full", "brick_full"]]);
-  const damaged = withStats(wellFacts(), 2, {
+  const damaged = withStats(healthyInput(), 2, {
     corruptChunks: 1,
     chunksInDoubt: true,
     damagedRanges: 1,
@@ -90,15 +90,15 @@ test("full bricks of a full cluster, and damage on one disk, are told once", () 
 });
 
 test("a clock that is wrong at the reporting brick is one problem", () => {
-  const facts = { ...wellFacts(), wallMs: wallMs + 3_600_000 };
+  const facts = { ...healthyInput(), wallMs: wallMs + 3_600_000 };
   assert.match(problemsOf(facts)[0]!.what, /^the clocks of bricks 1, 2, 3 are up to 1 h away/);
   assert.equal(problemsOf(facts).length, 1);
 });
 
 test("a drain that cannot be completed says why, also if a deleted volume is the reason", () => {
-  const { state } = wellFacts();
+  const { state } = healthyInput();
   const disk0 = { ...state.volumes.disk0!, copies: 3 };
-  const draining = moving(wellFacts(), { status: "draining" });
+  const draining = moving(healthyInput(), { status: "draining" });
   const used = withState(draining, { volumes: { disk0 } });
   const [problem, ...others] = problemsOf(used);
   assert.deepEqual(others, []);
@@ -112,12 +112,12 @@ test("a drain that cannot be completed says why, also if a deleted volume is the
 });
 
 test("a full cluster says how much is in deleted volumes", () => {
-  const { state } = wellFacts();
+  const { state } = healthyInput();
   const disk0 = state.volumes.disk0!;
   const record: DeletedVolume = { ...disk0, deletedMs: 1, endsMs: 2, attachment: null };
   const full = [1, 2, 3].reduce(
     (facts, number) => withStats(facts, number, { usedBytes: 85, freeBytes: 15 }),
-    withState(wellFacts(), { volumes: {}, deleted: { [disk0.uuid]: record } }),
+    withState(healthyInput(), { volumes: {}, deleted: { [disk0.uuid]: record } }),
   );
   const [problem] = problemsOf(full);
   assert.match(problem!.doing, /; 1 deleted volume can still be restored, with 3MiB$/);
@@ -125,7 +125,7 @@ test("a full cluster says how much is in deleted volumes", () => {
 });
 
 test("the advice for a shard that cannot recover counts the volumes that it does not name", () => {
-  const well = wellFacts();
+  const well = healthyInput();
   const names = Array.from({ length: 11 }, (_, at) => `disk${at}`);
   const [model] = Object.values(well.state.volumes);
   const volumes = Object.fromEntries(names.map((name) => [name, { ...model!, name }]));
@@ -137,7 +137,7 @@ test("the advice for a shard that cannot recover counts the volumes that it does
 const olderCopy = { setBack: { boot: 1, isRefilled: false } };
 
 test("what an older copy of a brick fetches is not blamed on its disk", () => {
-  const older = withBrick(wellFacts(), 2, olderCopy);
+  const older = withBrick(healthyInput(), 2, olderCopy);
   const fetching = { healedChunks: 27, healingChunks: 453, chunksInDoubt: true };
   assert.deepEqual(codes(withStats(older, 2, fetching)), [["older_copy"]]);
   const damaged = withStats(older, 2, { ...fetching, corruptChunks: 1 });
@@ -145,7 +145,7 @@ test("what an older copy of a brick fetches is not blamed on its disk", () => {
 });
 
 test("data may be unreachable while one brick is down and another is an older copy", () => {
-  const down = downFor(without(wellFacts(), 3), 90_000);
+  const down = downFor(without(healthyInput(), 3), 90_000);
   assert.ok(!codes(down).flat().includes("data_unreachable"));
   assert.ok(
     codes(withBrick(down, 2, olderCopy))
@@ -160,7 +160,7 @@ test("a problem that quotes an event names the brick's machine once", () => {
       withBrick(facts, number, {
         machine: { id: `${number}`, kernel: `${number}`, name: `m${number}` },
       }),
-    wellFacts(),
+    healthyInput(),
   );
   for (const kind of ["split_brain", "clone_refused"] as const) {
     const text = "brick 2 on m2 has run";
@@ -178,7 +178,7 @@ test("a refused clone is forgotten after its hour, although the clock was ahead"
     subject: "brick 2",
     text: "",
   } as const;
-  const facts = wellFacts();
+  const facts = healthyInput();
   const codesAfter = (agoMs: number) => {
     const events = withEvents(facts.events, [draft], { clusterMs, wallMs: wallMs - agoMs });
     return codes({ ...facts, events }).flat();
@@ -187,7 +187,7 @@ test("a refused clone is forgotten after its hour, although the clock was ahead"
 });
 
 test("nobody is told to wait for a repair that has no space", () => {
-  const lost = withBrick(without(wellFacts(), 3), 3, {
+  const lost = withBrick(without(healthyInput(), 3), 3, {
     status: "removed",
     reachable: false,
     voter: false,
@@ -195,11 +195,14 @@ test("nobody is told to wait for a repair that has no space", () => {
   });
   const [problem] = problemsOf(withStats(lost, 1, { repairStuck: 2 }));
   assert.equal(problem!.code, "brick_removed");
-  assert.match(problem!.doing, /cannot be completed: no running brick has the data, or room/);
+  assert.match(problem!.doing, /cannot be completed: no running brick has the data, or space/);
   assert.match(problem!.advice, /or add one$/);
 });
 
 test("nobody is told to start bricks for a short shard while all are up", () => {
   const short = { members: [1], candidates: [3], shortSinceMs };
-  assert.match(problemsOf(withShards(wellFacts(), short))[0]!.advice, /^keep all bricks running/);
+  assert.match(
+    problemsOf(withShards(healthyInput(), short))[0]!.advice,
+    /^keep all bricks running/,
+  );
 });

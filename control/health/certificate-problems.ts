@@ -1,11 +1,11 @@
 import { readCertificate } from "../api/certificate.ts";
-import type { Finding, HealthFacts } from "./facts.ts";
+import type { Finding, HealthInput } from "./facts.ts";
 
 /** An operator is told this long before browsers refuse the certificate. */
 export const certificateWarnMs = 30 * 24 * 3_600_000;
 
 /** The certificate that bricks show to browsers. */
-export function certificateProblems({ state, wallMs }: HealthFacts): Finding[] {
+export function certificateProblems({ state, wallMs }: HealthInput): Finding[] {
   if (state.certificate === null) return [];
   const ends = readCertificate(state.certificate.chain)?.validToDate;
   const leftMs = ends === undefined ? 0 : ends.getTime() - wallMs;

@@ -3,18 +3,18 @@ import { test } from "node:test";
 import { withLayout } from "../state/testing/machine-layout.ts";
 import { TestCluster } from "../state/testing/test-cluster.ts";
 import { domainProblems } from "./domain-problems.ts";
-import type { HealthFacts } from "./facts.ts";
-import { wellFacts, withBrick, withShards, withStats } from "./testing/well-facts.ts";
+import type { HealthInput } from "./facts.ts";
+import { healthyInput, withBrick, withShards, withStats } from "./testing/well-facts.ts";
 
 /** The first three bricks vote, and the last brick and the first have the map. */
-function factsOf(machines: string, racks = ""): HealthFacts {
-  const well = wellFacts();
+function factsOf(machines: string, racks = ""): HealthInput {
+  const well = healthyInput();
   const bricks = { ...new TestCluster(machines.length, 1).state.bricks, ...well.state.bricks };
   const shards = well.state.shards.map((shard) => ({ ...shard, members: [1, machines.length] }));
   return { ...well, state: withLayout({ ...well.state, bricks, shards }, machines, racks) };
 }
 
-const told = (facts: HealthFacts) =>
+const told = (facts: HealthInput) =>
   domainProblems(facts).map(({ code, what }) => `${code}: ${what.split(":")[0]}`);
 
 test("a domain whose loss would stop the cluster is named", () => {

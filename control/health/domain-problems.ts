@@ -10,10 +10,10 @@ import { parseAddress } from "../../brick/rpc/address.ts";
 import { voteSpread } from "../planning/voters.ts";
 import { isLoopback } from "../state/access.ts";
 import { counted } from "../state/counted-text.ts";
-import { causesOf, type Finding, type HealthFacts } from "./facts.ts";
+import { causesOf, type Finding, type HealthInput } from "./facts.ts";
 
 /** Failure domains whose loss would stop the cluster, or lose data. */
-export function domainProblems(facts: HealthFacts): Finding[] {
+export function domainProblems(facts: HealthInput): Finding[] {
   const bricks = Object.values(facts.state.bricks).filter(
     ({ number, status }) => status !== "joining" && !isGone(facts.state, number),
   );
@@ -73,7 +73,7 @@ function votesTogether(state: ClusterState, bricks: readonly BrickRecord[]): Fin
   });
 }
 
-function copiesTogether({ state, stats }: HealthFacts, bricks: readonly BrickRecord[]): Finding[] {
+function copiesTogether({ state, stats }: HealthInput, bricks: readonly BrickRecord[]): Finding[] {
   const { of: domainOf, isShared } = domainsOf(state);
   if (!isShared) return [];
   const sets = [

@@ -1,12 +1,12 @@
 import type { ClusterState } from "../../brick/cluster/cluster-state.ts";
 import type { ProblemSummary } from "../api/api.ts";
+import type { BrickStats } from "../node/brick-stats.ts";
 import type { EventKind } from "../state/event-kinds.ts";
 import type { EventLog } from "../state/events.ts";
-import type { BrickStats } from "../node/brick-stats.ts";
 import type { ProblemCode } from "./problem-codes.ts";
 
 /** What one brick knows about the cluster at one moment, from which problems are derived. */
-export interface HealthFacts {
+export interface HealthInput {
   readonly state: ClusterState;
   readonly events: EventLog;
   /** Only of bricks that answered. */
@@ -50,14 +50,14 @@ export function linkOf(brick: number): string {
  * Converts cluster time to wall time. Cluster time stops while the whole cluster is off, so the
  * conversion starts from the newest event before that moment, and from now if there is none.
  */
-export function wallOf({ state, events, wallMs }: HealthFacts, clusterMs: number): number {
+export function wallOf({ state, events, wallMs }: HealthInput, clusterMs: number): number {
   const before = events.records.findLast((one) => one.wallMs > 0 && one.clusterMs <= clusterMs);
   if (before !== undefined) return before.wallMs + (clusterMs - before.clusterMs);
   return wallMs - Math.max(0, state.clusterTimeMs - clusterMs);
 }
 
 /** Wall time of the last such event, or 0 if none is kept. */
-export function notedAt({ events }: HealthFacts, kind: EventKind, subject: string): number {
+export function notedAt({ events }: HealthInput, kind: EventKind, subject: string): number {
   const event = events.records.findLast((one) => one.kind === kind && one.subject === subject);
   return event?.wallMs ?? 0;
 }

@@ -1,17 +1,17 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { RepositoryRecord } from "../../brick/cluster/backup-status.ts";
+import type { RepositoryRecord } from "../../brick/cluster/backups.ts";
 import { newUnit } from "../../brick/logical-unit/unit-record.ts";
 import { progressOf } from "../../brick/metrics/progress.ts";
 import { uuid } from "../state/testing/test-cluster.ts";
-import type { HealthFacts } from "./facts.ts";
+import type { HealthInput } from "./facts.ts";
 import { jobsOf } from "./jobs.ts";
 import { problemsOf } from "./problems.ts";
 import {
   downFor,
+  healthyInput,
   moving,
   noted,
-  wellFacts,
   withBrick,
   withState,
   withStats,
@@ -21,11 +21,11 @@ const MiB = 2 ** 20;
 const GiB = 2 ** 30;
 
 test("a cluster in order has no jobs", () => {
-  assert.deepEqual(jobsOf(wellFacts()), []);
+  assert.deepEqual(jobsOf(healthyInput()), []);
 });
 
 test("a drain tells its progress, once every primary has counted what there is", () => {
-  const draining = moving(wellFacts(), { status: "draining" });
+  const draining = moving(healthyInput(), { status: "draining" });
   const [job] = jobsOf(draining);
   assert.deepEqual([job!.kind, job!.brick, job!.waitsFor], ["drain", 3, ""]);
   assert.deepEqual(job!.progress, {
@@ -40,13 +40,13 @@ test("a drain tells its progress, once every primary has counted what there is",
   }
 });
 
-test("an archive of several volumes tells which one it is at, and how far", () => {
+test("a backup of several volumes tells which one it is at, and how far", () => {
   const uuids = ["a".repeat(32), uuid(50)];
   const run = { id: uuid(1), repository: uuid(2), snapshot: uuid(3), uuids, scheduled: false };
   const repository = { name: "offsite", id: uuid(2), brick: 0 } as RepositoryRecord;
-  const running = withState(wellFacts(), {
+  const running = withState(healthyInput(), {
     repositories: { offsite: repository },
-    archiveRuns: { [run.id]: { ...run, begunMs: 1, fault: "it is full", faultSinceMs: 2 } },
+    backupRuns: { [run.id]: { ...run, begunMs: 1, fault: "it is full", faultSinceMs: 2 } },
   });
   const [waiting] = jobsOf(running);
   assert.deepEqual([waiting!.progress.totalBytes, waiting!.waitsFor], [0, "it is full"]);
@@ -56,24 +56,24 @@ test("an archive of several volumes tells which one it is at, and how far", () =
     sentBytes: 0,
     progress: progressOf(doneBytes, MiB, 0),
   });
-  const archives = [report(uuids[0]!, 4 * MiB), report(uuids[1]!, MiB)];
-  const [job] = jobsOf(withStats(running, 2, { archives }));
-  assert.match(job!.what, /^archiving volumes a+, disk0 to offsite, number 2 of 2$/);
+  const backups = [report(uuids[0]!, 4 * MiB), report(uuids[1]!, MiB)];
+  const [job] = jobsOf(withStats(running, 2, { backups }));
+  assert.match(job!.what, /^backing up volumes a+, disk0 to offsite, number 2 of 2$/);
   assert.deepEqual([job!.progress.doneBytes, job!.progress.totalBytes], [MiB, 2 * MiB]);
 });
 
 test("a repair that nothing can go on with says so", () => {
-  const lost = withBrick(wellFacts(), 3, { status: "removed", reachable: false, moving: true });
+  const lost = withBrick(healthyInput(), 3, { status: "removed", reachable: false, moving: true });
   const [job] = jobsOf(withStats(lost, 1, { repairStuck: 2 }));
   assert.equal(job!.kind, "repair");
-  assert.match(job!.waitsFor, /^no running brick has the data, or room for it/);
+  assert.match(job!.waitsFor, /^no running brick has the data, or space for it/);
 });
 
 /** Brick 3 is new: the others have used half of their space. */
-function filling(): HealthFacts {
+function filling(): HealthInput {
   const bricks = [1, 2].reduce(
     (facts, number) => withBrick(facts, number, { capacityBytes: GiB, usedBytes: GiB / 2 }),
-    wellFacts(),
+    healthyInput(),
   );
   const facts = { capacityBytes: GiB, usedBytes: 100 * MiB, growing: true };
   return withBrick(bricks, 3, facts);
@@ -86,14 +86,14 @@ test("a new brick is filled until it has its share, if it may be", () => {
   // 5 % of the capacity less than the others.
   assert.equal(job!.progress.totalBytes, Math.round(0.45 * GiB));
   assert.equal(job!.progress.doneBytes, 100 * MiB);
-  const waits = (facts: HealthFacts) => jobsOf(facts)[0]!.waitsFor;
+  const waits = (facts: HealthInput) => jobsOf(facts)[0]!.waitsFor;
   assert.match(waits(filling()), /initiators must be quiet/);
   assert.match(waits(withState(filling(), { rebalance: "off" })), /endisk rebalance idle/);
   assert.match(waits(withStats(filling(), 1, { repairPending: 1 })), /missing copies come first/);
 });
 
 test("an erased volume waits for bricks that still have its old key", () => {
-  const well = wellFacts();
+  const well = healthyInput();
   const { uuid } = well.state.volumes.disk0!;
   const sanitize = {
     state: "running",
@@ -112,7 +112,7 @@ test("an erased volume waits for bricks that still have its old key", () => {
 });
 
 test("a volume that gets more copies is a job with its progress, not a problem", () => {
-  const well = wellFacts();
+  const well = healthyInput();
   const disk0 = { ...well.state.volumes.disk0!, copies: 3, copiesMade: 2 };
   const facts = withStats(withState(well, { volumes: { disk0 } }), 1, {
     moves: [{ brick: 0, doneBytes: 2 ** 20, leftBytes: 3 * 2 ** 20 }],

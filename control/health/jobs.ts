@@ -8,43 +8,43 @@ import {
 import { sanitizeWhole } from "../../brick/logical-unit/sanitize.ts";
 import { type Progress, progressOf } from "../../brick/metrics/progress.ts";
 import type { JobSummary } from "../api/api.ts";
+import type { BrickStats } from "../node/brick-stats.ts";
 import { bricksText } from "../state/counted-text.ts";
 import { shareBytesOf } from "../state/growth.ts";
-import type { BrickStats } from "../node/brick-stats.ts";
-import { archiveJobs } from "./backup-status.ts";
+import { backupJobs } from "./backup-status.ts";
 import { type CopyLimit, repairLimit } from "./copy-limit.ts";
-import { type HealthFacts, notedAt } from "./facts.ts";
-import { homeCopyOf } from "./pinned-copy.ts";
+import { type HealthInput, notedAt } from "./facts.ts";
+import { pinnedCopyOf } from "./pinned-copy.ts";
 import { isCounted } from "./safety.ts";
 
 /** The long jobs of a cluster, by brick. */
-export function jobsOf(facts: HealthFacts): JobSummary[] {
+export function jobsOf(facts: HealthInput): JobSummary[] {
   const bricks = Object.values(facts.state.bricks);
   const jobs = bricks.flatMap((brick) => {
     if (brick.moving) return [moveJob(facts, brick)];
     return isFilling(brick) ? [fillJob(facts, brick)] : [];
   });
   const ofVolumes = [
-    ...homeJobs(facts),
+    ...pinJobs(facts),
     ...erasures(facts),
-    ...archiveJobs(facts),
+    ...backupJobs(facts),
     ...restores(facts),
   ];
   return [...jobs, ...missingCopies(facts), ...ofVolumes];
 }
 
-/** Homes of volumes that lack something. */
-function homeJobs(facts: HealthFacts): JobSummary[] {
+/** Pinned bricks of volumes that lack something. */
+function pinJobs(facts: HealthInput): JobSummary[] {
   return Object.values(facts.state.volumes).flatMap((volume) => {
-    const home = homeCopyOf(facts, volume);
-    if (home === null || home.progress.doneBytes === home.progress.totalBytes) return [];
-    const { brick, progress, waitsFor } = home;
+    const pin = pinnedCopyOf(facts, volume);
+    if (pin === null || pin.progress.doneBytes === pin.progress.totalBytes) return [];
+    const { brick, progress, waitsFor } = pin;
     const what = `copying to brick ${brick} what it lacks of volume ${volume.name}`;
-    return [{ kind: "home", brick: 0, what, progress, waitsFor }];
+    return [{ kind: "pin", brick: 0, what, progress, waitsFor }];
   });
 }
 
-function missingCopies(facts: HealthFacts): JobSummary[] {
+function missingCopies(facts: HealthInput): JobSummary[] {
   const progress = copyProgress(facts, 0);
   const widened = widenedVolumes(facts.state);
   if (widened.length > 0) return [protectJob(facts, widened, progress)];
@@ -54,7 +54,7 @@ function missingCopies(facts: HealthFacts): JobSummary[] {
 }
 
 function protectJob(
-  facts: HealthFacts,
+  facts: HealthInput,
   [first, ...others]: readonly VolumeRecord[],
   progress: Progress,
 ): JobSummary {
@@ -67,7 +67,7 @@ function protectJob(
 }
 
 /** Volumes that initiators have sanitized. */
-function erasures(facts: HealthFacts): JobSummary[] {
+function erasures(facts: HealthInput): JobSummary[] {
   const { state, wallMs } = facts;
   return Object.values(state.volumes).flatMap(({ uuid, name, sizeBytes }) => {
     const sanitize = state.units[uuid]?.sanitize;
@@ -88,8 +88,8 @@ function erasures(facts: HealthFacts): JobSummary[] {
   });
 }
 
-/** Volumes that are made from archives. */
-function restores(facts: HealthFacts): JobSummary[] {
+/** Volumes that are made from backups. */
+function restores(facts: HealthInput): JobSummary[] {
   return Object.values(facts.state.volumes).flatMap(({ name, restore }) => {
     if (restore === undefined) return [];
     const { doneBytes, sizeBytes, fault } = restore;
@@ -101,7 +101,7 @@ function restores(facts: HealthFacts): JobSummary[] {
         kind: "restore",
         brick: 0,
         volume: name,
-        what: `restoring volume ${name} from its archive`,
+        what: `restoring volume ${name} from its backup`,
         progress: progressOf(doneBytes, sizeBytes - doneBytes, bytesPerSecond),
         waitsFor: fault,
       },
@@ -118,7 +118,7 @@ function oldKeyWaitsFor({ bricks }: ClusterState): string {
   return `${bricksText(away.map(({ number }) => number))} must be up to destroy the old key`;
 }
 
-function moveJob(facts: HealthFacts, { number, status }: BrickRecord): JobSummary {
+function moveJob(facts: HealthInput, { number, status }: BrickRecord): JobSummary {
   const isDrain = status === "draining";
   return {
     kind: isDrain ? "drain" : "repair",
@@ -132,18 +132,18 @@ function moveJob(facts: HealthFacts, { number, status }: BrickRecord): JobSummar
 }
 
 /** Why copies that are due cannot be made now; "": they can. */
-function copiesWaitFor(facts: HealthFacts): string {
+function copiesWaitFor(facts: HealthInput): string {
   const limit = copyHindrance(facts);
   return limit === null ? "" : `${limit.what}: ${limit.advice}`;
 }
 
 /** What keeps copies that are due from being made now; null: nothing does. */
-export function copyHindrance({ state, stats }: HealthFacts): CopyLimit | null {
+export function copyHindrance({ state, stats }: HealthInput): CopyLimit | null {
   const limit = repairLimit(state);
   const isStuck = sumOf(stats, ({ repairStuck }) => repairStuck) > 0;
   if (limit !== null || !isStuck || sumOf(stats, leftBytesOf) > 0) return limit;
   return {
-    what: "no running brick has the data, or room for it",
+    what: "no running brick has the data, or space for it",
     advice: "start the bricks that are down, or add one",
   };
 }
@@ -152,7 +152,7 @@ export function copyHindrance({ state, stats }: HealthFacts): CopyLimit | null {
  * How far copies are made in place of those on a leaving brick; 0: in place of those that were
  * never made.
  */
-export function copyProgress(facts: HealthFacts, brick: number): Progress {
+export function copyProgress(facts: HealthInput, brick: number): Progress {
   const { stats } = facts;
   if (!isCounted(facts)) return progressOf(0, 0, 0);
   const doneBytes = sumOf(stats, ({ moves }) => moveOf(moves, brick).doneBytes);
@@ -170,7 +170,7 @@ function leftBytesOf({ moves }: BrickStats): number {
   return moves.reduce((sum, { leftBytes }) => sum + leftBytes, 0);
 }
 
-function sumOf(stats: HealthFacts["stats"], pick: (one: BrickStats) => number): number {
+function sumOf(stats: HealthInput["stats"], pick: (one: BrickStats) => number): number {
   return [...stats.values()].reduce((sum, one) => sum + pick(one), 0);
 }
 
@@ -178,7 +178,7 @@ export function isFilling(brick: BrickRecord): boolean {
   return brick.growing && isReachable(brick);
 }
 
-function fillJob(facts: HealthFacts, brick: BrickRecord): JobSummary {
+function fillJob(facts: HealthInput, brick: BrickRecord): JobSummary {
   const { state, stats } = facts;
   const filling = Object.values(state.bricks).filter(isFilling);
   const leftOf = (one: BrickRecord) => Math.max(0, shareBytesOf(state, one) - one.usedBytes);
@@ -195,7 +195,7 @@ function fillJob(facts: HealthFacts, brick: BrickRecord): JobSummary {
   };
 }
 
-function fillWaitsFor({ state, stats }: HealthFacts): string {
+function fillWaitsFor({ state, stats }: HealthInput): string {
   if (state.rebalance === "off") return "`endisk rebalance idle` lets data move again";
   if (sumOf(stats, ({ repairPending }) => repairPending) > 0) return "missing copies come first";
   if (state.rebalance === "on") return "";

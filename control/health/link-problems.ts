@@ -1,12 +1,12 @@
 import { brokenLinks } from "../../brick/cluster/broken-links.ts";
 import { brickOf } from "../../brick/cluster/cluster-state.ts";
 import { counted } from "../state/counted-text.ts";
-import { type Finding, type HealthFacts, linkOf, notedAt } from "./facts.ts";
+import { type Finding, type HealthInput, linkOf, notedAt } from "./facts.ts";
 
 const linksNamedMax = 4;
 
 /** Links between bricks that are up. They are one problem: one switch or rule may break many. */
-export function linkProblems(facts: HealthFacts): Finding[] {
+export function linkProblems(facts: HealthInput): Finding[] {
   const { state } = facts;
   const links = brokenLinks(state);
   const [first] = links;

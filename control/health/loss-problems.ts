@@ -15,7 +15,7 @@ import {
 import { sizeText } from "../../brick/metrics/size-text.ts";
 import { bricksText, counted, listText } from "../state/counted-text.ts";
 import { snapshotsOf } from "../state/snapshot-commands.ts";
-import { causesOf, diskOf, type Finding, type HealthFacts, notedAt } from "./facts.ts";
+import { causesOf, diskOf, type Finding, type HealthInput, notedAt } from "./facts.ts";
 import { awayBricks } from "./safety.ts";
 
 /** Data that no brick has any more. Each volume has its own problem, with its own way out. */
@@ -23,12 +23,12 @@ import { awayBricks } from "./safety.ts";
 const rangesNamedMax = 16;
 const snapshotsNamedMax = 8;
 
-export function lossProblems(facts: HealthFacts): Finding[] {
+export function lossProblems(facts: HealthInput): Finding[] {
   return [...lostMaps(facts), ...lostChunks(facts)];
 }
 
 /** That END cannot tell yet whether data are lost. It follows from damage, or from a lost brick. */
-export function doubtProblems({ state }: HealthFacts): Finding[] {
+export function doubtProblems({ state }: HealthInput): Finding[] {
   const isUnnamed = shardLosses(state).some((loss) => loss.isPartial && loss.chunks === 0);
   const due = state.shards.filter(
     (shard, at) => isAuditDue(state, at) && !isShardLost(state, shard),
@@ -53,7 +53,7 @@ export function doubtProblems({ state }: HealthFacts): Finding[] {
 }
 
 /** Volumes whose part of the address map is gone: nothing tells what they held there. */
-function lostMaps(facts: HealthFacts): Finding[] {
+function lostMaps(facts: HealthInput): Finding[] {
   const { state } = facts;
   const shards = lostShards(state);
   if (shards.length === 0) return [];
@@ -68,7 +68,7 @@ function lostMaps(facts: HealthFacts): Finding[] {
   }));
 }
 
-function lostChunks({ state }: HealthFacts): Finding[] {
+function lostChunks({ state }: HealthInput): Finding[] {
   const losses = shardLosses(state).filter(({ branches }) => branches.length > 0);
   if (losses.length === 0) return [];
   const byBranch = Map.groupBy(
@@ -141,7 +141,9 @@ function pastLoss(state: ClusterState, uuid: string, byBranch: Map<number, Branc
   ];
   const advice = [
     ...(hasSnapshots ? [`delete ${those} ${word}: \`endisk snapshot delete NAME\``] : []),
-    ...(lines.length > 0 ? ["wait until those moments leave the journal, or switch it off"] : []),
+    ...(lines.length > 0
+      ? ["wait until those recovery points leave the journal, or switch it off"]
+      : []),
   ];
   const ranges = [...hit].flatMap(({ past }) => past.ranges);
   const unlisted = [...hit].some(({ past }) => bytesIn(past.ranges) < past.bytes);

@@ -12,14 +12,9 @@ import { progressText } from "../../brick/metrics/progress.ts";
 import { sizeText } from "../../brick/metrics/size-text.ts";
 import { bricksText, counted, isAre, listText } from "../state/counted-text.ts";
 import { awaitsNobody } from "../state/loss-commands.ts";
-import {
-  chainBricks,
-  isDamaged,
-  liveMembers,
-  replicasNow,
-} from "../state/shard-commands.ts";
+import { chainBricks, isDamaged, liveMembers, replicasNow } from "../state/shard-commands.ts";
 import { copyLimit } from "./copy-limit.ts";
-import { causesOf, diskOf, type Finding, type HealthFacts, notedAt, wallOf } from "./facts.ts";
+import { causesOf, diskOf, type Finding, type HealthInput, notedAt, wallOf } from "./facts.ts";
 import { copyProgress } from "./jobs.ts";
 import { awayBricks } from "./safety.ts";
 
@@ -29,7 +24,7 @@ export const gcStuckAfterMs = 15 * 60_000;
 const volumesNamedMax = 8;
 
 /** Problems of the address map, and of the copies of mapped data. */
-export function mapProblems(facts: HealthFacts): Finding[] {
+export function mapProblems(facts: HealthInput): Finding[] {
   return [
     ...damaged(facts),
     ...unavailable(facts),
@@ -41,7 +36,7 @@ export function mapProblems(facts: HealthFacts): Finding[] {
   ];
 }
 
-function unavailable(facts: HealthFacts): Finding[] {
+function unavailable(facts: HealthInput): Finding[] {
   const { state } = facts;
   const shards = state.shards.filter((shard) => liveMembers(state, shard).length === 0);
   if (shards.length === 0) return [];
@@ -77,7 +72,7 @@ function unavailable(facts: HealthFacts): Finding[] {
 }
 
 /** Shards that have a complete replica but no primary at the moment. */
-function unled(facts: HealthFacts): Finding[] {
+function unled(facts: HealthInput): Finding[] {
   const { state } = facts;
   const shards = state.shards.filter(
     (shard) => !isLed(state, shard) && liveMembers(state, shard).length > 0,
@@ -94,7 +89,7 @@ function unled(facts: HealthFacts): Finding[] {
   ];
 }
 
-function short(facts: HealthFacts): Finding[] {
+function short(facts: HealthInput): Finding[] {
   const { state, transferAfterMs } = facts;
   const wantedOf = replicasNow(state);
   const numbers = [...state.shards.keys()].filter((number) => {
@@ -127,7 +122,7 @@ function short(facts: HealthFacts): Finding[] {
   return [onMap(problem, oldest(facts, shards))];
 }
 
-function damaged(facts: HealthFacts): Finding[] {
+function damaged(facts: HealthInput): Finding[] {
   const { state } = facts;
   const shards = state.shards.filter(({ damaged: some = [] }) => some.length > 0);
   if (shards.length === 0) return [];
@@ -146,7 +141,7 @@ function damaged(facts: HealthFacts): Finding[] {
 }
 
 /** While a brick leaves, its own problem tells this. */
-function tooFewBricks({ state }: HealthFacts): Finding[] {
+function tooFewBricks({ state }: HealthInput): Finding[] {
   const limit = copyLimit(state);
   if (limit === null || Object.values(state.bricks).some(({ moving }) => moving)) return [];
   return [
@@ -164,7 +159,7 @@ function tooFewBricks({ state }: HealthFacts): Finding[] {
 }
 
 /** Copies that were never made, or cannot be. Those of leaving bricks are told with these. */
-function missingCopies(facts: HealthFacts): Finding[] {
+function missingCopies(facts: HealthInput): Finding[] {
   const { state, stats } = facts;
   const progress = copyProgress(facts, 0);
   const leftBytes = progress.totalBytes - progress.doneBytes;
@@ -207,7 +202,7 @@ function missingCopies(facts: HealthFacts): Finding[] {
   ];
 }
 
-function stuckGarbage(facts: HealthFacts): Finding[] {
+function stuckGarbage(facts: HealthInput): Finding[] {
   const { state, stats } = facts;
   const { marked, begunMs } = state.gc;
   const tookMs = state.clusterTimeMs - begunMs;
@@ -253,7 +248,7 @@ function onMap(problem: Omit<Finding, "subject" | "sinceMs">, sinceMs = 0): Find
   return { ...problem, subject: "address map", sinceMs };
 }
 
-function of(count: number, { state }: HealthFacts): string {
+function of(count: number, { state }: HealthInput): string {
   return `${count} of ${counted(state.shards.length, "map shard")} ${isAre(count)}`;
 }
 
@@ -263,7 +258,7 @@ function earliest(shards: readonly ShardRecord[]): number {
   return times.length === 0 ? 0 : Math.min(...times);
 }
 
-function oldest(facts: HealthFacts, shards: readonly ShardRecord[]): number {
+function oldest(facts: HealthInput, shards: readonly ShardRecord[]): number {
   const since = earliest(shards);
   return since === 0 ? 0 : wallOf(facts, since);
 }

@@ -2,49 +2,49 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { shardsOfFamily } from "../../brick/cluster/cluster-state.ts";
 import type { BrickStats } from "../node/brick-stats.ts";
-import { homeCopyOf } from "./pinned-copy.ts";
 import { jobsOf } from "./jobs.ts";
-import { stats, wellFacts, withBrick } from "./testing/well-facts.ts";
+import { pinnedCopyOf } from "./pinned-copy.ts";
+import { healthyInput, stats, withBrick } from "./testing/well-facts.ts";
 
-const well = wellFacts();
-const disk0 = { ...well.state.volumes.disk0!, home: 3 };
+const well = healthyInput();
+const disk0 = { ...well.state.volumes.disk0!, pin: 3 };
 const shards = shardsOfFamily(well.state, disk0.family);
 
-/** The facts if the primaries of the volume's shards say that of its home. */
-function factsWith(...homes: Partial<BrickStats["homes"][number]>[]) {
+/** The facts if the primaries of the volume's shards say that of its pinned brick. */
+function factsWith(...pins: Partial<BrickStats["pins"][number]>[]) {
   const usual = { volume: disk0.uuid, doneBytes: 0, leftBytes: 0, counted: [], complete: [] };
-  const told = homes.map((home, at) => {
-    const one = { ...stats, homeBytesPerSecond: 50, homes: [{ ...usual, ...home }] };
+  const told = pins.map((pin, at) => {
+    const one = { ...stats, pinBytesPerSecond: 50, pins: [{ ...usual, ...pin }] };
     return [at + 1, one] as const;
   });
   return { ...well, state: { ...well.state, volumes: { disk0 } }, stats: new Map(told) };
 }
 
-test("a home is complete only if the primary of every shard says so", () => {
-  assert.equal(homeCopyOf(well, well.state.volumes.disk0!), null);
+test("a pinned brick is complete only if the primary of every shard says so", () => {
+  assert.equal(pinnedCopyOf(well, well.state.volumes.disk0!), null);
   const all = factsWith({ doneBytes: 900, counted: shards, complete: shards });
-  assert.equal(homeCopyOf(all, disk0)!.complete, true);
+  assert.equal(pinnedCopyOf(all, disk0)!.complete, true);
   assert.deepEqual(jobsOf(all), []);
   const some = factsWith({ doneBytes: 900, counted: shards.slice(1), complete: shards.slice(1) });
-  const { complete, progress } = homeCopyOf(some, disk0)!;
+  const { complete, progress } = pinnedCopyOf(some, disk0)!;
   assert.deepEqual([complete, progress.totalBytes], [false, 0], "it is not known yet");
 });
 
-test("the copying to a home is a job with progress, and says what it waits for", () => {
+test("the copying to a pinned brick is a job with progress, and says what it waits for", () => {
   const facts = factsWith({ doneBytes: 700, leftBytes: 300, counted: shards });
   const [job] = jobsOf(facts);
-  assert.equal(job!.kind, "home");
+  assert.equal(job!.kind, "pin");
   assert.equal(job!.what, "copying to brick 3 what it lacks of volume disk0");
   assert.deepEqual([job!.progress.doneBytes, job!.progress.totalBytes], [700, 1000]);
   assert.equal(job!.progress.leftMs, 6000);
   assert.equal(job!.waitsFor, "");
   const cases = [
-    [{ full: true }, /^brick 3 is full: make room there, or choose another one/],
+    [{ full: true }, /^brick 3 is full: make space there, or choose another one/],
     [{ status: "down", reachable: false }, /^brick 3 must be up/],
     [{ status: "draining" }, /^brick 3 is being drained/],
     [{ status: "failed", reachable: false }, /^brick 3 counts as lost/],
   ] as const;
   for (const [change, text] of cases) {
-    assert.match(homeCopyOf(withBrick(facts, 3, change), disk0)!.waitsFor, text);
+    assert.match(pinnedCopyOf(withBrick(facts, 3, change), disk0)!.waitsFor, text);
   }
 });

@@ -6,17 +6,20 @@ import {
 } from "../../brick/cluster/cluster-state.ts";
 import { progressOf } from "../../brick/metrics/progress.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
-import type { HomeSummary } from "../api/api.ts";
+import type { PinSummary } from "../api/api.ts";
 import type { BrickStats } from "../node/brick-stats.ts";
-import type { HealthFacts } from "./facts.ts";
+import type { HealthInput } from "./facts.ts";
 
-/** How complete the copy is that the volume's home keeps; null: the volume has no home. */
-export function homeCopyOf(
-  { state, stats }: Pick<HealthFacts, "state" | "stats">,
-  { uuid, home, family }: VolumeRecord,
-): HomeSummary | null {
-  if (home === undefined) return null;
-  const all = homeReportsIn(stats);
+/**
+ * How complete the copy is that the volume's pinned brick keeps; null: the volume has no pinned
+ * brick.
+ */
+export function pinnedCopyOf(
+  { state, stats }: Pick<HealthInput, "state" | "stats">,
+  { uuid, pin, family }: VolumeRecord,
+): PinSummary | null {
+  if (pin === undefined) return null;
+  const all = pinReportsIn(stats);
   const told = all.byVolume.get(uuid) ?? [];
   const isInAll = (pick: (one: (typeof told)[number]) => readonly number[]) => {
     const found = new Set(told.flatMap(pick));
@@ -28,47 +31,47 @@ export function homeCopyOf(
   const progress = isInAll((one) => one.counted)
     ? progressOf(doneBytes, leftBytes, speedOf(all, leftBytes))
     : progressOf(0, 0, 0);
-  return { brick: home, complete, progress, waitsFor: complete ? "" : waitsFor(state, home) };
+  return { brick: pin, complete, progress, waitsFor: complete ? "" : waitsFor(state, pin) };
 }
 
-/** What all bricks report about homes. */
-interface HomeReports {
-  readonly byVolume: ReadonlyMap<string, BrickStats["homes"]>;
+/** What all bricks report about pinned bricks. */
+interface PinReports {
+  readonly byVolume: ReadonlyMap<string, BrickStats["pins"]>;
   readonly leftBytes: number;
   readonly bytesPerSecond: number;
 }
 
 /** A listing asks for every volume, and the reports that it has gathered never change. */
-const homeReports = new WeakMap<HealthFacts["stats"], HomeReports>();
+const pinReports = new WeakMap<HealthInput["stats"], PinReports>();
 
-function homeReportsIn(stats: HealthFacts["stats"]): HomeReports {
-  let known = homeReports.get(stats);
+function pinReportsIn(stats: HealthInput["stats"]): PinReports {
+  let known = pinReports.get(stats);
   if (known === undefined) {
     const all = [...stats.values()];
-    const homes = all.flatMap((one) => one.homes);
+    const pins = all.flatMap((one) => one.pins);
     known = {
-      byVolume: Map.groupBy(homes, ({ volume }) => volume),
-      leftBytes: homes.reduce((sum, one) => sum + one.leftBytes, 0),
-      bytesPerSecond: all.reduce((sum, one) => sum + one.homeBytesPerSecond, 0),
+      byVolume: Map.groupBy(pins, ({ volume }) => volume),
+      leftBytes: pins.reduce((sum, one) => sum + one.leftBytes, 0),
+      bytesPerSecond: all.reduce((sum, one) => sum + one.pinBytesPerSecond, 0),
     };
-    homeReports.set(stats, known);
+    pinReports.set(stats, known);
   }
   return known;
 }
 
 /** Copies that are made at the same time end at the same time. */
-function speedOf(all: HomeReports, leftBytes: number): number {
+function speedOf(all: PinReports, leftBytes: number): number {
   return all.leftBytes === 0 ? 0 : (all.bytesPerSecond * leftBytes) / all.leftBytes;
 }
 
-/** Why the home cannot get what it lacks now; "": it can. */
-function waitsFor(state: ClusterState, home: BrickNumber): string {
-  const brick = brickOf(state, home);
-  const another = "or choose another one with `endisk volume home`";
+/** Why the pinned brick cannot get what it lacks now; "": it can. */
+function waitsFor(state: ClusterState, pin: BrickNumber): string {
+  const brick = brickOf(state, pin);
+  const another = "or choose another one with `endisk volume pin`";
   if (brick === undefined || brick.status === "failed") {
-    return `brick ${home} counts as lost: start it, ${another}`;
+    return `brick ${pin} counts as lost: start it, ${another}`;
   }
-  if (brick.status === "draining") return `brick ${home} is being drained: cancel that, ${another}`;
-  if (!brick.reachable) return `brick ${home} must be up; it then gets what it lacks`;
-  return brick.full ? `brick ${home} is full: make room there, ${another}` : "";
+  if (brick.status === "draining") return `brick ${pin} is being drained: cancel that, ${another}`;
+  if (!brick.reachable) return `brick ${pin} must be up; it then gets what it lacks`;
+  return brick.full ? `brick ${pin} is full: make space there, ${another}` : "";
 }

@@ -50,7 +50,7 @@ export const problemSeverity = {
   backup_stuck: "warning",
   backup_failed: "warning",
   backup_old: "warning",
-  archives_damaged: "warning",
+  backups_damaged: "warning",
   recovery_key_unconfirmed: "warning",
   certificate_ends: "warning",
 } as const satisfies Record<string, Severity>;

@@ -2,23 +2,23 @@ import assert from "node:assert/strict";
 import { generateKeyPairSync } from "node:crypto";
 import { test } from "node:test";
 import { noPressure } from "../../brick/cluster/space-pressure.ts";
+import { healthText } from "../../tools/endisk/command-line/health-text.ts";
 import { selfSignedCertificate } from "../api/self-signed.ts";
 import { emptyEventLog, withEvents } from "../state/events.ts";
 import { uuid } from "../state/testing/test-cluster.ts";
 import { clockDifferenceMsMax } from "./brick-problems.ts";
 import { certificateWarnMs } from "./certificate-problems.ts";
-import type { HealthFacts, Problem } from "./facts.ts";
-import { healthText } from "../../tools/endisk/commands/health-text.ts";
+import type { HealthInput, Problem } from "./facts.ts";
 import { gcStuckAfterMs } from "./map-problems.ts";
 import { isHealthy, problemsOf } from "./problems.ts";
 import {
   clusterMs,
   downFor,
+  healthyInput,
   hourMs,
   moving,
   noted,
   wallMs,
-  wellFacts,
   withBrick,
   without,
   withShards,
@@ -30,8 +30,8 @@ interface Case {
   readonly code: string;
   readonly severity?: Problem["severity"];
   /** Facts with the problem, and facts after it was solved. */
-  readonly broken: (well: HealthFacts) => HealthFacts;
-  readonly healed?: (broken: HealthFacts) => HealthFacts;
+  readonly broken: (well: HealthInput) => HealthInput;
+  readonly healed?: (broken: HealthInput) => HealthInput;
   readonly agoMs?: number;
   readonly what: RegExp;
   readonly doing: RegExp;
@@ -63,56 +63,56 @@ const offsite = {
   tendedMs: wallMs - hourMs,
   damagedCount: 0,
 };
-/** The volume is to be archived every hour, and the last archive is so old. */
-const archivedAgo = (well: HealthFacts, agoMs: number): HealthFacts => {
+/** The volume is to be backed up every hour, and the last backup is so old. */
+const backedUpAgo = (well: HealthInput, agoMs: number): HealthInput => {
   const to = { repository: offsite.id, uuid: uuid(50) };
-  const archive = { ...to, snapshot: uuid(62), score: "5c".repeat(32), takenMs: wallMs - agoMs };
+  const backup = { ...to, snapshot: uuid(62), digest: "5c".repeat(32), takenMs: wallMs - agoMs };
   const rule = { everyMs: hourMs, keep: { daily: 7 }, setMs: wallMs - 9 * hourMs, begunMs: 0 };
   return withState(well, {
     repositories: { offsite },
-    archiveSchedules: [{ repository: offsite.id, uuids: [uuid(50)], ...rule }],
-    archived: [archive],
+    backupSchedules: [{ repository: offsite.id, uuids: [uuid(50)], ...rule }],
+    backedUp: [backup],
   });
 };
-const stuckRun = (well: HealthFacts, fault: string, brick = 0): HealthFacts => {
+const stuckRun = (well: HealthInput, fault: string, brick = 0): HealthInput => {
   const times = { takenMs: wallMs - 2 * hourMs, lockedUntilMs: 0 };
-  const snapshot = { id: uuid(64), name: "archive-1", scheduled: false, ...times, volumes: {} };
+  const snapshot = { id: uuid(64), name: "backup-1", scheduled: false, ...times, volumes: {} };
   const run = { id: uuid(63), repository: offsite.id, snapshot: uuid(64), uuids: [uuid(50)] };
   const since = { begunMs: wallMs - 2 * hourMs, faultSinceMs: fault === "" ? 0 : wallMs - hourMs };
   return withState(well, {
     snapshots: [snapshot],
     repositories: { offsite: { ...offsite, brick } },
-    archiveRuns: { [run.id]: { ...run, ...since, scheduled: true, fault } },
+    backupRuns: { [run.id]: { ...run, ...since, scheduled: true, fault } },
   });
 };
 
-const journalRoomMade = { atMs: clusterMs - 60_000, epoch: 2, markedMs: 0 };
+const journalSpaceFreed = { atMs: clusterMs - 60_000, epoch: 2, markedMs: 0 };
 
 const cases: readonly Case[] = [
   {
     code: "backup_old",
-    broken: (well) => archivedAgo(well, 3 * hourMs),
-    healed: (broken) => archivedAgo(broken, 2 * hourMs),
+    broken: (well) => backedUpAgo(well, 3 * hourMs),
+    healed: (broken) => backedUpAgo(broken, 2 * hourMs),
     agoMs: 3 * hourMs,
     what: /^volume disk0 has no new backup in offsite, though one is due every 1 h$/,
     doing: /has everything that was written meanwhile$/,
-    advice: /`endisk archive status`/,
+    advice: /`endisk backup status`/,
   },
   {
     code: "backup_old",
-    broken: (well) => withState(archivedAgo(well, 0), { archived: [] }),
-    healed: (broken) => archivedAgo(broken, 0),
+    broken: (well) => withState(backedUpAgo(well, 0), { backedUp: [] }),
+    healed: (broken) => backedUpAgo(broken, 0),
     agoMs: 9 * hourMs,
     what: /^volume disk0 has no backup in offsite/,
     doing: /^the next backup/,
-    advice: /archive less often$/,
+    advice: /backup less often$/,
   },
   {
     code: "backup_stuck",
     broken: (well) => stuckRun(well, "access denied"),
     healed: (broken) => stuckRun(broken, ""),
     agoMs: hourMs,
-    what: /^volume disk0 cannot be archived to offsite: access denied$/,
+    what: /^volume disk0 cannot be backed up to offsite: access denied$/,
     doing: /^it is tried again by itself/,
     advice: /^mend what it says; `endisk repository test offsite` tells whether/,
   },
@@ -121,18 +121,18 @@ const cases: readonly Case[] = [
     broken: (well) => withState(stuckRun(well, "cannot take snapshot"), { snapshots: [] }),
     healed: (broken) => stuckRun(broken, ""),
     agoMs: hourMs,
-    what: /^volume disk0 cannot be archived to offsite: cannot take snapshot$/,
+    what: /^volume disk0 cannot be backed up to offsite: cannot take snapshot$/,
     doing: /^it is tried again by itself/,
     advice: /^the repository is not the cause/,
   },
   {
-    code: "archives_damaged",
+    code: "backups_damaged",
     broken: (well) =>
       withState(well, { repositories: { offsite: { ...offsite, damagedCount: 2 } } }),
     healed: (broken) => withState(broken, { repositories: { offsite } }),
     agoMs: hourMs,
-    what: /^2 archives in repository offsite cannot be read whole$/,
-    doing: /^the other archives/,
+    what: /^2 backups in repository offsite cannot be read whole$/,
+    doing: /^the other backups/,
     advice: /`endisk repository verify offsite` names them/,
   },
   {
@@ -186,7 +186,7 @@ const cases: readonly Case[] = [
     broken: (well) =>
       [1, 2, 3].reduce(
         (facts, number) => withBrick(facts, number, { capacityBytes: 100, usedBytes: 80 }),
-        withState(well, { journalRoomMade }),
+        withState(well, { journalSpaceFreed }),
       ),
     healed: (broken) => withState(broken, { clusterTimeMs: clusterMs + 24 * hourMs }),
     agoMs: 60_000,
@@ -519,13 +519,13 @@ const cases: readonly Case[] = [
 ];
 
 test("a cluster in order has no problems", () => {
-  assert.deepEqual(problemsOf(wellFacts()), []);
+  assert.deepEqual(problemsOf(healthyInput()), []);
   assert.equal(healthText([], wallMs), "health  OK");
 });
 
 for (const { code, severity = "warning", broken, healed, agoMs, what, doing, advice } of cases) {
   test(`${code} is told, with what to do, and goes: ${what.source}`, () => {
-    const facts = broken(wellFacts());
+    const facts = broken(healthyInput());
     const found = problemsOf(facts).filter((one) => one.code === code);
     assert.equal(found.length, 1, JSON.stringify(problemsOf(facts)));
     const problem = found[0]!;
@@ -534,7 +534,7 @@ for (const { code, severity = "warning", broken, healed, agoMs, what, doing, adv
     assert.match(problem.doing, doing);
     assert.match(problem.advice, advice);
     if (agoMs !== undefined) assert.equal(problem.sinceMs, wallMs - agoMs);
-    const well = healed === undefined ? wellFacts() : healed(facts);
+    const well = healed === undefined ? healthyInput() : healed(facts);
     assert.deepEqual(
       problemsOf(well).filter((one) => one.code === code),
       [],
@@ -543,20 +543,20 @@ for (const { code, severity = "warning", broken, healed, agoMs, what, doing, adv
 }
 
 test("what follows from a stuck run or from its brick is told with that", () => {
-  const old = stuckRun(archivedAgo(wellFacts(), 3 * hourMs), "access denied");
+  const old = stuckRun(backedUpAgo(healthyInput(), 3 * hourMs), "access denied");
   const [stuck, ...others] = problemsOf(old);
   assert.deepEqual([stuck!.code, others], ["backup_stuck", []]);
   assert.deepEqual(
     stuck!.effects.map(({ code }) => code),
     ["backup_old"],
   );
-  const down = problemsOf(downFor(stuckRun(without(wellFacts(), 3), "", 3), hourMs));
+  const down = problemsOf(downFor(stuckRun(without(healthyInput(), 3), "", 3), hourMs));
   const effects = down.flatMap((problem) => problem.effects);
   assert.match(effects.find(({ code }) => code === "backup_stuck")!.what, /brick 3, which alone/);
 });
 
 test("the worst comes first, and notes alone leave the cluster healthy", () => {
-  const draining = withBrick(wellFacts(), 3, { status: "draining" });
+  const draining = withBrick(healthyInput(), 3, { status: "draining" });
   assert.ok(isHealthy(problemsOf(draining)));
   assert.match(healthText(problemsOf(draining), wallMs), /^health {2}OK\n\n {2}note: brick 3/);
   const worse = withShards(withStats(draining, 1, { build: "0.9" }), { damaged: [1, 2] });
@@ -567,7 +567,7 @@ test("the worst comes first, and notes alone leave the cluster healthy", () => {
 
 test("the start of a problem is given in wall time, even if the cluster was off in between", () => {
   // The brick went down a day ago by wall time; the cluster was off for most of it.
-  const facts = downFor(wellFacts(), 5000);
+  const facts = downFor(healthyInput(), 5000);
   const draft = { severity: "warning", kind: "brick_down", subject: "brick 3", text: "x" } as const;
   const stamp = { clusterMs: clusterMs - 5000, wallMs: wallMs - 24 * hourMs };
   const events = withEvents(emptyEventLog, [draft], stamp);
@@ -582,14 +582,14 @@ test("the start of a problem is given in wall time, even if the cluster was off 
 test("space that has no partner for the other copy does not hide that the cluster fills", () => {
   const small = [1, 2].reduce(
     (f, n) => withStats(f, n, { usedBytes: 95, freeBytes: 5 }),
-    wellFacts(),
+    healthyInput(),
   );
   const [problem] = problemsOf(withStats(small, 3, { usedBytes: 190, freeBytes: 800 }));
   assert.equal(problem?.what, "the cluster is 95 % full: 20B free");
 });
 
 test("a volume does not seem full before its data are counted", () => {
-  const full = withStats(wellFacts(), 1, { mapped: [[1, 2 ** 30]] });
+  const full = withStats(healthyInput(), 1, { mapped: [[1, 2 ** 30]] });
   assert.equal(problemsOf(full).length, 1);
   assert.deepEqual(problemsOf(withStats(full, 2, { mappedGuesses: [1] })), []);
 });

@@ -1,11 +1,11 @@
 import { withMachineNames } from "../../brick/cluster/machines.ts";
 import { severities } from "../state/events.ts";
 import { absenceProblems } from "./absence-problems.ts";
-import { archiveProblems } from "./backup-problems.ts";
+import { backupProblems } from "./backup-problems.ts";
 import { brickProblems } from "./brick-problems.ts";
 import { certificateProblems } from "./certificate-problems.ts";
 import { domainProblems } from "./domain-problems.ts";
-import type { Finding, HealthFacts, Problem } from "./facts.ts";
+import type { Finding, HealthInput, Problem } from "./facts.ts";
 import { linkProblems } from "./link-problems.ts";
 import { doubtProblems, lossProblems } from "./loss-problems.ts";
 import { mapProblems } from "./map-problems.ts";
@@ -25,7 +25,7 @@ const quotingCodes: ReadonlySet<string> = new Set(["clone_refused", "split_brain
  * The problems of a cluster, the worst first. One cause is one problem, which names all that
  * follows from it. Those of severity `info` are states that the operator chose or can accept.
  */
-export function problemsOf(facts: HealthFacts): Problem[] {
+export function problemsOf(facts: HealthInput): Problem[] {
   // Causes come before what may follow from them.
   const problems = joinedByCause([
     ...lossProblems(facts),
@@ -41,7 +41,7 @@ export function problemsOf(facts: HealthFacts): Problem[] {
     ...unreachableProblems(facts),
     ...serviceProblems(facts),
     ...snapshotProblems(facts),
-    ...archiveProblems(facts),
+    ...backupProblems(facts),
     ...certificateProblems(facts),
     ...skippedProblems(facts),
   ]);

@@ -1,8 +1,8 @@
 import { pauseFor } from "../../brick/host/pause.ts";
-import { bricksText, capital } from "../state/counted-text.ts";
-import { starvationAdvice, starvationText } from "./starvation-problems.ts";
 import type { BrickNode } from "../node/brick-node.ts";
 import { askStats } from "../node/brick-stats.ts";
+import { bricksText, capital } from "../state/counted-text.ts";
+import { starvationAdvice, starvationText } from "./starvation-problems.ts";
 
 /** Long enough for a starting cluster to elect a leader. */
 const lookEveryMs = 10_000;

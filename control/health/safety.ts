@@ -7,10 +7,10 @@ import { isSteady } from "../../brick/cluster/epochs.ts";
 import { areTogether } from "../../brick/cluster/failure-domain.ts";
 import { isAuditDue, isGone, isRefilling, shardLosses } from "../../brick/cluster/losses.ts";
 import { mayHoldChunks } from "../../brick/cluster/placement.ts";
+import type { BrickStats } from "../node/brick-stats.ts";
 import { bricksText } from "../state/counted-text.ts";
 import { isDamaged } from "../state/shard-commands.ts";
-import type { BrickStats } from "../node/brick-stats.ts";
-import { causesOf, type Finding, type HealthFacts, type Problem } from "./facts.ts";
+import { causesOf, type Finding, type HealthInput, type Problem } from "./facts.ts";
 import type { ProblemCode } from "./problem-codes.ts";
 
 /**
@@ -19,7 +19,7 @@ import type { ProblemCode } from "./problem-codes.ts";
  * also asks what repair and healing know, and whether they have had time to know it.
  */
 
-type Facts = Pick<HealthFacts, "state" | "stats">;
+type Facts = Pick<HealthInput, "state" | "stats">;
 
 const unsafeCodes: ReadonlySet<string> = new Set<ProblemCode>([
   "data_lost",
@@ -54,7 +54,7 @@ function mayHoldAll(state: ClusterState, bricks: readonly number[], copies: numb
 }
 
 /** Data whose every copy is, or may be, on bricks that are down. */
-export function unreachableProblems(facts: HealthFacts): Finding[] {
+export function unreachableProblems(facts: HealthInput): Finding[] {
   const { state } = facts;
   const away = awayBricks(state);
   if (away.length === 0) return [];

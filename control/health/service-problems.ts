@@ -1,7 +1,7 @@
 import { isReachable, volumeByUuid } from "../../brick/cluster/cluster-state.ts";
 import { stalledAfterMs } from "../../brick/volume/stats.ts";
 import { bricksText, isAre, listText } from "../state/counted-text.ts";
-import { causesOf, type Finding, type HealthFacts, processorOf } from "./facts.ts";
+import { causesOf, type Finding, type HealthInput, processorOf } from "./facts.ts";
 
 /**
  * What hosts suffer, whatever the cause. A disk that hangs stops no keepalive, so all bricks may be
@@ -12,12 +12,12 @@ import { causesOf, type Finding, type HealthFacts, processorOf } from "./facts.t
 const unleasedMsMax = 3000;
 const volumesNamedMax = 8;
 
-export function serviceProblems(facts: HealthFacts): Finding[] {
+export function serviceProblems(facts: HealthInput): Finding[] {
   return [...unleased(facts), ...stalled(facts)];
 }
 
 /** The leader hears such a brick, but its state stays behind, so no lease counts for it. */
-function unleased({ state, stats }: HealthFacts): Finding[] {
+function unleased({ state, stats }: HealthInput): Finding[] {
   const bricks = [...stats]
     .filter(([number, one]) => isReachable(state.bricks[number]) && one.unleasedMs > unleasedMsMax)
     .map(([number]) => number);
@@ -36,7 +36,7 @@ function unleased({ state, stats }: HealthFacts): Finding[] {
   ];
 }
 
-function stalled({ state, stats }: HealthFacts): Finding[] {
+function stalled({ state, stats }: HealthInput): Finding[] {
   const uuids = new Set([...stats.values()].flatMap(({ stalledVolumes }) => stalledVolumes));
   const names = [...uuids].flatMap((uuid) => volumeByUuid(state, uuid)?.name ?? []).sort();
   if (names.length === 0) return [];

@@ -1,6 +1,6 @@
 import { skippedKind } from "../state/committed-entry.ts";
 import { eventText } from "../state/events.ts";
-import type { Finding, HealthFacts } from "./facts.ts";
+import type { Finding, HealthInput } from "./facts.ts";
 
 /** Nothing needs repair, so the status shows it for a day only; the event log keeps it. */
 const toldForMs = 24 * 3_600_000;
@@ -21,7 +21,7 @@ const toldEvents = [
 ] as const;
 
 /** A committed command that no brick could apply, and an expelled brick that has run again. */
-export function skippedProblems({ state, events }: HealthFacts): Finding[] {
+export function skippedProblems({ state, events }: HealthInput): Finding[] {
   const sinceMs = state.clusterTimeMs - toldForMs;
   return toldEvents.flatMap((told) => {
     const newest = events.records.findLast(({ kind }) => kind === told.code);

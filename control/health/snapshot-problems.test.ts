@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { problemsOf } from "./problems.ts";
-import { clusterMs, wellFacts, withState } from "./testing/well-facts.ts";
+import { clusterMs, healthyInput, withState } from "./testing/well-facts.ts";
 
 test("once there is space again, shortened journals are a note that asks for nothing", () => {
-  const journalRoomMade = { atMs: clusterMs - 60_000, epoch: 2, markedMs: 0 };
-  const [note, ...others] = problemsOf(withState(wellFacts(), { journalRoomMade }));
+  const journalSpaceFreed = { atMs: clusterMs - 60_000, epoch: 2, markedMs: 0 };
+  const [note, ...others] = problemsOf(withState(healthyInput(), { journalSpaceFreed }));
   assert.deepEqual([note!.code, note!.severity, others], ["journals_regrowing", "info", []]);
   assert.match(note!.advice, /^nothing/);
 });

@@ -1,7 +1,7 @@
 import { type ScheduleRecord, volumeByUuid } from "../../brick/cluster/cluster-state.ts";
 import { isDue } from "../planning/schedule-planner.ts";
-import { isShortOfRoom } from "../state/free-space.ts";
-import { type Finding, type HealthFacts, wallOf } from "./facts.ts";
+import { isShortOfSpace } from "../state/free-space.ts";
+import { type Finding, type HealthInput, wallOf } from "./facts.ts";
 
 /** A snapshot that fails is tried again every minute, and often succeeds then. */
 const lateMs = 10 * 60_000;
@@ -11,12 +11,12 @@ const toldForMs = 24 * 3_600_000;
 const relievedFreeShare = 1 / 4;
 
 /** Schedules that are not kept to, and journals that became shorter. */
-export function snapshotProblems(facts: HealthFacts): Finding[] {
+export function snapshotProblems(facts: HealthInput): Finding[] {
   const late = facts.state.schedules.flatMap((schedule) => lateSchedule(facts, schedule));
   return [...late, ...shortJournals(facts)];
 }
 
-function lateSchedule({ state, wallMs }: HealthFacts, schedule: ScheduleRecord): Finding[] {
+function lateSchedule({ state, wallMs }: HealthInput, schedule: ScheduleRecord): Finding[] {
   const volume = schedule.uuids.map((uuid) => volumeByUuid(state, uuid)).find((one) => one);
   const sinceMs = schedule.takenMs === 0 ? schedule.setMs : schedule.takenMs;
   const isLate = wallMs - sinceMs >= lateMs && isDue(schedule, wallMs - lateMs);
@@ -36,16 +36,16 @@ function lateSchedule({ state, wallMs }: HealthFacts, schedule: ScheduleRecord):
   ];
 }
 
-function shortJournals(facts: HealthFacts): Finding[] {
-  const { journalRoomMade: made, clusterTimeMs } = facts.state;
+function shortJournals(facts: HealthInput): Finding[] {
+  const { journalSpaceFreed: made, clusterTimeMs } = facts.state;
   if (made === undefined || clusterTimeMs - made.atMs >= toldForMs) return [];
   const sinceMs = wallOf(facts, made.atMs);
-  if (!isShortOfRoom(facts.state, relievedFreeShare)) {
+  if (!isShortOfSpace(facts.state, relievedFreeShare)) {
     return [
       {
         code: "journals_regrowing",
         subject: "cluster",
-        what: "journals lost their oldest moments when the bricks were nearly full",
+        what: "journals lost their oldest recovery points when the bricks were nearly full",
         sinceMs,
         doing: "there is space again, and they grow back to their windows",
         advice: "nothing; `endisk snapshot list` shows how far back each reaches",
@@ -58,7 +58,7 @@ function shortJournals(facts: HealthFacts): Finding[] {
       subject: "cluster",
       what: "journals reach less far back than they should, because the bricks are nearly full",
       sinceMs,
-      doing: "their oldest moments go first; named snapshots stay",
+      doing: "their oldest recovery points go first; named snapshots stay",
       advice: "add a brick, or delete data or snapshots that you do not need",
       because: ["space"],
     },

@@ -1,7 +1,7 @@
 import { keptVolumes } from "../../brick/cluster/cluster-state.ts";
 import { sizeText } from "../../brick/metrics/size-text.ts";
 import { counted, listText } from "../state/counted-text.ts";
-import type { HealthFacts } from "./facts.ts";
+import type { HealthInput } from "./facts.ts";
 
 /**
  * A trim frees nothing that a snapshot still holds, and hosts do not see deleted volumes at all. So
@@ -20,7 +20,7 @@ const namedMax = 3;
 
 /** `mapped`: bytes with data by branch. */
 export function spaceHolders(
-  facts: HealthFacts,
+  facts: HealthInput,
   mapped: ReadonlyMap<number, number>,
 ): SpaceHolders {
   const parts = [heldByDeleted(facts, mapped), heldBySnapshots(facts)].flatMap(
@@ -34,7 +34,7 @@ export function spaceHolders(
 }
 
 function heldByDeleted(
-  { state }: HealthFacts,
+  { state }: HealthInput,
   mapped: ReadonlyMap<number, number>,
 ): SpaceHolders | null {
   const sizes = Object.values(state.deleted).map(({ branch }) => mapped.get(branch) ?? 0);
@@ -48,7 +48,7 @@ function heldByDeleted(
 }
 
 /** Names the volumes whose snapshots hold most, each with its oldest snapshots. */
-function heldBySnapshots({ state, stats }: HealthFacts): SpaceHolders | null {
+function heldBySnapshots({ state, stats }: HealthInput): SpaceHolders | null {
   const pastBytes = new Map<number, number>();
   for (const { branch, bytes } of [...stats.values()].flatMap(({ past }) => past.branches)) {
     pastBytes.set(branch, (pastBytes.get(branch) ?? 0) + bytes);

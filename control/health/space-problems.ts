@@ -3,18 +3,18 @@ import { isOutOfSpace, isSpaceExhausted } from "../../brick/cluster/full-bricks.
 import { isLasting, writePlacement } from "../../brick/cluster/placement.ts";
 import { sizeText } from "../../brick/metrics/size-text.ts";
 import { copiesNeeded } from "../../brick/volume/chunks/chunk-context.ts";
+import { isMappedKnown, mappedBytes, writableBytesBy } from "../node/brick-stats.ts";
 import { spaceThresholds } from "../state/brick-commands.ts";
 import { bricksText, listText } from "../state/counted-text.ts";
 import { usualCopies } from "../state/free-space.ts";
-import { isMappedKnown, mappedBytes, writableBytesBy } from "../node/brick-stats.ts";
-import { type Finding, type HealthFacts, notedAt } from "./facts.ts";
+import { type Finding, type HealthInput, notedAt } from "./facts.ts";
 import { type SpaceHolders, spaceHolders } from "./space-holders.ts";
 
 /** A volume is reported when this share of its size is written. */
 export const volumePercentMax = 90;
 
 /** Space of the whole cluster, of single bricks, and of volumes. */
-export function spaceProblems(facts: HealthFacts): Finding[] {
+export function spaceProblems(facts: HealthInput): Finding[] {
   const mapped = mappedBytes(facts.stats);
   const holders = spaceHolders(facts, mapped);
   return [
@@ -26,7 +26,7 @@ export function spaceProblems(facts: HealthFacts): Finding[] {
 }
 
 /** Volumes that cannot be given new data, by the rules that their gateways go by; null: none. */
-function stoppedWrites(facts: HealthFacts, holders: SpaceHolders): Finding[] | null {
+function stoppedWrites(facts: HealthInput, holders: SpaceHolders): Finding[] | null {
   const { state } = facts;
   const bricks = Object.values(state.bricks).filter(isLasting);
   if (!bricks.some(({ full }) => full)) return null;
@@ -63,7 +63,7 @@ function stoppedWrites(facts: HealthFacts, holders: SpaceHolders): Finding[] | n
   ];
 }
 
-function lowSpace({ state, stats }: HealthFacts, holders: SpaceHolders): Finding[] {
+function lowSpace({ state, stats }: HealthInput, holders: SpaceHolders): Finding[] {
   const all = [...stats.values()];
   const used = all.reduce((sum, { usedBytes }) => sum + usedBytes, 0);
   const withSpace = all.filter(({ capacityBytes }) => capacityBytes > 0);
@@ -87,7 +87,7 @@ function lowSpace({ state, stats }: HealthFacts, holders: SpaceHolders): Finding
   ];
 }
 
-function fullBrick(facts: HealthFacts, brick: BrickRecord, holders: SpaceHolders): Finding[] {
+function fullBrick(facts: HealthInput, brick: BrickRecord, holders: SpaceHolders): Finding[] {
   const { number, full, status } = brick;
   const stats = facts.stats.get(number);
   if (stats === undefined || status === "removed") return [];
@@ -122,7 +122,7 @@ function fullBrick(facts: HealthFacts, brick: BrickRecord, holders: SpaceHolders
   ];
 }
 
-function throttledWrites({ state, stats }: HealthFacts): Finding[] {
+function throttledWrites({ state, stats }: HealthInput): Finding[] {
   const throttled = Object.values(state.bricks)
     .filter((brick) => isReachable(brick) && brick.pressure?.throttled === true)
     .map(({ number }) => number);
@@ -140,12 +140,12 @@ function throttledWrites({ state, stats }: HealthFacts): Finding[] {
   ];
 }
 
-function notedFull(facts: HealthFacts, number: number): number {
+function notedFull(facts: HealthInput, number: number): number {
   return notedAt(facts, "brick_full", `brick ${number}`);
 }
 
 function volumeSpace(
-  { state, stats }: HealthFacts,
+  { state, stats }: HealthInput,
   mapped: ReadonlyMap<number, number>,
 ): Finding[] {
   return Object.values(state.volumes).flatMap(({ name, branch, sizeBytes }) => {

@@ -1,6 +1,6 @@
 import { isReachable } from "../../brick/cluster/cluster-state.ts";
 import { bricksText } from "../state/counted-text.ts";
-import { type Finding, type HealthFacts, notedAt, processorOf } from "./facts.ts";
+import { type Finding, type HealthInput, notedAt, processorOf } from "./facts.ts";
 
 export const starvationAdvice =
   "look at the machine's load, CPU limits and swapping, and move other work away";
@@ -10,7 +10,7 @@ export function starvationText(bricks: readonly number[]): string {
 }
 
 /** Bricks whose process runs late again and again. To the others that looks like a bad network. */
-export function starvationProblems(facts: HealthFacts): Finding[] {
+export function starvationProblems(facts: HealthInput): Finding[] {
   const starved = Object.values(facts.state.bricks)
     .filter((brick) => isReachable(brick) && brick.health.isStarved)
     .map(({ number }) => number);

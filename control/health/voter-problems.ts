@@ -4,10 +4,10 @@ import {
   isReachable,
 } from "../../brick/cluster/cluster-state.ts";
 import { bricksText, counted, isAre } from "../state/counted-text.ts";
-import { causesOf, type Finding, type HealthFacts, wallOf } from "./facts.ts";
+import { causesOf, type Finding, type HealthInput, wallOf } from "./facts.ts";
 
 /** Problems of the control plane. */
-export function voterProblems(facts: HealthFacts): Finding[] {
+export function voterProblems(facts: HealthInput): Finding[] {
   const { state } = facts;
   const voters = Object.values(state.bricks).filter((brick) => brick.voter);
   const away = voters.filter((brick) => !isReachable(brick));

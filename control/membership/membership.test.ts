@@ -214,9 +214,9 @@ test("the time is noted when a record ends, and each minute until then", () => {
 });
 
 test("the time is noted while writes may wait for the space of a destroyed volume", () => {
-  const roomMade = { atMs: 1000, epoch: 2, markedMs: 11_000 };
+  const spaceFreed = { atMs: 1000, epoch: 2, markedMs: 11_000 };
   const isWorthNotingAt = (clusterTimeMs: number) =>
-    isTimeWorthNoting({ ...new TestCluster(1).state, roomMade, clusterTimeMs }, 100_000);
+    isTimeWorthNoting({ ...new TestCluster(1).state, spaceFreed, clusterTimeMs }, 100_000);
   assert.deepEqual([20_000, 21_000].map(isWorthNotingAt), [true, false]);
 });
 
@@ -321,7 +321,7 @@ function settleVoters(cluster: TestCluster, members: Configuration): Configurati
   return assert.fail("the changes do not come to an end");
 }
 
-test("with the most voters allowed, one that fails or drains makes room for another", () => {
+test("with the most voters allowed, one that fails or drains makes space for another", () => {
   for (const leave of ["brickFailed", "drainBrick"] as const) {
     const cluster = new TestCluster(7, 1);
     const before = settleVoters(cluster, { voters: [1], learners: [] });

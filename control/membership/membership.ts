@@ -10,7 +10,7 @@ import {
   type VolumeRecord,
   widenedVolumes,
 } from "../../brick/cluster/cluster-state.ts";
-import { isRoomComing } from "../../brick/cluster/space-freed.ts";
+import { isSpaceComing } from "../../brick/cluster/space-freed.ts";
 import { levelRefusal } from "../../brick/rpc/feature-level.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 import type { GarbageReport } from "../planning/gc-planner.ts";
@@ -313,7 +313,7 @@ export function isTimeWorthNoting(state: ClusterState, clusterNowMs: number): bo
   return (
     Object.keys(state.joinTokens).length > 0 ||
     state.gc.marked < state.gcEpoch ||
-    isRoomComing(state.roomMade, clusterTimeMs, true) ||
+    isSpaceComing(state.spaceFreed, clusterTimeMs, true) ||
     Object.values(state.bricks).some((brick) => brick.downSinceMs > 0) ||
     state.shards.some((shard) => shard.shortSinceMs > 0)
   );

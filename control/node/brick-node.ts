@@ -1,3 +1,4 @@
+import { type BackupWorker, noBackupWorker } from "../../brick/backup/worker/backup-worker.ts";
 import { brokenLinksMax } from "../../brick/cluster/broken-links.ts";
 import {
   type BrickHealth,
@@ -22,8 +23,8 @@ import type { StoreOptions } from "../../brick/store/store-options.ts";
 import type { Superblock } from "../../brick/store/superblock.ts";
 import { Gc } from "../../brick/upkeep/gc/gc.ts";
 import type { GcOptions } from "../../brick/upkeep/gc/gc-options.ts";
-import { HomeCopies } from "../../brick/upkeep/pin/pinned-copies.ts";
 import { Audit } from "../../brick/upkeep/loss/audit.ts";
+import { PinnedCopies } from "../../brick/upkeep/pin/pinned-copies.ts";
 import type { CopyRates } from "../../brick/upkeep/repair/copy-budget.ts";
 import { Heal } from "../../brick/upkeep/repair/heal.ts";
 import type { HealOptions } from "../../brick/upkeep/repair/heal-options.ts";
@@ -34,16 +35,15 @@ import type { DefragOptions } from "../../brick/upkeep/rewrite/defrag-options.ts
 import { Splitter } from "../../brick/upkeep/rewrite/splitter.ts";
 import type { VolumeOptions } from "../../brick/volume/options.ts";
 import { Volumes } from "../../brick/volume/portal/volumes.ts";
-import type { ArchiveSource } from "../../brick/volume/restore/volume-restore.ts";
+import type { BackupSource } from "../../brick/volume/restore/volume-restore.ts";
 import { noHooks, type VolumeHooks } from "../../brick/volume/stats.ts";
+import { Backups } from "../backup/backups.ts";
 import { type Bootstrap, Control } from "../control.ts";
 import { refuseIfExpelled } from "../membership/expulsion.ts";
 import { LineageGuard } from "../membership/lineage-guard.ts";
 import type { MembershipTiming } from "../membership/membership.ts";
 import { openRaft } from "../raft/raft-driver.ts";
 import { snapshotNotTaken } from "../snapshots.ts";
-import { type ArchiveWorker, noArchiveWorker } from "../../brick/backup/worker/backup-worker.ts";
-import { Archives } from "../backup/backup-status.ts";
 import { askStats, serveStats } from "./brick-stats.ts";
 import { serveForceQuorum } from "./force-quorum.ts";
 import { serveVolumeUsers } from "./volume-users.ts";
@@ -89,8 +89,8 @@ export interface NodeOptions {
   readonly levels?: FeatureLevels;
   readonly defragOptions?: Partial<DefragOptions>;
   readonly hooks?: VolumeHooks;
-  /** Where archives are read that volumes are made from; absent: by `archiveWorker`. */
-  readonly archives?: ArchiveSource;
+  /** Where backups are read that volumes are made from; absent: by `backupWorker`. */
+  readonly backups?: BackupSource;
   readonly keys: KeyOptions;
   readonly inquiries: Inquiries;
   /** The store is an older copy: ends this process at once, and starts the brick again. */
@@ -98,7 +98,7 @@ export interface NodeOptions {
   /** The brick runs elsewhere: ends this process for good. */
   refuse(why: string): void;
   /** Does the work on repositories; absent: this brick can do none. */
-  readonly archiveWorker?: ArchiveWorker;
+  readonly backupWorker?: BackupWorker;
   /** Called after each change of the cluster state, when the brick's own parts have applied it. */
   readonly onState?: (state: ClusterState) => void;
   /**
@@ -127,7 +127,7 @@ interface LateParts {
   gc: Gc | null;
   repair: Repair | null;
   keys: KeyService | null;
-  archives: Archives | null;
+  backups: Backups | null;
   heal: Heal | null;
 }
 
@@ -184,14 +184,14 @@ export class BrickNode {
   readonly control: Control;
   readonly volumes: Volumes;
   readonly repair: Repair;
-  readonly homes: HomeCopies;
+  readonly pins: PinnedCopies;
   readonly heal: Heal;
   readonly audit: Audit;
   readonly gc: Gc;
   readonly defrag: Defrag;
   readonly splitter: Splitter;
   readonly keys: KeyService;
-  readonly archives: Archives;
+  readonly backups: Backups;
   readonly levels: FeatureLevels;
   /** Initiator ports that use a volume at this brick's portal; null while unknown. */
   usersOf: (uuid: string) => readonly string[] | null = () => null;
@@ -206,7 +206,7 @@ export class BrickNode {
       repair: null,
       gc: null,
       keys: null,
-      archives: null,
+      backups: null,
       heal: null,
     };
     const guard = new LineageGuard({
@@ -249,7 +249,7 @@ export class BrickNode {
       map.onState(state);
       parts.keys?.onState(state);
       parts.volumes?.onState(state);
-      parts.archives?.onState(state);
+      parts.backups?.onState(state);
       options.onState?.(state);
     };
     const control = await Control.open({
@@ -317,9 +317,9 @@ export class BrickNode {
       },
       options: { ...volumeMemory(memory.parts), ...options.volumeOptions },
       hooks: { ...(options.hooks ?? noHooks), chunkLost: suspect },
-      archives: options.archives ?? {
+      backups: options.backups ?? {
         open: (volume) =>
-          parts.archives?.reads.open(volume) ?? Promise.reject(new Error("starting")),
+          parts.backups?.reads.open(volume) ?? Promise.reject(new Error("starting")),
       },
     });
     parts.volumes = volumes;
@@ -333,7 +333,7 @@ export class BrickNode {
       ...(rates !== undefined && { rates }),
     });
     parts.repair = repair;
-    const homes = new HomeCopies(repairParts);
+    const pins = new PinnedCopies(repairParts);
     const { healOptions } = options;
     const healParts = { host, calls, self, store, state, suspect };
     const heal = new Heal({
@@ -358,20 +358,20 @@ export class BrickNode {
       isInOrder: () => repair.pendingShards().length === 0,
       ...(defragOptions !== undefined && { options: defragOptions }),
     });
-    const archives = new Archives({
+    const backups = new Backups({
       host,
       calls,
       self,
       state,
       random,
       keys,
-      worker: options.archiveWorker ?? noArchiveWorker,
+      worker: options.backupWorker ?? noBackupWorker,
       submit: (command) => control.submit(command),
       openSnapshot: (choice) => volumes.openSnapshot(choice),
     });
-    parts.archives = archives;
-    archives.onState(state());
-    const data = { store, map, volumes, repair, homes, heal, gc, defrag, keys, archives, levels };
+    parts.backups = backups;
+    backups.onState(state());
+    const data = { store, map, volumes, repair, pins, heal, gc, defrag, keys, backups, levels };
     const common = { host, memory, guard, relay, loopDelay, calls, control };
     const node = new BrickNode({ ...common, audit, splitter, ...data });
     serveStats(node);
@@ -392,14 +392,14 @@ export class BrickNode {
     control: Control;
     volumes: Volumes;
     repair: Repair;
-    homes: HomeCopies;
+    pins: PinnedCopies;
     heal: Heal;
     audit: Audit;
     gc: Gc;
     defrag: Defrag;
     splitter: Splitter;
     keys: KeyService;
-    archives: Archives;
+    backups: Backups;
     levels: FeatureLevels;
   }) {
     this.host = parts.host;
@@ -413,14 +413,14 @@ export class BrickNode {
     this.control = parts.control;
     this.volumes = parts.volumes;
     this.repair = parts.repair;
-    this.homes = parts.homes;
+    this.pins = parts.pins;
     this.heal = parts.heal;
     this.audit = parts.audit;
     this.gc = parts.gc;
     this.defrag = parts.defrag;
     this.splitter = parts.splitter;
     this.keys = parts.keys;
-    this.archives = parts.archives;
+    this.backups = parts.backups;
     this.levels = parts.levels;
   }
 
@@ -430,9 +430,9 @@ export class BrickNode {
 
   /** Stops serving, then closes the log cleanly. */
   async close(): Promise<void> {
-    await this.archives.close();
+    await this.backups.close();
     this.repair.close();
-    this.homes.close();
+    this.pins.close();
     this.audit.close();
     this.defrag.close();
     this.splitter.close();

@@ -1,4 +1,5 @@
 import { z } from "zod";
+import { buildVersion } from "../../brick/build-version.ts";
 import { type ClusterState, isReachable } from "../../brick/cluster/cluster-state.ts";
 import { writableBytesOn } from "../../brick/cluster/fill-weights.ts";
 import type { KeyService } from "../../brick/crypt/key-service.ts";
@@ -11,12 +12,11 @@ import type { BrickNumber } from "../../brick/sizes.ts";
 import type { Store } from "../../brick/store/store.ts";
 import type { Gc } from "../../brick/upkeep/gc/gc.ts";
 import type { PastCount } from "../../brick/upkeep/gc/past-space-walk.ts";
-import type { HomeCopies } from "../../brick/upkeep/pin/pinned-copies.ts";
+import type { PinnedCopies } from "../../brick/upkeep/pin/pinned-copies.ts";
 import type { Heal } from "../../brick/upkeep/repair/heal.ts";
 import type { Repair } from "../../brick/upkeep/repair/repair.ts";
+import type { Backups } from "../backup/backups.ts";
 import type { Control } from "../control.ts";
-import type { Archives } from "../backup/backup-status.ts";
-import { buildVersion } from "../../brick/build-version.ts";
 
 /** At most this many volumes with missing keys are named. */
 const keysNamedMax = 8;
@@ -52,8 +52,8 @@ const statsSchema = z.object({
   /** The speed of these copies, and of those to growing bricks. */
   repairBytesPerSecond: count,
   fillBytesPerSecond: count,
-  /** For each volume, how much of it its home has, as far as the shards led here tell. */
-  homes: z.array(
+  /** For each volume, how much of it its pinned brick has, as far as the shards led here tell. */
+  pins: z.array(
     z.object({
       volume: z.string(),
       doneBytes: count,
@@ -62,7 +62,7 @@ const statsSchema = z.object({
       complete: z.array(count),
     }),
   ),
-  homeBytesPerSecond: count,
+  pinBytesPerSecond: count,
   /** Damaged chunks found since the start, and damaged places found when the log was replayed. */
   corruptChunks: count,
   damagedRanges: count,
@@ -102,8 +102,8 @@ const statsSchema = z.object({
   /** How many shards these are, and the branches of which `mapped` is only a guess yet. */
   mappedShards: count,
   mappedGuesses: z.array(count),
-  /** How far the archive runs are that this brick carries out, by repository id and volume. */
-  archives: z.array(
+  /** How far the backup runs are that this brick carries out, by repository id and volume. */
+  backups: z.array(
     z.object({
       repository: z.string(),
       uuid: z.string(),
@@ -123,7 +123,7 @@ const statsSchema = z.object({
       z.object({
         branch: count,
         bytes: count,
-        momentBytes: count,
+        recoveryPointBytes: count,
         /** By generation. */
         snapshotBytes: z.array(z.tuple([count, count])),
       }),
@@ -145,11 +145,11 @@ interface StatsSources {
   readonly heal: Pick<Heal, "counters" | "queuedCount">;
   readonly audit: { readonly isSuspicious: boolean };
   readonly volumes: { stalledVolumes(nowMs: number): string[] };
-  readonly homes: HomeCopies;
+  readonly pins: PinnedCopies;
   readonly gc: Pick<Gc, "dataBytes" | "guessedBranches" | "pastSpace">;
   readonly control: Control;
   readonly keys: KeyService;
-  readonly archives: Pick<Archives, "reports">;
+  readonly backups: Pick<Backups, "reports">;
   readonly loopDelay: { readonly isStarved: boolean };
   readonly levels: LevelRange;
   readonly memory: { readonly budgetBytes: number; residentBytes(): number };
@@ -178,10 +178,10 @@ export function brickStats(node: StatsSources): BrickStats {
     moves: [...repair.moves],
     repairBytesPerSecond: repair.bytesPerSecond,
     fillBytesPerSecond: repair.fillBytesPerSecond,
-    homes: node.homes.progress().map((home) => {
-      return { ...home, counted: [...home.counted], complete: [...home.complete] };
+    pins: node.pins.progress().map((pin) => {
+      return { ...pin, counted: [...pin.counted], complete: [...pin.complete] };
     }),
-    homeBytesPerSecond: node.homes.bytesPerSecond(),
+    pinBytesPerSecond: node.pins.bytesPerSecond(),
     corruptChunks: node.store.counters.corruptChunks,
     damagedRanges: node.store.counters.damagedRanges,
     healedChunks: node.heal.counters.healedChunks,
@@ -205,14 +205,14 @@ export function brickStats(node: StatsSources): BrickStats {
     mapped: [...node.gc.dataBytes()],
     mappedShards: [...node.map.replicas()].filter(({ role }) => role.is === "primary").length,
     mappedGuesses: node.gc.guessedBranches(),
-    archives: [...node.archives.reports],
+    backups: [...node.backups.reports],
     past: pastStats(node.gc.pastSpace()),
   };
 }
 
 function pastStats({ shards, branches }: PastCount): BrickStats["past"] {
-  const counted = [...branches].map(([branch, { bytes, momentBytes, snapshotBytes }]) => {
-    return { branch, bytes, momentBytes, snapshotBytes: [...snapshotBytes] };
+  const counted = [...branches].map(([branch, { bytes, recoveryPointBytes, snapshotBytes }]) => {
+    return { branch, bytes, recoveryPointBytes, snapshotBytes: [...snapshotBytes] };
   });
   return { shards: [...shards], branches: counted };
 }

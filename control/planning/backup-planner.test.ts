@@ -1,23 +1,23 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { ArchiveScene, offsite } from "../state/testing/backup-scene.ts";
+import { BackupScene, offsite } from "../state/testing/backup-scene.ts";
 import { green, red } from "../state/testing/snapshot-scene.ts";
 import { deletion, firstWallMs } from "../state/testing/test-cluster.ts";
-import { archiveSnapshotsDue, archivesDue } from "./backup-planner.ts";
+import { backupSnapshotsDue, backupsDue } from "./backup-planner.ts";
 
 const minute = 60_000;
 const hour = 60 * minute;
 const day = 24 * hour;
 
-class PlannerScene extends ArchiveScene {
+class PlannerScene extends BackupScene {
   constructor(uuids: string[], everyMs: number) {
     super();
     const rule = { everyMs, keep: { daily: 7 } };
-    this.ok({ type: "setArchiveSchedule", uuids, repository: offsite, rule });
+    this.ok({ type: "setBackupSchedule", uuids, repository: offsite, rule });
   }
 
   due() {
-    return archivesDue(this.state, this.state.wallTimeMs);
+    return backupsDue(this.state, this.state.wallTimeMs);
   }
 
   /** Lets time pass, and does what is due every minute. Answers when runs began. */
@@ -26,7 +26,7 @@ class PlannerScene extends ArchiveScene {
     for (let passedMs = 0; passedMs < forMs; passedMs += minute) {
       for (const { uuids } of this.due()) {
         begun.push(this.state.wallTimeMs);
-        this.archive([...uuids], { scheduled: true });
+        this.backup([...uuids], { scheduled: true });
       }
       this.wait(minute);
     }
@@ -47,7 +47,7 @@ test("one run makes up for all that were missed", () => {
   assert.equal(cluster.pass(30 * minute).length, 1);
 });
 
-test("no run begins while its volumes are being archived to that repository", () => {
+test("no run begins while its volumes are being backed up to that repository", () => {
   const cluster = new PlannerScene([red, green], hour);
   const run = cluster.beginRun([green]);
   cluster.takeSnapshotOf(run);
@@ -59,26 +59,26 @@ test("no run begins while its volumes are being archived to that repository", ()
 test("deleted volumes are left out, and a clock that was wrong stops nothing", () => {
   const cluster = new PlannerScene([red, green], hour);
   cluster.state = { ...cluster.state, wallTimeMs: firstWallMs + 1000 * day };
-  cluster.archive([red, green], { scheduled: true });
+  cluster.backup([red, green], { scheduled: true });
   cluster.state = { ...cluster.state, wallTimeMs: firstWallMs + 2 * hour };
   cluster.ok(deletion(green, day));
   assert.deepEqual(cluster.due(), [{ repository: offsite, uuids: [red] }]);
 });
 
 test("a run gets one snapshot, named after its repository", () => {
-  const cluster = new ArchiveScene();
+  const cluster = new BackupScene();
   const run = cluster.beginRun([red, green]);
-  const wanted = () => archiveSnapshotsDue(cluster.state, firstWallMs);
-  const { snapshot: id } = cluster.state.archiveRuns[run]!;
-  const name = "archive-offsite-2026-12-24T12:00:00Z";
+  const wanted = () => backupSnapshotsDue(cluster.state, firstWallMs);
+  const { snapshot: id } = cluster.state.backupRuns[run]!;
+  const name = "backup-offsite-2026-12-24T12:00:00Z";
   assert.deepEqual(wanted(), [{ run, id, name, uuids: [red, green] }]);
   cluster.ok(deletion(green, day));
   assert.deepEqual(wanted()[0]!.uuids, [red]);
   const by = { brick: 1, boot: 1 };
-  cluster.ok({ type: "beginSnapshot", id, name, kind: "archive", uuids: [red], by });
+  cluster.ok({ type: "beginSnapshot", id, name, kind: "backup", uuids: [red], by });
   assert.deepEqual(wanted(), []);
   cluster.ok({ type: "endSnapshot", id, ok: false });
   assert.equal(wanted().length, 1, "it is tried again");
   cluster.ok(deletion(red, day));
-  assert.deepEqual(wanted()[0]!.uuids, [], "there is nothing left to archive");
+  assert.deepEqual(wanted()[0]!.uuids, [], "there is nothing left to back up");
 });

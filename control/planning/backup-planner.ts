@@ -1,19 +1,19 @@
-import { type ArchiveScheduleRecord, repositoryById } from "../../brick/cluster/backup-status.ts";
+import { type BackupScheduleRecord, repositoryById } from "../../brick/cluster/backups.ts";
 import {
   type ClusterState,
   snapshotById,
   volumeByUuid,
 } from "../../brick/cluster/cluster-state.ts";
 import { runReading } from "../state/backup-snapshots.ts";
-import { earlyFreeShareMin, isShortOfRoom } from "../state/free-space.ts";
-import { archivePrefix } from "../state/values.ts";
+import { earlyFreeShareMin, isShortOfSpace } from "../state/free-space.ts";
+import { backupPrefix } from "../state/values.ts";
 import { nameAt } from "./schedule-planner.ts";
 
-/** Which archive runs begin now, and which snapshots they need. */
+/** Which backup runs begin now, and which snapshots they need. */
 
 const hour = 3_600_000;
 
-interface DueArchive {
+interface DueBackup {
   /** The repository's id. */
   readonly repository: string;
   readonly uuids: readonly string[];
@@ -21,23 +21,23 @@ interface DueArchive {
 
 /**
  * A schedule begins a run in each of its periods, but none while its volumes are still being
- * archived to that repository. If some were missed, a single one makes up for them.
+ * backed up to that repository. If some were missed, a single one makes up for them.
  */
-export function archivesDue(state: ClusterState, wallMs: number): DueArchive[] {
-  const runs = Object.values(state.archiveRuns);
-  return state.archiveSchedules.flatMap((schedule) => {
+export function backupsDue(state: ClusterState, wallMs: number): DueBackup[] {
+  const runs = Object.values(state.backupRuns);
+  return state.backupSchedules.flatMap((schedule) => {
     const { repository } = schedule;
     const uuids = schedule.uuids.filter((uuid) => volumeByUuid(state, uuid) !== undefined);
     const isBusy = runs.some(
       (run) => run.repository === repository && run.uuids.some((uuid) => uuids.includes(uuid)),
     );
-    if (uuids.length === 0 || isBusy || !isArchiveDue(schedule, wallMs)) return [];
+    if (uuids.length === 0 || isBusy || !isBackupDue(schedule, wallMs)) return [];
     return [{ repository, uuids }];
   });
 }
 
 /** Periods count from when the schedule was set, so its time of day is the operator's choice. */
-export function isArchiveDue(schedule: ArchiveScheduleRecord, wallMs: number): boolean {
+export function isBackupDue(schedule: BackupScheduleRecord, wallMs: number): boolean {
   const { everyMs, setMs, begunMs } = schedule;
   const periodAt = (atMs: number) => Math.floor((atMs - setMs) / everyMs);
   // Later than now: the clock was wrong then, and has been set back.
@@ -54,19 +54,19 @@ export interface SnapshotToTake {
 }
 
 /** Snapshots that runs wait for, and that nobody takes at present. */
-export function archiveSnapshotsDue(state: ClusterState, wallMs: number): SnapshotToTake[] {
-  return Object.values(state.archiveRuns).flatMap(({ id, repository, snapshot, uuids }) => {
+export function backupSnapshotsDue(state: ClusterState, wallMs: number): SnapshotToTake[] {
+  return Object.values(state.backupRuns).flatMap(({ id, repository, snapshot, uuids }) => {
     const isThere =
       snapshotById(state, snapshot) !== undefined || state.cuts[snapshot] !== undefined;
     if (isThere) return [];
-    const prefix = `${archivePrefix}${repositoryById(state, repository)!.name}-`;
+    const prefix = `${backupPrefix}${repositoryById(state, repository)!.name}-`;
     const inUse = uuids.filter((uuid) => volumeByUuid(state, uuid) !== undefined);
     const name = freeName(state, nameAt(prefix, wallMs));
     return [{ run: id, id: snapshot, name, uuids: inUse }];
   });
 }
 
-/** A volume may be archived twice within a second. */
+/** A volume may be backed up twice within a second. */
 function freeName({ snapshots }: ClusterState, wanted: string): string {
   const taken = new Set(snapshots.map(({ name }) => name));
   let name = wanted;
@@ -75,14 +75,14 @@ function freeName({ snapshots }: ClusterState, wanted: string): string {
 }
 
 /**
- * The snapshots of finished archives, while space is short. They only spare the next run from
+ * The snapshots of finished backups, while space is short. They only spare the next run from
  * reading the whole volume, and they hold everything that hosts have overwritten or trimmed since.
  */
-export function archiveSnapshotsGivenUp(state: ClusterState): string[] {
-  if (state.archived.length === 0 || !isShortOfRoom(state, earlyFreeShareMin)) return [];
-  const kept = new Set(state.archived.map(({ snapshot }) => snapshot));
+export function backupSnapshotsGivenUp(state: ClusterState): string[] {
+  if (state.backedUp.length === 0 || !isShortOfSpace(state, earlyFreeShareMin)) return [];
+  const kept = new Set(state.backedUp.map(({ snapshot }) => snapshot));
   return state.snapshots
     .filter(({ id, lockedUntilMs }) => kept.has(id) && lockedUntilMs <= state.clusterTimeMs)
-    .filter(({ id, name }) => name.startsWith(archivePrefix) && !runReading(state, id))
+    .filter(({ id, name }) => name.startsWith(backupPrefix) && !runReading(state, id))
     .map(({ id }) => id);
 }

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { decodeMoments, type Moment } from "../../brick/cluster/recovery-points.ts";
+import { decodeRecoveryPoints, type RecoveryPoint } from "../../brick/cluster/recovery-points.ts";
 import { noHealth } from "../state/brick-commands.ts";
 import { green, red, SnapshotScene } from "../state/testing/snapshot-scene.ts";
-import { isTrimDue, journalsShortened, momentsDue } from "./journal-planner.ts";
+import { isTrimDue, journalsShortened, recoveryPointsDue } from "./journal-planner.ts";
 
 const second = 1000;
 const hour = 3_600 * second;
@@ -19,18 +19,20 @@ class JournalScene extends SnapshotScene {
   }
 
   due(volumes: ReadonlySet<string> = changed): string[] {
-    return momentsDue(this.state, { nowMs: this.state.clusterTimeMs, changed: volumes });
+    return recoveryPointsDue(this.state, { nowMs: this.state.clusterTimeMs, changed: volumes });
   }
 
-  moments(volume: string): Moment[] {
-    return this.state.journals[volume]!.lines.flatMap(({ moments }) => decodeMoments(moments));
+  recoveryPoints(volume: string): RecoveryPoint[] {
+    return this.state.journals[volume]!.lines.flatMap(({ recoveryPoints }) =>
+      decodeRecoveryPoints(recoveryPoints),
+    );
   }
 
-  /** Takes a moment of "red" after every period. */
+  /** Takes a recovery point of "red" after every period. */
   pass(forMs: number, everyMs: number): void {
     for (let passedMs = 0; passedMs < forMs; passedMs += everyMs) {
       this.wait(everyMs);
-      this.take("", [red], "moment");
+      this.take("", [red], "recoveryPoint");
     }
   }
 
@@ -42,13 +44,13 @@ class JournalScene extends SnapshotScene {
   }
 }
 
-test("volumes get a moment every ten seconds while they are written, all at the same time", () => {
+test("volumes get a recovery point every ten seconds while they are written, all at the same time", () => {
   const cluster = new JournalScene();
   assert.deepEqual(cluster.due(new Set()), [red, green], "the first one is due in any case");
-  cluster.take("", [red, green], "moment");
+  cluster.take("", [red, green], "recoveryPoint");
   assert.deepEqual(cluster.due(), []);
   cluster.wait(4 * second);
-  cluster.take("", [red], "moment");
+  cluster.take("", [red], "recoveryPoint");
   cluster.wait(6 * second);
   assert.deepEqual(cluster.due(), [red, green]);
   assert.deepEqual(cluster.due(new Set([green])), [green]);
@@ -61,20 +63,21 @@ test("a journal keeps all of the last hour, one a minute of a day, then one in t
   cluster.pass(2 * day, 600 * second);
   cluster.pass(day - 2 * hour, 60 * second);
   cluster.pass(2 * hour, 10 * second);
-  const moments = cluster.moments(red);
+  const recoveryPoints = cluster.recoveryPoints(red);
   const nowS = cluster.state.clusterTimeMs / second;
   const between = (fromS: number, toS: number) =>
-    moments.filter(({ clusterS }) => nowS - clusterS >= fromS && nowS - clusterS < toS).length;
+    recoveryPoints.filter(({ clusterS }) => nowS - clusterS >= fromS && nowS - clusterS < toS)
+      .length;
   assert.equal(between(0, 3600), 360);
   assert.ok(Math.abs(between(3600, 86_400) - 23 * 60) <= 1);
   assert.ok(Math.abs(between(86_400, 2 * 86_400) - 24 * 6) <= 1);
   assert.ok(between(2 * 86_400, 2 * 86_400 + 600) <= 1, "it tells what the window began with");
   assert.equal(between(2 * 86_400 + 600, Number.POSITIVE_INFINITY), 0);
   const { lines } = cluster.state.journals[red]!;
-  assert.ok(lines[0]!.moments.length < 8 * 1024);
+  assert.ok(lines[0]!.recoveryPoints.length < 8 * 1024);
 });
 
-test("moments of a volume that nobody writes thin out as well, down to the last one", () => {
+test("recovery points of a volume that nobody writes thin out as well, down to the last one", () => {
   const cluster = new JournalScene(day);
   cluster.pass(hour, 10 * second);
   const trim = { type: "trimJournals", uuids: [red], beforeMs: 0 } as const;
@@ -83,36 +86,36 @@ test("moments of a volume that nobody writes thin out as well, down to the last 
   cluster.wait(hour);
   assert.equal(isDue(), true);
   cluster.ok(trim);
-  assert.ok(Math.abs(cluster.moments(red).length - 60) <= 1);
+  assert.ok(Math.abs(cluster.recoveryPoints(red).length - 60) <= 1);
   assert.equal(isDue(), false);
-  const last = cluster.moments(red).at(-1);
+  const last = cluster.recoveryPoints(red).at(-1);
   cluster.wait(30 * day);
   cluster.ok(trim);
-  assert.deepEqual(cluster.moments(red), [last], "the volume has held the same since");
+  assert.deepEqual(cluster.recoveryPoints(red), [last], "the volume has held the same since");
 });
 
 test("a wrong wall clock takes nothing from a journal", () => {
   const cluster = new JournalScene(day);
   cluster.pass(hour, 60 * second);
-  const before = cluster.moments(red);
+  const before = cluster.recoveryPoints(red);
   cluster.state = { ...cluster.state, wallTimeMs: cluster.state.wallTimeMs + 1000 * day };
   cluster.pass(60 * second, 60 * second);
-  assert.deepEqual(cluster.moments(red).slice(0, -1), before);
+  assert.deepEqual(cluster.recoveryPoints(red).slice(0, -1), before);
 });
 
 test("journals give way before bricks are full, oldest first, and then wait for the space", () => {
   const cluster = new JournalScene();
   cluster.pass(day, 600 * second);
-  cluster.take("", [green], "moment");
+  cluster.take("", [green], "recoveryPoint");
   const next = () => journalsShortened(cluster.state, cluster.state.clusterTimeMs);
   cluster.fill(800);
   assert.equal(next(), null);
   cluster.fill(860);
-  const { length } = cluster.moments(red);
+  const { length } = cluster.recoveryPoints(red);
   const shortened = next()!;
   assert.deepEqual(shortened.uuids, [red]);
   cluster.ok(shortened);
-  assert.ok(Math.abs(cluster.moments(red).length - 0.75 * length) <= 2);
+  assert.ok(Math.abs(cluster.recoveryPoints(red).length - 0.75 * length) <= 2);
   assert.equal(next(), null, "garbage collection has to free the space first");
   for (const expect of [0, 1]) {
     cluster.ok({ type: "beginGc", expect });
@@ -120,8 +123,12 @@ test("journals give way before bricks are full, oldest first, and then wait for 
   }
   cluster.wait(60 * second);
   cluster.ok(next()!);
-  assert.ok(cluster.moments(red).length > length / 2);
+  assert.ok(cluster.recoveryPoints(red).length > length / 2);
   cluster.fill(910);
   cluster.ok(next()!);
-  assert.deepEqual([cluster.moments(red).length, next()], [1, null], "writes are about to fail");
+  assert.deepEqual(
+    [cluster.recoveryPoints(red).length, next()],
+    [1, null],
+    "writes are about to fail",
+  );
 });

@@ -2,14 +2,14 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { emptyModel, type Model, transferAfterMs, writeAll } from "./testing/planner-model.ts";
 
-/** Shards that map volumes with a home (brick/cluster/pins.ts). */
+/** Shards that map volumes with a pinned brick (brick/cluster/pins.ts). */
 
-function modelWithHome(home: number): Model {
+function modelWithPin(pin: number): Model {
   const cluster = emptyModel(5, 8, 4);
   cluster.attach("disk", 1);
   cluster.settle();
   writeAll(cluster);
-  cluster.ok({ type: "setHome", name: "disk", brick: home });
+  cluster.ok({ type: "pinVolume", name: "disk", brick: pin });
   cluster.settle();
   return cluster;
 }
@@ -18,33 +18,33 @@ function membersOf(cluster: Model): number[][] {
   return cluster.shardsOf("disk").map(({ members }) => [...members]);
 }
 
-test("the home gets a replica of the volume's shards, beside the gateway", () => {
-  for (const home of [2, 3, 4, 5]) {
-    const cluster = modelWithHome(home);
-    for (const members of membersOf(cluster)) assert.deepEqual(members, [1, home]);
+test("the pinned brick gets a replica of the volume's shards, beside the gateway", () => {
+  for (const pin of [2, 3, 4, 5]) {
+    const cluster = modelWithPin(pin);
+    for (const members of membersOf(cluster)) assert.deepEqual(members, [1, pin]);
     cluster.assertWhole();
   }
 });
 
-test("every home of the volumes that share a shard has a replica of it", () => {
-  const cluster = modelWithHome(2);
+test("every pinned brick of the volumes that share a shard has a replica of it", () => {
+  const cluster = modelWithPin(2);
   const shards = cluster.shardsOf("disk");
   const others = ["b", "c", "d", "e"];
   for (const name of others) cluster.attach(name, 1);
   const shared = others.filter((name) => cluster.shardsOf(name)[0] === shards[0]);
   assert.equal(shared.length, 2);
-  const homes = [2];
+  const pins = [2];
   for (const [at, name] of shared.entries()) {
-    homes.push(3 + at);
-    cluster.ok({ type: "setHome", name, brick: 3 + at });
+    pins.push(3 + at);
+    cluster.ok({ type: "pinVolume", name, brick: 3 + at });
     cluster.settle();
-    for (const members of membersOf(cluster)) assert.deepEqual(members, homes);
+    for (const members of membersOf(cluster)) assert.deepEqual(members, pins);
     cluster.assertWhole();
   }
 });
 
-test("a home that is away for long is awaited, and returns with the records that it has", () => {
-  const cluster = modelWithHome(4);
+test("a pinned brick that is away for long is awaited, and returns with the records that it has", () => {
+  const cluster = modelWithPin(4);
   const whole = cluster.shardsOf("disk").map(({ view }) => view);
   cluster.down(4);
   cluster.plan();
@@ -61,16 +61,16 @@ test("a home that is away for long is awaited, and returns with the records that
   }
 });
 
-test("nothing awaits a brick that is no home any more, or counts as lost", () => {
+test("nothing awaits a brick that is no pinned brick any more, or counts as lost", () => {
   for (const isLost of [true, false]) {
-    const cluster = modelWithHome(4);
+    const cluster = modelWithPin(4);
     cluster.down(4);
     cluster.plan();
     cluster.nowMs += transferAfterMs;
     cluster.settle();
     assert.ok(cluster.shardsOf("disk").every(({ awaited }) => awaited?.length === 1));
     if (isLost) cluster.ok({ type: "brickFailed", number: 4 });
-    else cluster.ok({ type: "setHome", name: "disk", brick: null });
+    else cluster.ok({ type: "pinVolume", name: "disk", brick: null });
     cluster.settle();
     assert.ok(cluster.shardsOf("disk").every(({ awaited }) => awaited === undefined));
   }

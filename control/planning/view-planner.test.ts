@@ -190,7 +190,7 @@ test("a draining brick hands its replicas over and keeps none", () => {
   cluster.ok({ type: "removeBrick", number: 1, drained: true, force: false });
 });
 
-test("a full brick leaves its shards in the first steps, and is back once it has room", () => {
+test("a full brick leaves its shards in the first steps, and is back once it has space", () => {
   const cluster = model(3, 32);
   writeAll(cluster);
   const before = cluster.state.shards.map((shard) => shard.members);
@@ -219,7 +219,7 @@ test("a full brick leaves its shards in the first steps, and is back once it has
   );
 });
 
-test("a full brick keeps its shards while too few others have room", () => {
+test("a full brick keeps its shards while too few others have space", () => {
   const cluster = model(3, 8);
   writeAll(cluster);
   const before = cluster.state.shards.map((shard) => shard.members);

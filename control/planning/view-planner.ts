@@ -13,8 +13,8 @@ import {
   inOtherDomains,
   spreadOverDomains,
 } from "../../brick/cluster/failure-domain.ts";
-import { isOutOfSpace, leavingForRoom } from "../../brick/cluster/full-bricks.ts";
-import { homesWithRoom } from "../../brick/cluster/pins.ts";
+import { isOutOfSpace, leavingForSpace } from "../../brick/cluster/full-bricks.ts";
+import { pinsWithSpace } from "../../brick/cluster/pins.ts";
 import { isLasting } from "../../brick/cluster/placement.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 import { type CommandOf, replicasMax } from "../state/commands.ts";
@@ -172,7 +172,7 @@ function beginPlanning(state: ClusterState, input: PlanInput): Planning {
       return spread;
     },
     leadCounts: new LeadCounts(state.shards.map(({ primary }) => primary)),
-    leaving: leavingForRoom(state),
+    leaving: leavingForSpace(state),
     growthLeft,
     handoversLeft: handoversMax,
   };
@@ -291,7 +291,9 @@ function orderFor(planning: Planning, number: number, shard: ShardRecord): reado
   return placesFor(planning, number, holders, reportOf(planning.input, number, shard).empty);
 }
 
-/** The homes of the shard's volumes come first, then the others as their gateways want it. */
+/**
+ * The pinned bricks of the shard's volumes come first, then the others as their gateways want it.
+ */
 function placesFor(
   { state, gateways, orderOf }: Planning,
   number: number,
@@ -299,10 +301,10 @@ function placesFor(
   isEmpty: boolean,
 ): readonly BrickNumber[] {
   const order = gateways.orderFor(number, holders, isEmpty, orderOf(number));
-  const homes = homesWithRoom(state, number);
-  if (homes.length === 0) return order;
-  const others = order.filter((brick) => !homes.includes(brick));
-  return [...homes, ...spreadOverDomains(state, homes, others)];
+  const pins = pinsWithSpace(state, number);
+  if (pins.length === 0) return order;
+  const others = order.filter((brick) => !pins.includes(brick));
+  return [...pins, ...spreadOverDomains(state, pins, others)];
 }
 
 /** The bricks with replicas of the shard. Those that should keep theirs come first. */
@@ -348,18 +350,18 @@ function chooseCandidates(
   for (const brick of chainBricks(state.shards[number]!)) {
     if (mayJoin(planning, brick) && fits(brick)) chosen.push(brick);
   }
-  // Prefer bricks with room, then full ones, then those not heard now. The last are needed too: a
+  // Prefer bricks with space, then full ones, then those not heard now. The last are needed too: a
   // view may lack replicas only if the state says that bricks are gone. Until such a brick is
   // heard, or known to be down, nothing commits.
   const heard = order.filter((brick) => mayJoin(planning, brick));
-  const roomy = heard.filter((brick) => !isOutOfSpace(brickOf(state, brick)));
+  const spacious = heard.filter((brick) => !isOutOfSpace(brickOf(state, brick)));
   // The writes of this view must outlive the loss of a failure domain, even if that takes one more.
-  for (const brick of roomy) {
+  for (const brick of spacious) {
     const replicas = [...staying, ...chosen];
     if (!areTogether(state, replicas, wanted)) break;
     if (fits(brick) && inOtherDomains(state, replicas, [brick]).length > 0) chosen.push(brick);
   }
-  for (const brick of [...roomy, ...heard, ...order]) {
+  for (const brick of [...spacious, ...heard, ...order]) {
     if (staying.length + chosen.length >= wanted) break;
     if (fits(brick)) chosen.push(brick);
   }

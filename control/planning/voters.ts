@@ -76,10 +76,10 @@ export function planVoters(
     fit.filter((voter) => of(voter) === of(brick)).length;
   const next = nextVoter(state, members, votesBeside);
   // Add a new voter before an old one goes, so that there are never too few. When there are as many
-  // as allowed, one that was given up or leaves makes room first.
+  // as allowed, one that was given up or leaves makes space first.
   const isShort = fit.length < wanted && next !== null;
-  const hasRoom = members.voters.length < raftLimits.votersMax;
-  if (isShort && hasRoom) return { type: "promote", brick: next };
+  const hasSpace = members.voters.length < raftLimits.votersMax;
+  if (isShort && hasSpace) return { type: "promote", brick: next };
   if (unfit.length > 0 && fit.length > 0) return { type: "demote", brick: unfit[0]! };
   if (leaving.length > 0 && (isShort || fit.length + leaving.length > wanted)) {
     return { type: "demote", brick: surplusVoter(state, leaving, votesBeside) };
@@ -90,7 +90,7 @@ export function planVoters(
   const mayMove = wanted > 1 && members.voters.every((voter) => isReachable(state.bricks[voter]));
   const isCrowded = fit.some((voter) => votesBeside(voter) > votesMax(wanted));
   if (mayMove && isCrowded && next !== null && votesBeside(next) < votesMax(wanted)) {
-    if (hasRoom) return { type: "promote", brick: next };
+    if (hasSpace) return { type: "promote", brick: next };
     return { type: "demote", brick: surplusVoter(state, fit, votesBeside) };
   }
   const gone = members.learners.find((learner) => {

@@ -116,7 +116,7 @@ export class RaftNode {
       folder,
       onPersisted: (ticket) => onPersisted(ticket),
       onFailure: (reason) => host.crash(reason),
-      waitForRoom: (reason) => {
+      waitForSpace: (reason) => {
         host.log(`raft: waits for space (${reason})`);
         return pauseFor(host.clock, fullRetryMs);
       },

@@ -9,7 +9,7 @@ import { type Opened, openStore, settle } from "./testing/store.ts";
 /** Raft's store on a file system that is full at times. */
 
 /** Ends the wait of a store, which would keep a failed test from ending. */
-function makeRoom(disk: FakeDisk): void {
+function makeSpace(disk: FakeDisk): void {
   disk.isFull = false;
 }
 
@@ -32,12 +32,12 @@ function checkKept(loaded: Loaded, truth: Loaded, what: string): void {
   assert.equal(loaded.entries[0]?.index ?? from + 1, from + 1, what);
 }
 
-test("a full disk delays what it has no room for, and loses none of it", async (context) => {
+test("a full disk delays what it has no space for, and loses none of it", async (context) => {
   let waited = 0;
   let skipped = 0;
   for (let seed = 1; seed <= 25; seed += 1) {
     const disk = new FakeDisk();
-    context.after(() => makeRoom(disk));
+    context.after(() => makeSpace(disk));
     const prng = new Prng(seed);
     const script = new Script(prng);
     let opened = await openStore(disk);
@@ -72,7 +72,7 @@ async function reopened(opened: Opened, disk: FakeDisk): Promise<Opened> {
 
 test("a full disk takes votes and entries until the zeros are used up", async (context) => {
   const disk = new FakeDisk();
-  context.after(() => makeRoom(disk));
+  context.after(() => makeSpace(disk));
   const opened = await openStore(disk);
   const script = new Script(new Prng(3));
   opened.store.persist(script.next());
@@ -89,16 +89,16 @@ test("a full disk takes votes and entries until the zeros are used up", async (c
     opened.store.persist({ ...small, ticket, hardState, entries });
     await turns(20);
     if (opened.persisted.ticket === ticket) continue;
-    assert.ok(ticket > 8, `only ${ticket} works had room`);
+    assert.ok(ticket > 8, `only ${ticket} works had space`);
     disk.isFull = false;
     await settle(opened, ticket);
     return;
   }
 });
 
-test("a store is closed while it waits for room", async (context) => {
+test("a store is closed while it waits for space", async (context) => {
   const disk = new FakeDisk();
-  context.after(() => makeRoom(disk));
+  context.after(() => makeSpace(disk));
   const opened = await openStore(disk);
   const script = new Script(new Prng(4));
   disk.isFull = true;

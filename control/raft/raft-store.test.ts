@@ -158,7 +158,7 @@ test("a server that lost both copies of its vote does not open", async () => {
     folder: "raft",
     onPersisted: () => {},
     onFailure: () => {},
-    waitForRoom: () => Promise.reject(new Error("there is room")),
+    waitForSpace: () => Promise.reject(new Error("there is space")),
   });
   assert.deepEqual(opened, { ok: false, fault: { code: "hard_state_lost" } });
 });

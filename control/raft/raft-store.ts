@@ -53,7 +53,7 @@ export interface StoreOptions {
   /** A write or flush failed: what is on the medium is not known any more. */
   readonly onFailure: (reason: unknown) => void;
   /** The file system is full: resolves when the write may be tried again. */
-  readonly waitForRoom: (reason: unknown) => Promise<void>;
+  readonly waitForSpace: (reason: unknown) => Promise<void>;
   /** Zeros kept ahead of the log's end. */
   readonly aheadBytes?: number;
 }
@@ -80,7 +80,7 @@ const groupBytesMax = raftLimits.logFileBytesMax;
  *
  * The current log file has zeros written ahead, and the files of term and vote never grow, so a
  * server can go on for a while when the file system is full. When the zeros are used up it waits
- * for room, like a server with a slow disk. A write that found no room is repeated in the same
+ * for space, like a server with a slow disk. A write that found no space is repeated in the same
  * place; a failed flush never is.
  */
 export class RaftStore {
@@ -227,7 +227,7 @@ export class RaftStore {
       const hardState = group.findLast((work) => work.hardState !== null)?.hardState;
       const snapshot = group.findLast((work) => work.snapshot !== null)?.snapshot;
       // 1. A vote never comes after what it allowed; entries never lack their term.
-      if (hardState) await this.#withRoom(() => this.#writeHardState(hardState));
+      if (hardState) await this.#withSpace(() => this.#writeHardState(hardState));
       // 2. A snapshot is there before the log that it replaces goes.
       const replacesLog = group.some((work) => work.resetsLog);
       if (snapshot) await this.#keepSnapshot(snapshot, replacesLog);
@@ -236,7 +236,7 @@ export class RaftStore {
       const records = recordsOf(group, batch);
       if (records.length > 0) {
         this.#nextBatch += 1;
-        await this.#withRoom(() => this.#appendBatch(records, batch));
+        await this.#withSpace(() => this.#appendBatch(records, batch));
       }
       // 4. Only now may the core count on it.
       this.#options.onPersisted(group.at(-1)!.ticket);
@@ -247,25 +247,25 @@ export class RaftStore {
     this.#busy = false;
   }
 
-  /** Repeats the action until the file system has room for it, or the store is closed. */
-  async #withRoom(action: () => Promise<void>): Promise<void> {
+  /** Repeats the action until the file system has space for it, or the store is closed. */
+  async #withSpace(action: () => Promise<void>): Promise<void> {
     for (;;) {
       try {
         return await action();
       } catch (error) {
         if (!isNoSpace(error)) throw error;
-        await this.#options.waitForRoom(error);
+        await this.#options.waitForSpace(error);
         if (this.#closed) throw closedFull;
       }
     }
   }
 
   /**
-   * Skips a snapshot that finds no room: the log is kept until the next one. A snapshot that
+   * Skips a snapshot that finds no space: the log is kept until the next one. A snapshot that
    * another server sent in place of the log cannot be skipped.
    */
   async #keepSnapshot(snapshot: Snapshot, replacesLog: boolean): Promise<void> {
-    if (replacesLog) return this.#withRoom(() => this.#writeSnapshot(snapshot));
+    if (replacesLog) return this.#withSpace(() => this.#writeSnapshot(snapshot));
     try {
       await this.#writeSnapshot(snapshot);
     } catch (error) {
@@ -273,7 +273,7 @@ export class RaftStore {
     }
   }
 
-  /** Writes zeros behind the log's end, if there is room. */
+  /** Writes zeros behind the log's end, if there is space. */
   async #writeZerosAhead(): Promise<void> {
     const current = this.#current;
     const { aheadBytes = raftLimits.logAheadBytes } = this.#options;
@@ -316,7 +316,7 @@ export class RaftStore {
       await file.write(0, encodeSnapshotFile(snapshot));
       await flushOnce(file.sync());
     } catch (error) {
-      // Give back the room it took.
+      // Give back the space it took.
       if (isNoSpace(error)) await file.truncate(0);
       throw error;
     } finally {
@@ -403,12 +403,14 @@ export class RaftStore {
   }
 }
 
-/** Thrown to end a wait for room when the store is closed. Nothing that waited was acknowledged. */
+/**
+ * Thrown to end a wait for space when the store is closed. Nothing that waited was acknowledged.
+ */
 const closedFull = new Error("closed while the file system was full");
 
 /**
  * A failed flush is never repeated: the next could succeed without writing the data. So an error
- * that means "no room", which callers retry, becomes one that ends the brick.
+ * that means "no space", which callers retry, becomes one that ends the brick.
  */
 async function flushOnce(flush: Promise<void>): Promise<void> {
   try {

@@ -170,6 +170,6 @@ function fingerprintsOf({ secret, mutual }: ChapRecord): string[] {
 }
 
 function unknownInitiator(state: ClusterState, action: string, name: string): Applied {
-  const message = `cannot ${action} initiator ${name}: it is not known; add it with \`endisk initiator add\``;
+  const message = `cannot ${action} initiator ${name}: it is not known; add it with \`endisk host add\``;
   return refuse(state, "unknown", message);
 }

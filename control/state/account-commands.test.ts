@@ -36,7 +36,7 @@ class People extends TestCluster {
 
 test("a login link works once, and not after its time", () => {
   const people = new People();
-  people.link("a", "change");
+  people.link("a", "admin");
   assert.equal(people.refused(people.use("a", "ada", "1", nowMs + 600_000)), "token_refused");
   people.ok(people.use("a", "ada", "1"));
   assert.equal(people.refused(people.use("a", "eve", "2")), "token_refused");
@@ -46,26 +46,26 @@ test("a login link works once, and not after its time", () => {
 
 test("who may only look cannot become a user who may change", () => {
   const people = new People();
-  people.link("a", "change");
+  people.link("a", "admin");
   people.ok(people.use("a", "ada", "1"));
-  people.link("b", "look");
+  people.link("b", "viewer");
   assert.equal(people.refused(people.use("b", "ada", "2")), "taken");
   // The link is still good for another name.
   assert.notEqual(linkOf(people.state.accounts, hashOf("b"), nowMs), null);
   people.ok(people.use("b", "bob", "2"));
-  assert.equal(people.state.accounts.users.ada?.role, "change");
-  assert.equal(people.state.accounts.users.bob?.role, "look");
+  assert.equal(people.state.accounts.users.ada?.role, "admin");
+  assert.equal(people.state.accounts.users.bob?.role, "viewer");
 });
 
 test("a new password ends the sessions that the old one began", () => {
   const people = new People();
-  people.link("a", "change");
+  people.link("a", "admin");
   people.ok(people.use("a", "ada", "1"));
   people.ok({ type: "addSession", hash: hashOf("2"), user: "ada", nowMs });
   const password = passwordOf("c");
   people.ok({ type: "setPassword", user: "ada", password, session: hashOf("2") });
   assert.deepEqual([people.userOf("1"), people.userOf("2")], [null, "ada"]);
-  people.link("b", "change");
+  people.link("b", "admin");
   people.ok(people.use("b", "ada", "3"));
   assert.deepEqual([people.userOf("2"), people.userOf("3")], [null, "ada"]);
   people.ok({ type: "removeUser", user: "ada" });
@@ -75,7 +75,7 @@ test("a new password ends the sessions that the old one began", () => {
 
 test("a session lasts as long as it is used, and a full table drops the one used least lately", () => {
   const people = new People();
-  people.link("a", "look");
+  people.link("a", "viewer");
   people.ok(people.use("a", "ada", "1"));
   const later = nowMs + sessionIdleMsMax;
   people.ok({ type: "noteSession", hash: hashOf("1"), nowMs: later });
@@ -91,7 +91,7 @@ test("a session lasts as long as it is used, and a full table drops the one used
 
 test("an API token has a name of its own, and ends when it is removed", () => {
   const people = new People();
-  const token = { type: "addApiToken", role: "look", endsMs: 0, nowMs } as const;
+  const token = { type: "addApiToken", role: "viewer", endsMs: 0, nowMs } as const;
   people.ok({ ...token, hash: hashOf("a"), name: "nightly" });
   assert.equal(people.refused({ ...token, hash: hashOf("b"), name: "nightly" }), "taken");
   people.ok({ type: "removeApiToken", name: "nightly" });

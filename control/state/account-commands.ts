@@ -35,7 +35,7 @@ export function useLoginLink(state: ClusterState, command: CommandOf<"useLoginLi
   const { role } = link;
   const known = own(accounts.users, user);
   // Who may only look must not become somebody who may do more.
-  if (known?.role === "change" && role !== "change") {
+  if (known?.role === "admin" && role !== "admin") {
     return refuse(state, "taken", `there is a user ${user} already: choose another name`);
   }
   if (known === undefined && Object.keys(accounts.users).length >= usersMax) {

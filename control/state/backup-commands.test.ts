@@ -1,17 +1,17 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { isRetired, wantedKey } from "../../brick/crypt/key-domains.ts";
-import { ArchiveScene, offsite, score } from "./testing/backup-scene.ts";
+import { BackupScene, digest, offsite } from "./testing/backup-scene.ts";
 import { by, green, red } from "./testing/snapshot-scene.ts";
 import { deletion, uuid } from "./testing/test-cluster.ts";
 
 const hour = 3_600_000;
 const rule = { everyMs: hour, keep: { daily: 7 } };
 
-const snapshotIds = (cluster: ArchiveScene) => cluster.state.snapshots.map(({ id }) => id);
+const snapshotIds = (cluster: BackupScene) => cluster.state.snapshots.map(({ id }) => id);
 
 test("a repository has a key of its own, which is retired when the cluster forgets it", () => {
-  const cluster = new ArchiveScene();
+  const cluster = new BackupScene();
   const { keyDomain } = cluster.state.repositories.offsite!;
   assert.equal(wantedKey(cluster.state, keyDomain)?.uuid, offsite);
   cluster.wait(hour);
@@ -21,8 +21,8 @@ test("a repository has a key of its own, which is retired when the cluster forge
 });
 
 test("a repository is not forgotten while a volume is being restored from it", () => {
-  const cluster = new ArchiveScene();
-  const restore = { repository: offsite, score, archive: "one" };
+  const cluster = new BackupScene();
+  const restore = { repository: offsite, digest, backup: "one" };
   const sizes = { sizeBytes: 2 ** 30, copies: 2, degradedWrites: true, restore };
   cluster.ok({ type: "createVolume", name: "old", uuid: uuid(103), ...sizes });
   assert.equal(cluster.refused({ type: "forgetRepository", id: offsite }), "not_now");
@@ -33,7 +33,7 @@ test("a repository is not forgotten while a volume is being restored from it", (
 });
 
 test("a repository is refused if its name, its address or its key is another one's", () => {
-  const cluster = new ArchiveScene();
+  const cluster = new BackupScene();
   const other = uuid(502);
   const keyDomain = cluster.ok({ type: "reserveKeyDomain", uuid: other, check: other });
   const known = cluster.state.repositories.offsite!;
@@ -47,7 +47,7 @@ test("a repository is refused if its name, its address or its key is another one
 });
 
 test("a recovery key is confirmed once, and credentials can be replaced", () => {
-  const cluster = new ArchiveScene();
+  const cluster = new BackupScene();
   cluster.ok({ type: "confirmRepository", id: offsite });
   assert.equal(cluster.refused({ type: "confirmRepository", id: offsite }), "no_change");
   const reach = { endpoint: "", region: "", rateBytes: 2 ** 20, brick: 0, sealed: "bmV3" };
@@ -61,16 +61,16 @@ test("a recovery key is confirmed once, and credentials can be replaced", () => 
   );
 });
 
-test("an encrypted volume is archived to encrypted repositories only", () => {
-  const cluster = new ArchiveScene();
+test("an encrypted volume is backed up to encrypted repositories only", () => {
+  const cluster = new BackupScene();
   const plain = uuid(502);
   cluster.addRepository("plain", plain, { isEncrypted: false });
   const secret = uuid(103);
   const keyDomain = cluster.ok({ type: "reserveKeyDomain", uuid: secret, check: secret });
   const sizes = { sizeBytes: 2 ** 30, copies: 2, degradedWrites: true, keyDomain };
   cluster.ok({ type: "createVolume", name: "secret", uuid: secret, ...sizes });
-  const run = { type: "beginArchive", id: uuid(1), snapshot: uuid(2), scheduled: false } as const;
-  const schedule = { type: "setArchiveSchedule", rule } as const;
+  const run = { type: "beginBackup", id: uuid(1), snapshot: uuid(2), scheduled: false } as const;
+  const schedule = { type: "setBackupSchedule", rule } as const;
   const wrong = { uuids: [red, secret], repository: plain };
   assert.equal(cluster.refused({ ...run, ...wrong }), "bad_value");
   assert.equal(cluster.refused({ ...schedule, ...wrong }), "bad_value");
@@ -78,121 +78,121 @@ test("an encrypted volume is archived to encrypted repositories only", () => {
   cluster.ok({ ...schedule, ...wrong, repository: offsite });
 });
 
-test("a run's snapshot stays until a newer archive of each of its volumes is there", () => {
-  const cluster = new ArchiveScene();
-  const both = cluster.archive([red, green]);
+test("a run's snapshot stays until a newer backup of each of its volumes is there", () => {
+  const cluster = new BackupScene();
+  const both = cluster.backup([red, green]);
   assert.deepEqual(
-    cluster.state.archived.map(({ uuid, snapshot }) => [uuid, snapshot]),
+    cluster.state.backedUp.map(({ uuid, snapshot }) => [uuid, snapshot]),
     [
       [red, both],
       [green, both],
     ],
   );
-  const second = cluster.archive([red]);
+  const second = cluster.backup([red]);
   assert.deepEqual(snapshotIds(cluster), [both, second], "green still needs the first one");
-  const third = cluster.archive([green]);
+  const third = cluster.backup([green]);
   assert.deepEqual(snapshotIds(cluster), [second, third]);
   cluster.ok({ type: "forgetRepository", id: offsite });
-  assert.deepEqual([snapshotIds(cluster), cluster.state.archived], [[], []]);
+  assert.deepEqual([snapshotIds(cluster), cluster.state.backedUp], [[], []]);
 });
 
 test("nobody deletes a snapshot that a run reads, and a locked one outlives its run", () => {
-  const cluster = new ArchiveScene();
+  const cluster = new BackupScene();
   const run = cluster.beginRun([red]);
   const id = cluster.takeSnapshotOf(run);
   const deletionOfIt = { type: "deleteSnapshots", ids: [id], why: "asked" } as const;
   assert.equal(cluster.refused(deletionOfIt), "not_now");
   cluster.ok({ type: "lockSnapshot", id, untilMs: cluster.state.wallTimeMs + hour });
-  cluster.ok({ type: "endArchive", id: run, archives: [], sentBytes: 0 });
+  cluster.ok({ type: "endBackup", id: run, backups: [], sentBytes: 0 });
   assert.deepEqual(snapshotIds(cluster), [id]);
   cluster.wait(2 * hour);
   cluster.ok(deletionOfIt);
 });
 
 test("the snapshot of a run that was given up is not taken", () => {
-  const cluster = new ArchiveScene();
+  const cluster = new BackupScene();
   const run = cluster.beginRun([red]);
-  const { snapshot } = cluster.state.archiveRuns[run]!;
-  const begin = { type: "beginSnapshot", id: snapshot, uuids: [red], by, kind: "archive" } as const;
+  const { snapshot } = cluster.state.backupRuns[run]!;
+  const begin = { type: "beginSnapshot", id: snapshot, uuids: [red], by, kind: "backup" } as const;
   assert.equal(cluster.refused({ ...begin, name: "monday" }), "bad_value");
-  cluster.ok({ ...begin, name: "archive-1" });
-  cluster.ok({ type: "endArchive", id: run, archives: [], sentBytes: 0 });
+  cluster.ok({ ...begin, name: "backup-1" });
+  cluster.ok({ type: "endBackup", id: run, backups: [], sentBytes: 0 });
   cluster.ok({ type: "endSnapshot", id: snapshot, ok: true });
   assert.deepEqual([snapshotIds(cluster), cluster.state.cuts], [[], {}]);
-  assert.equal(cluster.refused({ ...begin, name: "archive-1" }), "unknown");
-  assert.equal(cluster.refused({ ...begin, name: "archive-1", kind: "named" }), "bad_value");
+  assert.equal(cluster.refused({ ...begin, name: "backup-1" }), "unknown");
+  assert.equal(cluster.refused({ ...begin, name: "backup-1", kind: "named" }), "bad_value");
 });
 
 test("a volume is in one run for each repository, and a run ends once", () => {
-  const cluster = new ArchiveScene();
+  const cluster = new BackupScene();
   const run = cluster.beginRun([red]);
-  const twin = { type: "beginArchive", id: uuid(1), snapshot: uuid(2), scheduled: false } as const;
+  const twin = { type: "beginBackup", id: uuid(1), snapshot: uuid(2), scheduled: false } as const;
   const asked = { ...twin, uuids: [green, red], repository: offsite };
   assert.equal(cluster.refused(asked), "not_now");
   cluster.addRepository("second", uuid(502));
   cluster.ok({ ...asked, repository: uuid(502) });
-  const end = { type: "endArchive", id: run, archives: [{ uuid: red, score }], sentBytes: 1 };
-  assert.equal(cluster.refused({ ...end, type: "endArchive" }), "not_now", "it has no snapshot");
+  const end = { type: "endBackup", id: run, backups: [{ uuid: red, digest }], sentBytes: 1 };
+  assert.equal(cluster.refused({ ...end, type: "endBackup" }), "not_now", "it has no snapshot");
   cluster.takeSnapshotOf(run);
   cluster.endRun(run);
-  assert.equal(cluster.refused({ ...end, type: "endArchive" }), "unknown");
+  assert.equal(cluster.refused({ ...end, type: "endBackup" }), "unknown");
 });
 
 test("the cluster notes since when a run is stuck, and not how often it was tried", () => {
-  const cluster = new ArchiveScene();
+  const cluster = new BackupScene();
   const id = cluster.beginRun([red]);
-  const note = (fault: string) => ({ type: "noteArchiveFault", id, fault }) as const;
+  const note = (fault: string) => ({ type: "noteBackupFault", id, fault }) as const;
   cluster.ok(note("access denied"));
   const sinceMs = cluster.state.wallTimeMs;
   cluster.wait(hour);
   assert.equal(cluster.refused(note("access denied")), "no_change");
   cluster.ok(note("it is full"));
-  assert.equal(cluster.state.archiveRuns[id]!.faultSinceMs, sinceMs);
+  assert.equal(cluster.state.backupRuns[id]!.faultSinceMs, sinceMs);
   cluster.ok(note(""));
-  assert.equal(cluster.state.archiveRuns[id]!.faultSinceMs, 0);
+  assert.equal(cluster.state.backupRuns[id]!.faultSinceMs, 0);
 });
 
 test("a destroyed volume leaves its schedules, runs and snapshots, and others go on", () => {
-  const cluster = new ArchiveScene();
-  cluster.ok({ type: "setArchiveSchedule", uuids: [red, green], repository: offsite, rule });
+  const cluster = new BackupScene();
+  cluster.ok({ type: "setBackupSchedule", uuids: [red, green], repository: offsite, rule });
   const run = cluster.beginRun([red, green]);
   cluster.takeSnapshotOf(run);
   cluster.ok(deletion(red, 1000));
-  assert.deepEqual(cluster.state.archiveRuns[run]!.uuids, [red, green], "it can be restored");
+  assert.deepEqual(cluster.state.backupRuns[run]!.uuids, [red, green], "it can be restored");
   cluster.ok({ type: "destroyVolume", uuid: red, why: "asked" });
-  assert.deepEqual(cluster.state.archiveRuns[run]!.uuids, [green]);
-  assert.deepEqual(cluster.state.archiveSchedules[0]!.uuids, [green]);
-  const archives = [red, green].map((one) => ({ uuid: one, score }));
-  cluster.ok({ type: "endArchive", id: run, archives, sentBytes: 1 });
+  assert.deepEqual(cluster.state.backupRuns[run]!.uuids, [green]);
+  assert.deepEqual(cluster.state.backupSchedules[0]!.uuids, [green]);
+  const backups = [red, green].map((one) => ({ uuid: one, digest }));
+  cluster.ok({ type: "endBackup", id: run, backups, sentBytes: 1 });
   assert.deepEqual(
-    cluster.state.archived.map((archive) => archive.uuid),
+    cluster.state.backedUp.map((backup) => backup.uuid),
     [green],
   );
   cluster.ok(deletion(green, 1000));
   cluster.ok({ type: "destroyVolume", uuid: green, why: "asked" });
-  const { archived, archiveSchedules, archiveRuns, snapshots } = cluster.state;
-  assert.deepEqual([archived, archiveSchedules, archiveRuns, snapshots], [[], [], {}, []]);
+  const { backedUp, backupSchedules, backupRuns, snapshots } = cluster.state;
+  assert.deepEqual([backedUp, backupSchedules, backupRuns, snapshots], [[], [], {}, []]);
 });
 
-test("the snapshot of an archive does not keep a volume from being destroyed at once", () => {
-  const cluster = new ArchiveScene();
-  cluster.archive([red]);
+test("the snapshot of a backup does not keep a volume from being destroyed at once", () => {
+  const cluster = new BackupScene();
+  cluster.backup([red]);
   cluster.take("monday", [green]);
   assert.equal(cluster.refused(deletion(green)), "not_now");
   cluster.ok(deletion(red));
-  assert.deepEqual(cluster.state.archived, []);
+  assert.deepEqual(cluster.state.backedUp, []);
   assert.equal(snapshotIds(cluster).length, 1);
 });
 
 test("a volume has one schedule for each repository", () => {
-  const cluster = new ArchiveScene();
+  const cluster = new BackupScene();
   cluster.addRepository("second", uuid(502));
-  const set = { type: "setArchiveSchedule", repository: offsite, rule } as const;
+  const set = { type: "setBackupSchedule", repository: offsite, rule } as const;
   cluster.ok({ ...set, uuids: [green, red] });
   assert.equal(cluster.refused({ ...set, uuids: [red, green] }), "no_change");
   cluster.ok({ ...set, uuids: [red], repository: uuid(502) });
   cluster.ok({ ...set, uuids: [red] });
-  const found = cluster.state.archiveSchedules.map(({ uuids, repository }) => [repository, uuids]);
+  const found = cluster.state.backupSchedules.map(({ uuids, repository }) => [repository, uuids]);
   assert.deepEqual(found.sort(), [
     [offsite, [red]],
     [offsite, [green]],
@@ -200,5 +200,5 @@ test("a volume has one schedule for each repository", () => {
   ]);
   cluster.ok({ ...set, uuids: [red], rule: null });
   assert.equal(cluster.refused({ ...set, uuids: [red], rule: null }), "no_change");
-  assert.equal(cluster.state.archiveSchedules.length, 2);
+  assert.equal(cluster.state.backupSchedules.length, 2);
 });

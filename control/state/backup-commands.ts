@@ -1,11 +1,11 @@
 import { isDeepStrictEqual } from "node:util";
 import {
-  type ArchiveRunRecord,
+  type BackupRunRecord,
   type GivenUpRecord,
   type RepositoryRecord,
   repositoryById,
-} from "../../brick/cluster/backup-status.ts";
-import { archivesInUse } from "../../brick/cluster/backups-in-use.ts";
+} from "../../brick/cluster/backups.ts";
+import { backupsInUse } from "../../brick/cluster/backups-in-use.ts";
 import {
   brickOf,
   type ClusterState,
@@ -16,9 +16,9 @@ import {
 } from "../../brick/cluster/cluster-state.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 import {
-  archivedMax,
-  archiveRunsMax,
-  archiveSchedulesMax,
+  backedUpMax,
+  backupRunsMax,
+  backupSchedulesMax,
   repositoriesMax,
 } from "./backup-schema.ts";
 import { runReading, withoutIdleSnapshots } from "./backup-snapshots.ts";
@@ -28,8 +28,8 @@ import { takePending } from "./pending-keys.ts";
 import { withoutVolumes } from "./schedule-commands.ts";
 
 /**
- * Repositories, and the runs that archive volumes to them. `beginArchive` begins a run. Then the
- * leader takes a snapshot, and a brick archives it. `endArchive` ends the run.
+ * Repositories, and the runs that backup volumes to them. `beginBackup` begins a run. Then the
+ * leader takes a snapshot, and a brick backups it. `endBackup` ends the run.
  *
  * The record of a run outlives every brick that works on it, so each run ends exactly once.
  */
@@ -104,43 +104,43 @@ export function forgetRepository(
 ): Applied {
   const repository = repositoryById(state, id);
   if (repository === undefined) return noRepository(state, id);
-  const [waiting] = archivesInUse(state, id).values();
+  const [waiting] = backupsInUse(state, id).values();
   if (waiting !== undefined) {
     const message = `cannot forget repository ${repository.name}: volume ${waiting.name} is being restored from it; wait, or delete the volume for good`;
     return refuse(state, "not_now", message);
   }
-  const scheduled = state.archiveSchedules.filter((schedule) => schedule.repository === id);
+  const scheduled = state.backupSchedules.filter((schedule) => schedule.repository === id);
   if (scheduled.length > 0) {
     const { name } = repository;
     const volumes = scheduled.flatMap(({ uuids }) => uuids.map((uuid) => nameOf(state, uuid)));
-    const advice = `end that first: \`endisk archive schedule ${volumes.join(" ")} --to ${name} --off\``;
-    const message = `cannot forget repository ${name}: volumes are archived there by schedule; ${advice}`;
+    const advice = `end that first: \`endisk backup schedule ${volumes.join(" ")} --to ${name} --off\``;
+    const message = `cannot forget repository ${name}: volumes are backed up there by schedule; ${advice}`;
     return refuse(state, "not_now", message);
   }
   const { [repository.name]: _forgotten, ...repositories } = state.repositories;
   const isOther = (record: { readonly repository: string }) => record.repository !== id;
-  const runs = Object.entries(state.archiveRuns).filter(([, run]) => isOther(run));
+  const runs = Object.entries(state.backupRuns).filter(([, run]) => isOther(run));
   const after = {
     ...state,
     repositories,
-    archiveRuns: Object.fromEntries(runs),
-    archived: state.archived.filter(isOther),
+    backupRuns: Object.fromEntries(runs),
+    backedUp: state.backedUp.filter(isOther),
   };
   return done(withoutIdleSnapshots(state, after));
 }
 
-export function setArchiveSchedule(
+export function setBackupSchedule(
   state: ClusterState,
-  command: CommandOf<"setArchiveSchedule">,
+  command: CommandOf<"setBackupSchedule">,
 ): Applied {
   const { repository, rule } = command;
   const uuids = [...new Set(command.uuids)].sort();
   const obstacle = obstacleTo(state, repository, uuids);
   if (obstacle !== null) {
-    return refuse(state, obstacle.code, `cannot set the schedule for archives: ${obstacle.why}`);
+    return refuse(state, obstacle.code, `cannot set the schedule for backups: ${obstacle.why}`);
   }
   const isOther = (schedule: { readonly repository: string }) => schedule.repository !== repository;
-  const ours = state.archiveSchedules.filter((schedule) => !isOther(schedule));
+  const ours = state.backupSchedules.filter((schedule) => !isOther(schedule));
   const known = ours.find((schedule) => schedule.uuids.some((uuid) => uuids.includes(uuid)));
   const isSameVolumes = isDeepStrictEqual(known?.uuids, uuids);
   const isSame =
@@ -154,33 +154,33 @@ export function setArchiveSchedule(
     return refuse(state, "no_change", `the volumes have ${what} for this repository`);
   }
   const others = [
-    ...state.archiveSchedules.filter((schedule) => isOther(schedule)),
+    ...state.backupSchedules.filter((schedule) => isOther(schedule)),
     ...withoutVolumes(ours, uuids),
   ];
-  if (rule === null) return done({ ...state, archiveSchedules: others });
-  if (others.length >= archiveSchedulesMax) {
-    const message = `cannot set the schedule for archives: there are ${archiveSchedulesMax}, which is the most; give several volumes one schedule`;
+  if (rule === null) return done({ ...state, backupSchedules: others });
+  if (others.length >= backupSchedulesMax) {
+    const message = `cannot set the schedule for backups: there are ${backupSchedulesMax}, which is the most; give several volumes one schedule`;
     return refuse(state, "limit", message);
   }
-  // The volumes were never archived together, so the first run is due at once.
+  // The volumes were never backed up together, so the first run is due at once.
   const begunMs = isSameVolumes ? known!.begunMs : 0;
   const schedule = { uuids, repository, ...rule, setMs: state.wallTimeMs, begunMs };
-  return done({ ...state, archiveSchedules: [...others, schedule] });
+  return done({ ...state, backupSchedules: [...others, schedule] });
 }
 
-export function beginArchive(state: ClusterState, command: CommandOf<"beginArchive">): Applied {
+export function beginBackup(state: ClusterState, command: CommandOf<"beginBackup">): Applied {
   const { id, repository, snapshot, scheduled } = command;
   const uuids = [...new Set(command.uuids)].sort();
   const refused = (code: CommandFault["code"], why: string) =>
-    refuse(state, code, `cannot begin an archive: ${why}`);
-  const known = state.archiveRuns[id];
+    refuse(state, code, `cannot begin a backup: ${why}`);
+  const known = state.backupRuns[id];
   if (known !== undefined) {
     const isSame = known.repository === repository && isDeepStrictEqual(known.uuids, uuids);
     return isSame ? done(state) : refused("taken", `${id} is another run`);
   }
   const obstacle = obstacleTo(state, repository, uuids);
   if (obstacle !== null) return refused(obstacle.code, obstacle.why);
-  const runs = Object.values(state.archiveRuns);
+  const runs = Object.values(state.backupRuns);
   const twin = runs
     .filter((run) => run.repository === repository)
     .flatMap((run) => run.uuids)
@@ -188,7 +188,7 @@ export function beginArchive(state: ClusterState, command: CommandOf<"beginArchi
   if (twin !== undefined) {
     const { name } = repositoryById(state, repository)!;
     const volume = volumeByUuid(state, twin)!.name;
-    return refused("not_now", `volume ${volume} is being archived to ${name} already`);
+    return refused("not_now", `volume ${volume} is being backed up to ${name} already`);
   }
   const isTaken =
     snapshotById(state, snapshot) !== undefined ||
@@ -196,74 +196,70 @@ export function beginArchive(state: ClusterState, command: CommandOf<"beginArchi
     runReading(state, snapshot) !== undefined;
   if (isTaken) return refused("taken", `there is a snapshot ${snapshot} already`);
   const running = runs.reduce((sum, run) => sum + run.uuids.length, uuids.length);
-  if (runs.length >= archiveRunsMax || state.archived.length + running > archivedMax) {
+  if (runs.length >= backupRunsMax || state.backedUp.length + running > backedUpMax) {
     return refused("limit", "there are too many; wait until others are finished");
   }
   const begunMs = state.wallTimeMs;
   const named = { id, repository, snapshot, uuids, scheduled };
-  const run: ArchiveRunRecord = { ...named, begunMs, fault: "", faultSinceMs: 0 };
-  const archiveSchedules = state.archiveSchedules.map((schedule) => {
+  const run: BackupRunRecord = { ...named, begunMs, fault: "", faultSinceMs: 0 };
+  const backupSchedules = state.backupSchedules.map((schedule) => {
     const isOurs = schedule.repository === repository && scheduled;
     return isOurs && schedule.uuids.some((uuid) => uuids.includes(uuid))
       ? { ...schedule, begunMs }
       : schedule;
   });
-  return done({ ...state, archiveSchedules, archiveRuns: { ...state.archiveRuns, [id]: run } });
+  return done({ ...state, backupSchedules, backupRuns: { ...state.backupRuns, [id]: run } });
 }
 
-export function noteArchiveFault(
+export function noteBackupFault(
   state: ClusterState,
-  { id, fault }: CommandOf<"noteArchiveFault">,
+  { id, fault }: CommandOf<"noteBackupFault">,
 ): Applied {
-  const run = state.archiveRuns[id];
+  const run = state.backupRuns[id];
   if (run === undefined) return noRun(state, id);
-  if (run.fault === fault) return refuse(state, "no_change", `archive run ${id} is known to be so`);
+  if (run.fault === fault) return refuse(state, "no_change", `backup run ${id} is known to be so`);
   const sinceMs = run.fault === "" ? state.wallTimeMs : run.faultSinceMs;
   const noted = { ...run, fault, faultSinceMs: fault === "" ? 0 : sinceMs };
-  return done({ ...state, archiveRuns: { ...state.archiveRuns, [id]: noted } });
+  return done({ ...state, backupRuns: { ...state.backupRuns, [id]: noted } });
 }
 
-export function endArchive(state: ClusterState, command: CommandOf<"endArchive">): Applied {
+export function endBackup(state: ClusterState, command: CommandOf<"endBackup">): Applied {
   const { id } = command;
-  const { [id]: run, ...archiveRuns } = state.archiveRuns;
+  const { [id]: run, ...backupRuns } = state.backupRuns;
   if (run === undefined) return noRun(state, id);
   const { repository, snapshot, uuids } = run;
   const takenMs = snapshotById(state, snapshot)?.takenMs;
-  // A volume that was destroyed meanwhile has its archive, but no record any more.
-  const archives = command.archives.filter(({ uuid }) => uuids.includes(uuid));
-  if (archives.length > 0 && takenMs === undefined) {
-    return refuse(state, "not_now", `the snapshot of archive run ${id} was not taken`);
+  // A volume that was destroyed meanwhile has its backup, but no record any more.
+  const backups = command.backups.filter(({ uuid }) => uuids.includes(uuid));
+  if (backups.length > 0 && takenMs === undefined) {
+    return refuse(state, "not_now", `the snapshot of backup run ${id} was not taken`);
   }
-  const isReplaced = new Set(archives.map(({ uuid }) => uuid));
-  const others = state.archived.filter(
-    (archive) => archive.repository !== repository || !isReplaced.has(archive.uuid),
+  const isReplaced = new Set(backups.map(({ uuid }) => uuid));
+  const others = state.backedUp.filter(
+    (backup) => backup.repository !== repository || !isReplaced.has(backup.uuid),
   );
-  const newest = [...new Map(archives.map((archive) => [archive.uuid, archive])).values()].map(
-    ({ uuid, score }) => ({ uuid, repository, snapshot, score, takenMs: takenMs! }),
+  const newest = [...new Map(backups.map((backup) => [backup.uuid, backup])).values()].map(
+    ({ uuid, digest }) => ({ uuid, repository, snapshot, digest, takenMs: takenMs! }),
   );
-  const archivesGivenUp = givenUpAfter(state, run, archives.length > 0);
-  const archived = [...others, ...newest];
-  return done(withoutIdleSnapshots(state, { ...state, archiveRuns, archived, archivesGivenUp }));
+  const backupsGivenUp = givenUpAfter(state, run, backups.length > 0);
+  const backedUp = [...others, ...newest];
+  return done(withoutIdleSnapshots(state, { ...state, backupRuns, backedUp, backupsGivenUp }));
 }
 
-/** A run that ends with a fault and no archive is remembered until a later one succeeds. */
-function givenUpAfter(
-  state: ClusterState,
-  run: ArchiveRunRecord,
-  isDone: boolean,
-): GivenUpRecord[] {
+/** A run that ends with a fault and no backup is remembered until a later one succeeds. */
+function givenUpAfter(state: ClusterState, run: BackupRunRecord, isDone: boolean): GivenUpRecord[] {
   const { repository, uuids, fault } = run;
-  const known = (state.archivesGivenUp ?? []).filter(
+  const known = (state.backupsGivenUp ?? []).filter(
     (one) => volumeByUuid(state, one.uuid) && repositoryById(state, one.repository),
   );
   if (!isDone && fault === "") return known;
   const isOurs = (one: GivenUpRecord) => one.repository === repository && uuids.includes(one.uuid);
   const sinceMs = known.find(isOurs)?.sinceMs ?? state.wallTimeMs;
   const ours = isDone ? [] : uuids.map((uuid) => ({ uuid, repository, fault, sinceMs }));
-  return [...known.filter((one) => !isOurs(one)), ...ours].slice(-archivedMax);
+  return [...known.filter((one) => !isOurs(one)), ...ours].slice(-backedUpMax);
 }
 
-/** Why these volumes cannot be archived to the repository; null: they can. */
+/** Why these volumes cannot be backed up to the repository; null: they can. */
 function obstacleTo(
   state: ClusterState,
   id: string,
@@ -301,5 +297,5 @@ function noRepository(state: ClusterState, id: string): Applied {
 }
 
 function noRun(state: ClusterState, id: string): Applied {
-  return refuse(state, "unknown", `there is no archive run ${id}, or it has ended`);
+  return refuse(state, "unknown", `there is no backup run ${id}, or it has ended`);
 }

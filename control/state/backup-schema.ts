@@ -3,14 +3,14 @@ import { keyDomainMax } from "../../brick/crypt/key-file.ts";
 import { keepRule, snapshotVolumesMax } from "./snapshot-schema.ts";
 import { clientId } from "./values.ts";
 
-/** What commands say of repositories and archives, and how much there may be. */
+/** What commands say of repositories and backups, and how much there may be. */
 
 export const repositoriesMax = 64;
-export const archiveSchedulesMax = 1024;
-export const archiveRunsMax = 1024;
-/** Newest archives, one for each volume and repository. */
-export const archivedMax = 16_384;
-export const archiveFaultMax = 300;
+export const backupSchedulesMax = 1024;
+export const backupRunsMax = 1024;
+/** Newest backups, one for each volume and repository. */
+export const backedUpMax = 16_384;
+export const backupFaultMax = 300;
 /** Base64 of a few KiB of credentials. */
 const sealedMax = 16_384;
 const minute = 60_000;
@@ -27,7 +27,7 @@ export const repositoryAddress = z
   .string()
   .max(1024, "is too long for the address of a repository: at most 1024 characters")
   .regex(
-    /^(?:\/[^\p{Cc}]*|s3:\/\/[a-z0-9][a-z0-9.-]{1,61}[a-z0-9](?:\/[A-Za-z0-9._-]+)*|rooms:[a-z0-9.-]{1,63})$/u,
+    /^(?:\/[^\p{Cc}]*|s3:\/\/[a-z0-9][a-z0-9.-]{1,61}[a-z0-9](?:\/[A-Za-z0-9._-]+)*|servers:[a-z0-9.-]{1,63})$/u,
     "is not the address of a repository: write a folder such as /srv/backup, or s3://BUCKET/FOLDER",
   );
 
@@ -45,7 +45,7 @@ export const storeRegion = z
   .regex(/^[A-Za-z0-9_-]{0,63}$/, "is not the region of a store: write it as in eu-central-1");
 
 /** 0: as much as the line carries. */
-export const archiveRate = z
+export const backupRate = z
   .number()
   .int()
   .min(0)
@@ -55,15 +55,15 @@ export const archiveRate = z
     "bytes per second are too few: write at least 1024, or 0 for no limit",
   );
 
-export const archiveEveryMs = z
+export const backupEveryMs = z
   .number()
   .int()
   .min(5 * minute, "must be at least 5 minutes")
   .max(31 * day, "must be at most 31 days");
 
-export const archiveScore = z
+export const backupDigest = z
   .string()
-  .regex(/^[0-9a-f]{64}$/, "is not a score: 64 lower-case hex digits");
+  .regex(/^[0-9a-f]{64}$/, "is not a digest: 64 lower-case hex digits");
 
 const counter = z.number().int().min(0).max(Number.MAX_SAFE_INTEGER);
 const uuids = z.array(clientId).min(1).max(snapshotVolumesMax).readonly();
@@ -72,7 +72,7 @@ const uuids = z.array(clientId).min(1).max(snapshotVolumesMax).readonly();
 const reach = {
   endpoint: storeEndpoint,
   region: storeRegion,
-  rateBytes: archiveRate,
+  rateBytes: backupRate,
   /** The only brick that can reach it; 0: every brick can. */
   brick: z.number().int().min(0).max(65_535),
   /** The secrets, encrypted with the key of its domain. */
@@ -82,7 +82,7 @@ const reach = {
     .regex(/^[A-Za-z0-9+/]+={0,2}$/, "base64"),
 };
 
-export const archiveCommands = [
+export const backupCommands = [
   z.object({
     type: z.literal("createRepository"),
     name: repositoryName,
@@ -101,21 +101,21 @@ export const archiveCommands = [
   z.object({ type: z.literal("forgetRepository"), id: clientId }),
   /** It is reached in another way from now on, or with other credentials. */
   z.object({ type: z.literal("changeRepository"), id: clientId, ...reach }),
-  /** It was tidied up, and so many archives in it are damaged. */
+  /** It was tidied up, and so many backups in it are damaged. */
   z.object({ type: z.literal("noteRepository"), id: clientId, damagedCount: counter }),
   /**
-   * The volumes are archived by themselves from now on, all as they were at one moment; null: they
+   * The volumes are backed up by themselves from now on, all as they were at one moment; null: they
    * are not. Ends the schedules that they had for this repository.
    */
   z.object({
-    type: z.literal("setArchiveSchedule"),
+    type: z.literal("setBackupSchedule"),
     uuids,
     repository: clientId,
-    rule: z.object({ everyMs: archiveEveryMs, keep: keepRule }).nullable(),
+    rule: z.object({ everyMs: backupEveryMs, keep: keepRule }).nullable(),
   }),
   /** Begins a run. The leader takes its snapshot, under this id. */
   z.object({
-    type: z.literal("beginArchive"),
+    type: z.literal("beginBackup"),
     id: clientId,
     repository: clientId,
     snapshot: clientId,
@@ -125,16 +125,16 @@ export const archiveCommands = [
   }),
   /** The run cannot go on; "": it can again. */
   z.object({
-    type: z.literal("noteArchiveFault"),
+    type: z.literal("noteBackupFault"),
     id: clientId,
-    fault: z.string().max(archiveFaultMax),
+    fault: z.string().max(backupFaultMax),
   }),
-  /** The archives of a run are in the repository durably; none: the run was given up. */
+  /** The backups of a run are in the repository durably; none: the run was given up. */
   z.object({
-    type: z.literal("endArchive"),
+    type: z.literal("endBackup"),
     id: clientId,
-    archives: z
-      .array(z.object({ uuid: clientId, score: archiveScore }))
+    backups: z
+      .array(z.object({ uuid: clientId, digest: backupDigest }))
       .max(snapshotVolumesMax)
       .readonly(),
     sentBytes: counter,

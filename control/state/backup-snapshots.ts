@@ -1,20 +1,20 @@
-import type { ArchiveRunRecord } from "../../brick/cluster/backup-status.ts";
+import type { BackupRunRecord } from "../../brick/cluster/backups.ts";
 import type { ClusterState } from "../../brick/cluster/cluster-state.ts";
 import { withoutVolumes } from "./schedule-commands.ts";
 
 /**
- * The snapshots that archive runs take for themselves. One stays while its run reads it, and then
- * until a newer archive of each of its volumes is there: the next run compares with it.
+ * The snapshots that backup runs take for themselves. One stays while its run reads it, and then
+ * until a newer backup of each of its volumes is there: the next run compares with it.
  */
 
 export function runReading(
-  { archiveRuns }: ClusterState,
+  { backupRuns }: ClusterState,
   snapshot: string,
-): ArchiveRunRecord | undefined {
-  return Object.values(archiveRuns).find((run) => run.snapshot === snapshot);
+): BackupRunRecord | undefined {
+  return Object.values(backupRuns).find((run) => run.snapshot === snapshot);
 }
 
-/** The state after a change, without snapshots that archives needed before and need no more. */
+/** The state after a change, without snapshots that backups needed before and need no more. */
 export function withoutIdleSnapshots(before: ClusterState, after: ClusterState): ClusterState {
   const needed = neededIds(after);
   const idle = new Set([...neededIds(before)].filter((id) => !needed.has(id)));
@@ -24,21 +24,21 @@ export function withoutIdleSnapshots(before: ClusterState, after: ClusterState):
   return { ...after, snapshots: after.snapshots.filter(isKept) };
 }
 
-function neededIds({ archiveRuns, archived }: ClusterState): Set<string> {
-  return new Set([...Object.values(archiveRuns), ...archived].map(({ snapshot }) => snapshot));
+function neededIds({ backupRuns, backedUp }: ClusterState): Set<string> {
+  return new Set([...Object.values(backupRuns), ...backedUp].map(({ snapshot }) => snapshot));
 }
 
-/** Forgets the archives of a volume that was destroyed. They stay in their repositories. */
-export function withoutArchivesOf(state: ClusterState, uuid: string): ClusterState {
-  const { archiveSchedules, archiveRuns, archived } = state;
-  const runs = Object.values(archiveRuns);
-  const isKnown = [...archiveSchedules, ...runs].some(({ uuids }) => uuids.includes(uuid));
-  if (!isKnown && archived.every((archive) => archive.uuid !== uuid)) return state;
+/** Forgets the backups of a volume that was destroyed. They stay in their repositories. */
+export function withoutBackupsOf(state: ClusterState, uuid: string): ClusterState {
+  const { backupSchedules, backupRuns, backedUp } = state;
+  const runs = Object.values(backupRuns);
+  const isKnown = [...backupSchedules, ...runs].some(({ uuids }) => uuids.includes(uuid));
+  if (!isKnown && backedUp.every((backup) => backup.uuid !== uuid)) return state;
   const left = withoutVolumes(runs, [uuid]).map((run) => [run.id, run] as const);
   return withoutIdleSnapshots(state, {
     ...state,
-    archiveSchedules: withoutVolumes(archiveSchedules, [uuid]),
-    archiveRuns: Object.fromEntries(left),
-    archived: archived.filter((archive) => archive.uuid !== uuid),
+    backupSchedules: withoutVolumes(backupSchedules, [uuid]),
+    backupRuns: Object.fromEntries(left),
+    backedUp: backedUp.filter((backup) => backup.uuid !== uuid),
   });
 }

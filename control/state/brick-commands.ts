@@ -16,8 +16,8 @@ import { type Applied, done, refuse } from "./command-result.ts";
 import type { CommandOf } from "./commands.ts";
 import { counted } from "./counted-text.ts";
 import { withGrowth, withSubstitute } from "./growth.ts";
-import { withoutHomesOn } from "./pin-commands.ts";
 import { withAuditDue } from "./loss-commands.ts";
+import { withoutPinsOn } from "./pin-commands.ts";
 import { holdsReplica, liveMembers, withDamaged, withInterruption } from "./shard-commands.ts";
 import { withoutPort } from "./unit-commands.ts";
 
@@ -327,8 +327,8 @@ export function removeBrick(state: ClusterState, command: CommandOf<"removeBrick
   if (needed !== null) return refuse(state, "not_now", `cannot remove brick ${number}: ${needed}`);
   const gone = { reachable: false, downSinceMs: 0 } as const;
   const moving = command.force && leavesData(brick);
-  const homeless = withoutHomesOn(state, number);
-  const audited = moving ? withAuditDue(homeless) : homeless;
+  const unpinned = withoutPinsOn(state, number);
+  const audited = moving ? withAuditDue(unpinned) : unpinned;
   const left = withBrick(audited, { ...brick, status: "removed", ...gone, moving });
   // A failed brick has been replaced already, and a drained one leaves nothing to replace.
   const isLost = brick.status === "up" || brick.status === "down";

@@ -61,16 +61,16 @@ test("a rollback needs a snapshot that can undo it, and tells the initiators", (
   assert.equal(cluster.state.volumes.red!.origins.length, 1);
 });
 
-test("a rollback never shrinks a volume, and gives up a moment that is being taken", () => {
+test("a rollback never shrinks a volume, and gives up a recovery point that is being taken", () => {
   const cluster = new SnapshotScene();
   const undo = cluster.take("monday", [red]);
   const to = cluster.pointOf(undo, red);
   cluster.ok({ type: "resizeVolume", name: "red", sizeBytes: 2 ** 29, shrink: true });
   cluster.ok({ type: "setJournal", uuid: red, journal: { windowMs: 3_600_000, everyMs: 1000 } });
-  const moment = cluster.begin("", [red], "moment");
+  const recoveryPoint = cluster.begin("", [red], "recoveryPoint");
   cluster.ok({ type: "rollbackVolume", uuid: red, to, undo });
   assert.equal(cluster.state.volumes.red!.sizeBytes, 2 ** 30);
-  assert.equal(cluster.refused({ type: "endSnapshot", id: moment, ok: true }), "unknown");
+  assert.equal(cluster.refused({ type: "endSnapshot", id: recoveryPoint, ok: true }), "unknown");
 });
 
 test("clones of clones end at a limit, because each level costs a look-up", () => {

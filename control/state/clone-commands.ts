@@ -45,7 +45,7 @@ export function cloneVolume(state: ClusterState, command: CommandOf<"cloneVolume
   }
   const branch = state.branchNext;
   const { sizeBytes } = past;
-  const { home: _home, formerName: _former, ...same } = source!;
+  const { pin: _pin, formerName: _former, ...same } = source!;
   const clone: VolumeRecord = {
     ...same,
     name,
@@ -82,8 +82,8 @@ export function rollbackVolume(state: ClusterState, command: CommandOf<"rollback
   }
   const origins = originsFrom(past, volume);
   if (origins.length > originsMax) return tooDeep(state, `roll back volume ${volume.name}`);
-  // A moment that is being taken for the journal is given up.
-  const uncut = withoutCutsOf(state, uuid, ["moment"]);
+  // A recovery point that is being taken for the journal is given up.
+  const uncut = withoutCutsOf(state, uuid, ["recoveryPoint"]);
   const obstacle = cutObstacle(uncut, volume);
   if (obstacle !== null) return refuse(state, "not_now", `${action}: ${obstacle}`);
   const branch = state.branchNext;

@@ -416,7 +416,7 @@ test("a snapshot comes back as it was; one flipped bit is noticed", () => {
   assert.equal(decodeSnapshot(Buffer.from("{}")).ok, false);
 });
 
-test("bricks come and go for years, and those removed first make room", () => {
+test("bricks come and go for years, and those removed first make space", () => {
   const cluster = new TestCluster(2, 1);
   const remove = { type: "removeBrick", drained: false, force: true } as const;
   for (let number = 3; number <= bricksMax + 50; number += 1) {

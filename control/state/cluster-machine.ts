@@ -4,7 +4,7 @@ import type { ClusterState, ShardRecord } from "../../brick/cluster/cluster-stat
 import { machineAtStart } from "../../brick/cluster/machines.ts";
 import * as access from "./access-commands.ts";
 import * as accounts from "./account-commands.ts";
-import * as archives from "./backup-commands.ts";
+import * as backups from "./backup-commands.ts";
 import * as bricks from "./brick-commands.ts";
 import * as clones from "./clone-commands.ts";
 import { type Applied, type CommandResult, done, refuse } from "./command-result.ts";
@@ -13,12 +13,12 @@ import * as deletions from "./deletion-commands.ts";
 import { expelBricks } from "./force-commands.ts";
 import * as gc from "./gc-commands.ts";
 import * as growth from "./growth-commands.ts";
-import { setHome } from "./pin-commands.ts";
 import * as journals from "./journal-commands.ts";
 import * as keys from "./key-commands.ts";
 import * as levels from "./levels.ts";
 import * as losses from "./loss-commands.ts";
 import { withoutStaleKeys } from "./pending-keys.ts";
+import { pinVolume } from "./pin-commands.ts";
 import { noteRestore } from "./restore-commands.ts";
 import { setSchedule } from "./schedule-commands.ts";
 import * as shards from "./shard-commands.ts";
@@ -44,9 +44,9 @@ export const emptyClusterState: ClusterState = {
   schedules: [],
   journals: {},
   repositories: {},
-  archiveSchedules: [],
-  archiveRuns: {},
-  archived: [],
+  backupSchedules: [],
+  backupRuns: {},
+  backedUp: [],
   orphans: [],
   branchNext: 1,
   attachments: {},
@@ -178,8 +178,8 @@ function dispatch(state: ClusterState, command: Exclude<Command, { type: "initCl
       return volumes.protectVolume(state, command);
     case "copiesMade":
       return volumes.copiesMade(state, command);
-    case "setHome":
-      return setHome(state, command);
+    case "pinVolume":
+      return pinVolume(state, command);
     case "deleteVolume":
       return deletions.deleteVolume(state, command);
     case "renameVolume":
@@ -252,23 +252,23 @@ function dispatch(state: ClusterState, command: Exclude<Command, { type: "initCl
     case "setCertificate":
       return accounts.setCertificate(state, command);
     case "createRepository":
-      return archives.createRepository(state, command);
+      return backups.createRepository(state, command);
     case "confirmRepository":
-      return archives.confirmRepository(state, command);
+      return backups.confirmRepository(state, command);
     case "forgetRepository":
-      return archives.forgetRepository(state, command);
+      return backups.forgetRepository(state, command);
     case "changeRepository":
-      return archives.changeRepository(state, command);
+      return backups.changeRepository(state, command);
     case "noteRepository":
-      return archives.noteRepository(state, command);
-    case "setArchiveSchedule":
-      return archives.setArchiveSchedule(state, command);
-    case "beginArchive":
-      return archives.beginArchive(state, command);
-    case "noteArchiveFault":
-      return archives.noteArchiveFault(state, command);
-    case "endArchive":
-      return archives.endArchive(state, command);
+      return backups.noteRepository(state, command);
+    case "setBackupSchedule":
+      return backups.setBackupSchedule(state, command);
+    case "beginBackup":
+      return backups.beginBackup(state, command);
+    case "noteBackupFault":
+      return backups.noteBackupFault(state, command);
+    case "endBackup":
+      return backups.endBackup(state, command);
     case "changeUnit":
       return units.changeUnit(state, command);
     default:

@@ -5,7 +5,7 @@ import { restoreFaultMax } from "../../brick/cluster/restore.ts";
 import { keyDomainMax } from "../../brick/crypt/key-file.ts";
 import { chap, initiatorName, lun } from "./access-schema.ts";
 import { accountCommands } from "./account-schema.ts";
-import { archiveCommands, archiveScore } from "./backup-schema.ts";
+import { backupCommands, backupDigest } from "./backup-schema.ts";
 import { lossCommands } from "./loss-schema.ts";
 import {
   journalRule,
@@ -15,6 +15,7 @@ import {
   snapshotIdsMax,
   snapshotVolumesMax,
 } from "./snapshot-schema.ts";
+import { fromStoredJson, toStoredJson } from "./stored-names.ts";
 import { unitChange } from "./unit-change-schema.ts";
 import {
   address,
@@ -233,12 +234,12 @@ const command = z.discriminatedUnion("type", [
     degradedWrites: z.boolean(),
     /** The domain of the key that was reserved for it; absent: it is not encrypted. */
     keyDomain: keyDomain.optional(),
-    /** The archive that it begins with, as in its record; absent: it is empty. */
+    /** The backup that it begins with, as in its record; absent: it is empty. */
     restore: z
-      .object({ repository: id128, score: archiveScore, archive: z.string().min(1).max(1024) })
+      .object({ repository: id128, digest: backupDigest, backup: z.string().min(1).max(1024) })
       .optional(),
   }),
-  /** How much of its archive is in the volume, as its gateway says. */
+  /** How much of its backup is in the volume, as its gateway says. */
   z.object({
     type: z.literal("noteRestore"),
     uuid: id128,
@@ -266,7 +267,7 @@ const command = z.discriminatedUnion("type", [
   /** All its data have that many copies now. */
   z.object({ type: z.literal("copiesMade"), uuid: id128, copies: counter }),
   /** That brick keeps a full copy of the volume from now on; null: none does. */
-  z.object({ type: z.literal("setHome"), name, brick: brickNumber.nullable() }),
+  z.object({ type: z.literal("pinVolume"), name, brick: brickNumber.nullable() }),
   /** No initiator may use the volume from here on. */
   z.object({
     type: z.literal("deleteVolume"),
@@ -289,14 +290,16 @@ const command = z.discriminatedUnion("type", [
   z.object({
     type: z.literal("beginSnapshot"),
     id: id128,
-    /** Moments of journals have none: "". */
+    /** Recovery points of journals have none: "". */
     name: snapshotName.or(z.literal("")),
     /** Absent: a person named it. */
     kind: z.enum(snapshotKinds).optional(),
     uuids,
     by: asker,
   }),
-  /** The shards have begun the new generation at one moment; not `ok`: there is no snapshot. */
+  /**
+   * The shards have begun the new generation at one recovery point; not `ok`: there is no snapshot.
+   */
   z.object({
     type: z.literal("endSnapshot"),
     id: id128,
@@ -312,7 +315,7 @@ const command = z.discriminatedUnion("type", [
   }),
   /** Nobody can delete it before that time of the leader's wall clock, in ms since 1970. */
   z.object({ type: z.literal("lockSnapshot"), id: id128, untilMs: counter }),
-  /** Makes a volume that begins as another one was at a point: a snapshot, or a moment. */
+  /** Makes a volume that begins as another one was at a point: a snapshot, or a recovery point. */
   z.object({
     type: z.literal("cloneVolume"),
     uuid: id128,
@@ -329,15 +332,15 @@ const command = z.discriminatedUnion("type", [
     undo: id128,
   }),
   /**
-   * The volumes get snapshots by themselves from now on, all at one moment; null: they get none.
-   * Ends the schedules that they had. Their snapshots stay.
+   * The volumes get snapshots by themselves from now on, all at one recovery point; null: they get
+   * none. Ends the schedules that they had. Their snapshots stay.
    */
   z.object({ type: z.literal("setSchedule"), uuids, keep: keepRule.nullable() }),
-  /** null: the volume has no journal any more, and its moments are gone. */
+  /** null: the volume has no journal any more, and its recovery points are gone. */
   z.object({ type: z.literal("setJournal"), uuid: id128, journal: journalRule.nullable() }),
   /**
-   * Drops moments that are not to be kept any longer. With `beforeMs`, a cluster time, also those
-   * that are older, because space is short; 0: there is enough.
+   * Drops recovery points that are not to be kept any longer. With `beforeMs`, a cluster time, also
+   * those that are older, because space is short; 0: there is enough.
    */
   z.object({
     type: z.literal("trimJournals"),
@@ -391,7 +394,7 @@ const command = z.discriminatedUnion("type", [
     newAddress: z.string().max(64),
   }),
   ...accountCommands,
-  ...archiveCommands,
+  ...backupCommands,
   ...lossCommands,
   /** Removes the bricks that a forced quorum has given up. */
   z.object({ type: z.literal("expelBricks"), bricks: z.array(brickNumber).max(1024).readonly() }),
@@ -471,7 +474,7 @@ type EnvelopeDecode =
   | { ok: false; fault: { code: "malformed"; message: string; wallMs: number; values?: string } };
 
 export function encodeEnvelope(value: Envelope): Buffer {
-  return Buffer.from(JSON.stringify({ version: envelopeVersion, ...value }));
+  return Buffer.from(toStoredJson({ version: envelopeVersion, ...value }));
 }
 
 export function decodeEnvelope(bytes: Buffer): EnvelopeDecode {
@@ -480,7 +483,7 @@ export function decodeEnvelope(bytes: Buffer): EnvelopeDecode {
   }
   let json: unknown;
   try {
-    json = JSON.parse(bytes.toString("utf8"));
+    json = fromStoredJson(bytes.toString("utf8"));
   } catch (error) {
     return malformed(`a command that is no JSON: ${String(error)}`);
   }

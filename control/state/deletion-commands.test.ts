@@ -10,7 +10,7 @@ import {
   keepDeletedMs,
   orphansMax,
 } from "./deletion-commands.ts";
-import { isShortOfRoom } from "./free-space.ts";
+import { isShortOfSpace } from "./free-space.ts";
 import { deletion, TestCluster, uuid } from "./testing/test-cluster.ts";
 
 const host = "iqn.2026-11.example:host";
@@ -154,7 +154,7 @@ test("deleted volumes give way to writes, the oldest first, and to nothing else"
   fill(cluster, 1, 950);
   cluster.down(2);
   cluster.down(3);
-  assert.equal(isShortOfRoom(cluster.state), false, "bricks that are away have room");
+  assert.equal(isShortOfSpace(cluster.state), false, "bricks that are away have space");
   assert.equal(cluster.refused(destroy("space")), "not_now");
   cluster.up(2);
   cluster.up(3);
@@ -162,7 +162,7 @@ test("deleted volumes give way to writes, the oldest first, and to nothing else"
   assert.deepEqual(due(cluster.state, 600), [[uuid(101), "space"]]);
   cluster.down(1);
   cluster.down(2);
-  assert.deepEqual(due(cluster.state, 600), [], "full bricks that are away may have room by now");
+  assert.deepEqual(due(cluster.state, 600), [], "full bricks that are away may have space by now");
 });
 
 test("a new shortage destroys nothing until it has lasted, or writes would be refused", () => {
@@ -214,7 +214,7 @@ test("the next deleted volume gives way only after the last one's space had time
   assert.deepEqual(due(cluster.state, 16 * minute), next);
   fill(cluster, 1, 500);
   fill(cluster, 2, 500);
-  assert.deepEqual(due(cluster.state, 16 * minute), [], "there is room");
+  assert.deepEqual(due(cluster.state, 16 * minute), [], "there is space");
 });
 
 test("of many deleted volumes the oldest are destroyed", () => {

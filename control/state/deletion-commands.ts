@@ -8,16 +8,16 @@ import {
   volumeNamed,
 } from "../../brick/cluster/cluster-state.ts";
 import { areBricksFull } from "../../brick/cluster/full-bricks.ts";
-import { destroyedForSpace, isRoomComing } from "../../brick/cluster/space-freed.ts";
+import { destroyedForSpace, isSpaceComing } from "../../brick/cluster/space-freed.ts";
 import { initiatorNameOf } from "../../brick/logical-unit/iscsi-name.ts";
 import { epochsToWait } from "../../brick/upkeep/gc/epoch-demand.ts";
 import { type Applied, done, refuse } from "./command-result.ts";
 import type { CommandOf } from "./commands.ts";
 import { counted } from "./counted-text.ts";
-import { isShortageCertain, isShortOfRoom } from "./free-space.ts";
+import { isShortageCertain, isShortOfSpace } from "./free-space.ts";
 import { lockText, snapshotsOf, withoutCutsOf, withoutPastOf } from "./snapshot-commands.ts";
 import { restoredUnit } from "./unit-commands.ts";
-import { archivePrefix } from "./values.ts";
+import { backupPrefix } from "./values.ts";
 import { takenName, volumesMax, withVolume } from "./volume-commands.ts";
 
 /**
@@ -68,8 +68,8 @@ function snapshotsInTheWay(state: ClusterState, uuid: string, keepMs: number): s
   if (locked !== undefined) {
     return `its snapshot ${locked.name} cannot be deleted: ${lockText(state, locked)}`;
   }
-  // Those of archives are of no use to anybody without the volume.
-  const wanted = snapshots.filter(({ name }) => !name.startsWith(archivePrefix));
+  // Those of backups are of no use to anybody without the volume.
+  const wanted = snapshots.filter(({ name }) => !name.startsWith(backupPrefix));
   if (wanted.length === 0 || keepMs > 0) return null;
   return `it has ${counted(wanted.length, "snapshot")}, which would be destroyed with it; delete it without --now first, so that all can still be restored`;
 }
@@ -132,15 +132,15 @@ export function destroyVolume(state: ClusterState, command: CommandOf<"destroyVo
   if (why === "expired" && state.clusterTimeMs < record.endsMs) {
     return refuse(state, "not_now", `volume ${record.name} can still be restored`);
   }
-  if (why === "space" && !isShortOfRoom(state)) {
-    return refuse(state, "not_now", `volume ${record.name} is in nobody's way: there is room`);
+  if (why === "space" && !isShortOfSpace(state)) {
+    return refuse(state, "not_now", `volume ${record.name} is in nobody's way: there is space`);
   }
   const after = destroyed(state, uuid);
   if (why !== "space") return done(after);
   const epoch = state.gcEpoch + epochsToWait;
   const atMs = state.clusterTimeMs;
   const count = destroyedForSpace(state, atMs) + 1;
-  return done({ ...after, roomMade: { atMs, epoch, markedMs: 0, count } });
+  return done({ ...after, spaceFreed: { atMs, epoch, markedMs: 0, count } });
 }
 
 /** The access list of a restored volume, without LUNs that were taken meanwhile. */
@@ -178,7 +178,7 @@ function oldestFirst({ deleted }: ClusterState): DeletedVolume[] {
 /**
  * Deleted volumes to destroy now: all that have expired, or while space is short the oldest, one at
  * a time. While writes wait, each step destroys as many as all steps before, because hundreds may
- * be too small to help. `shortSinceMs`: since when `isShortOfRoom` has held, in cluster time.
+ * be too small to help. `shortSinceMs`: since when `isShortOfSpace` has held, in cluster time.
  */
 export function destructionsDue(
   state: ClusterState,
@@ -190,11 +190,11 @@ export function destructionsDue(
   if (expired.length > 0) {
     return expired.map(({ uuid }) => ({ type: "destroyVolume", uuid, why: "expired" }));
   }
-  if (oldest.length === 0 || !isShortOfRoom(state)) return [];
+  if (oldest.length === 0 || !isShortOfSpace(state)) return [];
   if (!isShortageCertain(state, shortSinceMs, nowMs)) return [];
   const doHostsWait = areBricksFull(state, replicasWanted(state));
-  const made = [state.roomMade, state.journalRoomMade];
-  if (made.some((one) => isRoomComing(one, nowMs, doHostsWait))) return [];
+  const made = [state.spaceFreed, state.journalSpaceFreed];
+  if (made.some((one) => isSpaceComing(one, nowMs, doHostsWait))) return [];
   const count = doHostsWait ? Math.max(1, destroyedForSpace(state, nowMs)) : 1;
   return oldest.slice(0, count).map(({ uuid }) => ({ type: "destroyVolume", uuid, why: "space" }));
 }

@@ -1,4 +1,4 @@
-import { type RepositoryRecord, repositoryById } from "../../brick/cluster/backup-status.ts";
+import { type RepositoryRecord, repositoryById } from "../../brick/cluster/backups.ts";
 import type { ClusterState } from "../../brick/cluster/cluster-state.ts";
 import { keepText } from "../../brick/cluster/keep-rule.ts";
 import { exactDurationText } from "../../brick/metrics/duration-text.ts";
@@ -8,8 +8,8 @@ import { counted } from "./counted-text.ts";
 import { volumesText } from "./event-rules-snapshots.ts";
 import type { EventDraft } from "./events.ts";
 
-/** Events about repositories and archives. */
-export function archiveEvents(
+/** Events about repositories and backups. */
+export function backupEvents(
   before: ClusterState,
   after: ClusterState,
   command: Command,
@@ -36,27 +36,27 @@ export function archiveEvents(
       const repository = repositoryById(after, command.id)!;
       const { name, damagedCount } = repository;
       if (damagedCount <= repositoryById(before, command.id)!.damagedCount) return [];
-      const text = `${counted(damagedCount, "archive")} in repository ${name} found damaged`;
-      return [{ ...onRepository(repository, "archives_damaged", text), severity: "warning" }];
+      const text = `${counted(damagedCount, "backup")} in repository ${name} found damaged`;
+      return [{ ...onRepository(repository, "backups_damaged", text), severity: "warning" }];
     }
     case "forgetRepository": {
       const repository = repositoryById(before, command.id)!;
       const text = `the cluster has forgotten repository ${repository.name}; what is in it stays`;
       return [onRepository(repository, "repository_forgotten", text)];
     }
-    case "setArchiveSchedule": {
+    case "setBackupSchedule": {
       const { uuids, rule } = command;
       const repository = repositoryById(after, command.repository)!;
       const when =
         rule === null
-          ? "not archived by themselves any more"
-          : `archived every ${exactDurationText(rule.everyMs)}, keeping ${keepText(rule.keep)}`;
+          ? "not backed up by themselves any more"
+          : `backed up every ${exactDurationText(rule.everyMs)}, keeping ${keepText(rule.keep)}`;
       const text = `${volumesText(after, uuids)} to ${repository.name}: ${when}`;
-      return [onRepository(repository, "archive_schedule_changed", text)];
+      return [onRepository(repository, "backup_schedule_changed", text)];
     }
-    case "noteArchiveFault":
+    case "noteBackupFault":
       return faultEvents(before, after, command);
-    case "endArchive":
+    case "endBackup":
       return endEvents(before, after, command);
     default:
       return [];
@@ -66,36 +66,36 @@ export function archiveEvents(
 function faultEvents(
   before: ClusterState,
   after: ClusterState,
-  { id, fault }: CommandOf<"noteArchiveFault">,
+  { id, fault }: CommandOf<"noteBackupFault">,
 ): EventDraft[] {
-  const was = before.archiveRuns[id]!;
+  const was = before.backupRuns[id]!;
   // The same obstacle in other words is no news.
   if (was.fault !== "" && fault !== "") return [];
   const repository = repositoryById(after, was.repository)!;
-  const what = `archive of ${volumesText(after, was.uuids)} to ${repository.name}`;
-  if (fault === "") return [onRepository(repository, "archive_resumed", `${what} goes on`)];
+  const what = `backup of ${volumesText(after, was.uuids)} to ${repository.name}`;
+  if (fault === "") return [onRepository(repository, "backup_resumed", `${what} goes on`)];
   const text = `${what} cannot go on: ${fault}`;
-  return [{ ...onRepository(repository, "archive_stuck", text), severity: "warning" }];
+  return [{ ...onRepository(repository, "backup_stuck", text), severity: "warning" }];
 }
 
 /** A schedule whose runs end well makes no events, or nothing else would be left in the log. */
 function endEvents(
   before: ClusterState,
   after: ClusterState,
-  { id, archives, sentBytes }: CommandOf<"endArchive">,
+  { id, backups, sentBytes }: CommandOf<"endBackup">,
 ): EventDraft[] {
-  const { repository: to, uuids, scheduled, fault } = before.archiveRuns[id]!;
+  const { repository: to, uuids, scheduled, fault } = before.backupRuns[id]!;
   const repository = repositoryById(after, to)!;
-  const what = `archive of ${volumesText(after, uuids)} to ${repository.name}`;
-  if (archives.length === 0) {
+  const what = `backup of ${volumesText(after, uuids)} to ${repository.name}`;
+  if (backups.length === 0) {
     const text = `${what} was given up${fault === "" ? "" : `: ${fault}`}`;
-    return [{ ...onRepository(repository, "archive_given_up", text), severity: "warning" }];
+    return [{ ...onRepository(repository, "backup_given_up", text), severity: "warning" }];
   }
-  const hadArchive = (uuid: string) =>
-    before.archived.some((archive) => archive.uuid === uuid && archive.repository === to);
-  if (scheduled && fault === "" && uuids.every(hadArchive)) return [];
+  const hadBackup = (uuid: string) =>
+    before.backedUp.some((backup) => backup.uuid === uuid && backup.repository === to);
+  if (scheduled && fault === "" && uuids.every(hadBackup)) return [];
   const text = `${what} is complete: ${sizeText(sentBytes)} sent`;
-  return [onRepository(repository, "archive_done", text)];
+  return [onRepository(repository, "backup_done", text)];
 }
 
 function onRepository(

@@ -148,8 +148,8 @@ function spaceEvents(old: BrickRecord, brick: BrickRecord): EventDraft[] {
   if (old.full !== brick.full) {
     const text = brick.full
       ? `brick ${number} is full: new data goes to others`
-      : `brick ${number} has room again`;
-    const kind = brick.full ? "brick_full" : "brick_has_room";
+      : `brick ${number} has space again`;
+    const kind = brick.full ? "brick_full" : "brick_has_space";
     events.push(onBrick(number, kind, text, brick.full ? "critical" : "info"));
   }
   return [...events, ...healthEvents(old, brick)];

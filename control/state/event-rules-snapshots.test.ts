@@ -51,7 +51,7 @@ test("schedules and journals are noted when people set them or space is short, n
   ]);
   for (let at = 0; at < 3; at += 1) {
     cluster.wait(day / 2);
-    cluster.take("", [red], "moment");
+    cluster.take("", [red], "recoveryPoint");
   }
   const space = { capacityBytes: 100, usedBytes: 99, full: false, health: noHealth };
   for (const number of [1, 2, 3]) cluster.ok({ type: "brickSpace", number, ...space });
@@ -60,6 +60,6 @@ test("schedules and journals are noted when people set them or space is short, n
     "journals_shortened/warning: 1 journal shortened, because the bricks are nearly full",
   ]);
   assert.deepEqual(said(cluster, { type: "setJournal", uuid: red, journal: null }), [
-    "journal_changed/info: volume red has no journal any more, and its moments are gone",
+    "journal_changed/info: volume red has no journal any more, and its recovery points are gone",
   ]);
 });

@@ -10,9 +10,9 @@ import type { Command } from "./commands.ts";
 import { counted, listText } from "./counted-text.ts";
 import type { EventKind } from "./event-kinds.ts";
 import type { EventDraft, Severity } from "./events.ts";
-import { archivePrefix } from "./values.ts";
+import { backupPrefix } from "./values.ts";
 
-const spaceReason = "; the bricks are nearly full, so the next archive reads the whole volume";
+const spaceReason = "; the bricks are nearly full, so the next backup reads the whole volume";
 
 /**
  * Events about snapshots, schedules and journals. What schedules and journals do all the time makes
@@ -26,7 +26,7 @@ export function snapshotEvents(
   switch (command.type) {
     case "endSnapshot": {
       const snapshot = snapshotById(after, command.id);
-      const isAutomatic = snapshot?.scheduled || snapshot?.name.startsWith(archivePrefix);
+      const isAutomatic = snapshot?.scheduled || snapshot?.name.startsWith(backupPrefix);
       if (snapshot === undefined || isAutomatic) return [];
       const text = `snapshot ${snapshot.name} taken of ${volumesText(after, Object.keys(snapshot.volumes))}`;
       return [event("snapshot_taken", `snapshot ${snapshot.name}`, text)];
@@ -61,12 +61,12 @@ export function snapshotEvents(
       const { name } = volumeByUuid(after, command.uuid)!;
       const text =
         command.journal === null
-          ? `volume ${name} has no journal any more, and its moments are gone`
+          ? `volume ${name} has no journal any more, and its recovery points are gone`
           : `volume ${name} has a journal of ${exactDurationText(command.journal.windowMs)}`;
       return [event("journal_changed", `volume ${name}`, text)];
     }
     case "trimJournals": {
-      if (before.journalRoomMade === after.journalRoomMade) return [];
+      if (before.journalSpaceFreed === after.journalSpaceFreed) return [];
       const count = Object.keys(after.journals).filter(
         (uuid) => before.journals[uuid] !== after.journals[uuid],
       ).length;

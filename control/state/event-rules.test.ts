@@ -134,7 +134,7 @@ test("bricks that a witness saw had power", () => {
   assert.equal(said(cluster, announcement(2, 2, { witnessed: true })).length, 1);
 });
 
-test("space: thresholds, full, room again", () => {
+test("space: thresholds, full, space again", () => {
   const cluster = new TestCluster(1);
   const space = (share: number, full: boolean): Command => {
     const usedBytes = Math.floor(share * 2 ** 30);
@@ -161,7 +161,7 @@ test("space: thresholds, full, room again", () => {
   assert.deepEqual(said(cluster, space(0.5, false)), [
     "space_threshold/info: brick 1 is less than 80 % full again",
     "space_threshold/info: brick 1 is less than 90 % full again",
-    "brick_has_room/info: brick 1 has room again",
+    "brick_has_space/info: brick 1 has space again",
   ]);
 });
 

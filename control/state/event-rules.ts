@@ -12,7 +12,7 @@ import { bricksText, counted } from "./counted-text.ts";
 import { deletedMax } from "./deletion-commands.ts";
 import type { EventKind } from "./event-kinds.ts";
 import { accountEvents } from "./event-rules-accounts.ts";
-import { archiveEvents } from "./event-rules-backups.ts";
+import { backupEvents } from "./event-rules-backups.ts";
 import { brickEvents } from "./event-rules-bricks.ts";
 import { lossEvents } from "./event-rules-losses.ts";
 import { shardEvents } from "./event-rules-shards.ts";
@@ -40,7 +40,7 @@ export function eventsOf(
     ...accountEvents(before, after, command),
     ...volumeEvents(before, after, command),
     ...snapshotEvents(before, after, command),
-    ...archiveEvents(before, after, command),
+    ...backupEvents(before, after, command),
     ...deletionEvents(before, after, command),
     ...attachmentEvents(before, after),
     ...accessEvents(before, after, command),
@@ -106,7 +106,7 @@ function volumeEvents(before: ClusterState, after: ClusterState, command: Comman
         ? `created as a clone of volume ${from.name}`
         : volume.restore === undefined
           ? "created"
-          : `created from archive ${volume.restore.score.slice(0, 8)}`;
+          : `created from backup ${volume.restore.digest.slice(0, 8)}`;
       events.push(onVolume(volume, "volume_created", `volume ${volume.name} ${how}: ${size}`));
     } else events.push(...changedVolume(old, volume));
   }
@@ -162,16 +162,16 @@ function changedVolume(old: VolumeRecord, volume: VolumeRecord): EventDraft[] {
     const text = `all data of volume ${name} are on ${counted(volume.copies, "brick")} now`;
     events.push(onVolume(volume, "copies_made", text));
   }
-  if (old.home !== volume.home) {
+  if (old.pin !== volume.pin) {
     const text =
-      volume.home === undefined
-        ? `brick ${old.home} keeps no full copy of volume ${name} any more`
-        : `brick ${volume.home} keeps a full copy of volume ${name} from now on`;
-    events.push(onVolume(volume, "home_changed", text));
+      volume.pin === undefined
+        ? `brick ${old.pin} keeps no full copy of volume ${name} any more`
+        : `brick ${volume.pin} keeps a full copy of volume ${name} from now on`;
+    events.push(onVolume(volume, "pin_changed", text));
   }
   if (old.restore !== undefined && volume.restore === undefined) {
-    const text = `volume ${name} has all data of archive ${old.restore.score.slice(0, 8)} now`;
-    events.push(onVolume(volume, "archive_restored", text));
+    const text = `volume ${name} has all data of backup ${old.restore.digest.slice(0, 8)} now`;
+    events.push(onVolume(volume, "backup_restored", text));
   }
   if (old.open !== volume.open) {
     const text = volume.open

@@ -43,7 +43,7 @@ test("events are numbered from 1, and asked for by number", () => {
   assert.equal(withEvents(log, [], at(7)), log);
 });
 
-test("the oldest make room", () => {
+test("the oldest make space", () => {
   let log = emptyEventLog;
   for (let n = 0; n < eventsMax + 3; n += 1) log = withEvents(log, [down], at(n));
   assert.equal(log.records.length, eventsMax);

@@ -4,15 +4,15 @@ import {
   isReachable,
   replicasWanted,
 } from "../../brick/cluster/cluster-state.ts";
-import { areBricksFull, leavingForRoom } from "../../brick/cluster/full-bricks.ts";
+import { areBricksFull, leavingForSpace } from "../../brick/cluster/full-bricks.ts";
 import { isLasting } from "../../brick/cluster/placement.ts";
 import { freeBytesOf } from "../../brick/cluster/space-pressure.ts";
 
 /** When deleted volumes and old moments have to give way to what hosts write. */
 
-/** A brick with a smaller free share has no room to keep deleted volumes. */
+/** A brick with a smaller free share has no space to keep deleted volumes. */
 export const freeShareMin = 1 / 10;
-/** Journals and the snapshots of finished archives give way earlier, long before writes fail. */
+/** Journals and the snapshots of finished backups give way earlier, long before writes fail. */
 export const earlyFreeShareMin = 1.5 * freeShareMin;
 /** Space must be short for this long before a deleted volume is destroyed, unless writes wait. */
 const shortageMsMin = 10 * 60_000;
@@ -30,19 +30,19 @@ export function usualCopies(volumes: readonly { readonly copies: number }[]): nu
 /**
  * Whether fewer bricks than a write needs have this share of their capacity free. A brick that is
  * away counts by its last report, so that a reboot destroys nothing. It is no reason to destroy
- * anything either: it may have room once it is back. A brick that is left out because of its file
+ * anything either: it may have space once it is back. A brick that is left out because of its file
  * system does not count, since writes go on without it.
  */
-export function isShortOfRoom(state: ClusterState, freeShare = freeShareMin): boolean {
+export function isShortOfSpace(state: ClusterState, freeShare = freeShareMin): boolean {
   const lasting = Object.values(state.bricks).filter((brick) => isLasting(brick));
-  const leaving = leavingForRoom(state);
+  const leaving = leavingForSpace(state);
   const bricks = lasting.filter(({ number }) => !leaving.has(number));
-  const withoutRoom = bricks.filter(
+  const withoutSpace = bricks.filter(
     (brick) => freeBytesOf(brick) < freeShare * brick.capacityBytes,
   );
-  const withRoom = bricks.length - withoutRoom.length;
-  const isShort = withRoom < Math.min(bricks.length, replicasWanted(state));
-  return isShort && withoutRoom.some((brick) => isReachable(brick));
+  const withSpace = bricks.length - withoutSpace.length;
+  const isShort = withSpace < Math.min(bricks.length, replicasWanted(state));
+  return isShort && withoutSpace.some((brick) => isReachable(brick));
 }
 
 /**

@@ -42,12 +42,14 @@ export function finishGc(state: ClusterState, { epoch }: CommandOf<"finishGc">):
   const stayed = Object.entries(steady).filter(([number]) => isSteady(state, Number(number)));
   const gc = { marked: epoch, begunMs, steady: Object.fromEntries(stayed) };
   const markedMs = state.clusterTimeMs;
-  const { roomMade, journalRoomMade } = state;
+  const { spaceFreed, journalSpaceFreed } = state;
   return done({
     ...state,
     gc,
-    ...(roomMade?.epoch === epoch && { roomMade: { ...roomMade, markedMs } }),
-    ...(journalRoomMade?.epoch === epoch && { journalRoomMade: { ...journalRoomMade, markedMs } }),
+    ...(spaceFreed?.epoch === epoch && { spaceFreed: { ...spaceFreed, markedMs } }),
+    ...(journalSpaceFreed?.epoch === epoch && {
+      journalSpaceFreed: { ...journalSpaceFreed, markedMs },
+    }),
   });
 }
 

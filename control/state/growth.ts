@@ -8,10 +8,10 @@ import { domainsOf } from "../../brick/cluster/failure-domain.ts";
 import { isLasting } from "../../brick/cluster/placement.ts";
 
 /**
- * A brick that starts with more room than the others is `growing`: a new one, a spare that replaces
- * a lost one, or one that returns after it was given up. Rebalancing fills it until it has its
- * share; then it is like any other. A brick that was only away is never filled, whatever the others
- * stored meanwhile, so that reboots move nothing.
+ * A brick that starts with more space than the others is `growing`: a new one, a spare that
+ * replaces a lost one, or one that returns after it was given up. Rebalancing fills it until it has
+ * its share; then it is like any other. A brick that was only away is never filled, whatever the
+ * others stored meanwhile, so that reboots move nothing.
  */
 
 /** A brick has its share when its used part is at most this much below the others' average. */

@@ -7,28 +7,28 @@ import {
   volumeByUuid,
 } from "../../brick/cluster/cluster-state.ts";
 import {
-  decodeMoments,
-  encodeMoments,
-  type Moment,
-  newestMoment,
-  withMoment,
+  decodeRecoveryPoints,
+  encodeRecoveryPoints,
+  newestRecoveryPoint,
+  type RecoveryPoint,
+  withRecoveryPoint,
 } from "../../brick/cluster/recovery-points.ts";
-import { isRoomComing } from "../../brick/cluster/space-freed.ts";
+import { isSpaceComing } from "../../brick/cluster/space-freed.ts";
 import { epochsToWait } from "../../brick/upkeep/gc/epoch-demand.ts";
 import { type Applied, done, refuse } from "./command-result.ts";
 import type { CommandOf } from "./commands.ts";
 import { journalsMax } from "./snapshot-schema.ts";
 
 /**
- * Journals keep moments of a volume: snapshots without names, which thin out with age. Their ages
- * are counted in cluster time, so neither a wrong clock nor a cluster that was off for weeks makes
- * them go.
+ * Journals keep recovery points of a volume: snapshots without names, which thin out with age.
+ * Their ages are counted in cluster time, so neither a wrong clock nor a cluster that was off for
+ * weeks makes them go.
  */
 
 const minuteS = 60;
 const hourS = 60 * minuteS;
 const dayS = 24 * hourS;
-/** Only the last moment in each `slotS` is kept of those older than `ageS`. */
+/** Only the last recovery point in each `slotS` is kept of those older than `ageS`. */
 const thinning = [
   { ageS: dayS, slotS: 10 * minuteS },
   { ageS: hourS, slotS: minuteS },
@@ -69,14 +69,14 @@ export function trimJournals(state: ClusterState, command: CommandOf<"trimJourna
     return refuse(state, "no_change", "the journals have nothing that is not to be kept");
   }
   const after = { ...state, journals: { ...state.journals, ...Object.fromEntries(changed) } };
-  // Room that is coming already is not waited for anew.
-  if (beforeMs === 0 || isRoomComing(state.journalRoomMade, nowMs)) return done(after);
+  // Space that is coming already is not waited for anew.
+  if (beforeMs === 0 || isSpaceComing(state.journalSpaceFreed, nowMs)) return done(after);
   const epoch = state.gcEpoch + epochsToWait;
-  return done({ ...after, journalRoomMade: { atMs: nowMs, epoch, markedMs: 0 } });
+  return done({ ...after, journalSpaceFreed: { atMs: nowMs, epoch, markedMs: 0 } });
 }
 
-/** Adds the moment to the journals of its volumes. */
-export function withMoments(state: ClusterState, { volumes }: CutRecord): ClusterState {
+/** Adds the recovery point to the journals of its volumes. */
+export function withRecoveryPoints(state: ClusterState, { volumes }: CutRecord): ClusterState {
   const nowMs = state.clusterTimeMs;
   const clusterS = Math.floor(nowMs / 1000);
   const wallS = Math.ceil(state.wallTimeMs / 1000);
@@ -85,11 +85,11 @@ export function withMoments(state: ClusterState, { volumes }: CutRecord): Cluste
     const journal = journals[uuid];
     // It was ended meanwhile.
     if (journal === undefined) continue;
-    const moment = { generation: volume.generation, clusterS, wallS };
-    const longer = { ...journal, lines: linesWith(journal.lines, volume, moment) };
+    const recoveryPoint = { generation: volume.generation, clusterS, wallS };
+    const longer = { ...journal, lines: linesWith(journal.lines, volume, recoveryPoint) };
     // Within a minute, hardly anything becomes too old.
     const minuteOf = (atS = 0) => Math.floor(atS / minuteS);
-    const isSame = minuteOf(newestMoment(journal)?.clusterS) === minuteOf(clusterS);
+    const isSame = minuteOf(newestRecoveryPoint(journal)?.clusterS) === minuteOf(clusterS);
     journals[uuid] = isSame ? longer : thinned(longer, { nowMs });
   }
   return { ...state, journals };
@@ -98,18 +98,22 @@ export function withMoments(state: ClusterState, { volumes }: CutRecord): Cluste
 function linesWith(
   lines: readonly JournalLine[],
   { branch, origins, sizeBytes }: SnapshotVolume,
-  moment: Moment,
+  recoveryPoint: RecoveryPoint,
 ): JournalLine[] {
   const last = lines.at(-1);
   if (last?.branch !== branch || last.sizeBytes !== sizeBytes) {
-    return [...lines, { branch, origins, sizeBytes, moments: encodeMoments([moment]) }];
+    return [
+      ...lines,
+      { branch, origins, sizeBytes, recoveryPoints: encodeRecoveryPoints([recoveryPoint]) },
+    ];
   }
-  return [...lines.slice(0, -1), withMoment(last, moment)];
+  return [...lines.slice(0, -1), withRecoveryPoint(last, recoveryPoint)];
 }
 
 /**
- * The journal without moments that are not to be kept. A moment tells what the volume held until
- * the next one. So the newest always stays, and the last one before the window as well.
+ * The journal without recovery points that are not to be kept. A recovery point tells what the
+ * volume held until the next one. So the newest always stays, and the last one before the window as
+ * well.
  */
 export function thinned(
   journal: JournalRecord,
@@ -118,18 +122,19 @@ export function thinned(
   const nowS = nowMs / 1000;
   const horizonS = Math.max(nowMs - journal.windowMs, beforeMs) / 1000;
   const lines: JournalLine[] = [];
-  let next: Moment | null = null;
+  let next: RecoveryPoint | null = null;
   for (const line of journal.lines.toReversed()) {
-    const moments = decodeMoments(line.moments);
-    const kept: Moment[] = [];
-    for (const moment of moments.toReversed()) {
-      if (next !== null && (next.clusterS <= horizonS || isSameSlot(moment, next, nowS))) continue;
-      kept.push(moment);
-      next = moment;
+    const recoveryPoints = decodeRecoveryPoints(line.recoveryPoints);
+    const kept: RecoveryPoint[] = [];
+    for (const recoveryPoint of recoveryPoints.toReversed()) {
+      if (next !== null && (next.clusterS <= horizonS || isSameSlot(recoveryPoint, next, nowS)))
+        continue;
+      kept.push(recoveryPoint);
+      next = recoveryPoint;
     }
-    if (kept.length === moments.length) lines.push(line);
+    if (kept.length === recoveryPoints.length) lines.push(line);
     else if (kept.length > 0) {
-      lines.push({ ...line, moments: encodeMoments(kept.toReversed()) });
+      lines.push({ ...line, recoveryPoints: encodeRecoveryPoints(kept.toReversed()) });
     }
   }
   const isSame = lines.every((line, index) => line === journal.lines.at(-1 - index));
@@ -137,9 +142,9 @@ export function thinned(
   return { ...journal, lines: lines.toReversed() };
 }
 
-/** Whether a moment is so old that the next one can stand for it as well. */
-function isSameSlot(moment: Moment, next: Moment, nowS: number): boolean {
-  const slotS = thinning.find(({ ageS }) => nowS - moment.clusterS > ageS)?.slotS;
+/** Whether a recovery point is so old that the next one can stand for it as well. */
+function isSameSlot(recoveryPoint: RecoveryPoint, next: RecoveryPoint, nowS: number): boolean {
+  const slotS = thinning.find(({ ageS }) => nowS - recoveryPoint.clusterS > ageS)?.slotS;
   if (slotS === undefined) return false;
-  return Math.floor(moment.clusterS / slotS) === Math.floor(next.clusterS / slotS);
+  return Math.floor(recoveryPoint.clusterS / slotS) === Math.floor(next.clusterS / slotS);
 }

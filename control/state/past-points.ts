@@ -1,5 +1,5 @@
 import type { ClusterState, Point } from "../../brick/cluster/cluster-state.ts";
-import { decodeMoments } from "../../brick/cluster/recovery-points.ts";
+import { decodeRecoveryPoints } from "../../brick/cluster/recovery-points.ts";
 import { snapshotsOf } from "./snapshot-commands.ts";
 
 /** A state of a volume in the past that can still be read. */
@@ -9,8 +9,8 @@ export interface PastPoint extends Point {
 }
 
 /**
- * The newest snapshot or moment of the volume that was taken at or before a time of the wall clock;
- * null: there is none.
+ * The newest snapshot or recovery point of the volume that was taken at or before a time of the
+ * wall clock; null: there is none.
  */
 export function pastPointAt(state: ClusterState, uuid: string, wallMs: number): PastPoint | null {
   let best: PastPoint | null = null;
@@ -19,8 +19,8 @@ export function pastPointAt(state: ClusterState, uuid: string, wallMs: number): 
     if (point.takenMs <= wallMs && isBetter) best = point;
   };
   for (const { takenMs, volumes } of snapshotsOf(state, uuid)) see({ ...volumes[uuid]!, takenMs });
-  for (const { branch, moments } of state.journals[uuid]?.lines ?? []) {
-    for (const { generation, wallS } of decodeMoments(moments)) {
+  for (const { branch, recoveryPoints } of state.journals[uuid]?.lines ?? []) {
+    for (const { generation, wallS } of decodeRecoveryPoints(recoveryPoints)) {
       see({ branch, generation, takenMs: wallS * 1000 });
     }
   }

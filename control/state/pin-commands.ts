@@ -7,7 +7,7 @@ import {
   type VolumeRecord,
   volumeCalled,
 } from "../../brick/cluster/cluster-state.ts";
-import { homesOfShard } from "../../brick/cluster/pins.ts";
+import { pinsOfShard } from "../../brick/cluster/pins.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 import { type Applied, done, refuse } from "./command-result.ts";
 import type { CommandOf } from "./commands.ts";
@@ -15,25 +15,29 @@ import { bricksText } from "./counted-text.ts";
 import { unknownVolume, withOtherKeeping } from "./volume-commands.ts";
 
 /**
- * Volumes share the shards of the address map, and each shard has a replica on every home. More
- * replicas would make small writes slow.
+ * Volumes share the shards of the address map, and each shard has a replica on every pinned brick.
+ * More replicas would make small writes slow.
  */
-export const homesPerShardMax = 8;
+export const pinsPerShardMax = 8;
 
-export function setHome(state: ClusterState, command: CommandOf<"setHome">): Applied {
+export function pinVolume(state: ClusterState, command: CommandOf<"pinVolume">): Applied {
   const { name, brick: number } = command;
   const volume = volumeCalled(state, name);
-  if (volume === undefined) return unknownVolume(state, "change the home of", name);
+  if (volume === undefined) return unknownVolume(state, "change the pinned brick of", name);
   if (number === null) {
-    if (volume.home !== undefined) return done(withOtherKeeping(state, withoutHome(volume)));
-    return refuse(state, "no_change", `volume ${name} has no home`);
+    if (volume.pin !== undefined) return done(withOtherKeeping(state, withoutPin(volume)));
+    return refuse(state, "no_change", `volume ${name} has no pinned brick`);
   }
-  if (volume.home === number) {
-    return refuse(state, "no_change", `volume ${name} has its home on brick ${number} already`);
+  if (volume.pin === number) {
+    return refuse(
+      state,
+      "no_change",
+      `volume ${name} has its pinned brick on brick ${number} already`,
+    );
   }
-  const wrong = wrongHome(state, volume, number);
-  if (wrong === null) return done(withOtherKeeping(state, { ...volume, home: number }));
-  const message = `volume ${name} cannot have its home on brick ${number}: ${wrong}`;
+  const wrong = wrongPin(state, volume, number);
+  if (wrong === null) return done(withOtherKeeping(state, { ...volume, pin: number }));
+  const message = `volume ${name} cannot have its pinned brick on brick ${number}: ${wrong}`;
   return refuse(state, isThere(state, number) ? "bad_value" : "unknown", message);
 }
 
@@ -41,8 +45,8 @@ function isThere(state: ClusterState, number: BrickNumber): boolean {
   return (brickOf(state, number)?.status ?? "removed") !== "removed";
 }
 
-/** Why the brick cannot be the volume's home; null: it can. */
-function wrongHome(
+/** Why the brick cannot be the volume's pinned brick; null: it can. */
+function wrongPin(
   state: ClusterState,
   { family }: VolumeRecord,
   number: BrickNumber,
@@ -56,19 +60,19 @@ function wrongHome(
   if (brick.spare) return `it is a spare, which holds no data; ${choose}`;
   if (!fits.includes(number)) return `it is ${brick.status}; ${choose}`;
   for (const shard of shardsOfFamily(state, family)) {
-    const homes = homesOfShard(state, shard);
-    if (homes.includes(number) || homes.length < homesPerShardMax) continue;
-    return `volumes that share its part of the address map have ${homes.length} homes already, which is the most; choose one of ${bricksText(homes)}`;
+    const pins = pinsOfShard(state, shard);
+    if (pins.includes(number) || pins.length < pinsPerShardMax) continue;
+    return `volumes that share its part of the address map have ${pins.length} pinned bricks already, which is the most; choose one of ${bricksText(pins)}`;
   }
   return null;
 }
 
-/** No volume has its home on the brick any more, because that is removed. */
-export function withoutHomesOn(state: ClusterState, number: BrickNumber): ClusterState {
-  const there = keptVolumes(state).filter(({ home }) => home === number);
-  return there.reduce((after, volume) => withOtherKeeping(after, withoutHome(volume)), state);
+/** No volume has its pinned brick on the brick any more, because that is removed. */
+export function withoutPinsOn(state: ClusterState, number: BrickNumber): ClusterState {
+  const there = keptVolumes(state).filter(({ pin }) => pin === number);
+  return there.reduce((after, volume) => withOtherKeeping(after, withoutPin(volume)), state);
 }
 
-function withoutHome<Kept extends VolumeRecord | DeletedVolume>({ home: _home, ...volume }: Kept) {
+function withoutPin<Kept extends VolumeRecord | DeletedVolume>({ pin: _pin, ...volume }: Kept) {
   return volume;
 }

@@ -6,6 +6,7 @@ import type { CommandFault, CommandResult } from "./command-result.ts";
 import type { CommandId, Envelope } from "./commands.ts";
 import { eventsOf, leaderEvent } from "./event-rules.ts";
 import { type EventDraft, type EventLog, emptyEventLog, withEvents } from "./events.ts";
+import { fromStoredJson, toStoredJson } from "./stored-names.ts";
 
 /** What Raft replicates: the cluster state, and the results that a retry may ask for again. */
 export interface ReplicatedMachine {
@@ -128,7 +129,7 @@ function refused(code: CommandFault["code"], message: string): { result: Command
 }
 
 export function encodeSnapshot(machine: ReplicatedMachine): Buffer {
-  const body = JSON.stringify(machine);
+  const body = toStoredJson(machine);
   const checksum = crc32(body);
   return Buffer.from(
     JSON.stringify({ format: "endisk-cluster", version: snapshotVersion, checksum, body }),
@@ -148,7 +149,7 @@ export function decodeSnapshot(bytes: Buffer): SnapshotDecode {
     if (typeof outer.body !== "string" || crc32(outer.body) !== outer.checksum) {
       return { ok: false, message: "the cluster snapshot's checksum is wrong" };
     }
-    return { ok: true, machine: JSON.parse(outer.body) };
+    return { ok: true, machine: fromStoredJson(outer.body) as ReplicatedMachine };
   } catch (error) {
     return { ok: false, message: `the cluster snapshot is no JSON: ${String(error)}` };
   }

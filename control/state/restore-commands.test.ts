@@ -7,11 +7,11 @@ import { deletion, uuid } from "./testing/test-cluster.ts";
 const volume = uuid(400);
 const sizeBytes = 2 ** 30;
 
-/** A volume that has just been made from an archive, and is attached under epoch 1. */
+/** A volume that has just been made from a backup, and is attached under epoch 1. */
 function begin(): SnapshotScene {
   const cluster = new SnapshotScene();
   const sizes = { sizeBytes, copies: 2, degradedWrites: true };
-  const restore = { repository: uuid(401), score: "5".repeat(64), archive: "monday" };
+  const restore = { repository: uuid(401), digest: "5".repeat(64), backup: "monday" };
   cluster.ok({ type: "createVolume", name: "restored", uuid: volume, ...sizes, restore });
   cluster.ok({ type: "attach", uuid: volume, ...by, expectEpoch: 0, by });
   return cluster;
@@ -20,14 +20,14 @@ function begin(): SnapshotScene {
 const note = (doneBytes: number, epoch = 1, fault = "") =>
   ({ type: "noteRestore", uuid: volume, epoch, doneBytes, fault }) as const;
 
-test("archived data have a branch of their own, which is read when nobody writes it any more", () => {
+test("backed up data have a branch of their own, which is read when nobody writes it any more", () => {
   const cluster = begin();
   const branches = new Branches();
   const { branch, origins, family, restore } = cluster.state.volumes.restored!;
-  const archived = restore!.branch;
-  assert.deepEqual([origins, family], [[{ branch: archived, generation: 2 }], archived]);
-  assert.deepEqual(branches.originsOf(cluster.state, archived), []);
-  assert.equal(branches.isWritten(cluster.state, archived), true);
+  const backedUp = restore!.branch;
+  assert.deepEqual([origins, family], [[{ branch: backedUp, generation: 2 }], backedUp]);
+  assert.deepEqual(branches.originsOf(cluster.state, backedUp), []);
+  assert.equal(branches.isWritten(cluster.state, backedUp), true);
   assert.deepEqual(branches.unrestoredIn(cluster.state, branch), {
     firstGrain: 0,
     endGrain: 16_384,
@@ -38,8 +38,8 @@ test("archived data have a branch of their own, which is read when nobody writes
   const after = cluster.state.volumes.restored!;
   assert.deepEqual([after.restore, after.origins], [undefined, origins]);
   assert.equal(branches.unrestoredIn(cluster.state, branch).endGrain, 0);
-  assert.equal(branches.isWritten(cluster.state, archived), false);
-  assert.equal(branches.isReadBetween(cluster.state, archived, 1, 2), true);
+  assert.equal(branches.isWritten(cluster.state, backedUp), false);
+  assert.equal(branches.isReadBetween(cluster.state, backedUp, 1, 2), true);
 });
 
 test("only the present gateway says how far a restore is, and it never goes back", () => {
@@ -77,7 +77,7 @@ test("a restore survives a rollback and a deletion, and clones wait for its end"
   cluster.ok(clone);
 });
 
-test("a volume is not sanitized before all archived data are there", () => {
+test("a volume is not sanitized before all backed up data are there", () => {
   const cluster = begin();
   const nexus = { initiatorPort: "iqn.2026-11.example:a,i,0x00023d000001", targetPort: 1 };
   const start = { type: "sanitizeStart", nexus, allowUnrestrictedExit: true } as const;

@@ -3,7 +3,7 @@ import { type Applied, done, refuse } from "./command-result.ts";
 import type { CommandOf } from "./commands.ts";
 import { withVolume } from "./volume-commands.ts";
 
-/** Volumes that are made from an archive: brick/cluster/restore.ts says how. */
+/** Volumes that are made from a backup: brick/cluster/restore.ts says how. */
 
 /**
  * The gateway of the volume says how far its restore is. Once all is here, the restore is over.
@@ -15,7 +15,7 @@ export function noteRestore(state: ClusterState, command: CommandOf<"noteRestore
   const { uuid, epoch, doneBytes, fault } = command;
   const volume = volumeByUuid(state, uuid);
   if (volume?.restore === undefined) {
-    return refuse(state, "unknown", `volume ${uuid} is not being restored from an archive`);
+    return refuse(state, "unknown", `volume ${uuid} is not being restored from a backup`);
   }
   const held = state.attachments[uuid]?.epoch ?? 0;
   if (held !== epoch) {
@@ -40,5 +40,5 @@ export function restoreObstacle({
   readonly restore?: object;
 }): string | null {
   if (restore === undefined) return null;
-  return `volume ${name} is still being restored from an archive; \`endisk status\` shows how long that takes`;
+  return `volume ${name} is still being restored from a backup; \`endisk status\` shows how long that takes`;
 }

@@ -9,7 +9,7 @@ import {
   type ShardRecord,
   type ShardView,
 } from "../../brick/cluster/cluster-state.ts";
-import { homesOfShard, replicasWithHomes } from "../../brick/cluster/pins.ts";
+import { pinsOfShard, replicasWithPins } from "../../brick/cluster/pins.ts";
 import { isLasting } from "../../brick/cluster/placement.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 import { type Applied, done, refuse } from "./command-result.ts";
@@ -32,7 +32,7 @@ export function replicasNow(state: ClusterState): (shard: number) => number {
   }
   const most = Math.max(1, Math.min(holders, replicasMax));
   const usual = Math.min(replicasWanted(state), most);
-  return (shard) => Math.min(replicasWithHomes(state, shard, usual), most);
+  return (shard) => Math.min(replicasWithPins(state, shard, usual), most);
 }
 
 /** Complete replicas of the present view that answer. */
@@ -231,8 +231,8 @@ function nextChain(shard: ShardRecord, next: ShardView, wanted: number): readonl
 }
 
 /**
- * The homes that are not complete in the new view, and may return with their old records. While
- * there is a chain, that alone sees to it.
+ * The pinned bricks that are not complete in the new view, and may return with their old records.
+ * While there is a chain, that alone sees to it.
  */
 function awaitedAfter(
   state: ClusterState,
@@ -242,7 +242,7 @@ function awaitedAfter(
 ): readonly AwaitedReplica[] {
   const shard = state.shards[number]!;
   const [oldest = shard] = shard.chain;
-  return homesOfShard(state, number).flatMap((brick) => {
+  return pinsOfShard(state, number).flatMap((brick) => {
     if (next.members.includes(brick)) return [];
     const known = shard.awaited?.find((awaited) => awaited.brick === brick);
     if (known !== undefined) return [known];
@@ -250,12 +250,14 @@ function awaitedAfter(
   });
 }
 
-/** Whether the shard keeps tombstones for a brick that is no home of its volumes any more. */
+/**
+ * Whether the shard keeps tombstones for a brick that is no pinned brick of its volumes any more.
+ */
 export function awaitsInVain(state: ClusterState, number: number): boolean {
   const { awaited = [] } = state.shards[number]!;
   if (awaited.length === 0) return false;
-  const homes = homesOfShard(state, number);
-  return awaited.some(({ brick }) => !homes.includes(brick));
+  const pins = pinsOfShard(state, number);
+  return awaited.some(({ brick }) => !pins.includes(brick));
 }
 
 /**

@@ -70,7 +70,7 @@ test("names are unique within a volume, and those of schedules are their own", (
   const cluster = new SnapshotScene();
   cluster.take("monday", [red]);
   cluster.take("monday", [green]);
-  const begin = (name: string, kind?: "scheduled" | "moment") =>
+  const begin = (name: string, kind?: "scheduled" | "recoveryPoint") =>
     ({
       type: "beginSnapshot",
       id: uuid(1),
@@ -82,7 +82,7 @@ test("names are unique within a volume, and those of schedules are their own", (
   assert.equal(cluster.refused(begin("monday")), "taken");
   assert.equal(cluster.refused(begin("auto-monday")), "bad_value");
   assert.equal(cluster.refused(begin("monday", "scheduled")), "bad_value");
-  assert.equal(cluster.refused(begin("monday", "moment")), "bad_value");
+  assert.equal(cluster.refused(begin("monday", "recoveryPoint")), "bad_value");
   assert.equal(cluster.refused(begin("")), "bad_value");
 });
 
@@ -120,7 +120,7 @@ test("a volume is deleted together with its snapshots, and they come back with i
   const both = cluster.take("both", [red, green]);
   const own = cluster.take("own", [red]);
   cluster.ok({ type: "setJournal", uuid: red, journal: { windowMs: day, everyMs: 10_000 } });
-  cluster.take("", [red], "moment");
+  cluster.take("", [red], "recoveryPoint");
   cluster.ok({ type: "setSchedule", uuids: [red, green], keep: { daily: 7 } });
   const { snapshots, journals, schedules } = cluster.state;
   assert.equal(cluster.refused(deletion(red)), "not_now", "nothing could be restored");
@@ -142,7 +142,7 @@ test("a volume that is deleted while its snapshot is taken takes that with it", 
   assert.equal(cluster.refused({ type: "endSnapshot", id, ok: true }), "unknown");
 });
 
-test("a volume is not sanitized while snapshots, moments or clones read its data", () => {
+test("a volume is not sanitized while snapshots, recovery points or clones read its data", () => {
   const cluster = new SnapshotScene();
   const nexus = { initiatorPort: "iqn.2026-11.example:a,i,0x00023d000001", targetPort: 1 };
   const start = {
@@ -163,7 +163,7 @@ test("a volume is not sanitized while snapshots, moments or clones read its data
   assert.deepEqual([outcomeOf(red), outcomeOf(uuid(103))], ["data_shared", "data_shared"]);
   cluster.ok(deletion(uuid(103)));
   cluster.ok({ type: "setJournal", uuid: red, journal: { windowMs: day, everyMs: 10_000 } });
-  cluster.take("", [red], "moment");
+  cluster.take("", [red], "recoveryPoint");
   assert.equal(outcomeOf(red), "data_shared");
   cluster.ok({ type: "setJournal", uuid: red, journal: null });
   assert.equal(outcomeOf(red), "done");

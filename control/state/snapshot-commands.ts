@@ -12,18 +12,18 @@ import {
   volumeByUuid,
 } from "../../brick/cluster/cluster-state.ts";
 import { durationText } from "../../brick/metrics/duration-text.ts";
-import { runReading, withoutArchivesOf } from "./backup-snapshots.ts";
+import { runReading, withoutBackupsOf } from "./backup-snapshots.ts";
 import { type Applied, done, refuse } from "./command-result.ts";
 import type { CommandOf } from "./commands.ts";
 import { counted } from "./counted-text.ts";
-import { withMoments } from "./journal-commands.ts";
+import { withRecoveryPoints } from "./journal-commands.ts";
 import { withoutVolumes } from "./schedule-commands.ts";
-import { archivePrefix, scheduledPrefix } from "./values.ts";
+import { backupPrefix, scheduledPrefix } from "./values.ts";
 
 /**
  * A snapshot takes two commands. `beginSnapshot` notes a cut, and the shards begin a new
- * generation. `endSnapshot` turns the cut into a snapshot, or into a moment in the journal of each
- * volume. If some shard was not cut in time, it only removes the cut.
+ * generation. `endSnapshot` turns the cut into a snapshot, or into a recovery point in the journal
+ * of each volume. If some shard was not cut in time, it only removes the cut.
  */
 
 /** A snapshot of several volumes counts once for each of them. */
@@ -40,7 +40,7 @@ const lockSlackMs = 60_000;
 
 export function beginSnapshot(state: ClusterState, command: CommandOf<"beginSnapshot">): Applied {
   const { id, name, kind = "named", uuids, by } = command;
-  const what = kind === "moment" ? "a moment" : `snapshot ${name}`;
+  const what = kind === "recoveryPoint" ? "a recovery point" : `snapshot ${name}`;
   const refused = (code: "not_now" | "unknown" | "taken" | "bad_value" | "limit", why: string) =>
     refuse(state, code, `cannot take ${what}: ${why}`);
   const known = snapshotById(state, id) ?? state.cuts[id];
@@ -64,8 +64,8 @@ export function beginSnapshot(state: ClusterState, command: CommandOf<"beginSnap
   }
   const wrong = wrongName(name, kind);
   if (wrong !== null) return refused("bad_value", wrong);
-  if (kind === "archive" && runReading(state, id) === undefined) {
-    return refused("unknown", "no archive run waits for it any more");
+  if (kind === "backup" && runReading(state, id) === undefined) {
+    return refused("unknown", "no backup run waits for it any more");
   }
   if (!isHeld(state, by)) return refused("not_now", `brick ${by.brick} is not up`);
   const volumes: VolumeRecord[] = [];
@@ -76,7 +76,7 @@ export function beginSnapshot(state: ClusterState, command: CommandOf<"beginSnap
     if (obstacle !== null) return refused("not_now", obstacle);
     volumes.push(volume);
   }
-  if (kind !== "moment") {
+  if (kind !== "recoveryPoint") {
     const full = limitReached(state, volumes);
     if (full !== null) return refused("limit", full);
     const twin = volumes.find(({ uuid }) => snapshotNamed(state, uuid, name) !== undefined);
@@ -113,9 +113,9 @@ export function endSnapshot(state: ClusterState, command: CommandOf<"endSnapshot
   }
   const after = { ...state, cuts };
   if (!ok) return done(after);
-  if (cut.kind === "moment") return done(withMoments(after, cut));
+  if (cut.kind === "recoveryPoint") return done(withRecoveryPoints(after, cut));
   // Its run was given up meanwhile, and nobody else would ever delete the snapshot.
-  if (cut.kind === "archive" && runReading(state, id) === undefined) return done(after);
+  if (cut.kind === "backup" && runReading(state, id) === undefined) return done(after);
   const scheduled = cut.kind === "scheduled";
   const takenMs = state.wallTimeMs;
   const { name, volumes } = cut;
@@ -140,10 +140,10 @@ export function deleteSnapshots(
     if (snapshot === undefined) {
       return refuse(state, "unknown", `cannot delete snapshot ${id}: there is none`);
     }
-    const isOwn = why === "space" ? snapshot.name.startsWith(archivePrefix) : snapshot.scheduled;
+    const isOwn = why === "space" ? snapshot.name.startsWith(backupPrefix) : snapshot.scheduled;
     const isTheirs = why !== "asked" && !isOwn;
     const isRead = runReading(state, id) !== undefined;
-    const inUse = isRead ? "it is being archived" : lockText(state, snapshot);
+    const inUse = isRead ? "it is being backed up" : lockText(state, snapshot);
     const kept = isTheirs ? "a person took it" : inUse;
     if (kept !== null) {
       return refuse(state, "not_now", `cannot delete snapshot ${snapshot.name}: ${kept}`);
@@ -235,7 +235,7 @@ export function withoutCutsOf(
 
 /** Forgets the past of a volume that was destroyed. Snapshots keep what they have of others. */
 export function withoutPastOf(before: ClusterState, uuid: string): ClusterState {
-  const state = withoutArchivesOf(before, uuid);
+  const state = withoutBackupsOf(before, uuid);
   const { [uuid]: journal, ...journals } = state.journals;
   const after = {
     ...state,
@@ -262,9 +262,9 @@ function snapshotNamed(
 }
 
 function wrongName(name: string, kind: SnapshotKind): string | null {
-  if (kind === "moment") return name === "" ? null : "moments have no name";
+  if (kind === "recoveryPoint") return name === "" ? null : "recovery points have no name";
   if (name === "") return "it needs a name";
-  const owners = { [scheduledPrefix]: "scheduled", [archivePrefix]: "archive" } as const;
+  const owners = { [scheduledPrefix]: "scheduled", [backupPrefix]: "backup" } as const;
   const reserved = Object.entries(owners).find(([prefix]) => name.startsWith(prefix));
   if ((reserved?.[1] ?? "named") === kind) return null;
   return `names that begin with ${Object.keys(owners).join(" or ")} are END's own; choose another`;

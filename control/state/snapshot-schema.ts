@@ -33,12 +33,12 @@ export const keepRule: z.ZodType<KeepRule> = z
     "says of no period how many snapshots to keep, as in hourly=48,daily=14",
   );
 
-/** How far back a journal may reach, and the least time between two moments. */
+/** How far back a journal may reach, and the least time between two recovery points. */
 export const journalWindowMs = { min: 3_600 * second, max: 30 * day } as const;
 export const journalEveryMs = { min: second, max: 3_600 * second } as const;
 
 export const journalRule = z.object({
-  /** How far back moments are kept. */
+  /** How far back recovery points are kept. */
   windowMs: z
     .number()
     .int()

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Command, CommandOf } from "./commands.ts";
-import { automaticBytesMax, roomRefusal, stateBytesMax } from "./state-size.ts";
+import { automaticBytesMax, spaceRefusal, stateBytesMax } from "./state-size.ts";
 import { deletion, uuid } from "./testing/test-cluster.ts";
 
 const register = (actionKey: string): CommandOf<"changeUnit"> => {
@@ -38,10 +38,10 @@ test("schedules and journals add nothing before people cannot", () => {
     uuids: [uuid(2)],
     by,
   } as const;
-  const refusalOf = (kind: "named" | "scheduled" | "moment", stateBytes: number) =>
-    roomRefusal(stateBytes, { ...begin, kind })?.code;
-  assert.equal(refusalOf("moment", automaticBytesMax), undefined);
-  assert.equal(refusalOf("moment", automaticBytesMax + 1), "limit");
+  const refusalOf = (kind: "named" | "scheduled" | "recoveryPoint", stateBytes: number) =>
+    spaceRefusal(stateBytes, { ...begin, kind })?.code;
+  assert.equal(refusalOf("recoveryPoint", automaticBytesMax), undefined);
+  assert.equal(refusalOf("recoveryPoint", automaticBytesMax + 1), "limit");
   assert.equal(refusalOf("scheduled", automaticBytesMax + 1), "limit");
   assert.equal(refusalOf("named", stateBytesMax), undefined);
   assert.equal(refusalOf("named", stateBytesMax + 1), "limit");
@@ -49,10 +49,10 @@ test("schedules and journals add nothing before people cannot", () => {
 
 test("a cluster state near its size limit refuses commands that add to it", () => {
   const full = stateBytesMax + 1;
-  assert.equal(roomRefusal(stateBytesMax, create), null);
-  assert.equal(roomRefusal(full, create)?.code, "limit");
-  assert.match(roomRefusal(full, create)!.message, /has 128 MiB.*delete volumes/);
-  assert.equal(roomRefusal(full, deletion(uuid(1))), null);
-  assert.equal(roomRefusal(full, register("00000000000000ab"))?.code, "limit");
-  assert.equal(roomRefusal(full, register("0000000000000000")), null);
+  assert.equal(spaceRefusal(stateBytesMax, create), null);
+  assert.equal(spaceRefusal(full, create)?.code, "limit");
+  assert.match(spaceRefusal(full, create)!.message, /has 128 MiB.*delete volumes/);
+  assert.equal(spaceRefusal(full, deletion(uuid(1))), null);
+  assert.equal(spaceRefusal(full, register("00000000000000ab"))?.code, "limit");
+  assert.equal(spaceRefusal(full, register("0000000000000000")), null);
 });

@@ -25,18 +25,18 @@ const adding: ReadonlySet<Command["type"]> = new Set([
   "setSchedule",
   "setJournal",
   "createRepository",
-  "setArchiveSchedule",
-  "beginArchive",
+  "setBackupSchedule",
+  "beginBackup",
   "reserveKeyDomain",
   "setInitiator",
   "allowVolume",
 ]);
 
 /**
- * Why the command is refused for lack of room; null when there is some. `stateBytes` is the size of
- * the last snapshot.
+ * Why the command is refused for lack of space; null when there is some. `stateBytes` is the size
+ * of the last snapshot.
  */
-export function roomRefusal(stateBytes: number, command: Command): CommandFault | null {
+export function spaceRefusal(stateBytes: number, command: Command): CommandFault | null {
   const isAutomatic = command.type === "beginSnapshot" && (command.kind ?? "named") !== "named";
   const bytesMax = isAutomatic ? automaticBytesMax : stateBytesMax;
   if (stateBytes <= bytesMax || !isAdding(command)) return null;

@@ -28,7 +28,7 @@ export function changeUnit(state: ClusterState, command: CommandOf<"changeUnit">
   }
   // A reservation made now must not be lost to a power loss that came before.
   if (mayHaveLostPower(state)) {
-    const message = `cannot change the unit of volume ${volume.name} yet: the bricks have just started; try again in a moment`;
+    const message = `cannot change the unit of volume ${volume.name} yet: the bricks have just started; try again shortly`;
     return refuse(state, "not_now", message);
   }
   const before = state.units[uuid] ?? newUnit;
@@ -45,7 +45,7 @@ export function changeUnit(state: ClusterState, command: CommandOf<"changeUnit">
 
 /**
  * Whether snapshots, moments or clones still read the volume's data, or data that it has in common
- * with a clone: a sanitize could not erase them. Nor could it erase what an archive still has.
+ * with a clone: a sanitize could not erase them. Nor could it erase what a backup still has.
  */
 function isShared(state: ClusterState, { uuid, family, restore }: VolumeRecord): boolean {
   const isIn = ({ volumes }: Pick<SnapshotRecord, "volumes">) => volumes[uuid] !== undefined;
@@ -74,7 +74,7 @@ export function earlyRefusal(
   if (command.type !== "changeUnit") return null;
   const brick = brickOf(state, number);
   if (isReachable(brick) && brick!.boot === boot) return null;
-  const message = `cannot change a unit for brick ${number} yet: boot ${boot} is not announced; try again in a moment`;
+  const message = `cannot change a unit for brick ${number} yet: boot ${boot} is not announced; try again shortly`;
   return { code: "not_now", message };
 }
 

@@ -24,8 +24,8 @@ export const volumeName = z
 
 /** What the names of snapshots begin with that a schedule takes; people choose other names. */
 export const scheduledPrefix = "auto-";
-/** The same for snapshots that archive runs read. */
-export const archivePrefix = "archive-";
+/** The same for snapshots that backup runs read. */
+export const backupPrefix = "archive-";
 
 export const snapshotName = z
   .string()
@@ -34,7 +34,7 @@ export const snapshotName = z
     "is not a snapshot name: 1 to 63 letters, digits, '.', '_', ':' and '-', beginning and ending with a letter or digit",
   );
 
-/** The secret half of an age key, as a recovery card has it. It is hidden in every message. */
+/** The secret half of an age key, as a recovery file has it. It is hidden in every message. */
 export const recoveryKey = z
   .string()
   .transform((text) => text.trim().toUpperCase())
@@ -43,7 +43,7 @@ export const recoveryKey = z
       .string()
       .regex(
         /^AGE-SECRET-KEY-1[02-9AC-HJ-NP-Z]{58}$/,
-        "must be the key on the recovery card: AGE-SECRET-KEY-1 and 58 letters and digits",
+        "must be the key on the recovery file: AGE-SECRET-KEY-1 and 58 letters and digits",
       ),
   );
 

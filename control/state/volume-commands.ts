@@ -11,7 +11,7 @@ import {
   volumeCalled,
   volumeNamed,
 } from "../../brick/cluster/cluster-state.ts";
-import { archivedPoint } from "../../brick/cluster/restore.ts";
+import { backedUpPoint } from "../../brick/cluster/restore.ts";
 import { newWwn } from "../../brick/cluster/wwn.ts";
 import { commonName } from "./access.ts";
 import { type Applied, type CommandFault, done, refuse } from "./command-result.ts";
@@ -73,12 +73,12 @@ function soundFamily(state: ClusterState): number | null {
   return null;
 }
 
-/** The branch of a new volume, and what its record says of the archive that it begins with. */
+/** The branch of a new volume, and what its record says of the backup that it begins with. */
 function newBranchOf(branchNext: number, { restore, sizeBytes }: CommandOf<"createVolume">) {
   if (restore === undefined) return { branch: branchNext, origins: [] };
   return {
     branch: branchNext + 1,
-    origins: [archivedPoint(branchNext)],
+    origins: [backedUpPoint(branchNext)],
     restore: { ...restore, branch: branchNext, sizeBytes, doneBytes: 0, fault: "" },
   };
 }

@@ -1,5 +1,5 @@
-import type { VolumeDirectory } from "../../brick/volume/volume.ts";
 import { targetNameOf, volumeNameOf } from "../../brick/logical-unit/target-name.ts";
+import type { VolumeDirectory } from "../../brick/volume/volume.ts";
 import type { Authority, TargetView } from "./authority.ts";
 
 /** Every initiator may use every volume without authentication. Each is LUN 0 of its own target. */

@@ -246,7 +246,7 @@ export function removeTask(task: ScsiTask): void {
   task.state = "ended";
   session.tasks.delete(task.tag);
   if (task.immediate) session.immediateTasks -= 1;
-  // Every command that ends makes room for one more. A held one does so when ExpCmdSN reaches it
+  // Every command that ends makes space for one more. A held one does so when ExpCmdSN reaches it
   // (session.ts).
   else if (!wasHeld) session.maxCmdSn = serialAdd(session.maxCmdSn, 1);
 }

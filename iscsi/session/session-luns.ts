@@ -1,3 +1,4 @@
+import { targetNameOf } from "../../brick/logical-unit/target-name.ts";
 import { sameNexus, type UnitRecord } from "../../brick/logical-unit/unit-record.ts";
 import type { Volume } from "../../brick/volume/volume.ts";
 import type { TargetView } from "../login/authority.ts";
@@ -14,7 +15,6 @@ import {
 } from "../scsi/logical-unit.ts";
 import { sense } from "../scsi/sense.ts";
 import { lunsPerSessionMax, nexusLossRetriesMax, nexusLossRetryMs } from "../wire/limits.ts";
-import { targetNameOf } from "../../brick/logical-unit/target-name.ts";
 import { answerTasksAborted, cancelTasks, clearTasks } from "./abort-tasks.ts";
 import type { PortalGroup, ScsiTask, Session } from "./session-state.ts";
 

@@ -145,14 +145,14 @@ function* wholePdus(stream: PduStream): Generator<Pdu> {
 
 /**
  * The same of bytes that are received where the stream wants them, as many at a time as there is
- * room.
+ * space.
  */
 function receivedInPlace(stream: PduStream, bytes: Buffer, sizes: readonly number[]): Pdu[] {
   const found: Pdu[] = [];
   for (let at = 0, turn = 0; at < bytes.length; turn += 1) {
-    const room = stream.receiveBuffer();
-    assert(room.length > 0);
-    const count = bytes.copy(room, 0, at, at + sizes[turn % sizes.length]!);
+    const space = stream.receiveBuffer();
+    assert(space.length > 0);
+    const count = bytes.copy(space, 0, at, at + sizes[turn % sizes.length]!);
     at += count;
     stream.received(count);
     found.push(...wholePdus(stream));

@@ -133,7 +133,7 @@ export const softThresholdShare = 0.2;
 /** Ports and free space are checked once in this many reads and writes. */
 export const conditionCheckCommands = 16;
 /**
- * Parameter list of PERSISTENT RESERVE OUT. It has room for some thirty initiator ports
+ * Parameter list of PERSISTENT RESERVE OUT. It has space for some thirty initiator ports
  * (SPEC_I_PT).
  */
 export const reservationListBytesMax = 8 * KiB;

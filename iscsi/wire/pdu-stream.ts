@@ -88,7 +88,7 @@ export class PduStream {
   received(count: number): void {
     this.#receivedBytes += count;
     if (this.#largeData !== null) {
-      assert(count <= this.#dataMissing, "more came than there was room for");
+      assert(count <= this.#dataMissing, "more came than there was space for");
       this.#dataMissing -= count;
       return;
     }

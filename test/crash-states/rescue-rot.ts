@@ -175,7 +175,7 @@ async function change(
       ? volume.unmap(offsetBytes, count * sectorBytes)
       : volume.write(offsetBytes, [data]));
     if (changed.ok) return;
-    // Garbage collection makes room.
+    // Garbage collection makes space.
     if (changed.fault.code !== "no_space") throw new Error(`a change: ${changed.fault.code}`);
     await sleep(100);
   }

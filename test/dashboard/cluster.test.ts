@@ -111,9 +111,11 @@ test("a volume is backed up to a folder, and restored from there", async () => {
   await page.getByLabel("Name", { exact: true }).fill("usb");
   await page.getByLabel("Folder", { exact: true }).fill(folder);
   await dialog.getByRole("button", { name: "Add repository" }).click();
-  const card = await copied(page.getByRole("button", { name: "Copy: Recovery card" }));
+  const recoveryFile = await copied(page.getByRole("button", { name: "Copy: Recovery file" }));
   await button("I have kept it").click();
-  await page.getByLabel(/^Type the recovery key/).fill(/AGE-SECRET-KEY-1\w+/.exec(card)![0]);
+  await page
+    .getByLabel(/^Type the recovery key/)
+    .fill(/AGE-SECRET-KEY-1\w+/.exec(recoveryFile)![0]);
   await button("Check the key").click();
   await dialog.waitFor({ state: "detached" });
   await button("More for projects").click();

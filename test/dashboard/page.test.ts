@@ -127,7 +127,7 @@ test("time travel goes to a time that somebody types", async () => {
   await context.close();
 });
 
-test("a new repository's card is shown, and its key has to be typed in again", async () => {
+test("a new repository's recovery file is shown, and its key has to be typed in again", async () => {
   const { page, context, faults } = await visit(browser, desk);
   const key = `AGE-SECRET-KEY-1${"Q".repeat(58)}`;
   const repository = { name: "office", address: "/srv/end", encrypted: true, confirmed: false };
@@ -138,7 +138,7 @@ test("a new repository's card is shown, and its key has to be typed in again", a
       asked.push(route.request().postDataJSON());
       return route.fulfill({ json: body });
     });
-  await answerWith("/v1/repositories", { repository, card: `Recovery key: ${key}\n` });
+  await answerWith("/v1/repositories", { repository, recoveryFile: `Recovery key: ${key}\n` });
   await answerWith("/v1/repositories/office/confirm", { ...repository, confirmed: true });
   await page.goto(`${server.url}/backups`);
   await page.getByRole("button", { name: "Add repository" }).click();
@@ -148,7 +148,7 @@ test("a new repository's card is shown, and its key has to be typed in again", a
   assert.deepEqual(await accessibilityFaults(page), [], "form");
   await page.getByRole("dialog").getByRole("button", { name: "Add repository" }).click();
   await page.getByText(key).waitFor();
-  assert.deepEqual(await accessibilityFaults(page), [], "card");
+  assert.deepEqual(await accessibilityFaults(page), [], "recoveryFile");
   await page.getByRole("button", { name: "I have kept it" }).click();
   assert.equal(await page.getByText(key).count(), 0, "the key can be copied from the page");
   await page.getByLabel(/^Type the recovery key/).fill(key);
@@ -163,7 +163,7 @@ test("a new repository's card is shown, and its key has to be typed in again", a
 test("a backup is restored from a list, as a new volume", async () => {
   const { page, context } = await visit(browser, desk);
   let asked: unknown = null;
-  await page.route("**/v1/archives/*/restore", (route) => {
+  await page.route("**/v1/backups/*/restore", (route) => {
     asked = [new URL(route.request().url()).pathname, route.request().postDataJSON()];
     return route.fulfill({ json: {} });
   });
@@ -173,7 +173,7 @@ test("a backup is restored from a list, as a new volume", async () => {
   await page.getByLabel("As it was").selectOption({ index: 3 });
   await page.getByRole("dialog").getByRole("button", { name: "Restore" }).click();
   await page.getByRole("heading", { name: "postgres-main-restored" }).waitFor();
-  const path = `/v1/archives/${"04".repeat(32)}/restore`;
+  const path = `/v1/backups/${"04".repeat(32)}/restore`;
   assert.deepEqual(asked, [path, { repository: "offsite", as: "postgres-main-restored" }]);
   await context.close();
 });

@@ -11,7 +11,7 @@ const victim = 3;
 /** The brick that joins the three others. */
 const newcomer = 4;
 /** The complete output of a new brick without space. */
-const noRoomPattern = /^endisk: cannot make a new brick in \S+: [^\n]+ needs 104MiB;[^\n]+\n$/;
+const noSpacePattern = /^endisk: cannot make a new brick in \S+: [^\n]+ needs 104MiB;[^\n]+\n$/;
 const diskBytes = 700 * 1024 * 1024;
 /** By then a brick has written its first checkpoints and allocated its startup reserve. */
 const startupReserveMs = 10_000;
@@ -52,9 +52,9 @@ function saysItIsFull(cluster: Stage["cluster"]): Promise<void> {
 }
 
 /** Once there is space, the brick uses it without a restart. */
-async function goesOnWithRoom(stage: Stage, pid: number): Promise<void> {
+async function goesOnWithSpace(stage: Stage, pid: number): Promise<void> {
   const { cluster } = stage;
-  await cluster.waitFor("room again", noticeMsMax, async () => !(await isFull(cluster)));
+  await cluster.waitFor("space again", noticeMsMax, async () => !(await isFull(cluster)));
   await stage.progress(3_000);
   if (cluster.pid(victim) !== pid || !cluster.isRunning(victim)) {
     throw new Error("the brick has stopped");
@@ -64,7 +64,7 @@ async function goesOnWithRoom(stage: Stage, pid: number): Promise<void> {
 export const diskScenarios: readonly Scenario[] = [
   {
     name: "filesystem-full",
-    about: "someone else fills the file system of a brick that has offered more; then makes room",
+    about: "someone else fills the file system of a brick that has offered more; then makes space",
     rounds: 3,
     promised: unharmed,
     begin: onItsOwnDisk(async (stage, disk) => {
@@ -77,8 +77,8 @@ export const diskScenarios: readonly Scenario[] = [
       const { problems } = await cluster.status();
       const told = problems.some(({ what }) => what.includes(`the file system of brick ${victim}`));
       if (!told) throw new Error(`nobody says so: ${JSON.stringify(problems)}`);
-      await stage.rejoin([victim], () => disk.makeRoom());
-      await goesOnWithRoom(stage, pid);
+      await stage.rejoin([victim], () => disk.makeSpace());
+      await goesOnWithSpace(stage, pid);
     }),
   },
   {
@@ -103,13 +103,13 @@ export const diskScenarios: readonly Scenario[] = [
       }
       const pid = cluster.pid(victim);
       await stage.progress();
-      disk.makeRoom();
-      await goesOnWithRoom(stage, pid);
+      disk.makeSpace();
+      await goesOnWithSpace(stage, pid);
     }),
   },
   {
     name: "filesystem-full-new",
-    about: "a new brick is started in a file system that someone else keeps full, then with room",
+    about: "a new brick is started in a file system that someone else keeps full, then with space",
     rounds: 1,
     once: true,
     promised: unharmed,
@@ -120,11 +120,11 @@ export const diskScenarios: readonly Scenario[] = [
         await disk.fill();
         for (const _try of ["first", "second"]) {
           const { code, output } = await cluster.startRefusedBrick(newcomer);
-          if (code === exitCode.conflict && noRoomPattern.test(output)) continue;
+          if (code === exitCode.conflict && noSpacePattern.test(output)) continue;
           throw new Error(`it ended with exit code ${code}: ${output}`);
         }
         await stage.progress();
-        disk.makeRoom();
+        disk.makeSpace();
         await stage.addBrick(newcomer);
         await stage.progress();
       },

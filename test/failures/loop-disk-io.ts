@@ -57,7 +57,7 @@ export class LoopDisk {
     if (rest.bavail * rest.bsize > fullBytesMax) throw new Error(`${rest.bavail} blocks are left`);
   }
 
-  makeRoom(): void {
+  makeSpace(): void {
     rmSync(this.#ballast, { force: true });
   }
 

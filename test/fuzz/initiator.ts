@@ -115,7 +115,7 @@ export class Initiator {
     return { immediate, cmdSn, expStatSn };
   }
 
-  /** Whether the command window has room (§4.2.2.1). */
+  /** Whether the command window has space (§4.2.2.1). */
   get windowOpen(): boolean {
     return (this.maxCmdSn - this.cmdSn) >>> 0 < 0x8000_0000;
   }

@@ -1,10 +1,10 @@
 import { monitorEventLoopDelay } from "node:perf_hooks";
 import { Prng } from "../../brick/host/prng.ts";
+import { targetNameOf } from "../../brick/logical-unit/target-name.ts";
 import { type Portal, startPortal } from "../../iscsi/portal.ts";
 import { makeLogicalUnit } from "../../iscsi/scsi/logical-unit.ts";
 import { TestAuthority } from "../../iscsi/testing/authority.ts";
 import { MemoryVolume, memoryDirectory } from "../../iscsi/testing/memory-volume.ts";
-import { targetNameOf } from "../../brick/logical-unit/target-name.ts";
 import { Coverage } from "./coverage.ts";
 import { beginExchange, sendLogout } from "./exchanges.ts";
 import { Initiator } from "./initiator.ts";

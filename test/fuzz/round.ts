@@ -1,7 +1,7 @@
 import { Prng } from "../../brick/host/prng.ts";
+import { targetNameOf } from "../../brick/logical-unit/target-name.ts";
 import { checkIdle, openConnection } from "../../iscsi/connection.ts";
 import { loginTimeoutMs, pingAfterIdleMs } from "../../iscsi/wire/limits.ts";
-import { targetNameOf } from "../../brick/logical-unit/target-name.ts";
 import { Coverage } from "./coverage.ts";
 import { beginExchange, sendLogout } from "./exchanges.ts";
 import { Initiator } from "./initiator.ts";

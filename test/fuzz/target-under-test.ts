@@ -1,4 +1,5 @@
 import type { Prng } from "../../brick/host/prng.ts";
+import { targetNameOf } from "../../brick/logical-unit/target-name.ts";
 import { followAuthority } from "../../iscsi/follow-authority.ts";
 import type { Proof } from "../../iscsi/login/authority.ts";
 import { type LogicalUnit, makeLogicalUnit } from "../../iscsi/scsi/logical-unit.ts";
@@ -14,7 +15,6 @@ import {
   sessionDataBytesMax,
   unsentBytesMax,
 } from "../../iscsi/wire/limits.ts";
-import { targetNameOf } from "../../brick/logical-unit/target-name.ts";
 import { FuzzVolume } from "./fuzz-volume.ts";
 import { demand } from "./violation.ts";
 

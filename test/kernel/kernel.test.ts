@@ -37,7 +37,7 @@ async function lockVolume(cluster: RealCluster): Promise<Record<string, string>>
   });
   const account = ["--chap-user", "guest", "--secret-file", files[0]!, "--weakest", "md5"];
   const mutual = ["--mutual-user", "disks", "--mutual-secret-file", files[1]!];
-  await cluster.endisk("initiator", "add", known, ...account, ...mutual);
+  await cluster.endisk("host", "add", known, ...account, ...mutual);
   await cluster.endisk("volume", "allow", "locked", known);
   return settings;
 }

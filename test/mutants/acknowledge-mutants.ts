@@ -86,8 +86,8 @@ export const acknowledging = inFile("test/sim/rules/acknowledge.test.ts", [
   {
     name: "the applied operations are not in the checkpoint",
     file: "brick/map/replica/replica-facts.ts",
-    text: "encodeFacts(shard, facts, 0, facts.windows, checkpoint)",
-    instead: "encodeFacts(shard, facts, 0, null, checkpoint)",
+    text: "encodeMetadata(shard, facts, 0, facts.windows, checkpoint)",
+    instead: "encodeMetadata(shard, facts, 0, null, checkpoint)",
     scenario: "applied operations are still known after all bricks lost power",
   },
   {

@@ -1,15 +1,15 @@
 import { inFile, type Mutant } from "./mutant.ts";
 
 const sharedRepository =
-  "two clusters and two pruners share a repository for weeks, and no archive loses data";
+  "two clusters and two pruners share a repository for weeks, and no backup loses data";
 const ranForDays =
   "a run that stood still for days notices that its own blocks were freed meanwhile";
 
-/** Each mutant lets an archive lose data, or gives back something else than it should. */
-export const archiveMutants: readonly Mutant[] = [
+/** Each mutant lets a backup lose data, or gives back something else than it should. */
+export const backupMutants: readonly Mutant[] = [
   ...inFile("test/sim/backup-history.test.ts", [
     {
-      name: "an archive is published without another look at the removal lists",
+      name: "a backup is published without another look at the removal lists",
       file: "brick/backup/backup-run.ts",
       text: "      if (this.#lists.some(({ name }) => !this.#checked.has(name))) continue;\n",
       instead: "",
@@ -44,38 +44,38 @@ export const archiveMutants: readonly Mutant[] = [
       file: "brick/backup/prune.ts",
       text: "const waitMs = 24 * hour;",
       instead: "const waitMs = 0;",
-      scenario: "prunes right before an archive is published take nothing that it uses",
+      scenario: "prunes right before a backup is published take nothing that it uses",
     },
     {
       name: "new packs are taken for unused",
       file: "brick/backup/prune.ts",
       text: "const graceMs = 24 * hour;",
       instead: "const graceMs = 0;",
-      scenario: "prunes right before an archive is published take nothing that it uses",
+      scenario: "prunes right before a backup is published take nothing that it uses",
     },
     {
-      name: "an older archive of the same snapshot is trusted",
+      name: "an older backup of the same snapshot is trusted",
       file: "brick/backup/repository.ts",
-      text: "if (isClear && (await this.isInTime(archive)))",
-      instead: "if (isClear || (await this.isInTime(archive)) || true)",
-      scenario: "an archive that was published days late is replaced by the next try",
+      text: "if (isClear && (await this.isInTime(backup)))",
+      instead: "if (isClear || (await this.isInTime(backup)) || true)",
+      scenario: "a backup that was published days late is replaced by the next try",
     },
     {
-      name: "what comes from the last archive is trusted",
+      name: "what comes from the last backup is trusted",
       file: "brick/backup/backup-run.ts",
       text: "const isClear = this.#base === null || isClearOf(this.#base, list);",
       instead: "const isClear = this.#base === null || isClearOf(this.#base, list) || true;",
-      scenario: "a run stores anew what was freed of the last archive while it stood still",
+      scenario: "a run stores anew what was freed of the last backup while it stood still",
     },
     {
       name: "runs use blocks that are on a removal list",
       file: "brick/backup/backup-run.ts",
       text: '    if (known !== undefined && !this.#dead.has("blocks", known)) return { hash, place: known };',
       instead: "    if (known !== undefined) return { hash, place: known };",
-      scenario: "a run stores anew what is on a removal list, also if a newer archive uses it",
+      scenario: "a run stores anew what is on a removal list, also if a newer backup uses it",
     },
     {
-      name: "an archive counts however late it was published",
+      name: "a backup counts however late it was published",
       file: "brick/backup/repository.ts",
       text: "const publishMsMax = 60 * 60_000;",
       instead: "const publishMsMax = Number.POSITIVE_INFINITY;",
@@ -105,23 +105,23 @@ export const archiveMutants: readonly Mutant[] = [
       scenario: "a reservation does not shorten a lock that is made at the same time",
     },
     {
-      name: "a removal list vouches for archives that it has not seen",
+      name: "a removal list vouches for backups that it has not seen",
       file: "brick/backup/used-places.ts",
-      text: "if (await walkArchive(repository, name, used)) archives.push(name);",
-      instead: "if ((await walkArchive(repository, name, used)) || true) archives.push(name);",
-      scenario: "a removal list does not vouch for an archive that was deleted while it was made",
+      text: "if (await walkBackup(repository, name, used)) backups.push(name);",
+      instead: "if ((await walkBackup(repository, name, used)) || true) backups.push(name);",
+      scenario: "a removal list does not vouch for a backup that was deleted while it was made",
     },
     {
-      name: "a schedule may delete the only whole archive of a snapshot",
+      name: "a schedule may delete the only whole backup of a snapshot",
       file: "brick/backup/keeping.ts",
       text: "!kept.has(id) &&",
-      instead: "(!kept.has(id) || name !== archives[0]?.name) &&",
-      scenario: "an archive that a dying brick published days late does no harm beside a whole one",
+      instead: "(!kept.has(id) || name !== backups[0]?.name) &&",
+      scenario: "a backup that a dying brick published days late does no harm beside a whole one",
     },
     {
-      name: "a repeated run deletes an archive that is being restored",
+      name: "a repeated run deletes a backup that is being restored",
       file: "brick/backup/backup-run.ts",
-      text: "for (const name of doubtful) await unlessDenied(removeArchive(repository, name));",
+      text: "for (const name of doubtful) await unlessDenied(removeBackup(repository, name));",
       instead: "await unlessDenied(objects.remove(doubtful));",
       scenario: "a run that is repeated does not delete what it published when that is locked",
     },
@@ -141,14 +141,14 @@ export const archiveMutants: readonly Mutant[] = [
       file: "brick/backup/used-places.ts",
       text: 'if (!isZero(entry) && !used.has("pages", entry.place)) news.push(entry);',
       instead: 'if (!isZero(entry) && used.add("pages", entry.place)) news.push(entry);',
-      scenario: "what an archive shares with a damaged unfinished one is not freed",
+      scenario: "what a backup shares with a damaged unfinished one is not freed",
     },
     {
-      name: "the last archive of a volume goes with the others",
+      name: "the last backup of a volume goes with the others",
       file: "brick/backup/keeping.ts",
-      text: "    archives[0]?.record.snapshot.id,\n",
+      text: "    backups[0]?.record.snapshot.id,\n",
       instead: "",
-      scenario: "locked archives and the newest one stay, whatever the rule says",
+      scenario: "locked backups and the newest one stay, whatever the rule says",
     },
   ]),
 ];

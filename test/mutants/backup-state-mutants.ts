@@ -1,28 +1,28 @@
 import { inFile, type Mutant } from "./mutant.ts";
 
 /** Each of them lets the cluster lose a backup, or makes one that is not what it should be. */
-export const backupMutants: readonly Mutant[] = [
+export const backupStateMutants: readonly Mutant[] = [
   ...inFile("control/state/backup-commands.test.ts", [
     {
-      name: "a snapshot can be deleted while it is being archived",
+      name: "a snapshot can be deleted while it is being backed up",
       file: "control/state/snapshot-commands.ts",
       text: "const isRead = runReading(state, id) !== undefined;",
       instead: "const isRead = false;",
       scenario: "nobody deletes a snapshot that a run reads, and a locked one outlives its run",
     },
     {
-      name: "the snapshot that the next archive compares with is deleted",
+      name: "the snapshot that the next backup compares with is deleted",
       file: "control/state/backup-snapshots.ts",
-      text: "[...Object.values(archiveRuns), ...archived]",
-      instead: "[...Object.values(archiveRuns)]",
-      scenario: "a run's snapshot stays until a newer archive of each of its volumes is there",
+      text: "[...Object.values(backupRuns), ...backedUp]",
+      instead: "[...Object.values(backupRuns)]",
+      scenario: "a run's snapshot stays until a newer backup of each of its volumes is there",
     },
     {
-      name: "an encrypted volume is archived to a repository that is not encrypted",
+      name: "an encrypted volume is backed up to a repository that is not encrypted",
       file: "control/state/backup-commands.ts",
       text: "if (volume.keyDomain === undefined || repository.isEncrypted) continue;",
       instead: "if (volume.keyDomain === undefined || repository !== undefined) continue;",
-      scenario: "an encrypted volume is archived to encrypted repositories only",
+      scenario: "an encrypted volume is backed up to encrypted repositories only",
     },
     {
       name: "bricks destroy the keys of repositories",
@@ -34,27 +34,27 @@ export const backupMutants: readonly Mutant[] = [
   ]),
   ...inFile("control/planning/backup-planner.test.ts", [
     {
-      name: "a schedule begins a run while its volumes are still being archived",
+      name: "a schedule begins a run while its volumes are still being backed up",
       file: "control/planning/backup-planner.ts",
       text: "if (uuids.length === 0 || isBusy || ",
       instead: "if (uuids.length === 0 || ",
-      scenario: "no run begins while its volumes are being archived to that repository",
+      scenario: "no run begins while its volumes are being backed up to that repository",
     },
   ]),
   ...inFile("test/sim/backups.test.ts", [
     {
-      name: "an archive has what was written after the command was answered",
+      name: "a backup has what was written after the command was answered",
       file: "control/api/backups/backup-admin.ts",
       text: "    await this.#whenTaken(id, snapshot);\n",
       instead: "",
-      scenario: "a volume is archived as it was when the command was answered",
+      scenario: "a volume is backed up as it was when the command was answered",
     },
     {
-      name: "an archive is compared with the wrong snapshot",
+      name: "a backup is compared with the wrong snapshot",
       file: "control/backup/run-backups.ts",
       text: 'const older = isThere ? last.snapshot : "";',
       instead: 'const older = isThere ? id : "";',
-      scenario: "the next archive reads only what was written since",
+      scenario: "the next backup reads only what was written since",
     },
   ]),
   ...inFile("control/backup/run-backups.test.ts", [

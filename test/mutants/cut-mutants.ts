@@ -1,12 +1,14 @@
 import { inFile, type Mutant } from "./mutant.ts";
 
-const taker = "snapshots of two volumes are moments, whatever happens to a try";
+const taker = "snapshots of two volumes are recovery points, whatever happens to a try";
 
 const held = "while answers are held, nothing tells of a write that has landed";
 
 const goneBack = "a volume that went back shows its past at every portal, and can go forth again";
 
-/** Bugs by which a snapshot would be no moment: it has a write, and lacks what led to it. */
+/**
+ * Bugs by which a snapshot would be no recovery point: it has a write, and lacks what led to it.
+ */
 export const cutMutants: readonly Mutant[] = [
   ...inFile("brick/volume/attach/snapshot-taker.test.ts", [
     {

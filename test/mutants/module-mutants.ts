@@ -143,7 +143,7 @@ export const moduleMutants: readonly Mutant[] = [
       scenario: "control records pass waiting records of other streams only",
     },
     {
-      name: "a start without room for its index fails",
+      name: "a start without space for its index fails",
       file: "brick/store/space/startup-reserve.ts",
       text: "        if (!isNoSpace(error)) throw error;\n      }\n      const freeBytes",
       instead: "        throw error;\n      }\n      const freeBytes",
@@ -331,9 +331,9 @@ export const moduleMutants: readonly Mutant[] = [
     {
       name: "a full brick stays in the views of its shards",
       file: "control/planning/view-planner.ts",
-      text: "    leaving: leavingForRoom(state),\n",
+      text: "    leaving: leavingForSpace(state),\n",
       instead: "    leaving: new Set(),\n",
-      scenario: "a full brick leaves its shards in the first steps, and is back once it has room",
+      scenario: "a full brick leaves its shards in the first steps, and is back once it has space",
     },
     {
       name: "a restarted primary stays primary",

@@ -1,15 +1,15 @@
-import { archiveMutants } from "./backup-state-mutants.ts";
-import { backupMutants } from "./backup-state-mutants.ts";
+import { backupMutants } from "./backup-mutants.ts";
+import { backupStateMutants } from "./backup-state-mutants.ts";
 import { commandMutants } from "./command-mutants.ts";
 import { cutMutants } from "./cut-mutants.ts";
 import { deletionMutants } from "./deletion-mutants.ts";
-import { homeMutants } from "./pin-mutants.ts";
 import { machineMutants } from "./machine-mutants.ts";
 import { moduleMutants } from "./module-mutants.ts";
 import type { Mutant } from "./mutant.ts";
 import { oldDataMutants } from "./old-data-mutants.ts";
 import { operatorMutants } from "./operator-mutants.ts";
 import { pastRecordMutants } from "./past-record-mutants.ts";
+import { pinMutants } from "./pin-mutants.ts";
 import { protectionMutants } from "./protection-mutants.ts";
 import { raftMutants } from "./raft-mutants.ts";
 import { restoreMutants } from "./restore-mutants.ts";
@@ -48,7 +48,7 @@ export const mutants: readonly Mutant[] = [
   ...pastRecordMutants,
   ...commandMutants,
   ...shardPlaceMutants,
-  ...homeMutants,
+  ...pinMutants,
   ...moduleMutants,
   ...raftMutants,
   ...verbMutants,
@@ -57,13 +57,13 @@ export const mutants: readonly Mutant[] = [
   ...restoreMutants,
   ...protectionMutants,
   ...cutMutants,
-  ...archiveMutants,
+  ...backupMutants,
   ...storeMutants,
   ...spaceMutants,
   ...statusMutants,
   ...operatorMutants,
   ...scaleMutants,
-  ...backupMutants,
+  ...backupStateMutants,
   {
     name: "the log answers before it has flushed",
     file: "brick/log/log.ts",

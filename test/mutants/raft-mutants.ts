@@ -8,14 +8,14 @@ export const raftMutants: readonly Mutant[] = [
       file: "control/raft/raft-store.ts",
       text: "        if (this.#closed) throw closedFull;\n",
       instead: "        return;\n",
-      scenario: "a full disk delays what it has no room for, and loses none of it",
+      scenario: "a full disk delays what it has no space for, and loses none of it",
     },
     {
       name: "Raft drops a snapshot that replaced its log",
       file: "control/raft/raft-store.ts",
-      text: "    if (replacesLog) return this.#withRoom",
-      instead: "    if (replacesLog && this.#closed) return this.#withRoom",
-      scenario: "a full disk delays what it has no room for, and loses none of it",
+      text: "    if (replacesLog) return this.#withSpace",
+      instead: "    if (replacesLog && this.#closed) return this.#withSpace",
+      scenario: "a full disk delays what it has no space for, and loses none of it",
     },
     {
       name: "Raft preallocates no space for its log",

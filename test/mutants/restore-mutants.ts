@@ -1,41 +1,40 @@
 import { inFile, type Mutant } from "./mutant.ts";
 
-const ownData =
-  "what a host has written or unmapped needs no archive, and nothing of it comes back";
+const ownData = "what a host has written or unmapped needs no backup, and nothing of it comes back";
 
-/** Each mutant shows zeros or old data in a volume that is being restored from an archive. */
+/** Each mutant shows zeros or old data in a volume that is being restored from a backup. */
 export const restoreMutants: readonly Mutant[] = [
   ...inFile("test/sim/restore.test.ts", [
     {
-      name: "archived data are written over those of hosts",
+      name: "backed up data are written over those of hosts",
       file: "brick/volume/restore/backup-gateway.ts",
       text: "  const { branch, sizeBytes } = restore;\n",
       instead: "  const { branch } = volume;\n  const { sizeBytes } = restore;\n",
       scenario: ownData,
     },
     {
-      name: "what was unmapped during a restore comes back from the archive",
+      name: "what was unmapped during a restore comes back from the backup",
       file: "brick/map/replica/snapshot-rules.ts",
       text: "grain < end; grain += 1) hide(grain);",
       instead: "grain < first; grain += 1) hide(grain);",
       scenario: ownData,
     },
     {
-      name: "an unmap of grains that are still in the archive is left out",
+      name: "an unmap of grains that are still in the backup is left out",
       file: "brick/volume/gateway/piece-write.ts",
       text: "const isKnown = this.#owner.attached.restoring === null;",
       instead: "const isKnown = true;",
       scenario: ownData,
     },
     {
-      name: "a gap in the map reads as zeros before the archive was asked",
+      name: "a gap in the map reads as zeros before the backup was asked",
       file: "brick/volume/gateway/gateway-reads.ts",
       text: "part.isRestored = this.#attached.restoring?.isHere(grain) ?? true;",
       instead: "part.isRestored = true;",
       scenario: "what hosts ask for comes first, and once for all of them",
     },
     {
-      name: "a gateway goes by what the map said before the archived data came",
+      name: "a gateway goes by what the map said before the backed up data came",
       file: "brick/volume/restore/volume-restore.ts",
       text: "      this.#attached.map.outdate(grain);\n",
       instead: "",
@@ -44,7 +43,7 @@ export const restoreMutants: readonly Mutant[] = [
   ]),
   ...inFile("brick/volume/restore/grains-here.test.ts", [
     {
-      name: "a restore is over before all of the archive is here",
+      name: "a restore is over before all of the backup is here",
       file: "brick/volume/restore/grains-here.ts",
       text: "while (this.#beyond.delete(this.#upTo)) this.#upTo += 1;",
       instead: "this.#upTo = Math.max(this.#upTo, grain + 1);",

@@ -78,11 +78,12 @@ const recovering = inFile("test/sim/rules/recovery.test.ts", [
     scenario: "a replica away for longer than tombstones last rebuilds from an empty table",
   },
   {
-    name: "tombstones end before the home of a volume has returned",
+    name: "tombstones end before the pinned brick of a volume has returned",
     file: "brick/cluster/cluster-state.ts",
     text: "return chain.length + awaited.length > 0;",
     instead: "return chain.length > 0 && awaited.length === 0;",
-    scenario: "a home away for long keeps its records, except for what was unmapped meanwhile",
+    scenario:
+      "a pinned brick away for long keeps its records, except for what was unmapped meanwhile",
   },
   {
     name: "a replica that lost acknowledged records gets only what it missed",
@@ -555,8 +556,8 @@ const filling = inFile("test/sim/rules/space.test.ts", [
   {
     name: "the longest log is merged into, even on a full brick",
     file: "brick/map/replica/merge-plan.ts",
-    text: "if (base.noRoom !== true || isOwn) return",
-    instead: "if (base.noRoom !== true || withoutRoom === null) return",
+    text: "if (base.noSpace !== true || isOwn) return",
+    instead: "if (base.noSpace !== true || withoutSpace === null) return",
     scenario: "the logs of a recovery are merged on a replica that has space for them",
   },
 ]);

@@ -4,9 +4,9 @@ import { inFile, type Mutant } from "./mutant.ts";
 export const snapshotMutants: readonly Mutant[] = [
   ...inFile("control/state/snapshot-histories.test.ts", [
     {
-      name: "only the oldest moment of a journal keeps its data",
+      name: "only the oldest recovery point of a journal keeps its data",
       file: "brick/cluster/branches.ts",
-      text: "      else moments.push(reader.moments);\n",
+      text: "      else recoveryPoints.push(reader.recoveryPoints);\n",
       instead: "",
       scenario:
         "whatever happens to snapshots and clones, each reads what it held, and nothing is left",
@@ -28,7 +28,7 @@ export const snapshotMutants: readonly Mutant[] = [
         "whatever happens to snapshots and clones, each reads what it held, and nothing is left",
     },
     {
-      name: "the moments of a destroyed volume are kept for ever",
+      name: "the recovery points of a destroyed volume are kept for ever",
       file: "control/state/snapshot-commands.ts",
       text: "journal === undefined ? state.journals : journals",
       instead: "state.journals",
@@ -74,7 +74,8 @@ export const snapshotMutants: readonly Mutant[] = [
       file: "control/state/unit-commands.ts",
       text: "other.family === family && other.uuid !== uuid",
       instead: "other.branch === family && other.uuid !== uuid",
-      scenario: "a volume is not sanitized while snapshots, moments or clones read its data",
+      scenario:
+        "a volume is not sanitized while snapshots, recovery points or clones read its data",
     },
   ]),
   ...inFile("control/planning/schedule-planner.test.ts", [

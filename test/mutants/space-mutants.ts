@@ -92,8 +92,8 @@ export const spaceMutants: readonly Mutant[] = [
     {
       name: "space: a full file system refuses writes while another brick reboots",
       file: "brick/cluster/full-bricks.ts",
-      text: "leavingForRoom(state, [], () => true)",
-      instead: "leavingForRoom(state)",
+      text: "leavingForSpace(state, [], () => true)",
+      instead: "leavingForSpace(state)",
       scenario: "with one file system full and another brick down, writes wait and are not refused",
     },
   ]),
@@ -101,9 +101,9 @@ export const spaceMutants: readonly Mutant[] = [
     {
       name: "space: the snapshot of a finished backup is kept in a full cluster",
       file: "control/planning/backup-planner.ts",
-      text: "if (state.archived.length === 0 ||",
-      instead: "if (state.archived.length >= 0 ||",
-      scenario: "the snapshot of a finished archive gives way to hosts, and the next one is whole",
+      text: "if (state.backedUp.length === 0 ||",
+      instead: "if (state.backedUp.length >= 0 ||",
+      scenario: "the snapshot of a finished backup gives way to hosts, and the next one is whole",
     },
   ]),
   ...inFile("test/sim/overwrite.test.ts", [
@@ -178,7 +178,7 @@ export const spaceMutants: readonly Mutant[] = [
     {
       name: "space: writes are refused as the last deleted volume goes",
       file: "brick/cluster/full-bricks.ts",
-      text: "isRoomComing(state.roomMade, state.clusterTimeMs, true);",
+      text: "isSpaceComing(state.spaceFreed, state.clusterTimeMs, true);",
       instead: "false;",
       scenario: "a write is not refused in the moment in which the last deleted volume goes",
     },
@@ -218,7 +218,7 @@ export const spaceMutants: readonly Mutant[] = [
     {
       name: "space: time stands still while writes wait for a destroyed volume",
       file: "control/membership/membership.ts",
-      text: "    isRoomComing(state.roomMade, clusterTimeMs, true) ||\n",
+      text: "    isSpaceComing(state.spaceFreed, clusterTimeMs, true) ||\n",
       instead: "",
       scenario: "the time is noted while writes may wait for the space of a destroyed volume",
     },

@@ -52,8 +52,8 @@ export const statusMutants: readonly Mutant[] = [
     {
       name: "loss: the removal of a brick begins no audit",
       file: "control/state/brick-commands.ts",
-      text: "moving ? withAuditDue(homeless) : homeless",
-      instead: "homeless",
+      text: "moving ? withAuditDue(unpinned) : unpinned",
+      instead: "unpinned",
       scenario: "data with a single copy are unreachable with their brick, and lost without it",
     },
     {

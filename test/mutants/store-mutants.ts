@@ -1,9 +1,9 @@
 import { inFile, type Mutant } from "./mutant.ts";
 
 const folder = "brick/backup/store/folder-store-io.ts";
-const rooms = "brick/backup/store/servers-store.ts";
+const servers = "brick/backup/store/servers-store.ts";
 const order = "an object has its name once its bytes are durable, and counts once its name is";
-const missed = "a room that was away gets what it missed, and loses what was deleted";
+const missed = "a backup server that was away gets what it missed, and loses what was deleted";
 
 /** Each mutant loses objects of a repository, or lets somebody else have them. */
 export const storeMutants: readonly Mutant[] = [
@@ -39,43 +39,43 @@ export const storeMutants: readonly Mutant[] = [
   ]),
   ...inFile("brick/backup/store/servers-store.test.ts", [
     {
-      name: "a change counts once half of the rooms have it",
+      name: "a change counts once half of the backup servers have it",
       file: "brick/backup/store/server-placement.ts",
-      text: "Math.ceil((3 * roomCount) / 4)",
-      instead: "Math.ceil(roomCount / 2)",
-      scenario: "a change needs 12 rooms, and a list is never short of objects",
+      text: "Math.ceil((3 * serverCount) / 4)",
+      instead: "Math.ceil(serverCount / 2)",
+      scenario: "a change needs 12 backup servers, and a list is never short of objects",
     },
     {
-      name: "the object that seems newest counts, however few rooms have it",
-      file: rooms,
+      name: "the object that seems newest counts, however few backup servers have it",
+      file: servers,
       text: "      puts.find(({ count }) => count >= this.#wanted) ??\n",
       instead: "",
-      scenario: "with 1+3, a room that missed a change does not bring back the old object",
+      scenario: "with 1+3, a backup server that missed a change does not bring back the old object",
     },
     {
-      name: "what a few rooms still have is not deleted",
-      file: rooms,
-      text: "return present + unknown <= this.#roomCount - neededOf(this.#roomCount);",
+      name: "what a few backup servers still have is not deleted",
+      file: servers,
+      text: "return present + unknown <= this.#serverCount - neededOf(this.#serverCount);",
       instead: "return present + unknown === 0;",
       scenario: missed,
     },
     {
-      name: "objects that are on their way to rooms are taken for what is left of deleted ones",
+      name: "objects that are on their way to backup servers are taken for what is left of deleted ones",
       file: "brick/backup/store/servers-upkeep.ts",
       text: "header.storedMs > nowMs - settledMs",
       instead: "header.storedMs > nowMs",
       scenario: missed,
     },
     {
-      name: "a room's fragment is taken for the one that it had before",
-      file: rooms,
+      name: "a backup server's fragment is taken for the one that it had before",
+      file: servers,
       text: 'if ("header" in member && member.header.index === index) return member.bytes;',
       instead: 'if ("header" in member) return member.bytes;',
       scenario: "damaged fragments are passed over, found by the sample, and made anew",
     },
     {
       name: "a range is read without asking whether the object was replaced",
-      file: rooms,
+      file: servers,
       text: "const isSame = header !== null && isSamePut(header, put);",
       instead: "const isSame = header !== null;",
       scenario: "a range is that of the present object, also if another machine has replaced it",
@@ -90,7 +90,7 @@ export const storeMutants: readonly Mutant[] = [
   ]),
   ...inFile("brick/backup/server/signature.test.ts", [
     {
-      name: "a room serves everybody who knows the id of its key",
+      name: "a backup server serves everybody who knows the id of its key",
       file: "brick/backup/server/signature.ts",
       text: 'return isRight ? null : "SignatureDoesNotMatch";',
       instead: "return isRight ? null : null;",

@@ -88,19 +88,19 @@ test("a portal beyond loopback admits no initiator until one is allowed", async 
 
 test("a secret is read from a private file or standard input only", async () => {
   const open = secretFile("open", secrets.host, 0o644);
-  const refused = await endisk(["initiator", "add", host, "--secret-file", open]);
+  const refused = await endisk(["host", "add", host, "--secret-file", open]);
   assert.equal(refused.code, 6, refused.output);
   assert.match(refused.output, /others can read it; run chmod 600/);
-  const short = await endisk(["initiator", "add", host, "--secret-file", "-"], "eleven-byte");
+  const short = await endisk(["host", "add", host, "--secret-file", "-"], "eleven-byte");
   assert.equal(short.code, 2);
   assert.match(short.output, /the secret has 11 bytes; it must have 12 to 128/);
-  const bare = await endisk(["initiator", "add", host]);
+  const bare = await endisk(["host", "add", host]);
   assert.equal(bare.code, 2, bare.output);
 });
 
 test("one-way CHAP: the right name and secret, through any portal, and nothing else", async () => {
   const file = secretFile("host", secrets.host);
-  await done(["initiator", "add", host, ...md5, "--secret-file", file]);
+  await done(["host", "add", host, ...md5, "--secret-file", file]);
   assert.equal(await isLetIn({ secret: secrets.host }), false, "known, but not allowed");
   await done(["volume", "allow", "disk0", host]);
   assert.equal(await isLetIn({ secret: secrets.host }), true);
@@ -114,7 +114,7 @@ test("one-way CHAP: the right name and secret, through any portal, and nothing e
 test("LUNs of the common target are each initiator's own", async () => {
   const status = await cluster.status();
   const common = status.commonTarget.slice(targetOf("").length);
-  await done(["initiator", "add", other, ...md5, "--secret-file", "-"], secrets.other);
+  await done(["host", "add", other, ...md5, "--secret-file", "-"], secrets.other);
   await done(["volume", "allow", "disk1", other, "--lun", "3"]);
   const asking = { name: other, secret: secrets.other, volume: common };
   assert.equal(await isLetIn({ ...asking, lun: 3 }), true);
@@ -128,7 +128,7 @@ test("LUNs of the common target are each initiator's own", async () => {
 
 test("an initiator that is weaker than its account asks is refused", async () => {
   await done(
-    ["initiator", "add", other, "--replace", "--chap-user", "user", "--secret-file", "-"],
+    ["host", "add", other, "--replace", "--chap-user", "user", "--secret-file", "-"],
     secrets.other,
   );
   assert.equal(await isLetIn({ name: other, secret: secrets.other, volume: "disk1" }), false);
@@ -136,18 +136,18 @@ test("an initiator that is weaker than its account asks is refused", async () =>
 
 test("one secret is not taken for two initiators, nor for both directions", async () => {
   const twice = await endisk(
-    ["initiator", "add", other, "--replace", "--secret-file", "-"],
+    ["host", "add", other, "--replace", "--secret-file", "-"],
     secrets.host,
   );
   assert.equal(twice.code, 2, twice.output);
   assert.match(twice.output, /initiator iqn.2026-11.test:host has the same secret/);
-  const known = await endisk(["initiator", "add", other, "--secret-file", "-"], secrets.other);
+  const known = await endisk(["host", "add", other, "--secret-file", "-"], secrets.other);
   assert.equal(known.code, 5, known.output);
   assert.match(known.output, /would lose its secret; say so with --replace/);
   const file = secretFile("same", secrets.other);
   const mutual = ["--mutual-user", "disks", "--mutual-secret-file", file];
   const both = await endisk(
-    ["initiator", "add", other, "--replace", "--secret-file", "-", ...mutual],
+    ["host", "add", other, "--replace", "--secret-file", "-", ...mutual],
     secrets.other,
   );
   assert.equal(both.code, 2, both.output);
@@ -155,7 +155,7 @@ test("one secret is not taken for two initiators, nor for both directions", asyn
   const own = secretFile("target", secrets.target);
   const right = ["--mutual-user", "disks", "--mutual-secret-file", own];
   await done(
-    ["initiator", "add", other, "--replace", ...md5, ...right, "--secret-file", "-"],
+    ["host", "add", other, "--replace", ...md5, ...right, "--secret-file", "-"],
     secrets.other,
   );
 });
@@ -169,12 +169,12 @@ test("mutual CHAP: the target proves itself to initiators that ask for it", asyn
 
 test("a generated secret is shown once, and serves", async () => {
   const name = "iqn.2026-11.test:generated";
-  const made = JSON.parse(await done(["initiator", "add", name, ...md5, "--generate", "--json"]));
+  const made = JSON.parse(await done(["host", "add", name, ...md5, "--generate", "--json"]));
   printed.pop();
   assert.match(made.secret, /^[A-Za-z0-9_-]{16}$/);
   await done(["volume", "allow", "disk1", name]);
   assert.equal(await isLetIn({ name, secret: made.secret, volume: "disk1" }), true);
-  const shown = JSON.parse(await done(["initiator", "show", name, "--json"]));
+  const shown = JSON.parse(await done(["host", "show", name, "--json"]));
   assert.deepEqual(shown, {
     name,
     user: "user",
@@ -199,10 +199,10 @@ test("discovery proves its own credentials when they are set", async () => {
 });
 
 test("a denied initiator is locked out, and an open volume is everyone's", async () => {
-  const early = await endisk(["initiator", "remove", host]);
+  const early = await endisk(["host", "remove", host]);
   assert.equal(early.code, 5, early.output);
   await done(["volume", "deny", "disk0", host]);
-  await done(["initiator", "remove", host]);
+  await done(["host", "remove", host]);
   assert.equal(await isLetIn({ secret: secrets.host }), false);
   await done(["volume", "allow", "disk0", "--no-auth"]);
   assert.equal(await isLetIn({}), true);
@@ -215,8 +215,8 @@ test("no secret appears in files, logs, command lines, metrics or output", async
   await done(["status"]);
   await done(["status", "--json"]);
   await done(["volume", "show", "disk1"]);
-  await done(["initiator", "list"]);
-  await done(["initiator", "list", "--json"]);
+  await done(["host", "list"]);
+  await done(["host", "list", "--json"]);
   const places = new Map<string, string>();
   for (const path of filesUnder(cluster.data)) places.set(path, readFileSync(path, "latin1"));
   assert.ok(places.size > 20, `${places.size} files were read`);
@@ -245,7 +245,7 @@ test("no secret appears in files, logs, command lines, metrics or output", async
 
 test("the command that brings a secret does not show it while it runs", async () => {
   const file = secretFile("host-again", secrets.host);
-  const running = endisk(["initiator", "add", host, "--replace", ...md5, "--secret-file", file]);
+  const running = endisk(["host", "add", host, "--replace", ...md5, "--secret-file", file]);
   let seen = 0;
   let ended = false;
   running.finally(() => {

@@ -5,47 +5,49 @@ import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { endProcess } from "../../tools/harness/end-process-io.ts";
-import { openRoomProcess } from "../../tools/harness/open-backup-server-io.ts";
+import { openBackupServerProcess } from "../../tools/harness/open-backup-server-io.ts";
 import { RealCluster } from "../../tools/harness/real-cluster-io.ts";
 import { runTool } from "../../tools/harness/run-tool-io.ts";
 
-/** A cluster archives to the rooms of four friends. Two of them are gone when it is lost. */
+/**
+ * A cluster backups to the backup servers of four friends. Two of them are gone when it is lost.
+ */
 
 const cluster = new RealCluster({ bricks: 1, volumes: ["disk0:64MiB"] });
 const endisk = fileURLToPath(new URL("../../tools/bin/endisk", import.meta.url));
 const at = (name: string) => join(cluster.folder, name);
-const rooms: ChildProcess[] = [];
+const servers: ChildProcess[] = [];
 
 before(async () => {
   const names = ["lab1", "lab2", "lab3", "lab4"];
-  const opened = await Promise.all(names.map((name) => openRoomProcess(name, at(name))));
-  rooms.push(...opened.map(({ process }) => process));
-  const invitations = opened.map(({ invitation }) => invitation);
-  writeFileSync(at("invitations.txt"), invitations.join(""), { mode: 0o600 });
+  const opened = await Promise.all(names.map((name) => openBackupServerProcess(name, at(name))));
+  servers.push(...opened.map(({ process }) => process));
+  const accessTokens = opened.map(({ accessToken }) => accessToken);
+  writeFileSync(at("tokens.txt"), accessTokens.join(""), { mode: 0o600 });
   await cluster.start();
 });
 after(async () => {
-  await Promise.all(rooms.map((room) => endProcess(room, "SIGTERM")));
+  await Promise.all(servers.map((server) => endProcess(server, "SIGTERM")));
   await cluster.dispose();
 });
 
-test("friends' rooms give a volume back when half of them and the cluster are gone", async () => {
+test("friends' backup servers give a volume back when half of them and the cluster are gone", async () => {
   const { code, output } = await runTool("qemu-io", [
     ...["-f", "raw", "-c", "write -P 7 1M 3M", "-c", "write -P 9 40M 1M"],
     cluster.url(1),
   ]);
   assert.equal(code, 0, output);
-  const place = ["--rooms", at("invitations.txt"), "--card", at("card.txt")];
+  const place = ["--access-tokens", at("tokens.txt"), "--recovery-file", at("recovery.txt")];
   await cluster.endisk("repository", "create", "friends", ...place);
   await cluster.endisk("repository", "test", "friends");
-  const archived = await cluster.endisk("archive", "create", "disk0", "--to", "friends");
-  const [score] = /\b[0-9a-f]{64}\b/.exec(archived)!;
+  const backedUp = await cluster.endisk("backup", "create", "disk0", "--to", "friends");
+  const [digest] = /\b[0-9a-f]{64}\b/.exec(backedUp)!;
   for (const name of ["lab1", "lab4"]) assert.ok(existsSync(at(`${name}/objects/repository.json`)));
 
   await cluster.killAll([1]);
-  await Promise.all(rooms.slice(0, 2).map((room) => endProcess(room, "SIGKILL")));
-  const card = ["--key-file", at("card.txt")];
-  const restore = ["archive", "restore", score, ...card, "--to", at("disk0.img")];
+  await Promise.all(servers.slice(0, 2).map((server) => endProcess(server, "SIGKILL")));
+  const recoveryFile = ["--recovery-file", at("recovery.txt")];
+  const restore = ["backup", "restore", digest, ...recoveryFile, "--to", at("disk0.img")];
   const restored = await runTool(endisk, restore);
   assert.equal(restored.code, 0, restored.output);
   const compared = await runTool("qemu-io", [

@@ -17,23 +17,23 @@ import {
   storeKey,
   untilDone,
 } from "../../tools/harness/object-stores-io.ts";
-import { openRoomProcess } from "../../tools/harness/open-backup-server-io.ts";
+import { openBackupServerProcess } from "../../tools/harness/open-backup-server-io.ts";
 import { RealCluster } from "../../tools/harness/real-cluster-io.ts";
 import { runTool } from "../../tools/harness/run-tool-io.ts";
 
 /**
- * A cluster archives a disk to rooms on friends' machines and to real object stores, and is lost. A
- * new cluster gets the disk back from each of them, and so does the script without END.
+ * A cluster backups a disk to backup servers on friends' machines and to real object stores, and is
+ * lost. A new cluster gets the disk back from each of them, and so does the script without END.
  */
 
 const cluster = new RealCluster({ volumes: ["disk0:64MiB"] });
 const at = (name: string) => join(cluster.folder, name);
-const rooms: ChildProcess[] = [];
+const servers: ChildProcess[] = [];
 const stores = new Map<string, RunningStore>();
 const missing = installStores();
 /** By repository: how the command finds it. */
 const places = new Map<string, readonly string[]>();
-const scores = new Map<string, string>();
+const digests = new Map<string, string>();
 
 async function run(tool: string, ...args: readonly string[]): Promise<string> {
   const { code, output } = await runTool(tool, args);
@@ -41,15 +41,18 @@ async function run(tool: string, ...args: readonly string[]): Promise<string> {
   return output;
 }
 
-async function openRoom(number: number): Promise<void> {
-  const { process, invitation } = await openRoomProcess(`lab${number}`, at(`room-${number}`));
-  rooms.push(process);
-  appendFileSync(at("invitations"), invitation, { mode: 0o600 });
+async function openBackupServer(number: number): Promise<void> {
+  const { process, accessToken } = await openBackupServerProcess(
+    `lab${number}`,
+    at(`server-${number}`),
+  );
+  servers.push(process);
+  appendFileSync(at("accessTokens"), accessToken, { mode: 0o600 });
 }
 
 async function openStores(): Promise<void> {
-  for (const number of [1, 2, 3, 4]) await openRoom(number);
-  places.set("friends", ["--rooms", at("invitations")]);
+  for (const number of [1, 2, 3, 4]) await openBackupServer(number);
+  places.set("friends", ["--access-tokens", at("accessTokens")]);
   if (missing !== "") return;
   stores.set("seaweed", await startSeaweed());
   stores.set("garage", await startGarage());
@@ -75,9 +78,16 @@ before(async () => {
   await run("qemu-img", ...copy, cluster.url(1));
   await openStores();
   for (const [name, place] of places) {
-    await cluster.endisk("repository", "create", name, ...place, "--card", at(`${name}.txt`));
-    const output = await cluster.endisk("archive", "create", "disk0", "--to", name);
-    scores.set(name, /\b[0-9a-f]{64}\b/.exec(output)![0]);
+    await cluster.endisk(
+      "repository",
+      "create",
+      name,
+      ...place,
+      "--recovery-file",
+      at(`${name}.txt`),
+    );
+    const output = await cluster.endisk("backup", "create", "disk0", "--to", name);
+    digests.set(name, /\b[0-9a-f]{64}\b/.exec(output)![0]);
   }
   await cluster.killAll([1, 2, 3]);
   rmSync(cluster.data, { recursive: true });
@@ -86,20 +96,20 @@ before(async () => {
 
 after(async () => {
   await cluster.dispose();
-  for (const room of rooms) await endProcess(room, "SIGTERM");
+  for (const server of servers) await endProcess(server, "SIGTERM");
   for (const store of stores.values()) await store.close();
 });
 
-test("the same content has the same score everywhere", () => {
-  assert.equal(new Set(scores.values()).size, 1);
+test("the same content has the same digest everywhere", () => {
+  assert.equal(new Set(digests.values()).size, 1);
 });
 
 for (const name of ["friends", ...(missing === "" ? ["seaweed", "garage"] : [])]) {
   test(`a new cluster gets the disk back from ${name}`, async () => {
-    const card = ["--key-file", at(`${name}.txt`)];
-    await cluster.endisk("repository", "create", name, ...places.get(name)!, ...card);
+    const recoveryFile = ["--recovery-file", at(`${name}.txt`)];
+    await cluster.endisk("repository", "create", name, ...places.get(name)!, ...recoveryFile);
     const volume = `from-${name}`;
-    const restore = ["archive", "restore", scores.get(name)!, "--from", name, "--volume", volume];
+    const restore = ["backup", "restore", digests.get(name)!, "--from", name, "--volume", volume];
     await cluster.endisk(...restore);
     const compare = ["compare", "-f", "raw", "-F", "raw", at("written.img")];
     await run("qemu-img", ...compare, cluster.url(2, volume));
@@ -116,7 +126,7 @@ if (missing === "") {
     const key = /AGE-SECRET-KEY-1\w+/.exec(readFileSync(at("garage.txt"), "utf8"))![0];
     writeFileSync(at("key.txt"), `${key}\n`);
     const script = [at("bucket/restore.py"), "--key", at("key.txt")];
-    await run("python3", ...script, scores.get("garage")!, at("bare.img"));
+    await run("python3", ...script, digests.get("garage")!, at("bare.img"));
     await run("cmp", at("written.img"), at("bare.img"));
   });
 } else {

@@ -8,17 +8,17 @@ import { RealCluster } from "../../tools/harness/real-cluster-io.ts";
 import { runTool } from "../../tools/harness/run-tool-io.ts";
 
 /**
- * A cluster archives its own source tree to a folder and is lost with everything in it. The tree
- * comes back from the repository and its recovery card alone.
+ * A cluster backups its own source tree to a folder and is lost with everything in it. The tree
+ * comes back from the repository and its recovery file alone.
  */
 
 const cluster = new RealCluster({ volumes: ["disk0:192MiB"] });
 const endisk = fileURLToPath(new URL("../../tools/bin/endisk", import.meta.url));
 const root = fileURLToPath(new URL("../..", import.meta.url));
 const at = (name: string) => join(cluster.folder, name);
-/** Scores of the archives of disk0, oldest first. */
-const scores: string[] = [];
-let snapshotScore = "";
+/** Digests of the backups of disk0, oldest first. */
+const digests: string[] = [];
+let snapshotDigest = "";
 
 async function run(tool: string, ...args: readonly string[]): Promise<string> {
   const { code, output } = await runTool(tool, args);
@@ -26,8 +26,8 @@ async function run(tool: string, ...args: readonly string[]): Promise<string> {
   return output;
 }
 
-async function archive(): Promise<string> {
-  const output = await cluster.endisk("archive", "create", "disk0", "--to", "away");
+async function backup(): Promise<string> {
+  const output = await cluster.endisk("backup", "create", "disk0", "--to", "away");
   return /\b[0-9a-f]{64}\b/.exec(output)![0];
 }
 
@@ -47,23 +47,31 @@ before(async () => {
   const copy = ["convert", "-n", "-f", "raw", "-O", "raw", at("written.img")];
   await run("qemu-img", ...copy, cluster.url(1));
   mkdirSync(at("away"));
-  const create = ["repository", "create", "away", "--at", at("away"), "--card", at("card.txt")];
+  const create = [
+    "repository",
+    "create",
+    "away",
+    "--at",
+    at("away"),
+    "--recovery-file",
+    at("recovery.txt"),
+  ];
   await cluster.endisk(...create);
-  scores.push(await archive());
+  digests.push(await backup());
   await cluster.endisk("snapshot", "create", "first", "--volume", "disk0");
-  snapshotScore = await cluster.endisk("snapshot", "show", "first", "--score");
+  snapshotDigest = await cluster.endisk("snapshot", "show", "first", "--digest");
   await run("qemu-io", "-f", "raw", "-c", "write -P 7 190M 1M", cluster.url(1));
-  scores.push(await archive());
-  await cluster.endisk("archive", "lock", scores[1]!, "--until", "1d");
+  digests.push(await backup());
+  await cluster.endisk("backup", "lock", digests[1]!, "--until", "1d");
   // The whole cluster is lost.
   await cluster.killAll([1, 2, 3]);
   rmSync(cluster.data, { recursive: true });
 });
 after(() => cluster.dispose());
 
-test("the recovery card alone gives the disk back, and its file system passes its checks", async () => {
-  const card = ["--key-file", at("card.txt")];
-  await run(endisk, "archive", "restore", scores[0]!, ...card, "--to", at("disk0.img"));
+test("the recovery file alone gives the disk back, and its file system passes its checks", async () => {
+  const recoveryFile = ["--recovery-file", at("recovery.txt")];
+  await run(endisk, "backup", "restore", digests[0]!, ...recoveryFile, "--to", at("disk0.img"));
   await run("cmp", at("written.img"), at("disk0.img"));
   await run("e2fsck", "-f", "-n", at("disk0.img"));
   mkdirSync(at("found"));
@@ -74,25 +82,25 @@ test("the recovery card alone gives the disk back, and its file system passes it
   await run("env", "-C", at("found"), process.execPath, "--test", "test/prose.test.ts");
 });
 
-test("a snapshot has the same score as its archive", () => {
-  assert.match(snapshotScore, new RegExp(`disk0 +${scores[0]}`));
+test("a snapshot has the same digest as its backup", () => {
+  assert.match(snapshotDigest, new RegExp(`disk0 +${digests[0]}`));
 });
 
 test("so does the script in the repository, without END", async () => {
-  const script = [at("away/restore.py"), "--key", at("card.txt")];
-  assert.match(await run("python3", ...script), new RegExp(`${scores[1]} disk0`));
-  await run("python3", ...script, scores[0]!.slice(0, 8), at("bare.img"));
+  const script = [at("away/restore.py"), "--key", at("recovery.txt")];
+  assert.match(await run("python3", ...script), new RegExp(`${digests[1]} disk0`));
+  await run("python3", ...script, digests[0]!.slice(0, 8), at("bare.img"));
   await run("cmp", at("written.img"), at("bare.img"));
 });
 
-test("a new cluster serves the disk at once, and gives its content the same score", async () => {
+test("a new cluster serves the disk at once, and gives its content the same digest", async () => {
   await cluster.start({ volumes: ["other:64MiB"] });
-  const known = ["--at", at("away"), "--key-file", at("card.txt")];
+  const known = ["--at", at("away"), "--recovery-file", at("recovery.txt")];
   await cluster.endisk("repository", "create", "away", ...known);
-  await cluster.endisk("archive", "restore", scores[0]!, "--volume", "disk0");
+  await cluster.endisk("backup", "restore", digests[0]!, "--volume", "disk0");
   const compare = ["compare", "-f", "raw", "-F", "raw", at("written.img"), cluster.url(2)];
   await run("qemu-img", ...compare);
   const packsBefore = readdirSync(at("away/blocks")).length;
-  assert.equal(await archive(), scores[0]);
+  assert.equal(await backup(), digests[0]);
   assert.equal(readdirSync(at("away/blocks")).length, packsBefore, "no block was sent again");
 });

@@ -27,7 +27,7 @@ test("a command waits for a brick of this machine that is starting", async () =>
   // A slow start, from the moment at which the file names the new process.
   await cluster.waitFor("its id", 60_000, async () => isAlive(cluster.pidOrNull(1)));
   cluster.signal(1, "SIGSTOP");
-  const token = cluster.endisk("token", "--api", cluster.api(1));
+  const token = cluster.endisk("join-token", "--api", cluster.api(1));
   await Promise.race([token, sleep(4000)]).finally(() => cluster.signal(1, "SIGCONT"));
   assert.doesNotMatch(await token, /nothing listens/);
 });

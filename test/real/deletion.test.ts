@@ -122,7 +122,7 @@ test("a destroyed volume cannot be restored, and none is destroyed by mistake", 
 test("a renamed volume keeps its WWN and its LUN; its host never writes to a successor", async () => {
   const made = JSON.parse(await endisk(0, "volume", "create", "app", "--size", "64MiB", "--json"));
   await endisk(0, "volume", "create", "app-new", "--size", "64MiB");
-  await endisk(0, "initiator", "add", host, "--no-auth");
+  await endisk(0, "host", "add", host, "--no-auth");
   await endisk(0, "volume", "allow", "app", host);
   await endisk(0, "volume", "allow", "app-new", host, "--lun", "0");
   const session = await login(1, "app");
@@ -141,7 +141,7 @@ test("a renamed volume keeps its WWN and its LUN; its host never writes to a suc
   await assert.rejects(login(1, "app"), /status 0x0204/, "the host looks for the old volume");
   assert.equal((await command(common, null)).status, 0, "a LUN of the common target stays");
   await common.logout();
-  await endisk(0, "initiator", "add", reader, "--no-auth");
+  await endisk(0, "host", "add", reader, "--no-auth");
   for (const name of ["app", "app-old"]) await endisk(0, "volume", "allow", name, reader);
   assert.ok((await contentOf("app-old")).equals(written));
   assert.ok((await contentOf("app")).equals(Buffer.alloc(blockBytes)));

@@ -3,9 +3,9 @@ import { mkdirSync } from "node:fs";
 import { type IncomingMessage, request } from "node:http";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
-import { fault } from "../../control/api/resources/cluster-resources.ts";
 import type { Route } from "../../control/api/admin/route.ts";
 import { routes } from "../../control/api/http/routes.ts";
+import { fault } from "../../control/api/resources/cluster-resources.ts";
 import { RealCluster } from "../../tools/harness/real-cluster-io.ts";
 
 /** The HTTP API of a real cluster: what it answers, and whom. */
@@ -65,7 +65,7 @@ function call(
 const host = "iqn.2026-12.example:host1";
 const password = "correct horse";
 const inAnHour = new Date(Date.now() + 3_600_000).toISOString();
-const noArchive = { score: "0badc0de", repository: "usb" };
+const noBackup = { digest: "0badc0de", repository: "usb" };
 type Fields = Readonly<Record<string, unknown>>;
 
 /**
@@ -92,11 +92,11 @@ const calls: readonly (readonly [
   ["POST /v1/volumes/{name}/rename", { name: "a", to: "renamed" }],
   ["POST /v1/volumes/{name}/rename", { name: "renamed", to: "a" }],
   ["POST /v1/volumes/{name}/protect", { name: "a", copies: 3 }],
-  ["POST /v1/volumes/{name}/home", { name: "a", brick: 2 }],
-  ["POST /v1/volumes/{name}/home", { name: "a", brick: 9 }, 404],
+  ["POST /v1/volumes/{name}/pin", { name: "a", brick: 2 }],
+  ["POST /v1/volumes/{name}/pin", { name: "a", brick: 9 }, 404],
   ["POST /v1/snapshots", { name: "before", volumes: ["a"] }],
   ["GET /v1/snapshots", { volume: "a" }],
-  ["GET /v1/snapshots/{name}/scores", { name: "before" }],
+  ["GET /v1/snapshots/{name}/digests", { name: "before" }],
   ["GET /v1/snapshots/{name}/changes", { name: "before" }],
   ["GET /v1/snapshots/{name}/changes", { name: "before", since: "never" }, 404],
   ["POST /v1/volumes/{name}/journal", { name: "a", windowSeconds: 7200 }],
@@ -125,15 +125,15 @@ const calls: readonly (readonly [
   ["GET /v1/repositories", {}],
   ["POST /v1/repositories/{name}/confirm", (made) => ({ name: "usb", key: keyIn(made) })],
   ["POST /v1/repositories/{name}/test", { name: "usb" }],
-  ["POST /v1/archive-schedules", { volumes: ["a"], repository: "usb", keep: { daily: 3 } }],
-  ["GET /v1/archive-schedules", {}],
-  ["POST /v1/archive-schedules", { volumes: ["a"], repository: "usb" }],
-  ["POST /v1/archives", { volumes: ["copy"], repository: "usb" }],
-  ["GET /v1/backups", {}],
-  ["GET /v1/archives", { repository: "usb" }],
-  ["POST /v1/archives/{score}/restore", { ...noArchive, as: "old" }, 404],
-  ["POST /v1/archives/{score}/lock", { ...noArchive, until: inAnHour }, 404],
-  ["POST /v1/archives/{score}/delete", noArchive, 404],
+  ["POST /v1/backup-schedules", { volumes: ["a"], repository: "usb", keep: { daily: 3 } }],
+  ["GET /v1/backup-schedules", {}],
+  ["POST /v1/backup-schedules", { volumes: ["a"], repository: "usb" }],
+  ["POST /v1/backups", { volumes: ["copy"], repository: "usb" }],
+  ["GET /v1/backup-status", {}],
+  ["GET /v1/backups", { repository: "usb" }],
+  ["POST /v1/backups/{digest}/restore", { ...noBackup, as: "old" }, 404],
+  ["POST /v1/backups/{digest}/lock", { ...noBackup, until: inAnHour }, 404],
+  ["POST /v1/backups/{digest}/delete", noBackup, 404],
   ["POST /v1/repositories/{name}/prune", { name: "usb" }],
   ["POST /v1/repositories/{name}/verify", { name: "usb" }],
   ["POST /v1/repositories/{name}/forget", { name: "usb" }],
@@ -153,7 +153,7 @@ const calls: readonly (readonly [
   ["POST /v1/certificate/make", { names: ["storage.example"] }],
   ["GET /v1/certificate", {}],
   ["GET /v1/users", {}],
-  ["POST /v1/api-tokens", { name: "nightly", role: "change", days: 1 }],
+  ["POST /v1/api-tokens", { name: "nightly", role: "admin", days: 1 }],
   ["GET /v1/api-tokens", {}],
   ["POST /v1/api-tokens/{name}/remove", { name: "nightly" }],
   ["POST /v1/login-links", {}],
@@ -165,9 +165,9 @@ const calls: readonly (readonly [
   ["POST /v1/users/{name}/remove", { name: "ada" }],
 ];
 
-/** The recovery key on the card of the repository. */
+/** The recovery key on the recovery file of the repository. */
 function keyIn(made: Map<string, Answer>): string {
-  return /AGE-SECRET-KEY-\w+/.exec(made.get("POST /v1/repositories")!.body.card)![0];
+  return /AGE-SECRET-KEY-\w+/.exec(made.get("POST /v1/repositories")!.body.recoveryFile)![0];
 }
 
 function codeIn(made: Map<string, Answer>): string {

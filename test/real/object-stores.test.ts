@@ -12,7 +12,7 @@ import {
   untilDone,
 } from "../../tools/harness/object-stores-io.ts";
 
-/** Archives in real S3-compatible stores. */
+/** Backups in real S3-compatible stores. */
 
 function clientFor(store: RunningStore, bucket: string, credentials: S3Credentials = storeKey) {
   const place = s3Place({ address: `s3://${bucket}/some/folder`, ...store });

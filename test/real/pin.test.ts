@@ -33,27 +33,27 @@ async function total(metric: string): Promise<number> {
   return values.reduce((sum, value) => sum + value, 0);
 }
 
-test("the home's folder alone gives the volume back, also after the home was away", async () => {
+test("the pinned brick's folder alone gives the volume back, also after the pinned brick was away", async () => {
   await cluster.start();
   await cluster.waitFullyReplicated();
   writeFileSync(at("expected.img"), new Prng(39).fill(Buffer.alloc(64 * MiB)));
   const convert = ["convert", "-n", "-f", "raw", "-O", "raw"];
   await run("qemu-img", ...convert, at("expected.img"), cluster.url(1));
-  // The home is to have this snapshot, too, although it was taken before.
+  // The pinned brick is to have this snapshot, too, although it was taken before.
   await cluster.endisk("snapshot", "create", "noon", "--volume", "disk0");
   copyFileSync(at("expected.img"), at("noon.img"));
   await fill(9, 20, 4);
-  const said = await cluster.endisk("volume", "home", "disk0", "4", "--wait");
+  const said = await cluster.endisk("volume", "pin", "disk0", "4", "--wait");
   assert.match(said, /brick 4 has a full copy of volume disk0/);
-  assert.ok((await total("endisk_home_bytes_total")) > 0);
+  assert.ok((await total("endisk_pin_bytes_total")) > 0);
   await fill(1, 0, 4);
   cluster.kill(4);
   await cluster.waitGone(4);
   await fill(2, 2, 4);
   const show = () => cluster.callApi((client) => client.volumeShow("disk0"));
-  assert.equal((await show()).home?.complete, false);
+  assert.equal((await show()).pin?.complete, false);
   cluster.restartBrick(4);
-  await cluster.waitFor("a full copy", 120_000, async () => (await show()).home?.complete === true);
+  await cluster.waitFor("a full copy", 120_000, async () => (await show()).pin?.complete === true);
   assert.equal(await total("endisk_repair_bytes_total"), 0);
   await fill(3, 5, 4);
   await cluster.killAll(bricks);

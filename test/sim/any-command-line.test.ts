@@ -28,18 +28,17 @@ const usualValues: Readonly<Record<string, readonly string[]>> = {
   "NAME:SIZE": ["disk0:1TiB"],
   "HOST:PORT": ["127.0.0.1:3000", "[::1]:4000", "localhost:5000"],
   RULE: ["hourly=48,daily=14"],
-  SCORE: ["60c5cc2c"],
+  DIGEST: ["60c5cc2c"],
   SHARE: ["5%"],
   "K+M": ["8+8"],
   N: ["2"],
   NUMBER: ["2"],
   BRICK: ["2"],
-  ROLE: ["look"],
+  ROLE: ["viewer"],
   SHELL: ["bash", "fish"],
   INITIATOR: ["iqn.2026-11.example:host"],
   ADDRESS: ["/nonexistent/backup"],
   FILE: ["secrets", "junk", "empty", "."],
-  CARD: ["secrets", "junk", "empty", "."],
 };
 
 /** These would run a cluster, so they only read their options. */
@@ -63,7 +62,7 @@ function anyArguments(prng: Prng, command: Command): string[] {
   };
   const options = command.options.flatMap(({ long, flags }) => {
     const placeholder = /<([^.,>]+)/.exec(flags)?.[1];
-    // A room would open in any folder that can be made.
+    // A space would open in any folder that can be made.
     if (long === "--data") return ["--data", command.name() === "open" ? "empty/data" : "nothing"];
     // That one goes on until it is interrupted.
     if (long === "--watch" || !prng.chance(0.4)) return [];

@@ -1,11 +1,11 @@
-import { ArchiveReader } from "../../brick/backup/backup-reader.ts";
-import { type ArchiveAbout, archiveVolume } from "../../brick/backup/backup-run.ts";
-import { listArchives, removeArchive } from "../../brick/backup/keeping.ts";
+import { BackupReader } from "../../brick/backup/backup-reader.ts";
+import { type BackupAbout, backUpVolume } from "../../brick/backup/backup-run.ts";
+import { fanOut } from "../../brick/backup/digest.ts";
+import { listBackups, removeBackup } from "../../brick/backup/keeping.ts";
 import { KnownBlocks } from "../../brick/backup/known-blocks.ts";
 import { prune } from "../../brick/backup/prune.ts";
 import { Repository } from "../../brick/backup/repository.ts";
-import { fanOut } from "../../brick/backup/digest.ts";
-import type { ArchiveStore } from "../../brick/backup/store/backup-store.ts";
+import type { BackupStore } from "../../brick/backup/store/backup-store.ts";
 import { MemoryStore } from "../../brick/backup/store/testing/memory-store.ts";
 import { type MemorySnapshot, MemoryVolume } from "../../brick/backup/testing/backup-scene.ts";
 import { memoryKv } from "../../brick/backup/testing/memory-kv.ts";
@@ -16,8 +16,8 @@ import { grainBytes, MiB } from "../../brick/sizes.ts";
 import { SimClock } from "./host/sim-clock.ts";
 
 /**
- * Two clusters archive to one repository for weeks, and two machines prune it, with nothing but the
- * store between them. Each of them is killed at random steps and begins again. Every archive that
+ * Two clusters backup to one repository for weeks, and two machines prune it, with nothing but the
+ * store between them. Each of them is killed at random steps and begins again. Every backup that
  * was published and not deleted must give back what its snapshot held.
  */
 
@@ -29,24 +29,24 @@ const places = 3;
 /** Enough for a run to save its progress on the way. */
 const volumeBytes = 400 * MiB;
 
-export interface ArchiveHistoryResult {
-  /** What an archive did not give back; null: all is well. */
+export interface BackupHistoryResult {
+  /** What a backup did not give back; null: all is well. */
   readonly loss: string | null;
-  readonly archives: number;
+  readonly backups: number;
   readonly kills: number;
   readonly freedBytes: number;
 }
 
-class ArchiveHistory {
+class BackupHistory {
   readonly #clock = new SimClock();
   readonly #prng: Prng;
   readonly #host: Clock;
   readonly #store: MemoryStore;
-  /** By snapshot id: what an archive of it must give back. */
+  /** By snapshot id: what a backup of it must give back. */
   readonly #snapshots = new Map<string, MemorySnapshot>();
   readonly #endMs: number;
   #loss: string | null = null;
-  #archives = 0;
+  #backups = 0;
   #kills = 0;
   #freedBytes = 0;
 
@@ -68,7 +68,7 @@ class ArchiveHistory {
     this.#store.faults.delayMs = 20_000;
   }
 
-  async run(): Promise<ArchiveHistoryResult> {
+  async run(): Promise<BackupHistoryResult> {
     const about = { id: "1".repeat(32), madeMs: 0 };
     let isOver = false;
     const all = (async () => {
@@ -82,13 +82,13 @@ class ArchiveHistory {
     if (isOver) await all;
     return {
       loss: this.#loss,
-      archives: this.#archives,
+      backups: this.#backups,
       kills: this.#kills,
       freedBytes: this.#freedBytes,
     };
   }
 
-  /** Archives its volume again and again, and deletes some old archives. */
+  /** Backups its volume again and again, and deletes some old backups. */
   async #cluster(number: number): Promise<void> {
     const prng = this.#prng.fork();
     const clusterId = String(number).repeat(32);
@@ -104,7 +104,7 @@ class ArchiveHistory {
       this.#snapshots.set(id, snapshot);
       const { name, uuid } = volume;
       const taken = { id, name: `daily-${count}`, takenMs: this.#host.wallMs(), volumeCount: 1 };
-      const what: ArchiveAbout = {
+      const what: BackupAbout = {
         volume: { name, uuid },
         clusterId,
         snapshot: taken,
@@ -112,8 +112,8 @@ class ArchiveHistory {
       };
       await this.#untilDone(prng, async (store) => {
         const repository = await Repository.open(store, "");
-        const archives = await listArchives(repository);
-        const base = archives.find(({ record }) => record.snapshot.id === lastId) ?? null;
+        const backups = await listBackups(repository);
+        const base = backups.find(({ record }) => record.snapshot.id === lastId) ?? null;
         const deps = {
           repository,
           known,
@@ -123,9 +123,9 @@ class ArchiveHistory {
           signal: new AbortController().signal,
           progress: () => {},
         };
-        await archiveVolume(deps, what, snapshot.since(base === null ? null : last), base);
+        await backUpVolume(deps, what, snapshot.since(base === null ? null : last), base);
       });
-      this.#archives += 1;
+      this.#backups += 1;
       last = snapshot;
       lastId = id;
       if (prng.chance(0.7)) await this.#untilDone(prng, (store) => deleteSome(store, prng));
@@ -147,7 +147,7 @@ class ArchiveHistory {
   }
 
   /** Does the work, and begins it again whenever it is killed. */
-  async #untilDone(prng: Prng, work: (store: ArchiveStore) => Promise<void>): Promise<void> {
+  async #untilDone(prng: Prng, work: (store: BackupStore) => Promise<void>): Promise<void> {
     for (;;) {
       const isKilled = prng.chance(0.4);
       const callsLeft = isKilled ? prng.between(1, 60) : Number.POSITIVE_INFINITY;
@@ -170,23 +170,23 @@ class ArchiveHistory {
 
   async #checkAll(): Promise<void> {
     const repository = await Repository.open(this.#store, "");
-    for (const { name, record } of await listArchives(repository)) {
+    for (const { name, record } of await listBackups(repository)) {
       const fault = await faultOf(repository, name, this.#snapshots.get(record.snapshot.id)!);
       if (fault !== null) this.#loss ??= `${name}: ${fault}`;
     }
   }
 }
 
-/** null: the archive gives back the snapshot, or was deleted meanwhile. */
+/** null: the backup gives back the snapshot, or was deleted meanwhile. */
 async function faultOf(
   repository: Repository,
   name: string,
   was: MemorySnapshot,
 ): Promise<string | null> {
   try {
-    const archive = await repository.archive(name);
-    if (archive === null) return null;
-    const reader = await ArchiveReader.open(repository, archive.record);
+    const backup = await repository.backup(name);
+    if (backup === null) return null;
+    const reader = await BackupReader.open(repository, backup.record);
     const blocks = await reader.read(0, was.sizeBytes / grainBytes);
     for (const [grain, block] of blocks.entries()) {
       const wanted = was.grains.get(grain) ?? zeros;
@@ -194,7 +194,7 @@ async function faultOf(
     }
     return null;
   } catch (error) {
-    return (await repository.archive(name)) === null ? null : String(error);
+    return (await repository.backup(name)) === null ? null : String(error);
   }
 }
 
@@ -210,10 +210,10 @@ function change(volume: MemoryVolume, prng: Prng): void {
   }
 }
 
-async function deleteSome(store: ArchiveStore, prng: Prng): Promise<void> {
+async function deleteSome(store: BackupStore, prng: Prng): Promise<void> {
   const repository = await Repository.open(store, "");
-  const archives = await listArchives(repository);
-  for (const { name } of archives) if (prng.chance(0.5)) await removeArchive(repository, name);
+  const backups = await listBackups(repository);
+  for (const { name } of backups) if (prng.chance(0.5)) await removeBackup(repository, name);
 }
 
 /** How often a process stands still for hours or days before a call. */
@@ -227,14 +227,14 @@ interface Life {
 }
 
 /** A store as a process sees it that dies at one of its calls. */
-class KillableStore implements ArchiveStore {
+class KillableStore implements BackupStore {
   readonly killed: Promise<"killed">;
-  readonly #store: ArchiveStore;
+  readonly #store: BackupStore;
   readonly #life: Life;
   #callsLeft: number;
   #kill: () => void = () => {};
 
-  constructor(store: ArchiveStore, callsLeft: number, life: Life) {
+  constructor(store: BackupStore, callsLeft: number, life: Life) {
     this.#store = store;
     this.#life = life;
     this.#callsLeft = callsLeft;
@@ -251,7 +251,7 @@ class KillableStore implements ArchiveStore {
     return this.#alive(() => this.#store.put(name, parts));
   }
 
-  get(...asked: Parameters<ArchiveStore["get"]>) {
+  get(...asked: Parameters<BackupStore["get"]>) {
     return this.#alive(() => this.#store.get(...asked));
   }
 
@@ -283,6 +283,6 @@ class KillableStore implements ArchiveStore {
   }
 }
 
-export function runArchiveHistory(seed: number, days: number): Promise<ArchiveHistoryResult> {
-  return new ArchiveHistory(seed, days).run();
+export function runBackupHistory(seed: number, days: number): Promise<BackupHistoryResult> {
+  return new BackupHistory(seed, days).run();
 }

@@ -1,29 +1,29 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { chunkKey } from "../../brick/chunk/key.ts";
-import type { ClusterState } from "../../brick/cluster/cluster-state.ts";
-import { workerBrickOf } from "../../brick/cluster/worker-brick.ts";
-import { Prng } from "../../brick/host/prng.ts";
-import { grainBytes, MiB } from "../../brick/sizes.ts";
-import type { AdminReply } from "../../control/api/api.ts";
-import type { AdminBackend } from "../../control/api/backend.ts";
 import {
   MemoryRepositories,
   MemoryWorker,
   memoryIdentity,
 } from "../../brick/backup/worker/testing/memory-worker.ts";
+import { chunkKey } from "../../brick/chunk/key.ts";
+import type { ClusterState } from "../../brick/cluster/cluster-state.ts";
+import { workerBrickOf } from "../../brick/cluster/worker-brick.ts";
+import { Prng } from "../../brick/host/prng.ts";
+import { grainBytes, MiB } from "../../brick/sizes.ts";
 import { NodeBackend } from "../../control/api/admin/admin-backend.ts";
+import type { AdminReply } from "../../control/api/api.ts";
+import type { AdminBackend } from "../../control/api/backend.ts";
 import { Ballast } from "./ballast.ts";
 import { SimCluster, volumeName } from "./sim-cluster.ts";
 
-/** Archives of simulated clusters, in repositories that are kept in memory. */
+/** Backups of simulated clusters, in repositories that are kept in memory. */
 
 const second = 1000;
 const hour = 3_600 * second;
 const address = "/srv/backup";
 const keep = { hourly: 48 };
 
-class ArchiveCluster extends SimCluster {
+class BackupCluster extends SimCluster {
   readonly repositories: MemoryRepositories;
   /** Longest pause between two steps of a run. */
   stepMsMax = 20;
@@ -37,7 +37,7 @@ class ArchiveCluster extends SimCluster {
         this.world.after(this.stepMsMax * prng.unit(), resolve);
       });
     const sizes = { seed, bricks: 3, shardCount: 8, volumeBytes: 128 * MiB, copies: 2, encrypt };
-    super({ ...sizes, ...more, archiveWorker: () => new MemoryWorker(repositories, pause) });
+    super({ ...sizes, ...more, backupWorker: () => new MemoryWorker(repositories, pause) });
     this.repositories = repositories;
     this.#prng = prng;
   }
@@ -46,8 +46,8 @@ class ArchiveCluster extends SimCluster {
     return this.anyNode()!.control.state();
   }
 
-  get archives() {
-    return this.repositories.archives.get(address) ?? [];
+  get backups() {
+    return this.repositories.backups.get(address) ?? [];
   }
 
   asked<Value>(
@@ -66,7 +66,7 @@ class ArchiveCluster extends SimCluster {
   addRepository(name = "offsite") {
     const s3 = { endpoint: "", region: "", accessKeyId: "me", secretAccessKey: "secret" };
     const repository = { name, address, ...s3, encrypt: true, identity: "", rateBytes: 0 };
-    return this.ask(({ archives }) => archives.repositoryCreate({ ...repository, brick: 0 }));
+    return this.ask(({ backups }) => backups.repositoryCreate({ ...repository, brick: 0 }));
   }
 
   async write(byte: number, grain = 0): Promise<void> {
@@ -89,39 +89,39 @@ class ArchiveCluster extends SimCluster {
   }
 }
 
-test("a volume is archived as it was when the command was answered", async () => {
-  const cluster = new ArchiveCluster(1, true);
+test("a volume is backed up as it was when the command was answered", async () => {
+  const cluster = new BackupCluster(1, true);
   await cluster.create();
-  const { card, repository } = await cluster.addRepository();
-  assert.match(card, new RegExp(memoryIdentity));
+  const { recoveryFile, repository } = await cluster.addRepository();
+  assert.match(recoveryFile, new RegExp(memoryIdentity));
   assert.deepEqual([repository.encrypted, repository.confirmed], [true, false]);
   await cluster.write(7);
-  const { backups } = await cluster.ask(({ archives }) =>
-    archives.archiveCreate([volumeName], "offsite"),
+  const { backupStatuses } = await cluster.ask(({ backups }) =>
+    backups.backupCreate([volumeName], "offsite"),
   );
-  assert.equal(backups.length, 1);
-  assert.ok(backups[0]!.progress !== null || backups[0]!.lastGoodMs > 0);
+  assert.equal(backupStatuses.length, 1);
+  assert.ok(backupStatuses[0]!.progress !== null || backupStatuses[0]!.lastGoodMs > 0);
   await cluster.write(8);
-  await cluster.world.runUntil(() => cluster.state.archived.length === 1, 60 * second);
-  const [archive] = cluster.archives;
-  assert.deepEqual([...archive!.content.keys()], [0]);
-  assert.equal(archive!.content.get(0)![0], 7);
-  assert.equal(cluster.state.archived[0]!.score, archive!.score);
-  assert.deepEqual(cluster.state.archiveRuns, {});
+  await cluster.world.runUntil(() => cluster.state.backedUp.length === 1, 60 * second);
+  const [backup] = cluster.backups;
+  assert.deepEqual([...backup!.content.keys()], [0]);
+  assert.equal(backup!.content.get(0)![0], 7);
+  assert.equal(cluster.state.backedUp[0]!.digest, backup!.digest);
+  assert.deepEqual(cluster.state.backupRuns, {});
   assert.equal(cluster.state.snapshots.length, 1, "the next run compares with it");
 });
 
 test("a backup that was given up stays a problem until the next one succeeds", async () => {
-  const cluster = new ArchiveCluster(11);
+  const cluster = new BackupCluster(11);
   await cluster.create();
   await cluster.addRepository();
   await cluster.write(7);
   const key = chunkKey(Buffer.alloc(grainBytes, 7));
   for (const { store } of cluster.nodes.values()) store.chunks.drop(key);
   const failedAfterRun = async () => {
-    await cluster.ask(({ archives }) => archives.archiveCreate([volumeName], "offsite"));
+    await cluster.ask(({ backups }) => backups.backupCreate([volumeName], "offsite"));
     await cluster.world.runFor(30 * second);
-    assert.deepEqual(cluster.state.archiveRuns, {});
+    assert.deepEqual(cluster.state.backupRuns, {});
     const { problems } = await cluster.ask((backend) => backend.status());
     const all = problems.flatMap((problem) => [problem, ...problem.effects]);
     return all.find(({ code }) => code === "backup_failed")?.what;
@@ -132,31 +132,31 @@ test("a backup that was given up stays a problem until the next one succeeds", a
   assert.equal(await failedAfterRun(), undefined);
 });
 
-test("the next archive reads only what was written since", async () => {
-  const cluster = new ArchiveCluster(2);
+test("the next backup reads only what was written since", async () => {
+  const cluster = new BackupCluster(2);
   await cluster.create();
   await cluster.addRepository();
   for (const grain of [0, 1, 2, 3]) await cluster.write(1, grain);
-  const archive = async (count: number) => {
-    await cluster.ask(({ archives }) => archives.archiveCreate([volumeName], "offsite"));
-    await cluster.world.runUntil(() => cluster.archives.length === count, 60 * second);
+  const backup = async (count: number) => {
+    await cluster.ask(({ backups }) => backups.backupCreate([volumeName], "offsite"));
+    await cluster.world.runUntil(() => cluster.backups.length === count, 60 * second);
     await cluster.world.runUntil(
-      () => Object.keys(cluster.state.archiveRuns).length === 0,
+      () => Object.keys(cluster.state.backupRuns).length === 0,
       60 * second,
     );
   };
-  await archive(1);
+  await backup(1);
   await cluster.write(2, 3);
   const before = cluster.repositories.grainsRead;
-  await archive(2);
+  await backup(2);
   assert.equal(cluster.repositories.grainsRead - before, 1);
   assert.equal(cluster.repositories.runs, 2);
-  const bytes = [...cluster.archives[1]!.content.values()].map((grain) => grain[0]);
+  const bytes = [...cluster.backups[1]!.content.values()].map((grain) => grain[0]);
   assert.deepEqual(bytes, [1, 1, 1, 2]);
 });
 
-test("the snapshot of a finished archive gives way to hosts, and the next one is whole", async () => {
-  const cluster = new ArchiveCluster(2, false, { capacityBytes: 64 * MiB });
+test("the snapshot of a finished backup gives way to hosts, and the next one is whole", async () => {
+  const cluster = new BackupCluster(2, false, { capacityBytes: 64 * MiB });
   const { world } = cluster;
   await cluster.create();
   await cluster.addRepository();
@@ -164,28 +164,28 @@ test("the snapshot of a finished archive gives way to hosts, and the next one is
   for (const count of [1, 2]) {
     const all = { first: 0, count: volume.blockCount };
     assert.equal(await world.complete(volume.fill(all), hour), volume.blockCount);
-    await cluster.ask(({ archives }) => archives.archiveCreate([volumeName], "offsite"));
-    await world.runUntil(() => cluster.archives.length === count, hour);
+    await cluster.ask(({ backups }) => backups.backupCreate([volumeName], "offsite"));
+    await world.runUntil(() => cluster.backups.length === count, hour);
     await world.runFor(5 * second);
   }
-  const [first, next] = cluster.archives.map(({ content }) => content);
+  const [first, next] = cluster.backups.map(({ content }) => content);
   assert.equal(next!.size, (48 * MiB) / grainBytes);
   assert.ok([...next!].every(([grain, bytes]) => !bytes.equals(first!.get(grain)!)));
 });
 
 for (const seed of [3, 4, 5]) {
-  test(`seed ${seed}: each due archive is made once, whichever brick dies`, async () => {
-    const cluster = new ArchiveCluster(seed);
+  test(`seed ${seed}: each due backup is made once, whichever brick dies`, async () => {
+    const cluster = new BackupCluster(seed);
     await cluster.create();
     await cluster.addRepository();
     const rule = { everyMs: hour, keep };
     await cluster.write(1);
-    await cluster.ask(({ archives }) => archives.archiveSchedule([volumeName], "offsite", rule));
+    await cluster.ask(({ backups }) => backups.backupSchedule([volumeName], "offsite", rule));
     const prng = new Prng(seed);
     cluster.stepMsMax = 4 * second;
     const periods = 5;
     for (let period = 1; period <= periods; period += 1) {
-      // The leader, the brick that archives, or another one, at any moment of the run.
+      // The leader, the brick that backups, or another one, at any moment of the run.
       await cluster.world.runFor(6 * second * prng.unit());
       const brick = prng.chance(0.5) ? cluster.worker() : prng.pick([...cluster.bricks]);
       cluster.crash(brick);
@@ -193,16 +193,16 @@ for (const seed of [3, 4, 5]) {
       cluster.start(brick);
       await cluster.settled();
       await cluster.world.runUntil(() => {
-        const { archived, archiveRuns } = cluster.state;
-        return archived.length === 1 && Object.keys(archiveRuns).length === 0;
+        const { backedUp, backupRuns } = cluster.state;
+        return backedUp.length === 1 && Object.keys(backupRuns).length === 0;
       }, 300 * second);
-      const taken = new Set(cluster.archives.map(({ takenMs }) => takenMs));
-      assert.deepEqual([cluster.archives.length, taken.size], [period, period]);
-      assert.equal(cluster.archives.at(-1)!.content.get(0)![0], period);
+      const taken = new Set(cluster.backups.map(({ takenMs }) => takenMs));
+      assert.deepEqual([cluster.backups.length, taken.size], [period, period]);
+      assert.equal(cluster.backups.at(-1)!.content.get(0)![0], period);
       await cluster.write(period + 1);
       cluster.passHour();
       await cluster.world.runUntil(
-        () => Object.keys(cluster.state.archiveRuns).length === 1,
+        () => Object.keys(cluster.state.backupRuns).length === 1,
         60 * second,
       );
     }
@@ -210,18 +210,18 @@ for (const seed of [3, 4, 5]) {
   });
 }
 
-test("a volume is made of an archive, and has its data", async () => {
-  const cluster = new ArchiveCluster(8, true);
+test("a volume is made of a backup, and has its data", async () => {
+  const cluster = new BackupCluster(8, true);
   await cluster.create();
   await cluster.addRepository();
   for (const grain of [0, 5, 1500]) await cluster.write(9, grain);
-  await cluster.ask(({ archives }) => archives.archiveCreate([volumeName], "offsite"));
-  await cluster.world.runUntil(() => cluster.state.archived.length === 1, 60 * second);
+  await cluster.ask(({ backups }) => backups.backupCreate([volumeName], "offsite"));
+  await cluster.world.runUntil(() => cluster.state.backedUp.length === 1, 60 * second);
   await cluster.write(3);
-  const { score } = cluster.archives[0]!;
+  const { digest } = cluster.backups[0]!;
   cluster.stepMsMax = 2 * second;
-  await cluster.ask(({ archives }) => archives.archiveRestore("offsite", score, "old"));
-  const early = await cluster.asked(({ archives }) => archives.archiveDelete("offsite", score));
+  await cluster.ask(({ backups }) => backups.backupRestore("offsite", digest, "old"));
+  const early = await cluster.asked(({ backups }) => backups.backupDelete("offsite", digest));
   assert.match(early.ok ? "" : early.fault.message, /volume old is being restored from it/);
   cluster.stepMsMax = 20;
   await cluster.world.runUntil(() => cluster.volumeAt(2, "old") !== undefined, 10 * second);
@@ -241,44 +241,44 @@ test("a volume is made of an archive, and has its data", async () => {
 });
 
 test("a store that refuses is told of once, and the run goes on when it allows", async () => {
-  const cluster = new ArchiveCluster(6);
+  const cluster = new BackupCluster(6);
   await cluster.create();
   await cluster.addRepository();
   cluster.repositories.fault = "denied";
   await cluster.write(1);
-  await cluster.ask(({ archives }) => archives.archiveCreate([volumeName], "offsite"));
-  const faultOf = () => Object.values(cluster.state.archiveRuns)[0]?.fault;
+  await cluster.ask(({ backups }) => backups.backupCreate([volumeName], "offsite"));
+  const faultOf = () => Object.values(cluster.state.backupRuns)[0]?.fault;
   const told = /^brick \d says: the store is denied$/;
   await cluster.world.runUntil(() => told.test(faultOf() ?? ""), 60 * second);
-  const { backups } = await cluster.ask(({ archives }) => archives.backups());
-  assert.match(backups[0]!.fault, told);
+  const { backupStatuses } = await cluster.ask(({ backups }) => backups.backupStatuses());
+  assert.match(backupStatuses[0]!.fault, told);
   const { problems } = await cluster.ask((backend) => backend.status());
   assert.ok(problems.some(({ code }) => code === "backup_stuck"));
   await cluster.world.runFor(60 * second);
   cluster.repositories.fault = null;
-  await cluster.world.runUntil(() => cluster.state.archived.length === 1, 200 * second);
+  await cluster.world.runUntil(() => cluster.state.backedUp.length === 1, 200 * second);
   const kinds = cluster
     .anyNode()!
     .control.events()
     .records.map(({ kind }) => kind);
-  assert.equal(kinds.filter((kind) => kind === "archive_stuck").length, 1);
-  assert.ok(kinds.includes("archive_done"));
+  assert.equal(kinds.filter((kind) => kind === "backup_stuck").length, 1);
+  assert.ok(kinds.includes("backup_done"));
 });
 
 test("a folder that is not there is told of with the brick that looked", async () => {
-  const cluster = new ArchiveCluster(12);
+  const cluster = new BackupCluster(12);
   await cluster.create();
   cluster.repositories.fault = "wrong";
   const s3 = { endpoint: "", region: "", accessKeyId: "", secretAccessKey: "" };
   const asked = { name: "usb", address, ...s3, encrypt: false, identity: "", rateBytes: 0 };
-  const told = await cluster.asked(({ archives }) =>
-    archives.repositoryCreate({ ...asked, brick: 0 }),
+  const told = await cluster.asked(({ backups }) =>
+    backups.repositoryCreate({ ...asked, brick: 0 }),
   );
   assert.match(told.ok ? "" : told.fault.message, /^brick \d says: .*; if .* give --brick$/);
 });
 
 test("a repository gets new credentials only with its recovery key", async () => {
-  const cluster = new ArchiveCluster(10);
+  const cluster = new BackupCluster(10);
   await cluster.create();
   await cluster.addRepository();
   const access = { endpoint: "", region: "", accessKeyId: "new", secretAccessKey: "other" };
@@ -291,55 +291,55 @@ test("a repository gets new credentials only with its recovery key", async () =>
     brick: 0,
   };
   const ask = (identity: string) =>
-    cluster.asked(({ archives }) => archives.repositoryCreate({ ...again, identity }));
+    cluster.asked(({ backups }) => backups.repositoryCreate({ ...again, identity }));
   for (const wrong of ["", "AGE-SECRET-KEY-1OTHER"]) {
     const told = await ask(wrong);
     assert.equal(told.ok ? null : told.fault.code, "exists");
   }
   const told = await ask(memoryIdentity);
   assert.ok(told.ok, JSON.stringify(told));
-  const { keys } = cluster.anyNode()!.archives;
+  const { keys } = cluster.anyNode()!.backups;
   const { accessKeyId, identity } = keys.accessTo(cluster.state.repositories.offsite!)!;
   assert.deepEqual([accessKeyId, identity], ["new", memoryIdentity]);
   assert.equal(cluster.state.repositories.offsite!.rateBytes, 2 ** 20);
 });
 
 test("a repeated create does not answer with an unencrypted repository", async () => {
-  const cluster = new ArchiveCluster(13);
+  const cluster = new BackupCluster(13);
   await cluster.create();
   const s3 = { endpoint: "", region: "", accessKeyId: "", secretAccessKey: "" };
   const asked = { name: "usb", address, ...s3, identity: "", rateBytes: 0, brick: 0 };
-  await cluster.ask(({ archives }) => archives.repositoryCreate({ ...asked, encrypt: false }));
-  const told = await cluster.asked(({ archives }) =>
-    archives.repositoryCreate({ ...asked, encrypt: true }),
+  await cluster.ask(({ backups }) => backups.repositoryCreate({ ...asked, encrypt: false }));
+  const told = await cluster.asked(({ backups }) =>
+    backups.repositoryCreate({ ...asked, encrypt: true }),
   );
   assert.match(told.ok ? "" : told.fault.message, /already, and it is not encrypted/);
 });
 
 test("long work is done whichever brick dies, and long answers arrive whole", async () => {
-  const cluster = new ArchiveCluster(11);
+  const cluster = new BackupCluster(11);
   await cluster.create();
   await cluster.addRepository();
-  const about = { score: "5c".repeat(32), volume: "old", sizeBytes: 1, uuid: "6".repeat(32) };
+  const about = { digest: "5c".repeat(32), volume: "old", sizeBytes: 1, uuid: "6".repeat(32) };
   const more = { clusterId: "7".repeat(32), lockedUntilMs: 0, content: new Map() };
   for (let takenMs = 1; takenMs <= 8000; takenMs += 1) {
-    cluster.archives.push({ archive: `${takenMs}`, takenMs, ...about, ...more });
+    cluster.backups.push({ backup: `${takenMs}`, takenMs, ...about, ...more });
   }
   const worker = cluster.worker();
   const asked = cluster.bricks.find((brick) => brick !== worker)!;
-  const { archives } = new NodeBackend(cluster.nodes.get(asked)!, (bytes) => Buffer.alloc(bytes));
-  const listed = await cluster.world.complete(archives.archiveList("offsite", ""), 60 * second);
-  assert.ok(listed.ok && listed.value.archives.length === 8000);
+  const { backups } = new NodeBackend(cluster.nodes.get(asked)!, (bytes) => Buffer.alloc(bytes));
+  const listed = await cluster.world.complete(backups.backupList("offsite", ""), 60 * second);
+  assert.ok(listed.ok && listed.value.backups.length === 8000);
   cluster.stepMsMax = 8 * second;
-  const verified = archives.repositoryVerify("offsite", 1);
+  const verified = backups.repositoryVerify("offsite", 1);
   await cluster.world.runFor(second);
   cluster.crash(worker);
   const told = await cluster.world.complete(verified, 60 * second);
   assert.ok(told.ok && told.value.readBytes === 8000 * grainBytes, JSON.stringify(told));
 });
 
-test("operators list, lock and delete archives, and only the right key confirms", async () => {
-  const cluster = new ArchiveCluster(7);
+test("operators list, lock and delete backups, and only the right key confirms", async () => {
+  const cluster = new BackupCluster(7);
   await cluster.create();
   await cluster.addRepository();
   const faultOf = async (ask: Parameters<typeof cluster.asked>[0]) => {
@@ -347,29 +347,29 @@ test("operators list, lock and delete archives, and only the right key confirms"
     return told.ok ? null : told.fault.code;
   };
   const confirm = (key: string) => (backend: AdminBackend) =>
-    backend.archives.repositoryConfirm("offsite", key);
+    backend.backups.repositoryConfirm("offsite", key);
   assert.equal(await faultOf(confirm("AGE-SECRET-KEY-1OTHER")), "refused");
   assert.equal((await cluster.ask(confirm(memoryIdentity))).confirmed, true);
-  await cluster.ask(({ archives }) => archives.archiveCreate([volumeName], "offsite"));
-  await cluster.world.runUntil(() => cluster.state.archived.length === 1, 60 * second);
-  const list = () => cluster.ask(({ archives }) => archives.archiveList("offsite", volumeName));
-  const start = (await list()).archives[0]!.score.slice(0, 8);
+  await cluster.ask(({ backups }) => backups.backupCreate([volumeName], "offsite"));
+  await cluster.world.runUntil(() => cluster.state.backedUp.length === 1, 60 * second);
+  const list = () => cluster.ask(({ backups }) => backups.backupList("offsite", volumeName));
+  const start = (await list()).backups[0]!.digest.slice(0, 8);
   const untilMs = cluster.anyNode()!.host.clock.wallMs() + hour;
-  await cluster.ask(({ archives }) => archives.archiveLock("offsite", start, untilMs));
+  await cluster.ask(({ backups }) => backups.backupLock("offsite", start, untilMs));
   const shorter = untilMs - 60 * second;
-  const remove = ({ archives }: AdminBackend) => archives.archiveDelete("offsite", start);
+  const remove = ({ backups }: AdminBackend) => backups.backupDelete("offsite", start);
   assert.equal(
-    await faultOf(({ archives }) => archives.archiveLock("offsite", start, shorter)),
+    await faultOf(({ backups }) => backups.backupLock("offsite", start, shorter)),
     "conflict",
   );
   assert.equal(await faultOf(remove), "conflict");
-  cluster.archives[0]!.lockedUntilMs = 0;
+  cluster.backups[0]!.lockedUntilMs = 0;
   await cluster.ask(remove);
-  assert.deepEqual((await list()).archives, []);
+  assert.deepEqual((await list()).backups, []);
   assert.equal(await faultOf(remove), "not_found");
-  const { checks } = await cluster.ask(({ archives }) => archives.repositoryTest("offsite"));
+  const { checks } = await cluster.ask(({ backups }) => backups.repositoryTest("offsite"));
   assert.equal(checks.length, 1);
-  await cluster.ask(({ archives }) => archives.repositoryForget("offsite"));
+  await cluster.ask(({ backups }) => backups.repositoryForget("offsite"));
   assert.deepEqual(cluster.state.snapshots, []);
-  assert.equal(await faultOf(({ archives }) => archives.repositoryTest("offsite")), "not_found");
+  assert.equal(await faultOf(({ backups }) => backups.repositoryTest("offsite")), "not_found");
 });

@@ -1,7 +1,7 @@
 import { Branches } from "../../brick/cluster/branches.ts";
-import { homesOfShard, isHomeOpen } from "../../brick/cluster/pins.ts";
+import { isPinOpen, pinsOfShard } from "../../brick/cluster/pins.ts";
 import { chunksOf } from "../../brick/map/messages/entry.ts";
-import { homesOfRecord } from "../../brick/map/replica/needed-records.ts";
+import { pinsOfRecord } from "../../brick/map/replica/needed-records.ts";
 import { isComplete } from "../../brick/map/replica/replica.ts";
 import { hasChunk } from "../../brick/map/table/grain.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
@@ -62,20 +62,20 @@ function firstShort(cluster: SimCluster): string | null {
   return null;
 }
 
-/** What open homes of volumes lack, or are not named for; null if nothing. */
-export function lackAtHome(cluster: SimCluster): string | null {
+/** What open pinned bricks of volumes lack, or are not named for; null if nothing. */
+export function missingOnPin(cluster: SimCluster): string | null {
   const state = cluster.anyNode()!.control.state();
   const branches = new Branches();
   for (const { map } of cluster.nodes.values()) {
     for (const { shard, role, facts, view } of map.replicas()) {
       if (role.is !== "primary") continue;
-      const open = homesOfShard(state, shard).filter((home) => isHomeOpen(state, home));
-      const absent = open.find((home) => !view?.members.includes(home));
+      const open = pinsOfShard(state, shard).filter((pin) => isPinOpen(state, pin));
+      const absent = open.find((pin) => !view?.members.includes(pin));
       if (absent !== undefined) return `shard ${shard} has no replica on ${absent}`;
       const { entries } = map.table.scan("base", shard, facts.incarnation, null, 100_000);
       for (const entry of entries) {
-        for (const { brick } of homesOfRecord(branches, state, entry)) {
-          if (!isHomeOpen(state, brick)) continue;
+        for (const { brick } of pinsOfRecord(branches, state, entry)) {
+          if (!isPinOpen(state, brick)) continue;
           const store = cluster.nodes.get(brick)?.store;
           for (const extent of entry.value.extents) {
             if (!hasChunk(extent)) continue;

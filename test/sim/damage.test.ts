@@ -106,7 +106,7 @@ async function beforeStart(
   if (row.file === "index of a recycled log") await recycle(scene, brick);
   scene.stop(brick);
   const from = scene.lines.length;
-  if (row.outcome === "waits") return withoutRoom(scene, brick);
+  if (row.outcome === "waits") return withoutSpace(scene, brick);
   const kept = scene.keep(brick);
   if (damage === "missing") disk.loseKv("index");
   else if (isRest(damage)) {
@@ -133,7 +133,7 @@ async function beforeStart(
 }
 
 /** Starts the brick without space for its index, then with space. */
-async function withoutRoom(scene: DamageScene, brick: BrickNumber): Promise<void> {
+async function withoutSpace(scene: DamageScene, brick: BrickNumber): Promise<void> {
   const { cluster, lines } = scene;
   const disk = scene.disk(brick);
   disk.fault = (call, path) => (path === "index" && call === "write" ? "ENOSPC" : null);

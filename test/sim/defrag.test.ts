@@ -5,7 +5,7 @@ import { proposeRewrite } from "../../brick/map/replica/upkeep-changes.ts";
 import { messageType } from "../../brick/rpc/message-types.ts";
 import { grainBytes, KiB, MiB } from "../../brick/sizes.ts";
 import { NodeBackend } from "../../control/api/admin/admin-backend.ts";
-import { lackAtHome, shortOfCopies } from "./copies.ts";
+import { missingOnPin, shortOfCopies } from "./copies.ts";
 import { SimCluster, type SimClusterOptions, volumeName } from "./sim-cluster.ts";
 
 const pieceBytes = 4 * KiB;
@@ -134,32 +134,30 @@ for (const encrypt of [false, true]) {
   });
 }
 
-test("grains stay as they are while the volume's home is away: it has only the old chunks", async () => {
+test("grains stay as they are while the volume's pinned brick is away: it has only the old chunks", async () => {
   const scene = new AgedScene(8, {
     bricks: 4,
     timing: { transferAfterMs: 2_000, stableAfterMs: 2_000 },
   });
   const { cluster } = scene;
   await cluster.create();
-  const home = 4;
-  await cluster.submit({ type: "setHome", name: volumeName, brick: home });
-  await cluster.world.runUntil(() => lackAtHome(cluster) === null, answerMsMax);
+  const pin = 4;
+  await cluster.submit({ type: "pinVolume", name: volumeName, brick: pin });
+  await cluster.world.runUntil(() => missingOnPin(cluster) === null, answerMsMax);
   await scene.age(1);
-  cluster.crash(home);
+  cluster.crash(pin);
   const isWhole = () => {
     const { members, candidates, chain } = cluster.anyNode()!.control.state().shards[0]!;
-    return (
-      !members.includes(home) && members.length === 2 && candidates.length + chain.length === 0
-    );
+    return !members.includes(pin) && members.length === 2 && candidates.length + chain.length === 0;
   };
   await cluster.world.runUntil(isWhole, answerMsMax);
   const failed = scene.sum("failed");
   await cluster.world.runFor(10_000);
   assert.equal(scene.chunksOf(0), piecesPerGrain);
   assert.equal(scene.sum("failed"), failed, "nothing is stored in vain");
-  cluster.start(home);
+  cluster.start(pin);
   await scene.defragmented(0);
-  assert.equal(lackAtHome(cluster), null);
+  assert.equal(missingOnPin(cluster), null);
   await scene.check(1);
 });
 

@@ -68,7 +68,7 @@ test("deleted volumes are destroyed before a write is refused for lack of space"
   await write(scene, volumeName, 120);
   const uuid = await remove(scene);
   await cluster.addVolume("next", "9".repeat(32));
-  // Three bricks of 256 MiB keep two copies of everything: there is no room for both.
+  // Three bricks of 256 MiB keep two copies of everything: there is no space for both.
   await write(scene, "next", 240);
   assert.equal(scene.state.deleted![uuid], undefined);
   const events = cluster

@@ -194,6 +194,6 @@ test("garbage that bricks forget in a power cut costs no deleted volume and no j
   await scene.start(1, 2, 3);
   await scene.run(120_000);
   assert.deepEqual(Object.keys(scene.state.deleted), [uuid]);
-  assert.equal(scene.state.journalRoomMade, undefined);
+  assert.equal(scene.state.journalSpaceFreed, undefined);
   assert.equal(isGarbageUncounted(scene.state), false);
 });

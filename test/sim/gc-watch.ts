@@ -1,8 +1,8 @@
 import type { Prng } from "../../brick/host/prng.ts";
 import { isLeadConfirmed } from "../../brick/map/replica/upkeep-changes.ts";
 import { hasChunk } from "../../brick/map/table/grain.ts";
-import type { Command } from "../../control/state/commands.ts";
 import type { BrickNode } from "../../control/node/brick-node.ts";
+import type { Command } from "../../control/state/commands.ts";
 import { PaletteClient } from "./palette.ts";
 import type { SimCluster } from "./sim-cluster.ts";
 
@@ -26,7 +26,7 @@ export interface GcReport {
 
 /**
  * Checks garbage collection: a client keeps turning chunks into garbage and reusing them, and the
- * promises must hold at every moment and at the end.
+ * promises must hold at every recovery point and at the end.
  */
 export class GcWatch {
   readonly #cluster: SimCluster;

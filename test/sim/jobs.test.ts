@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { BrickNumber } from "../../brick/sizes.ts";
-import type { AdminReply, ClusterStatus } from "../../control/api/api.ts";
 import { NodeBackend } from "../../control/api/admin/admin-backend.ts";
+import type { AdminReply, ClusterStatus } from "../../control/api/api.ts";
 import { slowCopies, volumeName } from "./sim-cluster.ts";
 import { RepairScene } from "./testing/repair-scene.ts";
 
@@ -142,9 +142,9 @@ test("a request that is repeated is no error, and answers the present state", as
   };
   const wide = await twice((api) => api.volumeProtect(volumeName, 3));
   assert.deepEqual([wide.copies, wide.copiesMade], [3, 2], "the third copies are being made");
-  const { home } = await twice((api) => api.volumeHome(volumeName, 4));
-  assert.deepEqual([home!.brick, home!.complete], [4, false]);
-  assert.equal((await twice((api) => api.volumeHome(volumeName, null))).home, null);
+  const { pin } = await twice((api) => api.volumePin(volumeName, 4));
+  assert.deepEqual([pin!.brick, pin!.complete], [4, false]);
+  assert.equal((await twice((api) => api.volumePin(volumeName, null))).pin, null);
   await twice((api) => api.volumeResize(volumeName, sizeBytes, false, false));
   await twice((api) => api.snapshots.schedule([volumeName], { daily: 3 }));
   await twice((api) => api.rebalance("on"));

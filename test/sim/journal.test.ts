@@ -2,14 +2,14 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Prng } from "../../brick/host/prng.ts";
 import { MiB, sectorBytes } from "../../brick/sizes.ts";
+import { NodeBackend } from "../../control/api/admin/admin-backend.ts";
 import type { AdminReply } from "../../control/api/api.ts";
 import type { SnapshotBackend } from "../../control/api/snapshot-api.ts";
 import { pastPointAt } from "../../control/state/past-points.ts";
-import { NodeBackend } from "../../control/api/admin/admin-backend.ts";
 import { SimCluster, volumeName } from "./sim-cluster.ts";
 
 const everyMs = 1000;
-/** Times are kept in whole seconds, and a moment takes a little itself. */
+/** Times are kept in whole seconds, and a recovery point takes a little itself. */
 const slackMs = 1500;
 
 /** A number that was written to the first sector, by the wall clock. */
@@ -83,7 +83,7 @@ class JournalScene {
   }
 }
 
-test("a volume goes back to any moment, also after a rollback and the loss of the leader", async () => {
+test("a volume goes back to any recovery point, also after a rollback and the loss of the leader", async () => {
   const scene = new JournalScene();
   const { cluster } = scene;
   await cluster.create();

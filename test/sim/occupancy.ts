@@ -1,6 +1,6 @@
 import type { ClusterState } from "../../brick/cluster/cluster-state.ts";
 import { writableBytesOn } from "../../brick/cluster/fill-weights.ts";
-import { isOutOfSpace, leavingForRoom } from "../../brick/cluster/full-bricks.ts";
+import { isOutOfSpace, leavingForSpace } from "../../brick/cluster/full-bricks.ts";
 import { isLasting } from "../../brick/cluster/placement.ts";
 import { Prng } from "../../brick/host/prng.ts";
 import { isComplete } from "../../brick/map/replica/replica.ts";
@@ -200,7 +200,7 @@ export class Occupancy {
   #readableShare(state: ClusterState): number {
     const bricks = Object.values(state.bricks).filter(isLasting);
     if (!bricks.some(({ full }) => full)) return 0;
-    if (bricks.some(isOutOfSpace) && leavingForRoom(state).size === 0) return 1;
+    if (bricks.some(isOutOfSpace) && leavingForSpace(state).size === 0) return 1;
     const { nodes } = this.#scene.cluster;
     const counted = new Set<number>();
     for (const replica of [...nodes.values()].flatMap(({ map }) => [...map.replicas()])) {

@@ -2,20 +2,20 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { isReachable, shardsOfFamily } from "../../brick/cluster/cluster-state.ts";
 import { type BrickNumber, grainBytes } from "../../brick/sizes.ts";
-import { homeCopyOf } from "../../control/health/pinned-copy.ts";
+import { pinnedCopyOf } from "../../control/health/pinned-copy.ts";
 import { brickStats } from "../../control/node/brick-stats.ts";
-import { lackAtHome } from "./copies.ts";
+import { missingOnPin } from "./copies.ts";
 import { slowCopies, volumeName } from "./sim-cluster.ts";
 import { RepairScene } from "./testing/repair-scene.ts";
 import { RescueScene } from "./testing/rescue-scene.ts";
 
-/** A volume with a home: that brick's disk alone gives it back (brick/cluster/pins.ts). */
+/** A volume with a pinned brick: that brick's disk alone gives it back (brick/cluster/pins.ts). */
 
 const timing = { transferAfterMs: 1_000, stableAfterMs: 1_000 };
 const completeMsMax = 300_000;
 
-class HomeScene extends RescueScene {
-  readonly home = 4;
+class PinScene extends RescueScene {
+  readonly pin = 4;
 
   constructor(seed: number, options: Partial<ConstructorParameters<typeof RescueScene>[1]> = {}) {
     super(seed, { bricks: 4, copies: 2, timing, ...options });
@@ -25,17 +25,17 @@ class HomeScene extends RescueScene {
     return this.cluster.anyNode()!.control.state();
   }
 
-  /** What `endisk volume show` says of the home. */
+  /** What `endisk volume show` says of the pinned brick. */
   get copy() {
     const { nodes } = this.cluster;
     const stats = new Map([...nodes].map(([number, node]) => [number, brickStats(node)]));
-    return homeCopyOf({ state: this.state, stats }, this.state.volumes[volumeName]!)!;
+    return pinnedCopyOf({ state: this.state, stats }, this.state.volumes[volumeName]!)!;
   }
 
-  async beginWithHome(): Promise<void> {
+  async beginWithPin(): Promise<void> {
     await this.begin();
     await this.written(100);
-    await this.cluster.submit({ type: "setHome", name: volumeName, brick: this.home });
+    await this.cluster.submit({ type: "pinVolume", name: volumeName, brick: this.pin });
     await this.complete();
   }
 
@@ -48,15 +48,17 @@ class HomeScene extends RescueScene {
     }
   }
 
-  /** The home stops, and its shards become whole without it, as if it would never return. */
-  async replaceHome(): Promise<void> {
-    await this.stop(this.home);
+  /**
+   * The pinned brick stops, and its shards become whole without it, as if it would never return.
+   */
+  async replacePin(): Promise<void> {
+    await this.stop(this.pin);
     const isWhole = () => {
       const { shards, volumes } = this.state;
       return shardsOfFamily(this.state, volumes[volumeName]!.family).every((number) => {
         const { members, candidates, chain } = shards[number]!;
         const isSettled = candidates.length === 0 && chain.length === 0;
-        return isSettled && members.length === 2 && !members.includes(this.home);
+        return isSettled && members.length === 2 && !members.includes(this.pin);
       });
     };
     await this.cluster.world.runUntil(isWhole, completeMsMax);
@@ -69,60 +71,63 @@ class HomeScene extends RescueScene {
 }
 
 function isCopyingIn({ cluster }: RepairScene): boolean {
-  return [...cluster.nodes.values()].some(({ homes }) => homes.bytesPerSecond() > 0);
+  return [...cluster.nodes.values()].some(({ pins }) => pins.bytesPerSecond() > 0);
 }
 
 for (const seed of [1, 2, 3]) {
-  test(`the home's disk has every acknowledged sector, seed ${seed}`, async () => {
-    const scene = new HomeScene(seed);
-    await scene.beginWithHome();
+  test(`the pinned brick's disk has every acknowledged sector, seed ${seed}`, async () => {
+    const scene = new PinScene(seed);
+    await scene.beginWithPin();
     await scene.pass(1_000 + 37 * seed);
     scene.end();
-    await scene.rescue([scene.home]);
+    await scene.rescue([scene.pin]);
     scene.check();
   });
 }
 
-test("a new home fetches what was written before, and surplus copies go elsewhere", async () => {
+test("a new pinned brick fetches what was written before, and surplus copies go elsewhere", async () => {
   const scene = new RepairScene(41, { gcEveryMs: 500 });
   await scene.begin();
   await scene.fill(1, 60);
   const { cluster } = scene;
-  const home = 4;
+  const pin = 4;
   const isCopying = () => isCopyingIn(scene);
-  await cluster.submit({ type: "setHome", name: volumeName, brick: home });
+  await cluster.submit({ type: "pinVolume", name: volumeName, brick: pin });
   await cluster.world.runUntil(isCopying, completeMsMax);
-  await cluster.world.runUntil(() => lackAtHome(cluster) === null, completeMsMax);
+  await cluster.world.runUntil(() => missingOnPin(cluster) === null, completeMsMax);
   assert.ok(cluster.fetchedBytes > 0);
   await cluster.world.runFor(1000);
-  assert.ok(!isCopying(), "the next home would seem to get its copy at the speed of this one");
+  assert.ok(
+    !isCopying(),
+    "the next pinned brick would seem to get its copy at the speed of this one",
+  );
   const isTrimmed = () => {
     const all = [...scene.extents()];
-    assert.ok(all.every(({ holders }) => holders.includes(home) && holders.length >= 2));
+    assert.ok(all.every(({ holders }) => holders.includes(pin) && holders.length >= 2));
     return all.every(({ holders }) => holders.length === 2);
   };
   await cluster.world.runUntil(isTrimmed, completeMsMax);
   assert.equal(cluster.copiedBytes, 0);
-  await scene.readBack(home);
+  await scene.readBack(pin);
 });
 
-test("a home that was away for long learns what was unmapped meanwhile", async () => {
+test("a pinned brick that was away for long learns what was unmapped meanwhile", async () => {
   const scene = new RepairScene(42, { timing });
   await scene.begin();
   const { cluster } = scene;
-  const home = 4;
-  const isAtHome = () => lackAtHome(cluster) === null;
-  await cluster.submit({ type: "setHome", name: volumeName, brick: home });
-  await cluster.world.runUntil(isAtHome, completeMsMax);
-  await scene.crashForGood(home);
-  await cluster.world.runUntil(() => scene.hasLeftViews(home), completeMsMax);
+  const pin = 4;
+  const isOnPin = () => missingOnPin(cluster) === null;
+  await cluster.submit({ type: "pinVolume", name: volumeName, brick: pin });
+  await cluster.world.runUntil(isOnPin, completeMsMax);
+  await scene.crashForGood(pin);
+  await cluster.world.runUntil(() => scene.hasLeftViews(pin), completeMsMax);
   const grain = 80;
   const done = cluster.volumeAt(1)!.unmap(grain * grainBytes, grainBytes);
   assert.deepEqual(await cluster.world.complete(done), { ok: true });
-  cluster.start(home);
-  const isBack = () => cluster.isWhole() && !scene.hasLeftViews(home) && isAtHome();
+  cluster.start(pin);
+  const isBack = () => cluster.isWhole() && !scene.hasLeftViews(pin) && isOnPin();
   await cluster.world.runUntil(isBack, completeMsMax);
-  const { map } = cluster.nodes.get(home)!;
+  const { map } = cluster.nodes.get(pin)!;
   const records = [...map.replicas()].flatMap(({ shard, facts }) => {
     return map.table.scan("base", shard, facts.incarnation, null, 100_000).entries;
   });
@@ -131,13 +136,13 @@ test("a home that was away for long learns what was unmapped meanwhile", async (
   assert.ok(mapped.every((record) => record.grain !== grain));
 });
 
-test("chunks that the new home has already count for the speed of the copying", async () => {
+test("chunks that the new pinned brick has already count for the speed of the copying", async () => {
   const scene = new RepairScene(42);
   await scene.begin();
   const { cluster } = scene;
   const { nodes, world } = cluster;
-  const home = 4;
-  const { chunks } = nodes.get(home)!.store;
+  const pin = 4;
+  const { chunks } = nodes.get(pin)!.store;
   for (const { key, holders } of [...scene.extents()]) {
     if (chunks.has(key)) continue;
     const read = await world.complete(nodes.get(holders[0]!)!.store.chunks.read(key));
@@ -146,33 +151,33 @@ test("chunks that the new home has already count for the speed of the copying", 
     const put = new Promise((resolve) => chunks.put(key, read.bytes, origin, resolve));
     await world.complete(put);
   }
-  await cluster.submit({ type: "setHome", name: volumeName, brick: home });
+  await cluster.submit({ type: "pinVolume", name: volumeName, brick: pin });
   await world.runUntil(() => isCopyingIn(scene), completeMsMax);
-  await world.runUntil(() => lackAtHome(cluster) === null, completeMsMax);
+  await world.runUntil(() => missingOnPin(cluster) === null, completeMsMax);
   assert.equal(cluster.fetchedBytes, 0);
 });
 
-test("writes go on without the home, which then fetches what was written meanwhile", async () => {
-  const scene = new HomeScene(11);
-  await scene.beginWithHome();
+test("writes go on without the pinned brick, which then fetches what was written meanwhile", async () => {
+  const scene = new PinScene(11);
+  await scene.beginWithPin();
   const before = scene.cluster.fetchedBytes;
-  await scene.stop(scene.home);
+  await scene.stop(scene.pin);
   await scene.written(300);
   assert.equal(scene.copy.complete, false);
   assert.match(scene.copy.waitsFor, /^brick 4 must be up/);
-  scene.cluster.start(scene.home);
+  scene.cluster.start(scene.pin);
   await scene.complete();
   assert.ok(scene.cluster.fetchedBytes > before);
   assert.equal(scene.cluster.copiedBytes, 0, "these are no lost copies");
   await scene.written(100);
   scene.end();
-  await scene.rescue([scene.home]);
+  await scene.rescue([scene.pin]);
   scene.check();
 });
 
-test("the reboot of another brick copies nothing to the home", async () => {
-  const scene = new HomeScene(21);
-  await scene.beginWithHome();
+test("the reboot of another brick copies nothing to the pinned brick", async () => {
+  const scene = new PinScene(21);
+  await scene.beginWithPin();
   const before = scene.cluster.fetchedBytes;
   for (const brick of [1, 2, 3]) {
     await scene.stop(brick);
@@ -184,17 +189,17 @@ test("the reboot of another brick copies nothing to the home", async () => {
   assert.equal(scene.cluster.fetchedBytes, before);
   assert.equal(scene.cluster.copiedBytes, 0);
   scene.end();
-  await scene.rescue([scene.home]);
+  await scene.rescue([scene.pin]);
   scene.check();
 });
 
-test("a home that returns late keeps what it had, even if the others are lost at once", async () => {
-  const scene = new HomeScene(31, { copyRates: slowCopies });
-  await scene.beginWithHome();
+test("a pinned brick that returns late keeps what it had, even if the others are lost at once", async () => {
+  const scene = new PinScene(31, { copyRates: slowCopies });
+  await scene.beginWithPin();
   const left = scene.histories.tick();
-  await scene.replaceHome();
+  await scene.replacePin();
   await scene.written(50);
-  scene.cluster.start(scene.home);
+  scene.cluster.start(scene.pin);
   await scene.untilJoined();
   await scene.pass(200);
   assert.equal(scene.copy.complete, false);
@@ -204,21 +209,21 @@ test("a home that returns late keeps what it had, even if the others are lost at
     const last = scene.histories.lastWrite(sector);
     return last === undefined || last.end < left ? left : null;
   };
-  await scene.rescue([scene.home], unchanged);
+  await scene.rescue([scene.pin], unchanged);
   scene.check();
 });
 
-test("a home that was away for long, again and again, has everything in the end", async () => {
-  const scene = new HomeScene(51);
-  await scene.beginWithHome();
+test("a pinned brick that was away for long, again and again, has everything in the end", async () => {
+  const scene = new PinScene(51);
+  await scene.beginWithPin();
   for (let absences = 0; absences < 2; absences += 1) {
-    await scene.replaceHome();
+    await scene.replacePin();
     assert.ok(scene.state.shards.some(({ awaited }) => awaited !== undefined));
     await scene.written(100);
-    scene.cluster.start(scene.home);
+    scene.cluster.start(scene.pin);
     await scene.complete();
   }
   scene.end();
-  await scene.rescue([scene.home]);
+  await scene.rescue([scene.pin]);
   scene.check();
 });

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { AdminReply } from "../../control/api/api.ts";
 import { NodeBackend } from "../../control/api/admin/admin-backend.ts";
+import type { AdminReply } from "../../control/api/api.ts";
 import { ClusterScene } from "./rules/testing/cluster-scene.ts";
 
 /** Calls that create something under an id of the caller's choice. */

@@ -58,7 +58,7 @@ for (const seed of [1, 2]) {
   });
 }
 
-test("a home that had been away does not take old data for whole when its index is lost", async () => {
+test("a pinned brick that had been away does not take old data for whole when its index is lost", async () => {
   const scene = new RescueScene(1, { bricks: 3, copies: 3 });
   await scene.begin();
   await scene.pass(800);

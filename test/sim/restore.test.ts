@@ -10,9 +10,9 @@ import { keepDoing, patiently, pause, type Scene } from "./scene.ts";
 import { SimCluster, volumeName } from "./sim-cluster.ts";
 import { RestoreLoad } from "./testing/restore-load.ts";
 import { stoppedFiles } from "./testing/stopped-files.ts";
-import { archiveRecord, TestArchive } from "./testing/test-backup.ts";
+import { backupRecord, TestBackup } from "./testing/test-backup.ts";
 
-/** Volumes that are used while they are being restored from an archive. */
+/** Volumes that are used while they are being restored from a backup. */
 
 const name = "restored";
 const volumeBytes = 128 * MiB;
@@ -21,18 +21,18 @@ const slowMs = 100;
 const commandMsMax = 25_000;
 
 class RestoreScene {
-  readonly archive: TestArchive;
+  readonly backup: TestBackup;
   readonly cluster: SimCluster;
 
   constructor(seed: number) {
-    this.archive = new TestArchive(new Prng(seed), volumeBytes, 900, 1200);
+    this.backup = new TestBackup(new Prng(seed), volumeBytes, 900, 1200);
     const sizes = { bricks: 3, shardCount: 8, shardSpan: 2, volumeBytes, copies: 2 };
-    this.cluster = new SimCluster({ seed, ...sizes, archives: this.archive.openAt });
+    this.cluster = new SimCluster({ seed, ...sizes, backups: this.backup.openAt });
   }
 
   async begin(encrypt = false): Promise<void> {
     await this.cluster.create();
-    await this.cluster.addVolume(name, "d".repeat(32), encrypt, archiveRecord);
+    await this.cluster.addVolume(name, "d".repeat(32), encrypt, backupRecord);
     const { nodes, world } = this.cluster;
     const isKnown = () => [...nodes.values()].every(({ volumes }) => volumes.open(name));
     await world.runUntil(isKnown);
@@ -56,7 +56,7 @@ class RestoreScene {
     return bytesOf(await this.cluster.world.complete(read, commandMsMax));
   }
 
-  /** The volume as it was in the snapshot, for an archive. */
+  /** The volume as it was in the snapshot, for a backup. */
   past(snapshot: string): SnapshotReader {
     const { control, volumes } = this.cluster.anyNode()!;
     const { id } = control.state().snapshots.find((one) => one.name === snapshot)!;
@@ -79,24 +79,24 @@ function bytesOf(read: VolumeRead): Buffer | string {
 
 test("what hosts ask for comes first, and once for all of them", async () => {
   const scene = new RestoreScene(1);
-  const { archive, cluster } = scene;
-  archive.grainMs = slowMs;
+  const { backup, cluster } = scene;
+  backup.grainMs = slowMs;
   await scene.begin();
   const [offsetBytes, lengthBytes] = [1150 * grainBytes + 4096, grainBytes];
-  const wanted = archive.bytesAt(offsetBytes, lengthBytes);
+  const wanted = backup.bytesAt(offsetBytes, lengthBytes);
   const reads = [1, 2, 3, 1, 2, 3].map((brick) => scene.at(brick).read(offsetBytes, lengthBytes));
   for (const read of await cluster.world.complete(Promise.all(reads), 2000)) {
     expectSame(bytesOf(read), wanted);
   }
-  assert.deepEqual([archive.timesAsked(1150), archive.timesAsked(1151)], [1, 1]);
+  assert.deepEqual([backup.timesAsked(1150), backup.timesAsked(1151)], [1, 1]);
   await scene.restored();
-  assert.equal(archive.timesAsked(1150), 1);
+  assert.equal(backup.timesAsked(1150), 1);
 });
 
-test("what a host has written or unmapped needs no archive, and nothing of it comes back", async () => {
+test("what a host has written or unmapped needs no backup, and nothing of it comes back", async () => {
   const scene = new RestoreScene(2);
-  const { archive, cluster } = scene;
-  archive.isAway = true;
+  const { backup, cluster } = scene;
+  backup.isAway = true;
   await scene.begin();
   const volume = scene.at(2);
   const data = new Prng(3).fill(Buffer.alloc(grainBytes));
@@ -125,31 +125,31 @@ test("what a host has written or unmapped needs no archive, and nothing of it co
   const all = [{ lengthBytes: volumeBytes, mapped: true }];
   assert.deepEqual(await written(), { ok: true, runs: all }, "nobody knows yet");
 
-  archive.isAway = false;
-  const mixed = archive.bytesAt(at(1021), grainBytes);
+  backup.isAway = false;
+  const mixed = backup.bytesAt(at(1021), grainBytes);
   data.copy(mixed, 8192, 0, 4096);
   expectSame(await scene.read(at(1021), grainBytes), mixed);
   await scene.restored();
-  archive.isAway = true;
+  backup.isAway = true;
   const found = await written();
   assert.deepEqual(found.ok && found.runs[0], { lengthBytes: at(900), mapped: false });
   await expectOwn();
   expectSame(await scene.read(at(1021), grainBytes), mixed);
   // Until now the gateway has seen only what a host wrote there.
-  const seen = archive.bytesAt(at(1053), grainBytes);
+  const seen = backup.bytesAt(at(1053), grainBytes);
   data.copy(seen, 0, 0, 4096);
   expectSame(await scene.read(at(1053), grainBytes), seen);
-  expectSame(await scene.read(at(1039), 4096), archive.bytesAt(at(1039), 4096).fill(0, 0, 512));
+  expectSame(await scene.read(at(1039), 4096), backup.bytesAt(at(1039), 4096).fill(0, 0, 512));
 });
 
-test("a rescue tells what only the archive has, and does not take it for zeros", async () => {
+test("a rescue tells what only the backup has, and does not take it for zeros", async () => {
   const scene = new RestoreScene(5);
-  const { archive, cluster } = scene;
-  archive.grainMs = slowMs;
+  const { backup, cluster } = scene;
+  backup.grainMs = slowMs;
   await scene.begin();
   const data = new Prng(6).fill(Buffer.alloc(4096));
   await scene.done(scene.at(1).write(1100 * grainBytes, [data]));
-  expectSame(await scene.read(1050 * grainBytes, 4096), archive.bytesAt(1050 * grainBytes, 4096));
+  expectSame(await scene.read(1050 * grainBytes, 4096), backup.bytesAt(1050 * grainBytes, 4096));
   cluster.world.crashAll();
   const stopped = cluster.bricks.map((brick) => {
     return { files: stoppedFiles(cluster.world.machine(brick).disk), identity: null };
@@ -161,7 +161,7 @@ test("a rescue tells what only the archive has, and does not take it for zeros",
     return runs.flat().map(({ content }) => content);
   };
   const [restored, ...others] = await contentOf(1050);
-  expectSame(restored!, archive.bytesAt(1050 * grainBytes, grainBytes));
+  expectSame(restored!, backup.bytesAt(1050 * grainBytes, grainBytes));
   assert.deepEqual(others, []);
   assert.deepEqual(await contentOf(1100), [data, "unmapped"]);
   assert.deepEqual(await contentOf(1101), ["unmapped"]);
@@ -171,13 +171,13 @@ for (const encrypt of [false, true]) {
   const what = encrypt ? "an encrypted volume" : "a volume";
   test(`copies of ${what} that is being restored have its data; clones have to wait`, async () => {
     const scene = new RestoreScene(4);
-    const { archive, cluster } = scene;
-    archive.grainMs = slowMs;
+    const { backup, cluster } = scene;
+    backup.grainMs = slowMs;
     await scene.begin(encrypt);
     const { world } = cluster;
     const offsetBytes = 1000 * grainBytes + 512;
     const lengthBytes = 6 * grainBytes;
-    const wanted = archive.bytesAt(offsetBytes, lengthBytes);
+    const wanted = backup.bytesAt(offsetBytes, lengthBytes);
     const source = { uuid: scene.record.uuid, offsetBytes };
     await scene.done(scene.at(1, volumeName).copyFrom(source, 4096, lengthBytes));
     expectSame(await scene.read(4096, lengthBytes, volumeName), wanted);
@@ -193,14 +193,14 @@ for (const encrypt of [false, true]) {
     assert.match(early.ok ? "" : early.fault.message, /volume restored is still being restored/);
     const readPast = () => world.complete(scene.past("monday").read([1000]));
     await assert.rejects(readPast(), { code: "unavailable" });
-    archive.grainMs = 1;
+    backup.grainMs = 1;
     await scene.restored();
-    archive.isAway = true;
-    expectSame((await readPast())[0]!, archive.bytesAt(1000 * grainBytes, grainBytes));
+    backup.isAway = true;
+    expectSame((await readPast())[0]!, backup.bytesAt(1000 * grainBytes, grainBytes));
     assert.ok((await clone()).ok);
     expectSame(
       await scene.read(1000 * grainBytes, 64 * grainBytes, "copy"),
-      archive.bytesAt(1000 * grainBytes, 64 * grainBytes),
+      backup.bytesAt(1000 * grainBytes, 64 * grainBytes),
     );
   });
 }
@@ -210,15 +210,15 @@ const runMs = 60_000;
 for (const seed of [1, 2]) {
   test(`seed ${seed}: whatever fails during a restore, hosts and snapshots see the right data`, async () => {
     const scene = new RestoreScene(seed);
-    const { archive, cluster } = scene;
+    const { backup, cluster } = scene;
     const { world } = cluster;
-    archive.grainMs = 5 * slowMs;
+    backup.grainMs = 5 * slowMs;
     await scene.begin();
     const violations: string[] = [];
     const endMs = world.clock.nowMs + runMs;
     // The last commands can end then.
     world.after(runMs + 10_000, () => {
-      archive.isAway = false;
+      backup.isAway = false;
     });
     const host: Scene = {
       cluster,
@@ -229,12 +229,12 @@ for (const seed of [1, 2]) {
     };
     const first = 950;
     const lengthBytes = 128 * grainBytes;
-    const content = Buffer.from(archive.bytesAt(first * grainBytes, lengthBytes));
+    const content = Buffer.from(backup.bytesAt(first * grainBytes, lengthBytes));
     const load = new RestoreLoad(host, name, first, content);
     const prng = new Prng(seed);
     const faults = [
       keepDoing(host, prng.fork(), 6000, async () => {
-        archive.isAway = !archive.isAway;
+        backup.isAway = !backup.isAway;
       }),
       keepDoing(host, prng.fork(), 12_000, () => failSomething(host, prng)),
       keepDoing(host, prng.fork(), 8000, async () => {
@@ -245,7 +245,7 @@ for (const seed of [1, 2]) {
     ];
     await world.complete(Promise.all([load.run(prng.fork()), ...faults]), 20 * runMs);
     assert.deepEqual(violations, []);
-    archive.grainMs = 1;
+    backup.grainMs = 1;
     for (const brick of cluster.bricks) cluster.start(brick);
     await cluster.settled();
     await scene.restored();
@@ -254,7 +254,7 @@ for (const seed of [1, 2]) {
     assert.ok(load.snapshots.length > 2);
     assert.ok(isBusy, JSON.stringify([load.counts, load.snapshots.length]));
 
-    archive.isAway = true;
+    backup.isAway = true;
     const show = async (volume: string) => scene.read(first * grainBytes, lengthBytes, volume);
     expectSame(await show(name), load.content);
     const { snapshots } = new NodeBackend(cluster.nodes.get(2)!);

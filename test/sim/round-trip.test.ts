@@ -7,12 +7,12 @@ import { durationText, exactDurationText } from "../../brick/metrics/duration-te
 import { exactSizeText, sizeText } from "../../brick/metrics/size-text.ts";
 import { MiB, volumeBytesMax } from "../../brick/sizes.ts";
 import type { VolumeSummary } from "../../control/api/api.ts";
-import { timeOf } from "../../control/api/resources/time-text.ts";
 import { timeField } from "../../control/api/read-time.ts";
+import { timeOf } from "../../control/api/resources/time-text.ts";
 import type { SnapshotSummary } from "../../control/api/snapshot-api.ts";
 import { sizeText as sizeInDashboard } from "../../control/dashboard/page/text/size.ts";
 import { nameAt } from "../../control/planning/schedule-planner.ts";
-import { archivePrefix, scheduledPrefix, snapshotName } from "../../control/state/values.ts";
+import { backupPrefix, scheduledPrefix, snapshotName } from "../../control/state/values.ts";
 import {
   rateSchema,
   sizeSchema,
@@ -25,7 +25,7 @@ import {
   pastTimeSchema,
 } from "../../tools/endisk/command-line/time-options.ts";
 import { endiskCommands } from "../../tools/endisk/command-tree.ts";
-import { exactTimeText, timeText } from "../../tools/endisk/commands/health-text.ts";
+import { exactTimeText, timeText } from "../../tools/endisk/command-line/health-text.ts";
 import { codeFiles, readFolder } from "../testing/source-files.ts";
 import { SimCluster, volumeName } from "./sim-cluster.ts";
 import { Operator } from "./verbs/operator.ts";
@@ -101,7 +101,7 @@ test("retention rules, and the names that END gives to snapshots, are valid inpu
     assert.deepEqual(keepSchema.parse(keepText(keep)), keep);
   });
   holds(wallMs, (ms) => {
-    for (const prefix of [scheduledPrefix, archivePrefix]) snapshotName.parse(nameAt(prefix, ms));
+    for (const prefix of [scheduledPrefix, backupPrefix]) snapshotName.parse(nameAt(prefix, ms));
   });
 });
 

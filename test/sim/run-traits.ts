@@ -40,11 +40,11 @@ export function isCutting(seed: number): boolean {
   return new Prng(seed + 0.875 * 2 ** 32).chance(snapshotShare);
 }
 
-/** Share of runs in which a brick is the volume's home, drawn apart as well. */
-const homeShare = 0.5;
+/** Share of runs in which a brick is the volume's pinned brick, drawn apart as well. */
+const pinShare = 0.5;
 
-/** null: the volume has no home. */
-export function homeOf({ seed, bricks }: { seed: number; bricks: number }): BrickNumber | null {
+/** null: the volume has no pinned brick. */
+export function pinOf({ seed, bricks }: { seed: number; bricks: number }): BrickNumber | null {
   const prng = new Prng(seed + 0.8125 * 2 ** 32);
-  return prng.chance(homeShare) ? prng.between(1, bricks) : null;
+  return prng.chance(pinShare) ? prng.between(1, bricks) : null;
 }

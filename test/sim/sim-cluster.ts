@@ -1,3 +1,4 @@
+import type { BackupWorker } from "../../brick/backup/worker/backup-worker.ts";
 import { type ClusterState, isReachable, keptVolumes } from "../../brick/cluster/cluster-state.ts";
 import { DiskError, type Host } from "../../brick/host/host.ts";
 import { Prng } from "../../brick/host/prng.ts";
@@ -8,14 +9,13 @@ import { GiB, KiB, MiB } from "../../brick/sizes.ts";
 import type { CopyRates } from "../../brick/upkeep/repair/copy-budget.ts";
 import type { HealOptions } from "../../brick/upkeep/repair/heal-options.ts";
 import type { DefragOptions } from "../../brick/upkeep/rewrite/defrag-options.ts";
-import type { ArchiveSource } from "../../brick/volume/restore/volume-restore.ts";
+import type { BackupSource } from "../../brick/volume/restore/volume-restore.ts";
 import type { Volume } from "../../brick/volume/volume.ts";
 import type { Bootstrap } from "../../control/control.ts";
 import type { MembershipTiming } from "../../control/membership/membership.ts";
+import { BrickNode, type MemoryUse } from "../../control/node/brick-node.ts";
 import { planVoters, voterCommands } from "../../control/planning/voters.ts";
 import type { Command, CommandOf } from "../../control/state/commands.ts";
-import type { ArchiveWorker } from "../../brick/backup/worker/backup-worker.ts";
-import { BrickNode, type MemoryUse } from "../../control/node/brick-node.ts";
 import type { DiskDials } from "./host/sim-disk.ts";
 import { SimWorld } from "./host/sim-host.ts";
 import { Machines } from "./machines.ts";
@@ -53,10 +53,10 @@ export interface SimClusterOptions {
   /** The dials of each brick's disk, if it is not healthy. */
   readonly disk?: Partial<DiskDials>;
   readonly memory?: Partial<MemoryParts>;
-  /** Where a brick reads archives. */
-  readonly archives?: (host: Host) => ArchiveSource;
+  /** Where a brick reads backups. */
+  readonly backups?: (host: Host) => BackupSource;
   /** What does the work on repositories, for each start of a brick. */
-  readonly archiveWorker?: () => ArchiveWorker;
+  readonly backupWorker?: () => BackupWorker;
 }
 
 const slowBytesPerSecond = 256 * KiB;
@@ -82,7 +82,7 @@ export class SimCluster {
   readonly starting = new Set<BrickNumber>();
   /** Chunk bytes that repair copied on bricks whose boot has ended. */
   #copiedBefore = 0;
-  /** The same for what homes of volumes fetched. */
+  /** The same for what pinned bricks of volumes fetched. */
   #fetchedBefore = 0;
   /** Whether the cluster state ever had fewer machines up, or with space, than copies wanted. */
   everShort = false;
@@ -105,7 +105,7 @@ export class SimCluster {
     this.world = new SimWorld(options.seed);
     this.world.onCrash = ({ brick }) => {
       this.#copiedBefore += copiedBytesOf(this.nodes.get(brick));
-      this.#fetchedBefore += this.nodes.get(brick)?.homes.copiedBytes ?? 0;
+      this.#fetchedBefore += this.nodes.get(brick)?.pins.copiedBytes ?? 0;
       this.nodes.delete(brick);
       this.starting.delete(brick);
     };
@@ -119,10 +119,10 @@ export class SimCluster {
     return bytes;
   }
 
-  /** Chunk bytes that homes of volumes have fetched, over all boots. */
+  /** Chunk bytes that pinned bricks of volumes have fetched, over all boots. */
   get fetchedBytes(): number {
     let bytes = this.#fetchedBefore;
-    for (const { homes } of this.nodes.values()) bytes += homes.copiedBytes;
+    for (const { pins } of this.nodes.values()) bytes += pins.copiedBytes;
     return bytes;
   }
 
@@ -318,9 +318,9 @@ export class SimCluster {
         defragOptions: this.options.defragOptions,
       }),
       ...(this.options.memory !== undefined && { memory: memoryOf(this.options.memory) }),
-      ...(this.options.archives !== undefined && { archives: this.options.archives(host) }),
-      ...(this.options.archiveWorker !== undefined && {
-        archiveWorker: this.options.archiveWorker(),
+      ...(this.options.backups !== undefined && { backups: this.options.backups(host) }),
+      ...(this.options.backupWorker !== undefined && {
+        backupWorker: this.options.backupWorker(),
       }),
       domain: this.#domainOf(brick),
       ...(machine !== undefined && { machine }),

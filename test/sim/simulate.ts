@@ -3,7 +3,7 @@ import { type BrickNumber, MiB, sectorsPerGrain } from "../../brick/sizes.ts";
 import { Client, type ClientCounts } from "./client.ts";
 import { Convergence, type ConvergenceCounts } from "./convergence.ts";
 import { Copier, type CopyArea } from "./copier.ts";
-import { lackAtHome, replicasThatDiffer, shortOfCopies } from "./copies.ts";
+import { missingOnPin, replicasThatDiffer, shortOfCopies } from "./copies.ts";
 import { type CounterCounts, Counters } from "./counters.ts";
 import { type DiskCounts, DiskTrouble, damageCount } from "./disk-trouble.ts";
 import { notDurable } from "./durable.ts";
@@ -27,11 +27,11 @@ import { ReservationContest, type ReservationContestCounts } from "./reservation
 import { Resets } from "./resets.ts";
 import {
   defragOptions,
-  homeOf,
   isCutting,
   isDefragging,
   isEncrypted,
   isNarrow,
+  pinOf,
 } from "./run-traits.ts";
 import { keepDoing, patienceMs, type Scene } from "./scene.ts";
 import { SimCluster, volumeName } from "./sim-cluster.ts";
@@ -245,9 +245,9 @@ class Run {
     try {
       await this.#cluster.create();
       await this.#cluster.addVolume(contestedName, contestedUuid);
-      const home = homeOf(this.#options);
-      if (home !== null) {
-        await this.#cluster.submit({ type: "setHome", name: volumeName, brick: home });
+      const pin = pinOf(this.#options);
+      if (pin !== null) {
+        await this.#cluster.submit({ type: "pinVolume", name: volumeName, brick: pin });
       }
       await this.#occupancy.prepare();
       this.#startScene();
@@ -500,7 +500,7 @@ class Run {
       const { machines, bricks } = this.#cluster;
       const short =
         shortOfCopies(this.#cluster) ??
-        lackAtHome(this.#cluster) ??
+        missingOnPin(this.#cluster) ??
         machines.weakness(this.#cluster.anyNode()!.control.state(), bricks);
       if (short === null) return;
       if (world.clock.nowMs >= endMs) {

@@ -2,9 +2,9 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { messageType } from "../../brick/rpc/message-types.ts";
 import { MiB } from "../../brick/sizes.ts";
+import { NodeBackend } from "../../control/api/admin/admin-backend.ts";
 import { RaftNode } from "../../control/raft/raft-driver.ts";
 import { type Command, encodeEnvelope } from "../../control/state/commands.ts";
-import { NodeBackend } from "../../control/api/admin/admin-backend.ts";
 import { SimCluster } from "./sim-cluster.ts";
 
 /** Invalid entries, which a leader today would refuse to propose. */

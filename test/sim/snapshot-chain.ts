@@ -2,10 +2,10 @@ import type { Prng } from "../../brick/host/prng.ts";
 import { MiB, sectorBytes, sectorsPerGrain } from "../../brick/sizes.ts";
 import { SnapshotFault } from "../../brick/volume/past/snapshot-fault.ts";
 import type { Volume } from "../../brick/volume/volume.ts";
+import { NodeBackend } from "../../control/api/admin/admin-backend.ts";
 import type { AdminReply } from "../../control/api/api.ts";
 import type { SnapshotBackend } from "../../control/api/snapshot-api.ts";
-import { NodeBackend } from "../../control/api/admin/admin-backend.ts";
-import { type Link, linkData, Moments, numberIn, type Span } from "./moments.ts";
+import { type Link, linkData, numberIn, Moments, type Span } from "./moments.ts";
 import { choosePlace, patiently, type Scene } from "./scene.ts";
 
 interface Taken extends Span {
@@ -19,12 +19,12 @@ export interface ChainCounts {
   copies: number;
   snapshots: number;
   checks: number;
-  /** Snapshots that were also read as archives read them. */
-  archiveReads: number;
+  /** Snapshots that were also read as backups read them. */
+  backupReads: number;
   clones: number;
   rollbacks: number;
-  /** Moments of a journal that were read. */
-  moments: number;
+  /** Recovery points of a journal that were read. */
+  recoveryPoints: number;
 }
 
 const linksPerRun = 3;
@@ -43,7 +43,7 @@ const travelMsMax = 60_000;
 /**
  * Writes numbers into places of two volumes and of all their shards, copies some from one volume to
  * the other, and takes snapshots of both meanwhile. Each number is written after others were
- * answered, or read, so each snapshot shows whether it is a moment (moments.ts).
+ * answered, or read, so each snapshot shows whether it is a recovery point (moments.ts).
  */
 export class SnapshotChain {
   readonly counts: ChainCounts = {
@@ -51,13 +51,13 @@ export class SnapshotChain {
     copies: 0,
     snapshots: 0,
     checks: 0,
-    archiveReads: 0,
+    backupReads: 0,
     clones: 0,
     rollbacks: 0,
-    moments: 0,
+    recoveryPoints: 0,
   };
   readonly #scene: Scene;
-  readonly #moments: Moments;
+  readonly #recoveryPoints: Moments;
   readonly #volumes: readonly string[];
   /** Links that are being written, or may still be: until when. */
   readonly #busy = new Map<number, number>();
@@ -78,14 +78,17 @@ export class SnapshotChain {
     this.#clockSlackMs = clockSlackMs;
     this.#scene = scene;
     this.#volumes = volumes;
-    this.#moments = new Moments(linksOf(volumes, firstSector, volumeBytes), () => this.#nowMs);
+    this.#recoveryPoints = new Moments(
+      linksOf(volumes, firstSector, volumeBytes),
+      () => this.#nowMs,
+    );
   }
 
   /** Writes the next number. Some writes follow a read, as if what was read had led to them. */
   async write(prng: Prng): Promise<void> {
     if (prng.chance(0.3)) await this.#read(prng);
-    const at = prng.between(0, this.#moments.links.length - 1);
-    const link = this.#moments.links[at]!;
+    const at = prng.between(0, this.#recoveryPoints.links.length - 1);
+    const link = this.#recoveryPoints.links[at]!;
     const place = choosePlace(this.#scene, prng, link.volume);
     if (place === null || (this.#busy.get(at) ?? 0) > this.#nowMs) return;
     this.#busy.set(at, Number.POSITIVE_INFINITY);
@@ -98,21 +101,21 @@ export class SnapshotChain {
   }
 
   async #writeNext(volume: Volume, at: number): Promise<boolean> {
-    const link = this.#moments.links[at]!;
-    const number = this.#moments.begin(at);
+    const link = this.#recoveryPoints.links[at]!;
+    const number = this.#recoveryPoints.begin(at);
     const offsetBytes = link.sector * sectorBytes;
     const data = [linkData(link, number)];
     const { ok } = await (link.sectors > 1
       ? volume.writeAtomic(offsetBytes, data)
       : volume.write(offsetBytes, data));
-    if (ok) this.#moments.know(number);
+    if (ok) this.#recoveryPoints.know(number);
     if (ok) this.counts.writes += 1;
     return ok;
   }
 
   async #copy(volume: Volume, at: number): Promise<boolean> {
-    const { sector, copyOf } = this.#moments.links[at]!;
-    const from = this.#moments.links[copyOf!]!;
+    const { sector, copyOf } = this.#recoveryPoints.links[at]!;
+    const from = this.#recoveryPoints.links[copyOf!]!;
     const { uuid } = this.#scene.cluster.anyNode()!.control.state().volumes[from.volume]!;
     const source = { uuid, offsetBytes: from.sector * sectorBytes };
     const { ok } = await volume.copyFrom(source, sector * sectorBytes, sectorBytes);
@@ -122,15 +125,16 @@ export class SnapshotChain {
 
   /** Finds a number whose write may not have been answered. */
   async #read(prng: Prng): Promise<void> {
-    const { volume, sector } = prng.pick(this.#moments.links);
+    const { volume, sector } = prng.pick(this.#recoveryPoints.links);
     const place = choosePlace(this.#scene, prng, volume);
     if (place === null) return;
     const read = place.volume.read(sector * sectorBytes, sectorBytes);
     const found = await patiently(this.#scene, place.brick, read);
-    if (found?.ok === true) this.#moments.know(Buffer.concat(found.buffers).readUIntBE(0, 6));
+    if (found?.ok === true)
+      this.#recoveryPoints.know(Buffer.concat(found.buffers).readUIntBE(0, 6));
   }
 
-  /** Takes, reads or deletes a snapshot, or reads a moment of the journal. */
+  /** Takes, reads or deletes a snapshot, or reads a recovery point of the journal. */
   async look(prng: Prng): Promise<void> {
     if (prng.chance(0.2)) {
       await this.#travel(prng);
@@ -146,11 +150,11 @@ export class SnapshotChain {
   }
 
   async #take(prng: Prng): Promise<void> {
-    const name = this.#newName("moment");
-    const askedAt = this.#moments.tick();
+    const name = this.#newName("recoveryPoint");
+    const askedAt = this.#recoveryPoints.tick();
     if (!(await this.#create(prng, name, this.#volumes))) return;
     this.counts.snapshots += 1;
-    this.#taken.push({ name, askedAt, readyAt: this.#moments.tick(), held: null });
+    this.#taken.push({ name, askedAt, readyAt: this.#recoveryPoints.tick(), held: null });
   }
 
   async #create(prng: Prng, name: string, volumes: readonly string[]): Promise<boolean> {
@@ -176,18 +180,19 @@ export class SnapshotChain {
       for (const [link, number] of read) found.set(link, number);
     }
     this.counts.checks += 1;
-    const wrong = this.#moments.wrong(found, taken);
-    if (wrong !== null) this.#scene.violation(`snapshot ${taken.name} is no moment: ${wrong}`);
+    const wrong = this.#recoveryPoints.wrong(found, taken);
+    if (wrong !== null)
+      this.#scene.violation(`snapshot ${taken.name} is no recovery point: ${wrong}`);
     if (taken.held !== null) this.#compare(`snapshot ${taken.name}`, found, taken.held);
     taken.held ??= found;
-    const read = await this.#readForArchive(taken.name);
+    const read = await this.#readForBackup(taken.name);
     if (read === null) return;
-    this.counts.archiveReads += 1;
+    this.counts.backupReads += 1;
     this.#compare(`snapshot ${taken.name}, read without a clone,`, read, found);
   }
 
   /** The numbers of all links in a snapshot, read at a brick that need not serve the volumes. */
-  async #readForArchive(name: string): Promise<Map<number, number> | null> {
+  async #readForBackup(name: string): Promise<Map<number, number> | null> {
     const node = this.#scene.cluster.anyNode();
     const state = node?.control.state();
     const snapshot = state?.snapshots.find((one) => one.name === name)?.id;
@@ -195,7 +200,7 @@ export class SnapshotChain {
     const numbers = new Map<number, number>();
     for (const volumeName of this.#volumes) {
       const volume = state!.volumes[volumeName]!.uuid;
-      const all = [...this.#moments.links.entries()];
+      const all = [...this.#recoveryPoints.links.entries()];
       const links = all.filter(([, link]) => link.volume === volumeName);
       const grains = new Set(links.flatMap(([, link]) => grainsOf(link)));
       const read = async () => {
@@ -239,12 +244,13 @@ export class SnapshotChain {
     const found = await this.#readAll(prng, clone, volume);
     await this.#call(prng, (backend) => backend.volumeDelete(clone, true, true));
     if (found === null) return;
-    this.counts.moments += 1;
-    const askedAt = this.#moments.tickAt(takenAtMs - this.#clockSlackMs);
-    const readyAt = this.#moments.tickAt(takenAtMs + this.#clockSlackMs);
-    const wrong = this.#moments.wrong(found, { askedAt, readyAt });
+    this.counts.recoveryPoints += 1;
+    const askedAt = this.#recoveryPoints.tickAt(takenAtMs - this.#clockSlackMs);
+    const readyAt = this.#recoveryPoints.tickAt(takenAtMs + this.#clockSlackMs);
+    const wrong = this.#recoveryPoints.wrong(found, { askedAt, readyAt });
     const age = `${Math.round(wallMs - made.value.takenMs)} ms ago`;
-    if (wrong !== null) this.#scene.violation(`${volume} as of ${age} is no moment: ${wrong}`);
+    if (wrong !== null)
+      this.#scene.violation(`${volume} as of ${age} is no recovery point: ${wrong}`);
   }
 
   /** Changes the clone, takes it back to what it was, and forth again. */
@@ -257,7 +263,7 @@ export class SnapshotChain {
     const name = this.#newName("before");
     if (!(await this.#create(prng, name, [clone]))) return;
     const changed = prng.pick([...before.keys()]);
-    const link = this.#moments.links[changed]!;
+    const link = this.#recoveryPoints.links[changed]!;
     const data = linkData(link, 0xee);
     const written = await this.#withVolume(prng, clone, (copy) =>
       copy.write(link.sector * sectorBytes, [data]),
@@ -289,7 +295,7 @@ export class SnapshotChain {
   /** The numbers of the source's links, as the clone has them. */
   async #readAll(prng: Prng, clone: string, source: string): Promise<Map<number, number> | null> {
     const numbers = new Map<number, number>();
-    for (const [at, { volume, sector, sectors }] of this.#moments.links.entries()) {
+    for (const [at, { volume, sector, sectors }] of this.#recoveryPoints.links.entries()) {
       if (volume !== source) continue;
       const read = await this.#withVolume(prng, clone, (copy) =>
         copy.read(sector * sectorBytes, sectors * sectorBytes),

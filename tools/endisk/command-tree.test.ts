@@ -10,7 +10,7 @@ const local: ReadonlySet<string> = new Set([
   "init",
   "brick",
   "rescue",
-  "room open",
+  "backup server open",
   "completion",
   "complete",
 ]);

@@ -1,27 +1,27 @@
 import { Command } from "commander";
+import { buildVersion } from "../../brick/build-version.ts";
 import { exitCodeHelp } from "./command-line/exit-codes.ts";
 import { helpStyle, withExamples } from "./command-line/help.ts";
 import { UsageError } from "./command-line/options.ts";
-import { addArchive } from "./commands/backup-replica.ts";
+import { addBackup } from "./commands/backup.ts";
+import { addBackupServer } from "./commands/backup-server.ts";
 import { addBrick } from "./commands/brick.ts";
 import { addCertificate } from "./commands/certificate.ts";
 import { addCompletion } from "./commands/completion.ts";
 import { addEvents } from "./commands/events.ts";
 import { addForceQuorum } from "./commands/force-quorum.ts";
-import { addInit } from "./commands/init.ts";
 import { addDiscovery, addInitiator } from "./commands/host.ts";
+import { addInit } from "./commands/init.ts";
+import { addToken } from "./commands/join-token.ts";
 import { addLogin } from "./commands/login.ts";
 import { addRebalance } from "./commands/rebalance.ts";
 import { addRepository } from "./commands/repository.ts";
 import { addRescue } from "./commands/rescue.ts";
-import { addRoom } from "./commands/backup-server.ts";
 import { addSnapshot } from "./commands/snapshot.ts";
 import { addStatus } from "./commands/status.ts";
-import { addToken } from "./commands/join-token.ts";
 import { addUp } from "./commands/up.ts";
 import { addApiToken, addUser } from "./commands/user.ts";
 import { addVolume } from "./commands/volume.ts";
-import { buildVersion } from "../../brick/build-version.ts";
 
 /** Every command of `endisk`. */
 export function endiskCommands(): Command {
@@ -54,8 +54,8 @@ export function endiskCommands(): Command {
   addDiscovery(endisk);
   endisk.commandsGroup("Back volumes up outside the cluster:");
   addRepository(endisk);
-  addArchive(endisk);
-  addRoom(endisk);
+  addBackup(endisk);
+  addBackupServer(endisk);
   endisk.commandsGroup("Let people and programs in:");
   addLogin(endisk);
   addUser(endisk);

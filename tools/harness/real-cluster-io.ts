@@ -7,10 +7,10 @@ import { createInterface } from "node:readline";
 import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import type { AdminReply, ClusterStatus } from "../../control/api/api.ts";
-import { ApiClient } from "../../control/api/client/api-client-io.ts";
 import { writePrivateFile } from "../../control/api/api-secret-io.ts";
-import { pidFileHolder, readPid } from "../endisk/server/pid-file-io.ts";
+import { ApiClient } from "../../control/api/client/api-client-io.ts";
 import { findCluster } from "../endisk/client/find-cluster-io.ts";
+import { pidFileHolder, readPid } from "../endisk/server/pid-file-io.ts";
 import { endProcess } from "./end-process-io.ts";
 import { runTool, type ToolResult } from "./run-tool-io.ts";
 
@@ -225,7 +225,7 @@ export class RealCluster {
   /** Reuses the token of an earlier attempt. */
   async #joiningArgs(number: number, through: number): Promise<string[]> {
     const tokenFile = join(this.folder, `token-${number}`);
-    if (!existsSync(tokenFile)) writePrivateFile(tokenFile, await this.endisk("token"));
+    if (!existsSync(tokenFile)) writePrivateFile(tokenFile, await this.endisk("join-token"));
     const joining = ["--join", this.api(through), "--token-file", tokenFile];
     return [...this.#newBrickArgs(number), ...joining];
   }

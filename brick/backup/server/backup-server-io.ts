@@ -6,18 +6,18 @@ import {
   type ServerResponse,
 } from "node:http";
 import { createServer as createHttps } from "node:https";
-import { type Room, type RoomReply, refusal } from "./backup-server.ts";
+import { type BackupServer, refusal, type ServerReply } from "./backup-server.ts";
 import { type Credentials, signatureFault } from "./signature.ts";
 
-/** Offers a room over HTTPS, to the friend who has its credentials. */
+/** Offers a backup server over HTTPS, to the friend who has its credentials. */
 
 const bodyBytesMax = 64 * 1024 ** 2;
 /** The bodies of all requests together. */
 const bodiesBytesMax = 4 * bodyBytesMax;
 const connectionsMax = 256;
 
-export interface RoomServerOptions {
-  readonly room: Room;
+export interface HttpsServerOptions {
+  readonly backupServer: BackupServer;
   readonly credentials: Credentials;
   /** PEM text; null: plain HTTP, for tests. */
   readonly certificate: { readonly cert: string; readonly key: string } | null;
@@ -25,10 +25,10 @@ export interface RoomServerOptions {
   log(line: string): void;
 }
 
-export function createRoomServer(options: RoomServerOptions): Server {
+export function createHttpsServer(options: HttpsServerOptions): Server {
   const { credentials, nowMs = Date.now } = options;
   let bodiesBytes = 0;
-  const serve = async (request: IncomingMessage): Promise<RoomReply> => {
+  const serve = async (request: IncomingMessage): Promise<ServerReply> => {
     const { method = "", url = "", headers } = request;
     const fault = signatureFault({ method, target: url, headers }, credentials, nowMs());
     if (fault !== null) return refusal(403, fault, "");
@@ -39,9 +39,15 @@ export function createRoomServer(options: RoomServerOptions): Server {
     try {
       const body = await readBody(request, sizeBytes);
       if (body === null || !isIntact(body, headers)) return refusal(400, "BadDigest", "");
-      const { pathname, searchParams } = new URL(url, "http://room");
+      const { pathname, searchParams } = new URL(url, "http://server");
       const path = decodeURIComponent(pathname);
-      return await options.room.answer({ method, path, query: searchParams, headers, body });
+      return await options.backupServer.answer({
+        method,
+        path,
+        query: searchParams,
+        headers,
+        body,
+      });
     } finally {
       bodiesBytes -= sizeBytes;
     }

@@ -1,7 +1,7 @@
 import { createHash } from "node:crypto";
 import { sizeText } from "../../metrics/size-text.ts";
 import {
-  type ArchiveStore,
+  type BackupStore,
   type ObjectRange,
   type StoredObject,
   StoreError,
@@ -12,19 +12,19 @@ import { rangeWithin } from "../store/object-range.ts";
 import { element, escapeXml, textOf, textsOf } from "../store/xml-text.ts";
 
 /**
- * A room: space for a friend's archives, up to a limit. It answers the requests of S3 that
+ * A backup server: space for a friend's backups, up to a limit. It answers the requests of S3 that
  * END's own client sends. Its friend's objects are encrypted before they come here.
  */
 
 /** The folder in which the objects lie. */
-export interface RoomFolder extends ArchiveStore {
+export interface ServerFolder extends BackupStore {
   /** `after`: only names behind this one. */
   list(prefix: string, after?: string): AsyncIterable<StoredObject>;
   /** 0: it is not locked. */
   lockedUntilMs(name: string): Promise<number>;
 }
 
-export interface RoomRequest {
+export interface ServerRequest {
   readonly method: string;
   readonly path: string;
   readonly query: URLSearchParams;
@@ -32,33 +32,33 @@ export interface RoomRequest {
   readonly body: Buffer;
 }
 
-export interface RoomReply {
+export interface ServerReply {
   readonly status: number;
   readonly headers?: Readonly<Record<string, string>>;
   readonly body?: Buffer;
 }
 
-/** Objects lie in a folder of their own, apart from the files that make the room. */
+/** Objects lie in a folder of their own, apart from the files that make the backup server. */
 const objectsFolder = "objects/";
 const pageNamesMax = 1000;
 const headBytesMax = 4096;
 
-type Answer = (name: string, request: RoomRequest) => Promise<RoomReply>;
+type Answer = (name: string, request: ServerRequest) => Promise<ServerReply>;
 
-export class Room {
+export class BackupServer {
   readonly #name: string;
-  readonly #folder: RoomFolder;
+  readonly #folder: ServerFolder;
   readonly #sizeBytes: number;
   #usedBytes = 0;
 
   /** Counts what is there already. */
-  static async open(name: string, folder: RoomFolder, sizeBytes: number): Promise<Room> {
-    const room = new Room(name, folder, sizeBytes);
-    for await (const object of folder.list(objectsFolder)) room.#usedBytes += object.sizeBytes;
-    return room;
+  static async open(name: string, folder: ServerFolder, sizeBytes: number): Promise<BackupServer> {
+    const server = new BackupServer(name, folder, sizeBytes);
+    for await (const object of folder.list(objectsFolder)) server.#usedBytes += object.sizeBytes;
+    return server;
   }
 
-  private constructor(name: string, folder: RoomFolder, sizeBytes: number) {
+  private constructor(name: string, folder: ServerFolder, sizeBytes: number) {
     this.#name = name;
     this.#folder = folder;
     this.#sizeBytes = sizeBytes;
@@ -68,14 +68,16 @@ export class Room {
     return this.#usedBytes;
   }
 
-  async answer(request: RoomRequest): Promise<RoomReply> {
+  async answer(request: ServerRequest): Promise<ServerReply> {
     const [, bucket = "", key = ""] = /^\/([^/]*)\/?(.*)$/s.exec(request.path) ?? [];
-    if (bucket !== this.#name) return refusal(404, "NoSuchBucket", "There is no such room.");
+    if (bucket !== this.#name)
+      return refusal(404, "NoSuchBucket", "There is no such backup server.");
     if (key !== "" && !isObjectName(key)) return refusal(400, "InvalidObjectName", "");
     const subject = ["retention", "versioning", "delete"].find((name) => request.query.has(name));
-    const answers = key === "" ? this.#ofRoom : this.#ofObjects;
+    const answers = key === "" ? this.#ofServer : this.#ofObjects;
     const answer = answers[[request.method, subject].filter(Boolean).join(" ")];
-    if (answer === undefined) return refusal(501, "NotImplemented", "Rooms cannot do this.");
+    if (answer === undefined)
+      return refusal(501, "NotImplemented", "Backup servers cannot do this.");
     try {
       return await answer(`${objectsFolder}${key}`, request);
     } catch (error) {
@@ -84,7 +86,7 @@ export class Room {
     }
   }
 
-  readonly #ofRoom: Readonly<Record<string, Answer>> = {
+  readonly #ofServer: Readonly<Record<string, Answer>> = {
     HEAD: async () => ({ status: 200 }),
     GET: (_name, request) => this.#list(request.query),
     "GET versioning": async () => xmlReply("VersioningConfiguration"),
@@ -129,10 +131,10 @@ export class Room {
     },
   };
 
-  async #put(name: string, bytes: Buffer): Promise<RoomReply> {
+  async #put(name: string, bytes: Buffer): Promise<ServerReply> {
     const replacedBytes = (await this.#sizeOf(name)) ?? 0;
     if (this.#usedBytes - replacedBytes + bytes.length > this.#sizeBytes) {
-      const text = `The room has ${sizeText(this.#sizeBytes)}, and they are in use.`;
+      const text = `The backup server has ${sizeText(this.#sizeBytes)}, and they are in use.`;
       return refusal(...faultCodes.full, text);
     }
     // Counted before it is written, so that objects that come together do not exceed the limit.
@@ -147,7 +149,7 @@ export class Room {
     return { status: 200, headers: { etag: `"${sum}"` } };
   }
 
-  async #get(name: string, { headers, query }: RoomRequest): Promise<RoomReply> {
+  async #get(name: string, { headers, query }: ServerRequest): Promise<ServerReply> {
     const range = rangeOf(String(headers.range ?? ""));
     const found = await this.#folder.get(name, range);
     if (found === null) return noSuchKey;
@@ -181,7 +183,7 @@ export class Room {
     }
   }
 
-  async #list(query: URLSearchParams): Promise<RoomReply> {
+  async #list(query: URLSearchParams): Promise<ServerReply> {
     const after = query.get("continuation-token") ?? query.get("start-after") ?? "";
     const namesMax = boundedNumber(query.get("max-keys"), pageNamesMax, pageNamesMax);
     const objects: string[] = [];
@@ -226,20 +228,20 @@ const faultCodes: Readonly<Record<StoreFault, readonly [number, string]>> = {
   full: [403, "QuotaExceeded"],
   locked: [403, "ObjectLocked"],
   unsupported: [501, "NotImplemented"],
-  // These are faults of the room's own disk, and pass once its owner has mended them.
+  // These are faults of the backup server's own disk, and pass once its owner has mended them.
   denied: [503, "ServiceUnavailable"],
   unreachable: [503, "ServiceUnavailable"],
   wrong: [503, "ServiceUnavailable"],
 };
 
-export function refusal(status: number, code: string, message: string): RoomReply {
+export function refusal(status: number, code: string, message: string): ServerReply {
   const text = [element("Code", code), element("Message", escapeXml(message))];
   return { ...xmlReply("Error", ...text), status };
 }
 
 const noSuchKey = refusal(404, "NoSuchKey", "There is no such object.");
 
-function xmlReply(name: string, ...content: readonly string[]): RoomReply {
+function xmlReply(name: string, ...content: readonly string[]): ServerReply {
   const text = `<?xml version="1.0" encoding="UTF-8"?>\n${element(name, ...content)}`;
   return { status: 200, headers: { "content-type": "application/xml" }, body: Buffer.from(text) };
 }

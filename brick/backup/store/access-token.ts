@@ -2,10 +2,10 @@ import { StoreError } from "./backup-store.ts";
 import type { CodeName } from "./fragment.ts";
 
 /**
- * What the owner of a room gives to a friend, as one line:
- * room://KEY-ID:SECRET@HOST:PORT/NAME?size=BYTES#SHA-256-OF-THE-CERTIFICATE
+ * What the owner of a backup server gives to a friend, as one line:
+ * endisk-backup://KEY-ID:SECRET@HOST:PORT/NAME?size=BYTES#SHA-256-OF-THE-CERTIFICATE
  */
-export interface Invitation {
+export interface AccessToken {
   readonly name: string;
   /** "HOST:PORT". */
   readonly address: string;
@@ -16,29 +16,30 @@ export interface Invitation {
   readonly fingerprint: string;
 }
 
-/** The rooms among which a repository is spread, and how. */
-export interface RoomGroup {
-  readonly rooms: readonly Invitation[];
-  /** null: the usual code for so many rooms. */
+/** The backup servers among which a repository is spread, and how. */
+export interface ServerGroup {
+  readonly servers: readonly AccessToken[];
+  /** null: the usual code for so many backup servers. */
   readonly code: CodeName | null;
 }
 
-const invitationPattern =
-  /^room:\/\/(\w+):(\w+)@([^\s/@]+:\d{1,5})\/([a-z0-9][a-z0-9.-]*)\?size=(\d{1,15})#([0-9a-f]{64})$/;
+/** Recovery files and the cluster state may hold tokens with the former scheme, `room`. */
+const accessTokenPattern =
+  /^(?:endisk-backup|room):\/\/(\w+):(\w+)@([^\s/@]+:\d{1,5})\/([a-z0-9][a-z0-9.-]*)\?size=(\d{1,15})#([0-9a-f]{64})$/;
 
-export function invitationText(room: Invitation): string {
-  const { name, address, accessKeyId, secretAccessKey, sizeBytes, fingerprint } = room;
+export function accessTokenText(server: AccessToken): string {
+  const { name, address, accessKeyId, secretAccessKey, sizeBytes, fingerprint } = server;
   const owner = `${accessKeyId}:${secretAccessKey}`;
-  return `room://${owner}@${address}/${name}?size=${sizeBytes}#${fingerprint}`;
+  return `endisk-backup://${owner}@${address}/${name}?size=${sizeBytes}#${fingerprint}`;
 }
 
 /**
- * Reads the invitations, one a line. A line "code 8+8" sets the code. Empty lines and those that
+ * Reads the access tokens, one a line. A line "code 8+8" sets the code. Empty lines and those that
  * begin with "#" are left out. Messages never show a line, since it holds a secret.
  */
-export function parseRoomGroup(text: string): RoomGroup {
-  const rooms: Invitation[] = [];
-  let code: RoomGroup["code"] = null;
+export function parseServerGroup(text: string): ServerGroup {
+  const servers: AccessToken[] = [];
+  let code: ServerGroup["code"] = null;
   for (const [index, line] of text.split("\n").entries()) {
     const trimmed = line.trim();
     if (trimmed === "" || trimmed.startsWith("#")) continue;
@@ -47,22 +48,23 @@ export function parseRoomGroup(text: string): RoomGroup {
       code = { dataCount: Number(dataCount), parityCount: Number(parityCount) };
       continue;
     }
-    const room = parseInvitation(trimmed, index + 1);
-    // A second invitation may have another address, but its key stays.
-    if (rooms.some(({ accessKeyId }) => accessKeyId === room.accessKeyId)) {
-      const text = `line ${index + 1} of the invitations is for the room ${room.name} again`;
+    const server = parseAccessToken(trimmed, index + 1);
+    // A second access token may have another address, but its key stays.
+    if (servers.some(({ accessKeyId }) => accessKeyId === server.accessKeyId)) {
+      const text = `line ${index + 1} of the access tokens is for the backup server ${server.name} again`;
       throw new StoreError("wrong", `${text}: keep only its newest line`);
     }
-    rooms.push(room);
+    servers.push(server);
   }
-  return { rooms, code };
+  return { servers, code };
 }
 
-function parseInvitation(line: string, lineNumber: number): Invitation {
-  const found = invitationPattern.exec(line);
+function parseAccessToken(line: string, lineNumber: number): AccessToken {
+  const found = accessTokenPattern.exec(line);
   if (found === null) {
-    const wanted = "a line that `endisk room open` printed, or a code like 8+8 as in `code 8+8`";
-    throw new StoreError("wrong", `line ${lineNumber} of the invitations is not ${wanted}`);
+    const wanted =
+      "a line that `endisk backup-server open` printed, or a code like 8+8 as in `code 8+8`";
+    throw new StoreError("wrong", `line ${lineNumber} of the access tokens is not ${wanted}`);
   }
   const [, accessKeyId, secretAccessKey, address, name, size, fingerprint] = found as string[];
   return {

@@ -1,29 +1,29 @@
 import type { Clock } from "../../host/host.ts";
 import { StoreError } from "./backup-store.ts";
-import type { RoomLink } from "./server-link.ts";
+import type { ServerLink } from "./server-link.ts";
 
-/** A room's answer, or its failure. */
-export interface RoomAnswer<T> {
-  readonly link: RoomLink;
+/** A backup server's answer, or its failure. */
+export interface ServerAnswer<T> {
+  readonly link: ServerLink;
   readonly value: T | StoreError;
 }
 
-/** When no answer has come for so long, one more room is asked. */
+/** When no answer has come for so long, one more backup server is asked. */
 const slowMs = 1000;
 
 /**
- * Asks as many rooms as answers are lacking, in the given order, and others for those that fail or
- * are slow. Resolves when nothing is lacking, or when all rooms have answered. Answers that come
- * later are still added to the list.
+ * Asks as many backup servers as answers are lacking, in the given order, and others for those that
+ * fail or are slow. Resolves when nothing is lacking, or when all backup servers have answered.
+ * Answers that come later are still added to the list.
  */
-export function askRooms<T>(
+export function askServers<T>(
   clock: Clock,
-  order: readonly RoomLink[],
-  ask: (link: RoomLink) => Promise<T>,
-  countLacking: (answers: readonly RoomAnswer<T>[]) => number,
-): Promise<readonly RoomAnswer<T>[]> {
-  const answers: RoomAnswer<T>[] = [];
-  const { promise, resolve, reject } = Promise.withResolvers<readonly RoomAnswer<T>[]>();
+  order: readonly ServerLink[],
+  ask: (link: ServerLink) => Promise<T>,
+  countLacking: (answers: readonly ServerAnswer<T>[]) => number,
+): Promise<readonly ServerAnswer<T>[]> {
+  const answers: ServerAnswer<T>[] = [];
+  const { promise, resolve, reject } = Promise.withResolvers<readonly ServerAnswer<T>[]>();
   let asked = 0;
   let isSettled = false;
   const askNext = () => {

@@ -1,10 +1,10 @@
 /**
- * Where a repository's objects lie: a folder, an S3-compatible store, or rooms on other people's
- * machines. All of them pass the same examination (testing/store-suite.ts).
+ * Where a repository's objects lie: a folder, an S3-compatible store, or backup servers on other
+ * people's machines. All of them pass the same examination (testing/store-suite.ts).
  *
  * Names are paths with "/" between parts, of the characters a-z, A-Z, 0-9, "-", "_", "." and ":".
  */
-export interface ArchiveStore {
+export interface BackupStore {
   /** For people: "/srv/backup" or "s3://bucket/prefix". Never a secret. */
   readonly address: string;
   /**

@@ -12,7 +12,7 @@ import {
 } from "node:fs/promises";
 import { dirname, join, resolve } from "node:path";
 import {
-  type ArchiveStore,
+  type BackupStore,
   type FoundObject,
   type ObjectRange,
   type StoredObject,
@@ -34,7 +34,7 @@ const newMark = "~new-";
 const createAttemptsMax = 5;
 /** A file that nobody has written to for so long was left behind by a crash. */
 const leftoverMs = 24 * 3_600_000;
-/** Archives may hold whole disks in plain text. */
+/** Backups may hold whole disks in plain text. */
 const fileMode = 0o600;
 const folderMode = 0o700;
 
@@ -44,7 +44,7 @@ export interface FolderOptions {
   readonly nowMs?: () => number;
 }
 
-export class FolderStore implements ArchiveStore {
+export class FolderStore implements BackupStore {
   readonly address: string;
   readonly #markerName: string;
   readonly #nowMs: () => number;

@@ -100,7 +100,7 @@ describe("a repository in a folder", () => {
     });
   });
 
-  test("names are in the order of their bytes, also across folders, as lists of rooms need", async () => {
+  test("names are in the order of their bytes, also across folders, as lists of backup servers need", async () => {
     await withFolder(async (_folder, store) => {
       await store.put("repository.json", some);
       const names = ["a-b", "a.b/c", "a/b", "a0"].map((name) => `x/${name}`);
@@ -112,9 +112,9 @@ describe("a repository in a folder", () => {
   test("nothing but the repository's folder stays when all objects are removed", async () => {
     await withFolder(async (folder, store) => {
       await store.put("repository.json", some);
-      await store.put("archives/score/time", some);
-      await store.lock("archives/score/time", Date.now() - 1000);
-      await store.remove(["archives/score/time"]);
+      await store.put("backups/digest/time", some);
+      await store.lock("backups/digest/time", Date.now() - 1000);
+      await store.remove(["backups/digest/time"]);
       assert.deepEqual(readdirSync(folder), ["repository.json"]);
     });
   });

@@ -3,8 +3,9 @@ import { ReedSolomon } from "../../codes/reed-solomon.ts";
 import { crc32 } from "../../crc32.ts";
 
 /**
- * An object in rooms: k data members of equal length, the last one filled up with zeros, and m
- * parity members. Each lies in another room, behind a header of 64 bytes, version 1, big-endian:
+ * An object in backup servers: k data members of equal length, the last one filled up with zeros,
+ * and m parity members. Each lies in another backup server, behind a header of 64 bytes, version 1,
+ * big-endian:
  *
  *   magic[4]="ENDf" version[1]=1 dataCount[1] parityCount[1] index[1] sizeBytes[8] storedMs[8]
  *   putId[16] zero[16] memberChecksum[4] checksum[4]
@@ -84,7 +85,7 @@ export const isSamePut = (a: PutHeader, b: PutHeader): boolean => a.putId.equals
 
 /**
  * The puts that these headers are of, the newest first, and how many members there are of each. Two
- * rooms may have the same member while an object moves.
+ * backup servers may have the same member while an object moves.
  */
 export function countPuts(
   headers: readonly FragmentHeader[],

@@ -47,7 +47,7 @@ describe("the faults of the store in memory", () => {
     await store.put("a", some);
     await store.put("b", some);
     await rejectsWith("full", () => store.put("c", some));
-    // Replacing an object needs room only for what is more.
+    // Replacing an object needs backup server only for what is more.
     await store.put("b", [Buffer.from("longer")]);
     await store.remove(["a"]);
     await store.put("c", some);

@@ -1,16 +1,16 @@
 import type { Clock } from "../../host/host.ts";
 import { pauseFor } from "../../host/pause.ts";
-import type { ArchiveStore, FoundObject, ObjectRange, StoredObject } from "./backup-store.ts";
+import type { BackupStore, FoundObject, ObjectRange, StoredObject } from "./backup-store.ts";
 
 /** Sends at most so many bytes per second, taken over a few objects. Reads are not held back. */
-export class PacedStore implements ArchiveStore {
-  readonly #store: ArchiveStore;
+export class PacedStore implements BackupStore {
+  readonly #store: BackupStore;
   readonly #rateBytes: number;
   readonly #clock: Clock;
   /** When the next object may leave. */
   #nextMs = 0;
 
-  constructor(store: ArchiveStore, rateBytes: number, clock: Clock) {
+  constructor(store: BackupStore, rateBytes: number, clock: Clock) {
     this.#store = store;
     this.#rateBytes = rateBytes;
     this.#clock = clock;

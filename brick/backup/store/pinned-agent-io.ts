@@ -27,7 +27,8 @@ export class PinnedAgent extends Agent {
       clearTimeout(timer);
       done?.(error, socket);
     };
-    // Routers at home often drop what comes for a machine that is off, and nothing is heard.
+    // Routers on the pinned brick often drop what comes for a machine that is off, and nothing is
+    // heard.
     const timer = setTimeout(() => {
       socket.destroy(new Error(`no connection within ${this.#connectMsMax} ms`));
     }, this.#connectMsMax);
@@ -41,7 +42,7 @@ export class PinnedAgent extends Agent {
         return;
       }
       socket.destroy();
-      const text = `${options.host}:${options.port} has another certificate than its invitation says`;
+      const text = `${options.host}:${options.port} has another certificate than its access token says`;
       fail(new StoreError("wrong", `${text}: ask its owner for a new one`));
     });
     return null;

@@ -1,7 +1,8 @@
 /** All that is needed to use a repository. It holds secrets: never log or show it. */
 export interface RepositoryAccess {
   /**
-   * "/srv/backup", "s3://bucket/prefix", or "rooms:" followed by the name of the group of rooms.
+   * "/srv/backup", "s3://bucket/prefix", or "servers:" followed by the name of the group of backup
+   * servers.
    */
   readonly address: string;
   /** For S3: "https://s3.example.org"; "": Amazon's own. */
@@ -9,7 +10,7 @@ export interface RepositoryAccess {
   readonly region: string;
   /** For S3; "" for a folder. */
   readonly accessKeyId: string;
-  /** For rooms: their invitations, one a line, as `parseRoomGroup` reads them. */
+  /** For backup servers: their access tokens, one a line, as `parseServerGroup` reads them. */
   readonly secretAccessKey: string;
   /** "AGE-SECRET-KEY-1...", which opens all objects; "": they are not encrypted. */
   readonly identity: string;

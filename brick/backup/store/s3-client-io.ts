@@ -66,7 +66,7 @@ export class S3Client {
       const outcome = await this.#try(asked);
       if ("reply" in outcome) return outcome.reply;
       if (!outcome.mayPass || attempt >= this.#attemptsMax) throw outcome.fault;
-      // Random, so that many bricks do not come back at the same moment.
+      // Random, so that many bricks do not come back at the same point in time.
       await pause(firstPauseMs * 2 ** (attempt - 1) * (0.5 + Math.random()));
     }
   }

@@ -6,9 +6,9 @@ import {
 } from "./backup-store.ts";
 import { isObjectName, requireObjectName } from "./object-name.ts";
 import { rangeWithin } from "./object-range.ts";
-import type { FoundHead, RoomAccess, StoredHead } from "./server-link.ts";
 import type { S3Client } from "./s3-client-io.ts";
 import { codeOfReply, faultOfReply, type S3Reply } from "./s3-faults.ts";
+import type { FoundHead, ServerAccess, StoredHead } from "./server-link.ts";
 import { element, elementsOf, escapeXml, textOf } from "./xml-text.ts";
 
 /**
@@ -23,7 +23,10 @@ const batchNamesMax = 1000;
 /** Retention times may have whole seconds. */
 const retentionStepMs = 1000;
 
-/** Asks a room for what S3 does not have: the first bytes of objects, in lists and with ranges. */
+/**
+ * Asks a backup server for what S3 does not have: the first bytes of objects, in lists and with
+ * ranges.
+ */
 const headParameter = "x-endisk-head-bytes";
 const headHeader = "x-endisk-head";
 
@@ -36,7 +39,7 @@ interface Version {
   readonly id: string;
 }
 
-export class S3Store implements RoomAccess {
+export class S3Store implements ServerAccess {
   readonly address: string;
   readonly #client: S3Client;
   readonly #pageNames: number;
@@ -58,7 +61,7 @@ export class S3Store implements RoomAccess {
     return this.#get(name, range, {});
   }
 
-  /** Only rooms can do this. */
+  /** Only backup servers can do this. */
   getWithHead(name: string, range: ObjectRange, headBytes: number): Promise<FoundHead | null> {
     return this.#get(name, range, { [headParameter]: String(headBytes) });
   }
@@ -91,7 +94,7 @@ export class S3Store implements RoomAccess {
     return this.#list(prefix, {});
   }
 
-  /** Only rooms can do this: with the first bytes of each object. */
+  /** Only backup servers can do this: with the first bytes of each object. */
   listHeads(prefix: string, headBytes: number): AsyncIterable<StoredHead> {
     return this.#list(prefix, { [headParameter]: String(headBytes) });
   }
@@ -135,7 +138,7 @@ export class S3Store implements RoomAccess {
     });
     const xml = reply.body.toString("utf8");
     const next = textOf(xml, "IsTruncated") === "true" ? textOf(xml, "NextContinuationToken") : "";
-    // Taken for an empty or a short list, such an answer would free what archives use.
+    // Taken for an empty or a short list, such an answer would free what backups use.
     const isList = xml.includes("</ListBucketResult>");
     if (!isList || (next === "" && textOf(xml, "IsTruncated") === "true")) {
       throw new StoreError("unreachable", `${this.address}: the store did not send a whole list`);

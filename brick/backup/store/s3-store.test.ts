@@ -11,7 +11,7 @@ import { s3Place } from "./s3-address.ts";
 import { S3Client, type S3Credentials } from "./s3-client-io.ts";
 import { faultOfConnection, faultOfReply } from "./s3-faults.ts";
 import { S3Store } from "./s3-store-io.ts";
-import { type RoomRig, startRoom } from "./testing/server-rig.ts";
+import { type ServerRig, startServer } from "./testing/server-rig.ts";
 import { examineStore, namesIn, rejectsWith } from "./testing/store-suite.ts";
 
 const some = [Buffer.from("some")];
@@ -23,7 +23,7 @@ function storeIn(origin: string, credentials: S3Credentials, address = "s3://lab
 }
 
 examineStore("S3", { locks: "refuses" }, async () => {
-  const rig = await startRoom();
+  const rig = await startServer();
   return {
     store: storeIn(rig.origin, rig.credentials),
     nowMs: () => Date.now() + rig.clock.aheadMs,
@@ -32,8 +32,8 @@ examineStore("S3", { locks: "refuses" }, async () => {
   };
 });
 
-async function withRoom(body: (rig: RoomRig) => Promise<void>, sizeBytes?: number) {
-  const rig = await startRoom(sizeBytes);
+async function withServer(body: (rig: ServerRig) => Promise<void>, sizeBytes?: number) {
+  const rig = await startServer(sizeBytes);
   try {
     await body(rig);
   } finally {
@@ -62,7 +62,7 @@ describe("an S3-compatible store", () => {
   });
 
   test("says what is wrong with key, bucket, clock and host", async () => {
-    await withRoom(async (rig) => {
+    await withServer(async (rig) => {
       const { origin, credentials } = rig;
       const fails = async (store: S3Store, fault: StoreFault, text: RegExp) => {
         await rejectsWith(fault, () => store.put("a", some));
@@ -82,8 +82,8 @@ describe("an S3-compatible store", () => {
     });
   });
 
-  test("a full room takes no more, until something is removed", async () => {
-    await withRoom(async ({ origin, credentials }) => {
+  test("a full backup server takes no more, until something is removed", async () => {
+    await withServer(async ({ origin, credentials }) => {
       const store = storeIn(origin, credentials);
       await store.put("a", [Buffer.alloc(600)]);
       await rejectsWith("full", () => store.put("b", [Buffer.alloc(600)]));
@@ -94,7 +94,7 @@ describe("an S3-compatible store", () => {
   });
 
   test("two repositories in one bucket do not see each other", async () => {
-    await withRoom(async ({ origin, credentials, folder }) => {
+    await withServer(async ({ origin, credentials, folder }) => {
       const [one, other] = ["s3://lab2/one", "s3://lab2/one-more"].map((address) =>
         storeIn(origin, credentials, address),
       ) as [S3Store, S3Store];
@@ -106,8 +106,8 @@ describe("an S3-compatible store", () => {
     });
   });
 
-  test("a room at rest is asked for less than 2 KB a second, for a repository of 1 TiB", async () => {
-    await withRoom(async (rig) => {
+  test("a backup server at rest is asked for less than 2 KB a second, for a repository of 1 TiB", async () => {
+    await withServer(async (rig) => {
       const place = s3Place({ address: "s3://lab2", endpoint: rig.origin, region: "" });
       const store = new S3Store(new S3Client(place, rig.credentials));
       const objects = 20;

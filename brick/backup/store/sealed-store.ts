@@ -2,7 +2,7 @@ import { createDecipheriv, hkdfSync } from "node:crypto";
 import { Decrypter, Encrypter, identityToRecipient } from "age-encryption";
 import { KiB } from "../../sizes.ts";
 import {
-  type ArchiveStore,
+  type BackupStore,
   DamagedObjectError,
   type FoundObject,
   type ObjectRange,
@@ -35,18 +35,18 @@ interface Head {
  * Encrypts every object that it stores as an age file, which the program `age` can open as well.
  * Ranges are those of the plaintext; `list` gives the sizes of the encrypted objects.
  */
-export class SealedStore implements ArchiveStore {
-  readonly #store: ArchiveStore;
+export class SealedStore implements BackupStore {
+  readonly #store: BackupStore;
   readonly #encrypter = new Encrypter();
   readonly #decrypter = new Decrypter();
   readonly #heads = new Map<string, Head>();
 
   /** `identity`: "AGE-SECRET-KEY-1...". */
-  static async open(store: ArchiveStore, identity: string): Promise<SealedStore> {
+  static async open(store: BackupStore, identity: string): Promise<SealedStore> {
     return new SealedStore(store, identity, await recipientOf(identity));
   }
 
-  private constructor(store: ArchiveStore, identity: string, recipient: string) {
+  private constructor(store: BackupStore, identity: string, recipient: string) {
     this.#store = store;
     this.#encrypter.addRecipient(recipient);
     this.#decrypter.addIdentity(identity);
@@ -153,7 +153,10 @@ export async function recipientOf(identity: string): Promise<string> {
   try {
     return await identityToRecipient(identity);
   } catch {
-    throw new StoreError("wrong", "the recovery key is mistyped: compare it with the card");
+    throw new StoreError(
+      "wrong",
+      "the recovery key is mistyped: compare it with the recovery file",
+    );
   }
 }
 

@@ -1,7 +1,7 @@
 import { crc32 } from "../../crc32.ts";
 import type { Clock } from "../../host/host.ts";
 import {
-  type ArchiveStore,
+  type BackupStore,
   type FoundObject,
   type ObjectRange,
   type StoredObject,
@@ -17,43 +17,45 @@ export interface FoundHead extends FoundObject {
   readonly head: Buffer;
 }
 
-/** What a room offers. */
-export interface RoomAccess extends ArchiveStore {
+/** What a backup server offers. */
+export interface ServerAccess extends BackupStore {
   /** Like `list`, with the first bytes of each object. */
   listHeads(prefix: string, headBytes: number): AsyncIterable<StoredHead>;
   /** Like `get`, with the first bytes of the same object. */
   getWithHead(name: string, range: ObjectRange, headBytes: number): Promise<FoundHead | null>;
 }
 
-/** A room that has not answered is left alone for a while, and each time for twice as long. */
+/**
+ * A backup server that has not answered is left alone for a while, and each time for twice as long.
+ */
 const restMsMin = 60_000;
 const restMsMax = 10 * 60_000;
 /** How much the latest call counts in the mean. */
 const latestShare = 0.2;
 
-/** A room as its guest sees it: whether it answers, and how fast. */
-export class RoomLink {
+/** A backup server as its guest sees it: whether it answers, and how fast. */
+export class ServerLink {
   readonly name: string;
-  /** Chooses the room's objects, so it must never change. */
+  /** Chooses the backup server's objects, so it must never change. */
   readonly number: number;
   readonly sizeBytes: number;
-  readonly #room: RoomAccess;
+  readonly #server: ServerAccess;
   readonly #clock: Clock;
   #meanMs = 0;
   #restsUntilMs = Number.NEGATIVE_INFINITY;
   #restMs = restMsMin;
 
-  /** `id`: no other room has it. */
+  /** `id`: no other backup server has it. */
   constructor(
     id: string,
     about: { name: string; sizeBytes: number },
-    room: RoomAccess,
+    server: ServerAccess,
     clock: Clock,
   ) {
     this.name = about.name;
     this.sizeBytes = about.sizeBytes;
     this.number = crc32(id);
-    this.#room = room;
+    this.#server = server;
     this.#clock = clock;
   }
 
@@ -61,36 +63,36 @@ export class RoomLink {
     return this.#clock.nowMs() < this.#restsUntilMs;
   }
 
-  /** Fast rooms first, and last those that did not answer a moment ago. */
-  static compareSpeed(a: RoomLink, b: RoomLink): number {
+  /** Fast backup servers first, and last those that did not answer a moment ago. */
+  static compareSpeed(a: ServerLink, b: ServerLink): number {
     return Number(a.isResting()) - Number(b.isResting()) || a.#meanMs - b.#meanMs;
   }
 
-  /** What the room has, with the first bytes of each object. Read it through `call`. */
+  /** What the backup server has, with the first bytes of each object. Read it through `call`. */
   objects(prefix: string, headBytes: number): AsyncIterator<StoredHead> {
-    return this.#room.listHeads(prefix, headBytes)[Symbol.asyncIterator]();
+    return this.#server.listHeads(prefix, headBytes)[Symbol.asyncIterator]();
   }
 
-  /** Like `call`, and counts for the room's speed. */
-  async read<T>(action: (room: RoomAccess) => Promise<T>): Promise<T> {
+  /** Like `call`, and counts for the backup server's speed. */
+  async read<T>(action: (server: ServerAccess) => Promise<T>): Promise<T> {
     const fromMs = this.#clock.nowMs();
     const result = await this.call(action);
     this.#meanMs += (this.#clock.nowMs() - fromMs - this.#meanMs) * latestShare;
     return result;
   }
 
-  /** Asks the room at once, even if it did not answer a moment ago. */
+  /** Asks the backup server at once, even if it did not answer a moment ago. */
   async try(): Promise<void> {
     this.#restsUntilMs = Number.NEGATIVE_INFINITY;
-    await this.call((room) => room.get("repository.json", { lastBytes: 1 }));
+    await this.call((server) => server.get("repository.json", { lastBytes: 1 }));
   }
 
-  async call<T>(action: (room: RoomAccess) => Promise<T>): Promise<T> {
+  async call<T>(action: (server: ServerAccess) => Promise<T>): Promise<T> {
     if (this.isResting()) {
       throw new StoreError("unreachable", `${this.name} did not answer a moment ago`);
     }
     try {
-      const result = await action(this.#room);
+      const result = await action(this.#server);
       this.#restMs = restMsMin;
       return result;
     } catch (error) {

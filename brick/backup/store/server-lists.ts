@@ -1,35 +1,35 @@
 import { StoreError } from "./backup-store.ts";
 import { decodeFragmentHeader, type FragmentHeader, fragmentHeaderBytes } from "./fragment.ts";
 import { compareNames } from "./object-name.ts";
-import type { RoomLink, StoredHead } from "./server-link.ts";
+import type { ServerLink, StoredHead } from "./server-link.ts";
 
 export interface Fragment {
-  readonly link: RoomLink;
+  readonly link: ServerLink;
   readonly header: FragmentHeader;
-  /** By the room's own clock. */
+  /** By the backup server's own clock. */
   readonly storedMs: number;
 }
 
-/** An object's fragments, in all rooms that answer. */
+/** An object's fragments, in all backup servers that answer. */
 export interface ListedFragments {
   readonly name: string;
   readonly fragments: readonly Fragment[];
 }
 
 interface Cursor {
-  readonly link: RoomLink;
+  readonly link: ServerLink;
   readonly objects: AsyncIterator<StoredHead>;
   next: StoredHead | null;
 }
 
 /**
- * Lists all rooms side by side, in order of names, so that memory does not grow with them. A room
- * that fails goes into `away`, and then all that it still had to list is unknown.
+ * Lists all backup servers side by side, in order of names, so that memory does not grow with them.
+ * A backup server that fails goes into `away`, and then all that it still had to list is unknown.
  */
-export async function* listRooms(
-  links: readonly RoomLink[],
+export async function* listServers(
+  links: readonly ServerLink[],
   prefix: string,
-  away: Set<RoomLink>,
+  away: Set<ServerLink>,
 ): AsyncIterable<ListedFragments> {
   const advance = async (cursor: Cursor): Promise<void> => {
     cursor.next = null;
@@ -55,7 +55,7 @@ export async function* listRooms(
       const header = decodeFragmentHeader(next!.head);
       return header === null ? [] : [{ link, header, storedMs: next!.storedMs }];
     });
-    // Before the next name: a room that fails now was still there for this one.
+    // Before the next name: a backup server that fails now was still there for this one.
     yield { name, fragments };
     await Promise.all(found.map(advance));
   }

@@ -1,6 +1,7 @@
 import type { Clock } from "../../host/host.ts";
+import { askServers, type ServerAnswer } from "./ask-servers.ts";
 import {
-  type ArchiveStore,
+  type BackupStore,
   DamagedObjectError,
   type FoundObject,
   type ObjectRange,
@@ -8,7 +9,6 @@ import {
   StoreError,
   type StoreFault,
 } from "./backup-store.ts";
-import { askRooms, type RoomAnswer } from "./ask-servers.ts";
 import {
   type CodeName,
   codeOf,
@@ -26,64 +26,64 @@ import {
 } from "./fragment.ts";
 import { requireObjectName } from "./object-name.ts";
 import { rangeWithin } from "./object-range.ts";
-import { RoomLink } from "./server-link.ts";
-import { type Fragment, listRooms } from "./server-lists.ts";
-import { neededOf, RoomPlacement, requireCode } from "./server-placement.ts";
-import { agreeOnRooms } from "./servers-in-use.ts";
-import { type PutMembers, type TendedRooms, tendRooms } from "./servers-upkeep.ts";
+import { ServerLink } from "./server-link.ts";
+import { type Fragment, listServers } from "./server-lists.ts";
+import { neededOf, requireCode, ServerPlacement } from "./server-placement.ts";
+import { agreeOnServers } from "./servers-in-use.ts";
+import { type PutMembers, type TendedServers, tendServers } from "./servers-upkeep.ts";
 
 /**
- * A repository in rooms on other people's machines. Each object is cut into k + m fragments, each
- * for another room, and any k of them give it back.
+ * A repository in backup servers on other people's machines. Each object is cut into k + m
+ * fragments, each for another backup server, and any k of them give it back.
  *
- * A change counts once three quarters of the object's rooms have it. So an object that at most a
- * quarter of them has is deleted, or was never stored.
+ * A change counts once three quarters of the object's backup servers have it. So an object that at
+ * most a quarter of them has is deleted, or was never stored.
  *
- * After rooms were added, some objects have other rooms than before. Until the upkeep has moved
- * them there, they are read from the old ones.
+ * After backup servers were added, some objects have other backup servers than before. Until the
+ * upkeep has moved them there, they are read from the old ones.
  */
 
-export interface RoomsOptions {
+export interface ServersOptions {
   readonly name: string;
-  readonly links: readonly RoomLink[];
+  readonly links: readonly ServerLink[];
   readonly code: CodeName;
   readonly clock: Clock;
   random(bytes: number): Buffer;
 }
 
-/** A member, or a part of it, with the header of its fragment; null: the room has none. */
+/** A member, or a part of it, with the header of its fragment; null: the backup server has none. */
 type Member = { readonly header: FragmentHeader; readonly bytes: Buffer } | null;
 
-/** Who has which fragment of an object. Answers of slow rooms are still added. */
+/** Who has which fragment of an object. Answers of slow backup servers are still added. */
 interface Shape {
   readonly put: PutHeader;
-  readonly answers: readonly RoomAnswer<Member>[];
+  readonly answers: readonly ServerAnswer<Member>[];
 }
 
 /** Restoring reads many ranges of a few objects. */
 const shapesMax = 1000;
 const headRange = { fromBytes: 0, lengthBytes: fragmentHeaderBytes };
 
-export class RoomsStore implements ArchiveStore, TendedRooms {
+export class ServersStore implements BackupStore, TendedServers {
   readonly address: string;
   readonly isInFragments = true;
-  readonly links: readonly RoomLink[];
+  readonly links: readonly ServerLink[];
   readonly #code: CodeName;
   readonly #clock: Clock;
   readonly #random: (bytes: number) => Buffer;
-  readonly #placement: RoomPlacement<RoomLink>;
-  readonly #roomCount: number;
+  readonly #placement: ServerPlacement<ServerLink>;
+  readonly #serverCount: number;
   readonly #shapes = new Map<string, Shape>();
 
-  constructor({ name, links, code, clock, random }: RoomsOptions) {
+  constructor({ name, links, code, clock, random }: ServersOptions) {
     requireCode(code, links.length);
-    this.address = `rooms:${name}`;
+    this.address = `servers:${name}`;
     this.links = links;
     this.#code = code;
     this.#clock = clock;
     this.#random = random;
-    this.#roomCount = code.dataCount + code.parityCount;
-    this.#placement = new RoomPlacement(links, this.#roomCount);
+    this.#serverCount = code.dataCount + code.parityCount;
+    this.#placement = new ServerPlacement(links, this.#serverCount);
   }
 
   async put(name: string, parts: readonly Buffer[]): Promise<void> {
@@ -96,7 +96,7 @@ export class RoomsStore implements ArchiveStore, TendedRooms {
       storedMs: this.#clock.wallMs(),
       putId: this.#random(putIdBytes),
     };
-    const calls = this.roomsOf(name).map((link, index) =>
+    const calls = this.serversOf(name).map((link, index) =>
       this.putMember(link, name, put, index, members[index]!),
     );
     await this.#enough(calls);
@@ -114,8 +114,8 @@ export class RoomsStore implements ArchiveStore, TendedRooms {
   }
 
   async *list(prefix: string): AsyncIterable<StoredObject> {
-    const away = new Set<RoomLink>();
-    for await (const { name, fragments } of listRooms(this.links, prefix, away)) {
+    const away = new Set<ServerLink>();
+    for await (const { name, fragments } of listServers(this.links, prefix, away)) {
       this.#requireMost(away);
       const put = this.existing(name, fragments, away);
       if (put !== null) yield { name, sizeBytes: put.sizeBytes, storedMs: timeOf(put, fragments) };
@@ -127,58 +127,60 @@ export class RoomsStore implements ArchiveStore, TendedRooms {
     if (names.length === 0) return;
     for (const name of names) requireObjectName(name);
     for (const name of names) this.#shapes.delete(name);
-    // All rooms are asked, since an object may not have moved yet.
+    // All backup servers are asked, since an object may not have moved yet.
     const calls = new Map(
-      this.links.map((link) => [link, link.call((room) => room.remove(names))]),
+      this.links.map((link) => [link, link.call((server) => server.remove(names))]),
     );
     // What the others keep is too little to bring an object back.
     const needed = this.links.length - this.#wanted + 1;
     await Promise.all([
       this.#enough([...calls.values()], needed),
-      ...names.map((name) => this.#enough(this.roomsOf(name).map((link) => calls.get(link)!))),
+      ...names.map((name) => this.#enough(this.serversOf(name).map((link) => calls.get(link)!))),
     ]);
   }
 
   async lock(name: string, untilMs: number): Promise<void> {
     requireObjectName(name);
-    const lock = (link: RoomLink) => link.call((room) => room.lock(name, untilMs));
-    await this.#enough(this.roomsOf(name).map(lock));
+    const lock = (link: ServerLink) => link.call((server) => server.lock(name, untilMs));
+    await this.#enough(this.serversOf(name).map(lock));
   }
 
-  /** Once a day: finds and mends what rooms have missed or lost. */
+  /** Once a day: finds and mends what backup servers have missed or lost. */
   async tend(): Promise<void> {
-    await agreeOnRooms(this.links, this.#clock.wallMs());
-    await tendRooms(this, this.#clock.wallMs(), this.#random);
+    await agreeOnServers(this.links, this.#clock.wallMs());
+    await tendServers(this, this.#clock.wallMs(), this.#random);
   }
 
-  /** Whole fragments of the newest put that these rooms can restore; null: there is none. */
-  async readMembers(name: string, links: readonly RoomLink[]): Promise<PutMembers | null> {
+  /**
+   * Whole fragments of the newest put that these backup servers can restore; null: there is none.
+   */
+  async readMembers(name: string, links: readonly ServerLink[]): Promise<PutMembers | null> {
     const found = this.#membersOf(name, await this.#ask(name, links));
     const put = this.#currentPut(headersOf(found), 0);
     return put && { put, members: arrange(put, found) };
   }
 
-  /** The rooms for an object's fragments, in the order of their indexes when it is new. */
-  roomsOf(name: string): RoomLink[] {
-    return this.#placement.roomsOf(name);
+  /** The backup servers for an object's fragments, in the order of their indexes when it is new. */
+  serversOf(name: string): ServerLink[] {
+    return this.#placement.serversOf(name);
   }
 
   putMember(
-    link: RoomLink,
+    link: ServerLink,
     name: string,
     put: PutHeader,
     index: number,
     member: Buffer,
   ): Promise<void> {
     const parts = [encodeFragmentHeader(put, index, member), member];
-    return link.call((room) => room.put(name, parts));
+    return link.call((server) => server.put(name, parts));
   }
 
   /** The newest put of which enough is left; null: the object is deleted, or never was. */
   existing(
     name: string,
     fragments: readonly Fragment[],
-    away: ReadonlySet<RoomLink>,
+    away: ReadonlySet<ServerLink>,
   ): PutHeader | null {
     const holders = fragments.map(({ link }) => link);
     const unknown = this.#countUnknown(name, holders, away);
@@ -187,21 +189,26 @@ export class RoomsStore implements ArchiveStore, TendedRooms {
   }
 
   /**
-   * How many of the rooms that do not answer may have a fragment. Usually these are some of the
-   * object's own. But one that has not moved yet may lie in any rooms, which is possible if another
-   * room has a fragment, or if there can be as many as are there after a put.
+   * How many of the backup servers that do not answer may have a fragment. Usually these are some
+   * of the object's own. But one that has not moved yet may lie in any backup servers, which is
+   * possible if another backup server has a fragment, or if there can be as many as are there after
+   * a put.
    */
-  #countUnknown(name: string, holders: readonly RoomLink[], away: ReadonlySet<RoomLink>): number {
-    const own = this.roomsOf(name);
+  #countUnknown(
+    name: string,
+    holders: readonly ServerLink[],
+    away: ReadonlySet<ServerLink>,
+  ): number {
+    const own = this.serversOf(name);
     const mayBeElsewhere =
-      holders.length + away.size >= neededOf(this.#roomCount) ||
+      holders.length + away.size >= neededOf(this.#serverCount) ||
       holders.some((link) => !own.includes(link));
     return mayBeElsewhere ? away.size : own.filter((link) => away.has(link)).length;
   }
 
   /**
-   * The clocks of those who store may differ, so a put that only a quarter of the rooms have is not
-   * the current one, however new it seems. null: too little is left of any put.
+   * The clocks of those who store may differ, so a put that only a quarter of the backup servers
+   * have is not the current one, however new it seems. null: too little is left of any put.
    */
   #currentPut(headers: readonly FragmentHeader[], unknown: number): PutHeader | null {
     const puts = countPuts(headers);
@@ -213,22 +220,22 @@ export class RoomsStore implements ArchiveStore, TendedRooms {
 
   /** So many fragments of one put are enough to restore it, and to know that it is current. */
   get #wanted(): number {
-    return Math.max(this.#code.dataCount, this.#roomCount - neededOf(this.#roomCount) + 1);
+    return Math.max(this.#code.dataCount, this.#serverCount - neededOf(this.#serverCount) + 1);
   }
 
-  /** `present`: rooms that have it; `unknown`: rooms that do not answer. */
+  /** `present`: backup servers that have it; `unknown`: backup servers that do not answer. */
   #isGone(present: number, unknown: number): boolean {
-    return present + unknown <= this.#roomCount - neededOf(this.#roomCount);
+    return present + unknown <= this.#serverCount - neededOf(this.#serverCount);
   }
 
-  /** Fails while so many rooms are away that a list could lack objects. */
-  #requireMost(away: ReadonlySet<RoomLink>): void {
-    if (away.size < neededOf(this.#roomCount)) return;
-    const text = `${away.size} of ${this.links.length} rooms do not answer`;
+  /** Fails while so many backup servers are away that a list could lack objects. */
+  #requireMost(away: ReadonlySet<ServerLink>): void {
+    if (away.size < neededOf(this.#serverCount)) return;
+    const text = `${away.size} of ${this.links.length} backup servers do not answer`;
     throw new StoreError("unreachable", `${this.address}: ${text}`);
   }
 
-  /** Resolves when enough rooms have done it. The others go on. */
+  /** Resolves when enough backup servers have done it. The others go on. */
   #enough(calls: readonly Promise<void>[], needed = neededOf(calls.length)): Promise<void> {
     const { promise, resolve, reject } = Promise.withResolvers<void>();
     const failures: StoreError[] = [];
@@ -253,42 +260,44 @@ export class RoomsStore implements ArchiveStore, TendedRooms {
   #faultOf(failures: readonly StoreError[], needed: string): StoreError {
     const rank = ({ fault }: StoreError) => faultsByWeight.indexOf(fault);
     const [worst] = failures.toSorted((a, b) => rank(a) - rank(b));
-    const text = `${needed} rooms are needed, and ${failures.length} failed`;
+    const text = `${needed} backup servers are needed, and ${failures.length} failed`;
     return new StoreError(worst!.fault, `${this.address}: ${text}: ${worst!.message}`);
   }
 
   // Reading.
 
   /**
-   * Whole fragments, or only their headers, of as many rooms as it takes; `known`: those that have
-   * come before.
+   * Whole fragments, or only their headers, of as many backup servers as it takes; `known`: those
+   * that have come before.
    */
   #ask(
     name: string,
-    links: readonly RoomLink[],
+    links: readonly ServerLink[],
     range?: ObjectRange,
-    known: readonly RoomAnswer<Member>[] = [],
-  ): Promise<readonly RoomAnswer<Member>[]> {
-    const ask = (link: RoomLink): Promise<Member> =>
-      link.read(async (room) => {
-        const found = await room.get(name, range);
+    known: readonly ServerAnswer<Member>[] = [],
+  ): Promise<readonly ServerAnswer<Member>[]> {
+    const ask = (link: ServerLink): Promise<Member> =>
+      link.read(async (server) => {
+        const found = await server.get(name, range);
         if (found === null) return null;
         const header = decodeFragmentHeader(found.bytes);
         const bytes = header && (range ? Buffer.alloc(0) : memberOf(header, found.bytes));
         if (bytes !== null) return { header: header!, bytes };
         throw new StoreError("wrong", `its fragment of ${name} is damaged`);
       });
-    const order = links.toSorted(RoomLink.compareSpeed);
-    return askRooms(this.#clock, order, ask, (answers) => {
+    const order = links.toSorted(ServerLink.compareSpeed);
+    return askServers(this.#clock, order, ask, (answers) => {
       const lacking = this.#wanted - mostOf([...known, ...answers]);
-      // Headers are small, and all rooms' are of use later.
+      // Headers are small, and all backup servers' are of use later.
       return lacking > 0 && range !== undefined ? order.length : lacking;
     });
   }
 
-  /** The newest put, and the rooms that have it; null: the object is deleted, or never was. */
+  /**
+   * The newest put, and the backup servers that have it; null: the object is deleted, or never was.
+   */
   async #find(name: string, range?: ObjectRange): Promise<Shape | null> {
-    const own = this.roomsOf(name);
+    const own = this.serversOf(name);
     const answers = await this.#ask(name, own, range);
     const present = this.#membersOf(name, answers);
     const put = this.#currentPut(headersOf(present), 0);
@@ -298,11 +307,11 @@ export class RoomsStore implements ArchiveStore, TendedRooms {
     return this.#findIn(name, [...answers, ...(await this.#ask(name, others, range, answers))]);
   }
 
-  /** The same, from the answers of all rooms. */
-  #findIn(name: string, answers: readonly RoomAnswer<Member>[]): Shape | null {
+  /** The same, from the answers of all backup servers. */
+  #findIn(name: string, answers: readonly ServerAnswer<Member>[]): Shape | null {
     const found = this.#membersOf(name, answers);
     const away = new Set(this.links);
-    const holders: RoomLink[] = [];
+    const holders: ServerLink[] = [];
     for (const { link, value } of answers) {
       if (value instanceof StoreError) continue;
       away.delete(link);
@@ -312,20 +321,20 @@ export class RoomsStore implements ArchiveStore, TendedRooms {
     if (this.#isGone(found.length, unknown)) return null;
     const put = this.#currentPut(headersOf(found), 0);
     if (put !== null) return { put, answers };
-    const text = `${found.length} of ${this.#roomCount} fragments of ${name} can be read`;
+    const text = `${found.length} of ${this.#serverCount} fragments of ${name} can be read`;
     const needed = `${this.#code.dataCount} of one kind are needed`;
     const failure = answers.find(({ value }) => value instanceof StoreError)?.value as StoreError;
     const reason = failure === undefined ? "" : `: ${failure.message}`;
     const message = `${this.address}: ${text}, and ${needed}${reason}`;
     // If there are two puts, the last one was cut off, and what is replaced can be made again. So
-    // nobody needs to wait for the rooms that are away, unless they may have a third put.
+    // nobody needs to wait for the backup servers that are away, unless they may have a third put.
     const wasReplaced = countPuts(headersOf(found)).length > 1 && this.#isGone(0, unknown);
     const isLost = mostOf(answers) + unknown < this.#code.dataCount;
     if (isLost || wasReplaced) throw new DamagedObjectError(message);
     throw new StoreError("unreachable", message);
   }
 
-  #membersOf(name: string, answers: readonly RoomAnswer<Member>[]): NonNullable<Member>[] {
+  #membersOf(name: string, answers: readonly ServerAnswer<Member>[]): NonNullable<Member>[] {
     const found = membersOf(answers);
     for (const { header } of found) this.#requireSameCode(name, header);
     return found;
@@ -337,7 +346,7 @@ export class RoomsStore implements ArchiveStore, TendedRooms {
     const text = `${name} was stored with the code ${code}, which must stay`;
     throw new StoreError(
       "wrong",
-      `${this.address}: ${text}: write \`code ${code}\` beside the rooms`,
+      `${this.address}: ${text}: write \`code ${code}\` beside the backup servers`,
     );
   }
 
@@ -348,7 +357,8 @@ export class RoomsStore implements ArchiveStore, TendedRooms {
     } catch (error) {
       if (!isKnown || !(error instanceof StoreError)) throw error;
     }
-    // The object may have been replaced since its fragments were looked for, and rooms may be back.
+    // The object may have been replaced since its fragments were looked for, and backup servers may
+    // be back.
     this.#shapes.delete(name);
     return this.#readRange(name, range);
   }
@@ -380,7 +390,7 @@ export class RoomsStore implements ArchiveStore, TendedRooms {
     return shape;
   }
 
-  /** A part of one data member: from its room, or made of the same part of others. */
+  /** A part of one data member: from its backup server, or made of the same part of others. */
   async #readPart(
     name: string,
     { put, answers }: Shape,
@@ -388,9 +398,9 @@ export class RoomsStore implements ArchiveStore, TendedRooms {
     place: { readonly fromBytes: number; readonly lengthBytes: number },
   ): Promise<Buffer> {
     const range = { ...place, fromBytes: place.fromBytes + fragmentHeaderBytes };
-    const readFrom = (link: RoomLink): Promise<NonNullable<Member>> =>
-      link.read(async (room) => {
-        const found = await room.getWithHead(name, range, fragmentHeaderBytes);
+    const readFrom = (link: ServerLink): Promise<NonNullable<Member>> =>
+      link.read(async (server) => {
+        const found = await server.getWithHead(name, range, fragmentHeaderBytes);
         const header = found && decodeFragmentHeader(found.head);
         // The object may have been replaced since the shape was made.
         const isSame = header !== null && isSamePut(header, put);
@@ -404,16 +414,16 @@ export class RoomsStore implements ArchiveStore, TendedRooms {
     )?.link;
     if (own !== undefined && !own.isResting()) {
       const member = await readFrom(own).catch(storeErrorOrThrow);
-      // A room whose fragment was made anew may have another one now.
+      // A backup server whose fragment was made anew may have another one now.
       if ("header" in member && member.header.index === index) return member.bytes;
     }
-    const links = new Set([...this.roomsOf(name), ...answers.map(({ link }) => link)]);
-    const order = [...links].sort(RoomLink.compareSpeed);
-    const lackingOf = (found: readonly RoomAnswer<Member>[]) =>
+    const links = new Set([...this.serversOf(name), ...answers.map(({ link }) => link)]);
+    const order = [...links].sort(ServerLink.compareSpeed);
+    const lackingOf = (found: readonly ServerAnswer<Member>[]) =>
       put.dataCount - arrange(put, membersOf(found)).filter(Boolean).length;
-    const read = await askRooms<Member>(this.#clock, order, readFrom, lackingOf);
+    const read = await askServers<Member>(this.#clock, order, readFrom, lackingOf);
     if (lackingOf(read) <= 0) return codeOf(put).restore(arrange(put, membersOf(read)))[index]!;
-    const text = `too few rooms answer to read ${name}`;
+    const text = `too few backup servers answer to read ${name}`;
     throw new StoreError("unreachable", `${this.address}: ${text}`);
   }
 }
@@ -433,7 +443,7 @@ function storeErrorOrThrow(error: unknown): StoreError {
   throw error;
 }
 
-function membersOf(answers: readonly RoomAnswer<Member>[]): NonNullable<Member>[] {
+function membersOf(answers: readonly ServerAnswer<Member>[]): NonNullable<Member>[] {
   return answers.flatMap(({ value }) =>
     value === null || value instanceof StoreError ? [] : [value],
   );
@@ -444,11 +454,14 @@ function headersOf(found: readonly { readonly header: FragmentHeader }[]): Fragm
 }
 
 /** How many members there are of the put that has most. */
-function mostOf(answers: readonly RoomAnswer<Member>[]): number {
+function mostOf(answers: readonly ServerAnswer<Member>[]): number {
   return Math.max(0, ...countPuts(headersOf(membersOf(answers))).map(({ count }) => count));
 }
 
-/** The median of the rooms' clocks: a few wrong ones, or fragments made anew, change little. */
+/**
+ * The median of the backup servers' clocks: a few wrong ones, or fragments made anew, change
+ * little.
+ */
 function timeOf(put: PutHeader, fragments: readonly Fragment[]): number {
   const same = fragments.filter(({ header }) => isSamePut(header, put));
   const times = same.map(({ storedMs }) => storedMs).sort((a, b) => a - b);

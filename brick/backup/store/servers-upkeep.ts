@@ -8,12 +8,13 @@ import {
   memberOf,
   type PutHeader,
 } from "./fragment.ts";
-import type { RoomLink } from "./server-link.ts";
-import { type Fragment, listRooms } from "./server-lists.ts";
+import type { ServerLink } from "./server-link.ts";
+import { type Fragment, listServers } from "./server-lists.ts";
 
 /**
- * The daily upkeep of a repository in rooms. A room that was away gets what it missed, what is left
- * of deleted objects goes, and a sample proves that the rooms still have what they list.
+ * The daily upkeep of a repository in backup servers. A backup server that was away gets what it
+ * missed, what is left of deleted objects goes, and a sample proves that the backup servers still
+ * have what they list.
  */
 
 export interface PutMembers {
@@ -22,17 +23,17 @@ export interface PutMembers {
   readonly members: readonly (Buffer | null)[];
 }
 
-export interface TendedRooms {
-  readonly links: readonly RoomLink[];
-  roomsOf(name: string): RoomLink[];
+export interface TendedServers {
+  readonly links: readonly ServerLink[];
+  serversOf(name: string): ServerLink[];
   existing(
     name: string,
     fragments: readonly Fragment[],
-    away: ReadonlySet<RoomLink>,
+    away: ReadonlySet<ServerLink>,
   ): PutHeader | null;
-  readMembers(name: string, links: readonly RoomLink[]): Promise<PutMembers | null>;
+  readMembers(name: string, links: readonly ServerLink[]): Promise<PutMembers | null>;
   putMember(
-    link: RoomLink,
+    link: ServerLink,
     name: string,
     put: PutHeader,
     index: number,
@@ -46,21 +47,21 @@ interface StoredPut {
   readonly fragments: readonly Fragment[];
 }
 
-/** A younger object may still be on its way to some rooms. */
+/** A younger object may still be on its way to some backup servers. */
 const settledMs = 24 * 3_600_000;
 const sampleBytes = 4096;
 
-export async function tendRooms(
-  rooms: TendedRooms,
+export async function tendServers(
+  servers: TendedServers,
   nowMs: number,
   random: (bytes: number) => Buffer,
 ): Promise<void> {
-  const away = new Set<RoomLink>();
+  const away = new Set<ServerLink>();
   let sample: StoredPut | null = null;
   let count = 0;
-  for await (const { name, fragments } of listRooms(rooms.links, "", away)) {
+  for await (const { name, fragments } of listServers(servers.links, "", away)) {
     if (fragments.every(({ header }) => header.storedMs > nowMs - settledMs)) continue;
-    const put = rooms.existing(name, fragments, away);
+    const put = servers.existing(name, fragments, away);
     if (put === null) {
       await removeFragments(name, fragments);
       continue;
@@ -68,31 +69,31 @@ export async function tendRooms(
     const same = fragments.filter(({ header }) => isSamePut(header, put));
     const stored = { name, put, fragments: same };
     // What has changed is proved another day: its fragments are not those of the list any more.
-    if (!(await bringUpToDate(rooms, stored, away))) continue;
+    if (!(await bringUpToDate(servers, stored, away))) continue;
     // Each object is as likely as any other to be the sample.
     count += 1;
     if (put.sizeBytes > 0 && random(4).readUInt32BE() < 2 ** 32 / count) sample = stored;
   }
-  if (sample !== null) await prove(rooms, sample, random);
+  if (sample !== null) await prove(servers, sample, random);
 }
 
 async function removeFragments(name: string, fragments: readonly Fragment[]): Promise<void> {
   for (const { link } of fragments) {
-    await orLater(link.call((room) => room.remove([name])));
+    await orLater(link.call((server) => server.remove([name])));
   }
 }
 
 /**
- * Gives the object's rooms what they lack. Then other rooms need not keep it any more. True: there
- * was nothing to do.
+ * Gives the object's backup servers what they lack. Then other backup servers need not keep it any
+ * more. True: there was nothing to do.
  */
 async function bringUpToDate(
-  rooms: TendedRooms,
+  servers: TendedServers,
   { name, put, fragments }: StoredPut,
-  away: ReadonlySet<RoomLink>,
+  away: ReadonlySet<ServerLink>,
 ): Promise<boolean> {
-  const own = rooms.roomsOf(name);
-  // Two clusters that mend at the same time may have given two rooms the same member.
+  const own = servers.serversOf(name);
+  // Two clusters that mend at the same time may have given two backup servers the same member.
   const holders = fragments
     .filter(({ link }) => own.includes(link))
     .filter(({ header }, at, all) => {
@@ -102,31 +103,31 @@ async function bringUpToDate(
   const present = lacking.filter((link) => !away.has(link));
   const others = fragments.filter(({ link }) => !own.includes(link));
   if (present.length === 0 && others.length === 0) return true;
-  const isDone = present.length === 0 || (await renew(rooms, { name, put, fragments }, present));
+  const isDone = present.length === 0 || (await renew(servers, { name, put, fragments }, present));
   if (isDone && present.length === lacking.length) await removeFragments(name, others);
   return false;
 }
 
-/** Makes the fragments of these rooms anew. False: that must wait. */
+/** Makes the fragments of these backup servers anew. False: that must wait. */
 async function renew(
-  rooms: TendedRooms,
+  servers: TendedServers,
   { name, put, fragments }: StoredPut,
-  lacking: readonly RoomLink[],
+  lacking: readonly ServerLink[],
 ): Promise<boolean> {
   const sources = fragments.filter(({ link }) => !lacking.includes(link));
   const links = sources.map(({ link }) => link);
-  const found = await orLater(rooms.readMembers(name, links));
+  const found = await orLater(servers.readMembers(name, links));
   if (found === null || !isSamePut(found.put, put)) return false;
   const code = codeOf(put);
   const data = code.restore(found.members);
   const members = [...data, ...code.parity(data)];
-  const own = rooms.roomsOf(name);
+  const own = servers.serversOf(name);
   const kept = sources.filter(({ link }) => own.includes(link)).map(({ header }) => header.index);
   const free = members.flatMap((_, index) => (kept.includes(index) ? [] : [index]));
   let isDone = true;
   for (const [at, link] of lacking.entries()) {
     const index = free[at]!;
-    const stored = rooms.putMember(link, name, put, index, members[index]!).then(() => true);
+    const stored = servers.putMember(link, name, put, index, members[index]!).then(() => true);
     if ((await orLater(stored)) === null) isDone = false;
   }
   return isDone;
@@ -137,7 +138,7 @@ async function renew(
  * the damaged ones are made anew.
  */
 async function prove(
-  rooms: TendedRooms,
+  servers: TendedServers,
   { name, put, fragments }: StoredPut,
   random: (bytes: number) => Buffer,
 ): Promise<void> {
@@ -147,7 +148,7 @@ async function prove(
   const range = { fromBytes: fragmentHeaderBytes + at, lengthBytes };
   const members: (Buffer | null)[] = Array(put.dataCount + put.parityCount).fill(null);
   for (const { link, header } of fragments) {
-    const found = await orLater(link.read((room) => room.get(name, range)));
+    const found = await orLater(link.read((server) => server.get(name, range)));
     members[header.index] = found?.bytes.length === lengthBytes ? found.bytes : null;
   }
   if (members.filter(Boolean).length >= put.dataCount) {
@@ -159,24 +160,24 @@ async function prove(
     );
     if (fits) return;
   }
-  const damaged: RoomLink[] = [];
+  const damaged: ServerLink[] = [];
   for (const { link } of fragments) {
     if (await isDamaged(link, name)) damaged.push(link);
   }
-  if (damaged.length > 0) await renew(rooms, { name, put, fragments }, damaged);
+  if (damaged.length > 0) await renew(servers, { name, put, fragments }, damaged);
 }
 
-/** A room that does not answer is away, not damaged. */
-async function isDamaged(link: RoomLink, name: string): Promise<boolean> {
-  const read = link.call(async (room) => {
-    const bytes = (await room.get(name))?.bytes ?? Buffer.alloc(0);
+/** A backup server that does not answer is away, not damaged. */
+async function isDamaged(link: ServerLink, name: string): Promise<boolean> {
+  const read = link.call(async (server) => {
+    const bytes = (await server.get(name))?.bytes ?? Buffer.alloc(0);
     const header = decodeFragmentHeader(bytes);
     return header === null || memberOf(header, bytes) === null;
   });
   return (await orLater(read)) === true;
 }
 
-/** null: the room failed. The next day is another chance. */
+/** null: the backup server failed. The next day is another chance. */
 async function orLater<T>(call: Promise<T>): Promise<T | null> {
   try {
     return await call;

@@ -4,7 +4,7 @@ import { Prng } from "../../host/prng.ts";
 import { FakeTime } from "../../volume/testing/fake-time.ts";
 import { testStore } from "./test-store.ts";
 import { clockOf } from "./testing/fake-clock.ts";
-import { MemoryRooms } from "./testing/memory-servers.ts";
+import { MemoryServers } from "./testing/memory-servers.ts";
 import { MemoryStore } from "./testing/memory-store.ts";
 
 async function tryStore(prepare: (store: MemoryStore) => void) {
@@ -30,7 +30,7 @@ test("a store without locks passes, and the check says what that means", async (
     faults.canLock = false;
   });
   assert.deepEqual(failed, []);
-  assert.match(checks[5]!.result, /archives cannot be locked here/);
+  assert.match(checks[5]!.result, /backups cannot be locked here/);
   assert.equal(store.objects.size, 0);
 });
 
@@ -65,16 +65,16 @@ test("a store that pretends to lock, or returns other bytes, is found out", asyn
   );
 });
 
-test("rooms are asked one by one, also those that did not answer a moment ago", async () => {
-  const { rooms, store, time, clock } = new MemoryRooms({ dataCount: 4, parityCount: 4 });
+test("backup servers are asked one by one, also those that did not answer a moment ago", async () => {
+  const { servers, store, time, clock } = new MemoryServers({ dataCount: 4, parityCount: 4 });
   const prng = new Prng(1);
   const random = (bytes: number) => prng.fill(Buffer.alloc(bytes));
   const failed = async () => {
     const checks = await time.until(testStore(store, clock, random));
     return checks.filter(({ ok }) => !ok).map(({ what }) => what);
   };
-  rooms[2]!.faults.isAway = true;
-  assert.deepEqual(await failed(), ["reach room 3"]);
-  rooms[2]!.faults.isAway = false;
+  servers[2]!.faults.isAway = true;
+  assert.deepEqual(await failed(), ["reach backup server 3"]);
+  servers[2]!.faults.isAway = false;
   assert.deepEqual(await failed(), []);
 });

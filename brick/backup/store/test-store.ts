@@ -1,7 +1,7 @@
 import type { Clock } from "../../host/host.ts";
 import { pauseFor } from "../../host/pause.ts";
 import { MiB } from "../../sizes.ts";
-import { type ArchiveStore, StoreError, type StoreFault } from "./backup-store.ts";
+import { type BackupStore, StoreError, type StoreFault } from "./backup-store.ts";
 
 /** One thing that `endisk repository test` has tried. */
 export interface StoreCheck {
@@ -26,7 +26,7 @@ const lockMarginMs = 1500;
  * that no other test uses. It takes some seconds, because a lock has to end.
  */
 export async function testStore(
-  store: ArchiveStore,
+  store: BackupStore,
   clock: Clock,
   random: (bytes: number) => Buffer,
 ): Promise<StoreCheck[]> {
@@ -77,13 +77,13 @@ export async function testStore(
 
 const nothing = () => undefined;
 
-async function expectBytes(store: ArchiveStore, name: string, bytes: Buffer): Promise<undefined> {
+async function expectBytes(store: BackupStore, name: string, bytes: Buffer): Promise<undefined> {
   const found = await store.get(name);
   if (found === null) throw new WrongStoreError("the object that was just written is not there");
   if (!found.bytes.equals(bytes)) throw new WrongStoreError("the store has other bytes than sent");
 }
 
-async function expectListed(store: ArchiveStore, folder: string, name: string): Promise<undefined> {
+async function expectListed(store: BackupStore, folder: string, name: string): Promise<undefined> {
   for await (const found of store.list(`${folder}/`)) {
     if (found.name === name && found.sizeBytes === objectBytes) return;
   }
@@ -91,7 +91,7 @@ async function expectListed(store: ArchiveStore, folder: string, name: string): 
 }
 
 /** Locks are no must, so a store without them passes. */
-async function tryLock(store: ArchiveStore, clock: Clock, name: string): Promise<string> {
+async function tryLock(store: BackupStore, clock: Clock, name: string): Promise<string> {
   await store.put(name, [Buffer.from("locked")]);
   const untilMs = clock.wallMs() + lockMs;
   try {
@@ -99,7 +99,7 @@ async function tryLock(store: ArchiveStore, clock: Clock, name: string): Promise
   } catch (error) {
     await store.remove([name]);
     if (!(error instanceof StoreError) || error.fault !== "unsupported") throw error;
-    return `not possible, so archives cannot be locked here (${error.message})`;
+    return `not possible, so backups cannot be locked here (${error.message})`;
   }
   const isRefused = await store.remove([name]).then(
     () => false,
@@ -121,7 +121,7 @@ const advice: Readonly<Record<StoreFault, string>> = {
 };
 
 function faultText(error: unknown): string {
-  if (error instanceof WrongStoreError) return `${error.message}: do not trust it with archives`;
+  if (error instanceof WrongStoreError) return `${error.message}: do not trust it with backups`;
   if (error instanceof StoreError) return `${error.message}; ${advice[error.fault]}`;
   throw error;
 }

@@ -1,15 +1,15 @@
 import type { Clock } from "../../host/host.ts";
 import { Prng } from "../../host/prng.ts";
 import { grainBytes, MiB } from "../../sizes.ts";
-import type { ArchiveAbout, RunDeps } from "../backup-run.ts";
 import { grainState, type SnapshotSource } from "../backup-data.ts";
+import type { BackupAbout, RunDeps } from "../backup-run.ts";
 import { KnownBlocks } from "../known-blocks.ts";
 import { prune } from "../prune.ts";
 import { Repository } from "../repository.ts";
 import { MemoryStore } from "../store/testing/memory-store.ts";
 import { memoryKv } from "./memory-kv.ts";
 
-/** A volume in memory, whose snapshots can be archived. */
+/** A volume in memory, whose snapshots can be backed up. */
 export class MemoryVolume {
   readonly uuid: string;
   readonly name: string;
@@ -101,7 +101,7 @@ export class MemorySnapshot {
 
 const clusterId = "c".repeat(32);
 
-export class ArchiveScene {
+export class BackupScene {
   /** The wall clock, also that of the store. */
   wallMs = Date.UTC(2027, 0, 1);
   readonly clock: Clock = {
@@ -122,7 +122,7 @@ export class ArchiveScene {
     return Repository.create(this.store, identity, about, new Map());
   }
 
-  /** What a brick needs that archives to the repository; its cache is new. */
+  /** What a brick needs that backups to the repository; its cache is new. */
   deps(repository: Repository): RunDeps {
     const known = new KnownBlocks(memoryKv());
     return {
@@ -144,7 +144,7 @@ export class ArchiveScene {
     }
   }
 
-  about({ name, uuid }: MemoryVolume): ArchiveAbout {
+  about({ name, uuid }: MemoryVolume): BackupAbout {
     this.#snapshots += 1;
     const id = String(this.#snapshots).padStart(32, "5");
     const snapshot = { id, name: `daily-${this.#snapshots}`, takenMs: this.wallMs, volumeCount: 1 };
@@ -154,7 +154,7 @@ export class ArchiveScene {
 
 /** An empty repository, and a volume with data in its first 40 grains. */
 export async function beginScene() {
-  const scene = new ArchiveScene();
+  const scene = new BackupScene();
   const repository = await scene.create();
   const volume = new MemoryVolume(1);
   for (let grain = 0; grain < 40; grain += 1) volume.write(grain, 1);

@@ -2,19 +2,19 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { KnownBlocks } from "../known-blocks.ts";
 import { Repository } from "../repository.ts";
-import { MemoryRooms } from "../store/testing/memory-servers.ts";
+import { MemoryServers } from "../store/testing/memory-servers.ts";
 import { memoryKv } from "../testing/memory-kv.ts";
 import { LocalWorker } from "./local-worker.ts";
 
-test("a damaged archive fails each prune, and still rooms get what they missed", async () => {
-  const rooms = new MemoryRooms({ dataCount: 2, parityCount: 2 });
-  const { store, clock } = rooms;
+test("a damaged backup fails each prune, and still backup servers get what they missed", async () => {
+  const servers = new MemoryServers({ dataCount: 2, parityCount: 2 });
+  const { store, clock } = servers;
   await Repository.create(store, "", { id: "a".repeat(32), madeMs: 0 }, new Map());
-  await rooms.setAway(rooms.rooms.slice(0, 1));
-  const damaged = `archives/${"5".repeat(64)}/1`;
+  await servers.setAway(servers.servers.slice(0, 1));
+  const damaged = `backups/${"5".repeat(64)}/1`;
   await store.put(damaged, [Buffer.from("no record")]);
-  await rooms.setAway([]);
-  await rooms.sleep(48 * 3_600_000);
+  await servers.setAway([]);
+  await servers.sleep(48 * 3_600_000);
   const worker = new LocalWorker({
     clock,
     random: (bytes) => Buffer.alloc(bytes, 1),
@@ -23,7 +23,7 @@ test("a damaged archive fails each prune, and still rooms get what they missed",
     guide: new Map(),
   });
   const access = {
-    address: "rooms:friends",
+    address: "servers:friends",
     endpoint: "",
     region: "",
     accessKeyId: "",
@@ -31,5 +31,5 @@ test("a damaged archive fails each prune, and still rooms get what they missed",
     identity: "",
   };
   await assert.rejects(worker.prune(access), /is damaged/);
-  assert.equal(rooms.holdersOf(damaged), 4);
+  assert.equal(servers.holdersOf(damaged), 4);
 });

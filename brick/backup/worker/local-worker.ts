@@ -1,49 +1,49 @@
 import { generateIdentity } from "age-encryption";
-import { ArchiveReader } from "../backup-reader.ts";
+import type { Clock } from "../../host/host.ts";
+import { progressOf } from "../../metrics/progress.ts";
+import type { SnapshotSource, VolumeBackup } from "../backup-data.ts";
+import { BackupReader } from "../backup-reader.ts";
 import {
-  type ArchiveRecord,
-  type NamedArchive,
+  type BackupRecord,
+  digestInName,
+  type NamedBackup,
   parsed,
   repositoryFile,
-  scoreInName,
   takenMsInName,
 } from "../backup-record.ts";
-import { archiveVolume, SnapshotGoneError } from "../backup-run.ts";
-import type { ArchivedVolume, SnapshotSource } from "../backup-data.ts";
+import { backUpVolume, SnapshotGoneError } from "../backup-run.ts";
 import {
-  expireArchives,
-  listArchives,
-  lockArchive,
+  expireBackups,
+  listBackups,
+  lockBackup,
   locksIn,
-  removeArchive,
-  reserveArchive,
+  removeBackup,
+  reserveBackup,
 } from "../keeping.ts";
 import type { KnownBlocks } from "../known-blocks.ts";
 import { prune } from "../prune.ts";
-import { DamagedArchiveError, Repository } from "../repository.ts";
-import { scoreOfSource } from "../source-digest.ts";
-import { type ArchiveStore, StoreError } from "../store/backup-store.ts";
+import { DamagedBackupError, Repository } from "../repository.ts";
+import { digestOfSource } from "../source-digest.ts";
+import { type BackupStore, StoreError } from "../store/backup-store.ts";
 import { PacedStore } from "../store/paced-store.ts";
 import type { RepositoryAccess } from "../store/repository-access.ts";
+import type { StoreCheck } from "../store/test-store.ts";
 import { testStore } from "../store/test-store.ts";
-import { verifyArchives } from "../verify.ts";
-import type { Clock } from "../../host/host.ts";
-import { progressOf } from "../../metrics/progress.ts";
-import type { StoreCheck } from "../../../control/api/backup-api.ts";
+import { verifyBackups } from "../verify.ts";
 import type {
-  ArchiveRun,
-  ArchiveRunDone,
-  ArchiveWorker,
-  FoundArchive,
-  KeptArchives,
-  VolumeToArchive,
+  BackupRun,
+  BackupRunDone,
+  BackupWorker,
+  FoundBackup,
+  KeptBackups,
+  VolumeToBackUp,
 } from "./backup-worker.ts";
 
 export interface LocalWorkerDeps {
   readonly clock: Clock;
   /** Unpredictable bytes. */
   random(bytes: number): Buffer;
-  openStore(access: RepositoryAccess): ArchiveStore;
+  openStore(access: RepositoryAccess): BackupStore;
   /** The cache of what the repository of that id has. */
   openKnown(repository: string): Promise<KnownBlocks>;
   /** Files that tell how to read a repository without END. */
@@ -58,10 +58,10 @@ const reserveEveryMs = 12 * 3_600_000;
 const anewMsMax = 3_600_000;
 
 /** Does all work on repositories in this process. */
-export class LocalWorker implements ArchiveWorker {
+export class LocalWorker implements BackupWorker {
   readonly #deps: LocalWorkerDeps;
-  /** Archives that volumes are restored from, the one that was read last at the end. */
-  readonly #readers = new Map<string, Promise<ArchiveReader>>();
+  /** Backups that volumes are restored from, the one that was read last at the end. */
+  readonly #readers = new Map<string, Promise<BackupReader>>();
   /** When they were last reserved. */
   readonly #reservedMs = new Map<string, number>();
 
@@ -76,8 +76,8 @@ export class LocalWorker implements ArchiveWorker {
       await Repository.open(store, access.identity);
       return access;
     }
-    if (!encrypt && access.address.startsWith("rooms:")) {
-      throw new StoreError("wrong", "a repository in rooms of others must be encrypted");
+    if (!encrypt && access.address.startsWith("servers:")) {
+      throw new StoreError("wrong", "a repository in backup servers of others must be encrypted");
     }
     const identity = encrypt ? await generateIdentity() : "";
     const about = { id: random(16).toString("hex"), madeMs: clock.wallMs() };
@@ -90,33 +90,33 @@ export class LocalWorker implements ArchiveWorker {
     return testStore(openStore(access), clock, random);
   }
 
-  async list(access: RepositoryAccess): Promise<FoundArchive[]> {
+  async list(access: RepositoryAccess): Promise<FoundBackup[]> {
     return this.#with(access, async (repository) => {
       const locks = await locksIn(repository);
-      const archives = await repository.archives();
-      return archives
-        .map((archive) => foundArchive(archive, locks))
+      const backups = await repository.backups();
+      return backups
+        .map((backup) => foundBackup(backup, locks))
         .sort((a, b) => b.takenMs - a.takenMs);
     });
   }
 
-  remove(access: RepositoryAccess, archive: string): Promise<void> {
-    return this.#with(access, (repository) => removeArchive(repository, archive));
+  remove(access: RepositoryAccess, backup: string): Promise<void> {
+    return this.#with(access, (repository) => removeBackup(repository, backup));
   }
 
-  async lock(access: RepositoryAccess, archive: string, untilMs: number): Promise<void> {
-    await this.#with(access, (repository) => lockArchive(repository, archive, untilMs));
+  async lock(access: RepositoryAccess, backup: string, untilMs: number): Promise<void> {
+    await this.#with(access, (repository) => lockBackup(repository, backup, untilMs));
   }
 
-  expire(access: RepositoryAccess, { clusterId, uuids, ...kept }: KeptArchives): Promise<void> {
+  expire(access: RepositoryAccess, { clusterId, uuids, ...kept }: KeptBackups): Promise<void> {
     return this.#with(access, async (repository) => {
-      for (const uuid of uuids) await expireArchives(repository, { clusterId, uuid }, kept);
+      for (const uuid of uuids) await expireBackups(repository, { clusterId, uuid }, kept);
     });
   }
 
   async prune(access: RepositoryAccess): Promise<{ freedBytes: number; laterBytes: number }> {
     const { random, openStore } = this.#deps;
-    // First, because a single damaged archive makes every prune fail.
+    // First, because a single damaged backup makes every prune fail.
     await openStore(access).tend?.();
     return this.#with(access, (repository) => prune({ repository, random }));
   }
@@ -124,48 +124,48 @@ export class LocalWorker implements ArchiveWorker {
   verify(
     access: RepositoryAccess,
     share: number,
-  ): Promise<{ readBytes: number; damaged: FoundArchive[] }> {
+  ): Promise<{ readBytes: number; damaged: FoundBackup[] }> {
     return this.#with(access, async (repository) => {
       const turn = this.#deps.random(4).readUInt32BE() / 2 ** 32;
       const { random } = this.#deps;
-      const { readBytes, damaged } = await verifyArchives(repository, share, turn, random);
+      const { readBytes, damaged } = await verifyBackups(repository, share, turn, random);
       const found = await this.list(access);
-      return { readBytes, damaged: found.filter(({ archive }) => damaged.includes(archive)) };
+      return { readBytes, damaged: found.filter(({ backup }) => damaged.includes(backup)) };
     });
   }
 
-  run(access: RepositoryAccess, run: ArchiveRun): Promise<ArchiveRunDone> {
+  run(access: RepositoryAccess, run: BackupRun): Promise<BackupRunDone> {
     return this.#with(
       access,
       async (repository) => {
         const known = await this.#deps.openKnown(repository.file.id);
-        const archives: { uuid: string; score: string }[] = [];
+        const backups: { uuid: string; digest: string }[] = [];
         let sentBytes = 0;
         for (const volume of run.volumes) {
           const before = sentBytes;
-          const archive = await this.#archive(repository, known, run, volume, (bytes) => {
+          const backup = await this.#backup(repository, known, run, volume, (bytes) => {
             sentBytes = before + bytes;
             return sentBytes;
           });
-          archives.push({ uuid: volume.uuid, score: archive.record.score });
+          backups.push({ uuid: volume.uuid, digest: backup.record.digest });
         }
-        return { archives, sentBytes };
+        return { backups, sentBytes };
       },
       run.rateBytes,
     );
   }
 
-  async #archive(
+  async #backup(
     repository: Repository,
     known: KnownBlocks,
-    run: ArchiveRun,
-    { uuid, name, base, source }: VolumeToArchive,
+    run: BackupRun,
+    { uuid, name, base, source }: VolumeToBackUp,
     sent: (bytes: number) => number,
-  ): Promise<NamedArchive> {
+  ): Promise<NamedBackup> {
     const { clock, random } = this.#deps;
     const { clusterId, snapshot, isScheduled, signal } = run;
-    const older = (await listArchives(repository)).find(
-      ({ record }) => record.score === base && record.volume.uuid === uuid,
+    const older = (await listBackups(repository)).find(
+      ({ record }) => record.digest === base && record.volume.uuid === uuid,
     );
     const speed = new Speed(clock);
     const deps = {
@@ -181,21 +181,21 @@ export class LocalWorker implements ArchiveWorker {
       },
     };
     const about = { volume: { name, uuid }, clusterId, snapshot, isScheduled };
-    return archiveVolume(deps, about, source, older ?? null);
+    return backUpVolume(deps, about, source, older ?? null);
   }
 
-  async score(source: SnapshotSource): Promise<string> {
-    return (await scoreOfSource(source)).toString("hex");
+  async digest(source: SnapshotSource): Promise<string> {
+    return (await digestOfSource(source)).toString("hex");
   }
 
-  async open(access: RepositoryAccess, archive: string): Promise<ArchivedVolume> {
-    const name = `${access.address} ${archive}`;
+  async open(access: RepositoryAccess, backup: string): Promise<VolumeBackup> {
+    const name = `${access.address} ${backup}`;
     let reader = this.#readers.get(name);
     if (reader === undefined) {
       reader = this.#with(access, async (repository) => {
-        const found = await repository.archive(archive);
-        if (found !== null) return ArchiveReader.open(repository, found.record);
-        throw new StoreError("wrong", `the archive was deleted from ${access.address}`);
+        const found = await repository.backup(backup);
+        if (found !== null) return BackupReader.open(repository, found.record);
+        throw new StoreError("wrong", `the backup was deleted from ${access.address}`);
       });
       reader.catch(() => this.#readers.delete(name));
     }
@@ -205,19 +205,19 @@ export class LocalWorker implements ArchiveWorker {
       if (this.#readers.size > readersMax) this.#readers.delete(oldest);
     }
     const opened = await reader;
-    await this.#reserve(access, archive);
+    await this.#reserve(access, backup);
     const read = (first: number, count: number) => asStoreError(opened.read(first, count));
     return { sizeBytes: opened.sizeBytes, read };
   }
 
-  /** Keeps the archive from being deleted while a volume is restored from it. */
-  async #reserve(access: RepositoryAccess, archive: string): Promise<void> {
+  /** Keeps the backup from being deleted while a volume is restored from it. */
+  async #reserve(access: RepositoryAccess, backup: string): Promise<void> {
     const nowMs = this.#deps.clock.nowMs();
-    const name = `${access.address} ${archive}`;
+    const name = `${access.address} ${backup}`;
     if (nowMs - (this.#reservedMs.get(name) ?? Number.NEGATIVE_INFINITY) < reserveEveryMs) return;
     this.#reservedMs.set(name, nowMs);
     try {
-      await this.#with(access, (repository) => reserveArchive(repository, archive));
+      await this.#with(access, (repository) => reserveBackup(repository, backup));
     } catch {
       // Perhaps the store may only be read. The restore itself tells what is wrong.
     }
@@ -237,12 +237,12 @@ export class LocalWorker implements ArchiveWorker {
   }
 }
 
-/** What a damaged archive means is for people to read, like the faults of the store. */
+/** What a damaged backup means is for people to read, like the faults of the store. */
 async function asStoreError<Result>(result: Promise<Result>): Promise<Result> {
   try {
     return await result;
   } catch (error) {
-    if (error instanceof DamagedArchiveError || error instanceof SnapshotGoneError) {
+    if (error instanceof DamagedBackupError || error instanceof SnapshotGoneError) {
       throw new StoreError("wrong", error.message, { cause: error });
     }
     throw error;
@@ -250,7 +250,7 @@ async function asStoreError<Result>(result: Promise<Result>): Promise<Result> {
 }
 
 /** Whether there is no repository yet, or one that was begun just now and has nothing in it. */
-async function isNew(store: ArchiveStore, wallMs: number): Promise<boolean> {
+async function isNew(store: BackupStore, wallMs: number): Promise<boolean> {
   const found = await store.get("repository.json");
   if (found === null) return true;
   const file = parsed(repositoryFile, found.bytes);
@@ -262,20 +262,20 @@ async function isNew(store: ArchiveStore, wallMs: number): Promise<boolean> {
   return true;
 }
 
-function foundArchive(
-  { name, record }: { readonly name: string; readonly record: ArchiveRecord | null },
+function foundBackup(
+  { name, record }: { readonly name: string; readonly record: BackupRecord | null },
   locks: ReadonlyMap<string, number>,
-): FoundArchive {
+): FoundBackup {
   const lockedUntilMs = locks.get(name) ?? 0;
   if (record === null) {
     // Its name is all that is left of the record.
-    const about = { score: scoreInName(name), takenMs: takenMsInName(name) };
+    const about = { digest: digestInName(name), takenMs: takenMsInName(name) };
     const unknown = { volume: "(damaged)", uuid: "", sizeBytes: 0, clusterId: "" };
-    return { archive: name, ...about, ...unknown, lockedUntilMs };
+    return { backup: name, ...about, ...unknown, lockedUntilMs };
   }
   return {
-    archive: name,
-    score: record.score,
+    backup: name,
+    digest: record.digest,
     volume: record.volume.name,
     uuid: record.volume.uuid,
     sizeBytes: record.sizeBytes,

@@ -1,11 +1,11 @@
 import { randomBytes } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { KnownBlocks } from "../known-blocks.ts";
-import { openStore } from "../store/open-store-io.ts";
 import { realClock } from "../../machine/host-io.ts";
 import { openRealKv } from "../../machine/kv-io.ts";
 import { MiB } from "../../sizes.ts";
+import { KnownBlocks } from "../known-blocks.ts";
+import { openStore } from "../store/open-store-io.ts";
 import { LocalWorker } from "./local-worker.ts";
 
 /** Small: looking up a block that is not cached takes microseconds, sending one takes longer. */

@@ -1,22 +1,22 @@
 import { type ChildProcess, fork } from "node:child_process";
 import { createInterface } from "node:readline";
 import { fileURLToPath } from "node:url";
-import type { ArchivedVolume, SnapshotSource } from "../backup-data.ts";
+import { grainsPerShardRun } from "../../cluster/cluster-state.ts";
+import type { SnapshotSource, VolumeBackup } from "../backup-data.ts";
 import { inParallel } from "../pack-reader.ts";
 import type { RepositoryAccess } from "../store/repository-access.ts";
-import { grainsPerShardRun } from "../../cluster/cluster-state.ts";
-import type { StoreCheck } from "../../../control/api/backup-api.ts";
+import type { StoreCheck } from "../store/test-store.ts";
 import type {
-  ArchiveReport,
-  ArchiveRun,
-  ArchiveRunDone,
-  ArchiveWorker,
-  FoundArchive,
-  KeptArchives,
+  BackupReport,
+  BackupRun,
+  BackupRunDone,
+  BackupWorker,
+  FoundBackup,
+  KeptBackups,
 } from "./backup-worker.ts";
 import { type LinkMessage, WorkerLink } from "./worker-link.ts";
 
-const program = fileURLToPath(new URL("worker-main.ts", import.meta.url));
+const program = fileURLToPath(new URL("worker-main-io.ts", import.meta.url));
 /** Most of its memory is in buffers, which do not count here. */
 const heapMiB = 256;
 const idleMsMax = 2 * 60_000;
@@ -24,7 +24,7 @@ const looksAtOnce = 8;
 
 /** A run without what only this process can do. */
 export interface RunOrder
-  extends Pick<ArchiveRun, "clusterId" | "snapshot" | "isScheduled" | "rateBytes"> {
+  extends Pick<BackupRun, "clusterId" | "snapshot" | "isScheduled" | "rateBytes"> {
   readonly volumes: readonly {
     readonly uuid: string;
     readonly name: string;
@@ -33,12 +33,12 @@ export interface RunOrder
   }[];
 }
 
-interface ServedRun extends Pick<ArchiveRun, "confirm" | "report"> {
+interface ServedRun extends Pick<BackupRun, "confirm" | "report"> {
   readonly volumes: readonly { readonly uuid: string; readonly source: SnapshotSource }[];
 }
 
 /** Works on repositories in a child process, which runs only while there is something to do. */
-export class WorkerProcess implements ArchiveWorker {
+export class WorkerProcess implements BackupWorker {
   readonly #cacheFolder: string;
   readonly #log: (line: string) => void;
   /** What the child process reads from this one. */
@@ -62,19 +62,19 @@ export class WorkerProcess implements ArchiveWorker {
     return this.#call("test", access);
   }
 
-  list(access: RepositoryAccess): Promise<FoundArchive[]> {
+  list(access: RepositoryAccess): Promise<FoundBackup[]> {
     return this.#call("list", access);
   }
 
-  remove(access: RepositoryAccess, archive: string): Promise<void> {
-    return this.#call("remove", access, archive);
+  remove(access: RepositoryAccess, backup: string): Promise<void> {
+    return this.#call("remove", access, backup);
   }
 
-  lock(access: RepositoryAccess, archive: string, untilMs: number): Promise<void> {
-    return this.#call("lock", access, archive, untilMs);
+  lock(access: RepositoryAccess, backup: string, untilMs: number): Promise<void> {
+    return this.#call("lock", access, backup, untilMs);
   }
 
-  expire(access: RepositoryAccess, kept: KeptArchives): Promise<void> {
+  expire(access: RepositoryAccess, kept: KeptBackups): Promise<void> {
     return this.#call("expire", access, kept);
   }
 
@@ -85,11 +85,11 @@ export class WorkerProcess implements ArchiveWorker {
   verify(
     access: RepositoryAccess,
     share: number,
-  ): Promise<{ readBytes: number; damaged: FoundArchive[] }> {
+  ): Promise<{ readBytes: number; damaged: FoundBackup[] }> {
     return this.#call("verify", access, share);
   }
 
-  async run(access: RepositoryAccess, run: ArchiveRun): Promise<ArchiveRunDone> {
+  async run(access: RepositoryAccess, run: BackupRun): Promise<BackupRunDone> {
     const { clusterId, snapshot, isScheduled, rateBytes, signal } = run;
     signal.throwIfAborted();
     const number = this.#serveRun(run);
@@ -107,12 +107,12 @@ export class WorkerProcess implements ArchiveWorker {
     }
   }
 
-  async score(source: SnapshotSource): Promise<string> {
+  async digest(source: SnapshotSource): Promise<string> {
     const exists = () => Promise.resolve(true);
     const volumes = [{ uuid: "", source }];
     const number = this.#serveRun({ volumes, confirm: exists, report: () => {} });
     try {
-      return await this.#call("score", number, source.sizeBytes);
+      return await this.#call("digest", number, source.sizeBytes);
     } finally {
       this.#runs.delete(number);
     }
@@ -125,18 +125,12 @@ export class WorkerProcess implements ArchiveWorker {
     return number;
   }
 
-  async open(access: RepositoryAccess, archive: string): Promise<ArchivedVolume> {
-    const sizeBytes = await this.#call<number>("open", access, archive);
+  async open(access: RepositoryAccess, backup: string): Promise<VolumeBackup> {
+    const sizeBytes = await this.#call<number>("open", access, backup);
     return {
       sizeBytes,
       read: async (first, count) => {
-        const blocks = await this.#call<(Uint8Array | null)[]>(
-          "get",
-          access,
-          archive,
-          first,
-          count,
-        );
+        const blocks = await this.#call<(Uint8Array | null)[]>("get", access, backup, first, count);
         return blocks.map((block) => block && asBuffer(block));
       },
     };
@@ -177,7 +171,7 @@ export class WorkerProcess implements ArchiveWorker {
       if (this.#child?.process === child) this.#child = null;
     };
     for (const stream of [child.stdout!, child.stderr!]) {
-      createInterface({ input: stream }).on("line", (line) => this.#log(`archives: ${line}`));
+      createInterface({ input: stream }).on("line", (line) => this.#log(`backups: ${line}`));
     }
     child.on("message", (message: LinkMessage) => link.receive(message));
     child.on("error", (error) => gone(error.message));
@@ -198,7 +192,7 @@ export class WorkerProcess implements ArchiveWorker {
     const run = this.#runs.get(number);
     if (run === undefined) throw new Error("the run has ended");
     if (name === "confirm") return run.confirm();
-    if (name === "report") return run.report(rest[0] as ArchiveReport);
+    if (name === "report") return run.report(rest[0] as BackupReport);
     const { source } = run.volumes.find(({ uuid }) => uuid === rest[0])!;
     if (name === "look") return lookFar(source, rest[1] as number, rest[2] as number);
     return source.read(rest[1] as number[]);

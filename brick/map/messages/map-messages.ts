@@ -125,8 +125,8 @@ export interface MapLookupReply {
   /** Extents by grain, both in order; a covered grain that is absent reads as zeros. */
   grains: ReadonlyMap<number, readonly Extent[]>;
   /**
-   * While the volume is being restored from an archive: what was unmapped since, in order. The
-   * archive does not show there. Absent: there is nothing such.
+   * While the volume is being restored from a backup: what was unmapped since, in order. The
+   * backup does not show there. Absent: there is nothing such.
    */
   unmapped?: readonly UnmappedSectors[];
 }

@@ -1,5 +1,5 @@
-import { grainState } from "../../backup/backup-data.ts";
 import { assert } from "../../assert.ts";
+import { grainState } from "../../backup/backup-data.ts";
 import { grainsPerShardRun, type Point } from "../../cluster/cluster-state.ts";
 import { type MapStatus, readReplyStart, writeReplyStart } from "./map-messages.ts";
 

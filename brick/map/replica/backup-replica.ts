@@ -12,7 +12,7 @@ import {
   send,
   truncate,
 } from "./replica.ts";
-import { emptyFacts, overlaysMax, sharedTo } from "./replica-facts.ts";
+import { emptyMetadata, overlaysMax, sharedTo } from "./replica-facts.ts";
 import { decodeOverlay, decodePrepare, decodeStart, encodeJson } from "./replica-messages.ts";
 import type { Backup, Replica } from "./replica-state.ts";
 import { receiveRecords } from "./transfer.ts";
@@ -142,7 +142,7 @@ function setOverlayAside(replica: Replica): void {
 export function startAfresh(replica: Replica): void {
   const { promised, incarnationLast, number } = replica.facts;
   cutLog(replica, 0);
-  replica.facts = { ...emptyFacts(incarnationLast + 1), promised, number };
+  replica.facts = { ...emptyMetadata(incarnationLast + 1), promised, number };
   replica.newWindows = replica.facts.windows;
   replica.acceptedDurable = 0;
   replica.pending.clear();

@@ -85,7 +85,7 @@ function readPresent(
   return new Map(found.map(({ grain, value }) => [grain, value.extents]));
 }
 
-/** What hides the archive from which the volume is being restored, as far as that is not here. */
+/** What hides the backup from which the volume is being restored, as far as that is not here. */
 function unmappedIn(
   replica: Replica,
   { branch, firstGrain, grainCount }: MapLookupRequest,

@@ -19,8 +19,8 @@ export interface ReplicaReport {
   readonly lostToOp?: number;
   readonly windows: WindowsImage;
   readonly starts: readonly ViewStart[];
-  /** It has no room for entries of other bricks, but can lead with what it holds. */
-  readonly noRoom?: boolean;
+  /** It has no space for entries of other bricks, but can lead with what it holds. */
+  readonly noSpace?: boolean;
 }
 
 /** What the brick `leader` adds to its base, in this order. */
@@ -73,7 +73,7 @@ export function planMerge(
   if (history.endOp < committedOp)
     return { ok: false, reason: lacking(history.endOp, committedOp) };
   let reason = "";
-  let withoutRoom: MergePlan | null = null;
+  let withoutSpace: MergePlan | null = null;
   for (const base of history.bases) {
     const steps = cover(base.baseOp, history);
     if (typeof steps === "string") {
@@ -82,11 +82,11 @@ export function planMerge(
     }
     const plan = planFrom(base, steps, history);
     const isOwn = steps.every(({ from }) => from === base.brick);
-    if (base.noRoom !== true || isOwn) return { ok: true, plan };
-    withoutRoom ??= plan;
+    if (base.noSpace !== true || isOwn) return { ok: true, plan };
+    withoutSpace ??= plan;
   }
-  // The control plane repeats the request until that brick has room.
-  return withoutRoom === null ? { ok: false, reason } : { ok: true, plan: withoutRoom };
+  // The control plane repeats the request until that brick has space.
+  return withoutSpace === null ? { ok: false, reason } : { ok: true, plan: withoutSpace };
 }
 
 /** Operations of a shard, both ends included. */

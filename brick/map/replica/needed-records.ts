@@ -1,8 +1,8 @@
 import { isPastBranch, ownBranch } from "../../cluster/branch-numbers.ts";
 import {
   type Branches,
-  type HomeCopy,
   liveGeneration,
+  type PinnedCopy,
   type Reader,
 } from "../../cluster/branches.ts";
 import type { ClusterState, Point } from "../../cluster/cluster-state.ts";
@@ -35,14 +35,14 @@ export function readersOfRecord(
   return branches.clonesBetween(state, branch, value.generation, upTo);
 }
 
-/** The home copies to which the record belongs. */
-export function homesOfRecord(
+/** The pinned copies to which the record belongs. */
+export function pinsOfRecord(
   branches: Branches,
   state: ClusterState,
   { branch, generation, value }: Omit<TableEntry, "bytes">,
-): HomeCopy[] {
+): PinnedCopy[] {
   const upTo = isPastBranch(branch) ? generation : liveGeneration;
-  return branches.homesBetween(state, ownBranch(branch), value.generation, upTo);
+  return branches.pinsBetween(state, ownBranch(branch), value.generation, upTo);
 }
 
 /**

@@ -28,7 +28,7 @@ import { entriesLateMax, imageOf } from "./windows.ts";
  *
  * 1. `propose` gives the change the next op, sends it to every other brick of the view (`prepare`)
  *    and appends it to this brick's log, all at once.
- * 2. A backup appends it to its own log, and answers `ack` when a flush has covered it (backup-replica.ts).
+ * 2. A backup appends it to its own log, and answers `ack` when a flush has covered it.
  * 3. When it is durable on every brick of the view, this one included, `advanceCommit` applies it
  *    to the map table and answers the gateway.
  * 4. The backups learn of the commit with the next `prepare`, or soon by a `commit` message.
@@ -179,7 +179,7 @@ export function findInFlight(
 }
 
 /** Whether the pipeline takes another entry. */
-export function hasRoom(replica: Replica, role: Primary): boolean {
+export function hasPipelineSlot(replica: Replica, role: Primary): boolean {
   const { facts } = replica;
   return facts.lastOp - facts.commitOp < pipelineOpsMax && role.pendingBytes < pipelineBytesMax;
 }

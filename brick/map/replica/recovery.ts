@@ -45,7 +45,7 @@ export function reportOf(replica: Replica): ReplicaReport {
     ...(facts.lostToOp !== undefined && { lostToOp: facts.lostToOp }),
     windows: imageOf(windows),
     starts,
-    ...(!replica.effects.mayCheckpoint() && { noRoom: true }),
+    ...(!replica.effects.mayCheckpoint() && { noSpace: true }),
   };
 }
 

@@ -2,7 +2,7 @@ import { decodeEntry, type Entry } from "../messages/entry.ts";
 import { commitTo, recordTagBytes, recordType, truncate } from "./replica.ts";
 import {
   decodeCheckpoint,
-  decodeFacts,
+  decodeMetadata,
   encodeCheckpoint,
   type FactsImage,
 } from "./replica-facts.ts";
@@ -42,7 +42,7 @@ export function restore(replica: Replica, bytes: Buffer): boolean {
 export function shardOfRecord(record: Buffer): number | null {
   if (record[0] === recordType.entry) return record.length >= 10 ? record.readUInt16BE(8) : null;
   return record[0] === recordType.facts
-    ? (decodeFacts(record.subarray(recordTagBytes))?.shard ?? null)
+    ? (decodeMetadata(record.subarray(recordTagBytes))?.shard ?? null)
     : null;
 }
 
@@ -53,9 +53,9 @@ export function shardOfRecord(record: Buffer): number | null {
 export function replayRecord(replica: Replica, record: Buffer): void {
   if (record[0] === recordType.facts) {
     if (replica.broken) return;
-    const image = decodeFacts(record.subarray(recordTagBytes));
+    const image = decodeMetadata(record.subarray(recordTagBytes));
     if (image === null) replica.broken = true;
-    else replayFacts(replica, image);
+    else replayMetadata(replica, image);
     return;
   }
   const decoded = decodeEntry(record, recordTagBytes);
@@ -81,7 +81,7 @@ function replayEntry(replica: Replica, entry: Entry, commitOp: number): void {
   commitTo(replica, Math.min(Math.max(commitOp, facts.commitOp), entry.op));
 }
 
-function replayFacts(replica: Replica, image: FactsImage): void {
+function replayMetadata(replica: Replica, image: FactsImage): void {
   const next = image.facts;
   const { facts, pending } = replica;
   replica.cuts = replica.cuts.filter((cut) => cut.number > next.number);

@@ -22,7 +22,7 @@ export interface OverlayInterval {
 export const overlaysMax = 16;
 
 /** What a replica keeps besides its tables and entries. docs/replication.md explains the ops. */
-export interface ReplicaFacts {
+export interface ReplicaMetadata {
   /** Counts the state records that were logged. */
   number: number;
   /** Number of the base table. Tables whose numbers are not in the facts are garbage. */
@@ -69,7 +69,7 @@ export function sharedTo(
   return Math.max(op, log.commitOp);
 }
 
-export function emptyFacts(incarnation: number): ReplicaFacts {
+export function emptyMetadata(incarnation: number): ReplicaMetadata {
   return {
     number: 0,
     incarnation,
@@ -122,7 +122,7 @@ export interface Cut {
 }
 
 export interface FactsImage {
-  facts: ReplicaFacts;
+  facts: ReplicaMetadata;
   hasWindows: boolean;
   shard: number;
   acceptedTo: number;
@@ -134,9 +134,9 @@ export interface FactsImage {
  * A state record, version 1: the facts as JSON. It replaces all earlier ones. Windows, of which
  * there may be thousands, are in it only when they do not follow from the entries.
  */
-export function encodeFacts(
+export function encodeMetadata(
   shard: number,
-  facts: ReplicaFacts,
+  facts: ReplicaMetadata,
   acceptedTo: number,
   windows: Windows | null,
   checkpoint?: { mapped: ReadonlyMap<number, number>; cuts: readonly Cut[] },
@@ -157,7 +157,7 @@ export function encodeFacts(
   return Buffer.from(JSON.stringify(image));
 }
 
-export function decodeFacts(bytes: Buffer): FactsImage | null {
+export function decodeMetadata(bytes: Buffer): FactsImage | null {
   let plain: unknown;
   try {
     plain = JSON.parse(bytes.toString("utf8"));
@@ -169,7 +169,7 @@ export function decodeFacts(bytes: Buffer): FactsImage | null {
   const { version: _, shard, acceptedTo, starts, mapped, cuts, ...rest } = parsed.data;
   const windows = windowsFrom(rest.windows ?? "");
   if (windows === null) return null;
-  const facts: ReplicaFacts = {
+  const facts: ReplicaMetadata = {
     ...rest,
     starts: starts.map(([view, lastOp]) => ({ view, lastOp })),
     windows,
@@ -185,11 +185,11 @@ export function decodeFacts(bytes: Buffer): FactsImage | null {
  */
 export function encodeCheckpoint(
   shard: number,
-  facts: ReplicaFacts,
+  facts: ReplicaMetadata,
   checkpoint: { mapped: ReadonlyMap<number, number>; cuts: readonly Cut[] },
   pending: Iterable<Entry>,
 ): Buffer {
-  const image = encodeFacts(shard, facts, 0, facts.windows, checkpoint);
+  const image = encodeMetadata(shard, facts, 0, facts.windows, checkpoint);
   const length = Buffer.alloc(4);
   length.writeUInt32BE(image.length);
   const heads: Buffer[] = [];
@@ -200,7 +200,7 @@ export function encodeCheckpoint(
 export function decodeCheckpoint(bytes: Buffer): (FactsImage & { pending: Entry[] }) | null {
   if (bytes.length < 4) return null;
   let at = 4 + bytes.readUInt32BE(0);
-  const image = decodeFacts(bytes.subarray(4, at));
+  const image = decodeMetadata(bytes.subarray(4, at));
   if (image === null) return null;
   const pending: Entry[] = [];
   while (at < bytes.length) {

@@ -8,7 +8,7 @@ import type { BrickNumber } from "../../sizes.ts";
 import type { Entry } from "../messages/entry.ts";
 import type { MapTable } from "../table/map-table.ts";
 import type { GrainKey } from "../table/map-table-keys.ts";
-import type { Cut, ReplicaFacts } from "./replica-facts.ts";
+import type { Cut, ReplicaMetadata } from "./replica-facts.ts";
 import type { Windows } from "./windows.ts";
 
 export interface MapCounters {
@@ -46,7 +46,7 @@ export interface ReplicaEffects {
   protectChunk(key: Buffer, gcEpoch: number): boolean;
   /**
    * Appends a record to the log. `inline` is the entry whose chunk is the last part. `control`
-   * marks the small records without which a shard could not change hands: they have room when
+   * marks the small records without which a shard could not change hands: they have space when
    * others wait. `isBackground`: no host waits for it. `done` tells whether the record is durable,
    * or was abandoned. Records of one shard stay in order.
    */
@@ -60,14 +60,14 @@ export interface ReplicaEffects {
     },
     done: (isDurable: boolean) => void,
   ): void;
-  /** Whether records wait for room in the log. */
+  /** Whether records wait for space in the log. */
   isLogShort(): boolean;
-  /** Abandons the shard's records that wait for room in the log; false when there are none. */
+  /** Abandons the shard's records that wait for space in the log; false when there are none. */
   abandonQueued(shard: number): boolean;
   send(to: BrickNumber, parts: readonly Buffer[]): void;
   /** Makes the tables and the facts durable, then calls back. */
   checkpoint(durable: () => void): void;
-  /** False while a checkpoint would have to wait for room. */
+  /** False while a checkpoint would have to wait for space. */
   mayCheckpoint(): boolean;
   /** Runs the action once this tick's work is done. */
   soon(action: () => void): void;
@@ -208,7 +208,7 @@ export interface Replica {
   readonly self: BrickNumber;
   readonly table: MapTable;
   readonly effects: ReplicaEffects;
-  facts: ReplicaFacts;
+  facts: ReplicaMetadata;
   /** Logged entries that have not committed, by op: commitOp + 1 to lastOp. */
   readonly pending: NumberMap<Entry>;
   /** Pending entries that no flush has covered yet. A checkpoint leaves them out. */

@@ -9,10 +9,10 @@ import type { MapTable } from "../table/map-table.ts";
 import { applyEntry } from "./apply-entry.ts";
 import { isOwnChange } from "./pending-changes.ts";
 import {
-  emptyFacts,
-  encodeFacts,
+  emptyMetadata,
+  encodeMetadata,
   type OverlayInterval,
-  type ReplicaFacts,
+  type ReplicaMetadata,
   viewStartsMax,
 } from "./replica-facts.ts";
 import { encodeReplicaHead, type ReplicaKind } from "./replica-messages.ts";
@@ -32,7 +32,7 @@ export function newReplica(
     self,
     table,
     effects,
-    facts: emptyFacts(1),
+    facts: emptyMetadata(1),
     pending: new NumberMap(),
     undurable: new LinkedSet(),
     acceptedDurable: 0,
@@ -68,7 +68,7 @@ export function otherReplicas(replica: Replica): BrickNumber[] {
 
 /**
  * The bricks that a record names for a chunk inside its entry. Each replica has the chunk, but a
- * shard of volumes with many homes may have more of them than a record can name.
+ * shard of volumes with many pinned bricks may have more of them than a record can name.
  */
 export function inlineHolders(view: ShardView): BrickNumber[] {
   return replicasOf(view).slice(0, holdersMax);
@@ -121,7 +121,7 @@ export function journalEntry(
   const head = encodeEntryHead(entry, commitOp, withInline);
   const inline = withInline ? entry : null;
   const parts = withInline ? [entryTag, head, entry.inline!] : [entryTag, head];
-  // Without room for a fence, no other gateway could take over the volume.
+  // Without space for a fence, no other gateway could take over the volume.
   const control = entry.kind === "fence";
   const isBackground = isOwnChange(entry);
   effects.journal(replica.shard, { parts, inline, control, isBackground }, done);
@@ -132,7 +132,7 @@ export function journalFacts(replica: Replica, acceptedTo: number, durable: () =
   replica.facts.number += 1;
   const { accepted, promised, number } = replica.facts;
   const { newWindows } = replica;
-  const image = encodeFacts(replica.shard, replica.facts, acceptedTo, newWindows);
+  const image = encodeMetadata(replica.shard, replica.facts, acceptedTo, newWindows);
   const listNode = replica.acceptedInFlight.enter(accepted);
   const record = { parts: [factsTag, image], inline: null, control: true };
   replica.effects.journal(replica.shard, record, (isDurable) => {
@@ -147,7 +147,7 @@ export function journalFacts(replica: Replica, acceptedTo: number, durable: () =
 }
 
 /**
- * Drops records that wait for room in the log when their view ends, so that the next view need not
+ * Drops records that wait for space in the log when their view ends, so that the next view need not
  * wait behind them. It is as if the brick had crashed before it logged them: none was acknowledged.
  * If one of their entries has committed on other bricks, all stay: without it this log would have a
  * hole.
@@ -168,7 +168,7 @@ export function cutLog(replica: Replica, keptTo: number): void {
   replica.cuts.push({ number: replica.facts.number + 1, keptTo });
 }
 
-export function rememberStart(facts: ReplicaFacts, view: number, lastOp: number): void {
+export function rememberStart(facts: ReplicaMetadata, view: number, lastOp: number): void {
   if (facts.starts.some((start) => start.view === view)) return;
   facts.starts = [...facts.starts, { view, lastOp }].slice(-viewStartsMax);
 }
@@ -198,7 +198,7 @@ export function commitTo(replica: Replica, op: number, applied?: (entry: Entry) 
 }
 
 /** The base is complete up to `op`, and no overlay is needed any more. */
-export function completeAt(facts: ReplicaFacts, op: number): void {
+export function completeAt(facts: ReplicaMetadata, op: number): void {
   facts.overlayFrom = 0;
   facts.overlays = [];
   facts.damaged = false;
@@ -208,7 +208,7 @@ export function completeAt(facts: ReplicaFacts, op: number): void {
   facts.baseOp = op;
 }
 
-export function isLiveIncarnation(facts: ReplicaFacts, incarnation: number): boolean {
+export function isLiveIncarnation(facts: ReplicaMetadata, incarnation: number): boolean {
   return (
     incarnation === facts.incarnation ||
     incarnation === facts.overlayIncarnation ||
@@ -217,7 +217,7 @@ export function isLiveIncarnation(facts: ReplicaFacts, incarnation: number): boo
 }
 
 /** All overlays, the present one last. */
-export function overlaysOf(facts: ReplicaFacts): OverlayInterval[] {
+export function overlaysOf(facts: ReplicaMetadata): OverlayInterval[] {
   const { overlays, overlayFrom: fromOp, commitOp: toOp, overlayIncarnation: incarnation } = facts;
   return fromOp > 0 && toOp >= fromOp
     ? [...overlays, { incarnation, fromOp, toOp }]

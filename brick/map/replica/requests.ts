@@ -12,7 +12,7 @@ import type {
   MapWriteRequest,
 } from "../messages/map-messages.ts";
 import type { EntryDraft } from "./entry-draft.ts";
-import { awaitCommit, findInFlight, hasRoom, pipelineOpsMax, propose } from "./primary.ts";
+import { awaitCommit, findInFlight, hasPipelineSlot, pipelineOpsMax, propose } from "./primary.ts";
 import { inlineHolders } from "./replica.ts";
 import type { Primary, Replica } from "./replica-state.ts";
 import { type ChangedGrains, type ChangeTerms, hiddenGrains, termsOf } from "./snapshot-rules.ts";
@@ -123,7 +123,7 @@ function leadingForNew(
   const role = leadingRole(replica);
   if (role !== null && answerKnown(replica, role, request, answer)) return null;
   const mayBegin = !replica.facts.windows.isRagged || request.sequence === request.lowWater;
-  if (role !== null && hasRoom(replica, role) && mayBegin) return role;
+  if (role !== null && hasPipelineSlot(replica, role) && mayBegin) return role;
   answerStatus(replica, answer, "not_now");
   return null;
 }
@@ -134,8 +134,8 @@ function leadingForNew(
  */
 function hasSpace(replica: Replica, answer: Answer): boolean {
   const space = replica.effects.spaceIn(replicasOf(replica.view!));
-  if (space !== "room") answerStatus(replica, answer, space === "soon" ? "not_now" : "no_space");
-  return space === "room";
+  if (space !== "space") answerStatus(replica, answer, space === "soon" ? "not_now" : "no_space");
+  return space === "space";
 }
 
 /** Whether a chunk that was stored in `gcEpoch` may have been swept since; answers if so. */
@@ -251,7 +251,7 @@ export function onGroup(replica: Replica, request: MapGroupRequest, answer: Answ
 /** Lets only gateways of this attachment epoch, or a later one, use the branch from now on. */
 export function onFence(replica: Replica, request: MapFenceRequest, answer: Answer): void {
   const role = leadingRole(replica);
-  if (role === null || !hasRoom(replica, role)) {
+  if (role === null || !hasPipelineSlot(replica, role)) {
     answerStatus(replica, answer, "not_now");
     return;
   }
@@ -308,7 +308,7 @@ export function onCancel(replica: Replica, request: MapCancelRequest, answer: An
 /** Names new holders of a chunk. It has no sequence, for doing it twice changes nothing. */
 export function onRehint(replica: Replica, request: MapRehintRequest, answer: Answer): void {
   const role = leadingRole(replica);
-  if (role === null || !hasRoom(replica, role)) {
+  if (role === null || !hasPipelineSlot(replica, role)) {
     answerStatus(replica, answer, "not_now");
     return;
   }

@@ -23,7 +23,7 @@ import { firstGeneration } from "./windows.ts";
 export interface ChangeTerms {
   readonly generation: number;
   readonly preserved: readonly PreservedRecord[];
-  /** There are more to set aside than one entry has room for. These have to land first. */
+  /** There are more to set aside than one entry has space for. These have to land first. */
   readonly isPartial: boolean;
 }
 
@@ -112,7 +112,7 @@ function isEmpty(record: Buffer): boolean {
 /**
  * The grains of an unmap of which one of a clone's origins has a record, as in a MapChange; null:
  * there are none. The clone would show the origin's data again if they were not hidden. So it would
- * those that an archive still has, once they are restored.
+ * those that a backup still has, once they are restored.
  *
  * A record that says "nothing" counts, too. Garbage collection may be dropping it right now,
  * because the clone's own data cover it, and a farther origin would then show through the gap.

@@ -9,7 +9,7 @@ import {
 } from "../messages/entry-tail.ts";
 import { isUpToDate } from "./look-up.ts";
 import { isGrainChanging } from "./pending-changes.ts";
-import { hasRoom, propose } from "./primary.ts";
+import { hasPipelineSlot, propose } from "./primary.ts";
 import type { Replica } from "./replica-state.ts";
 import { leadingRole } from "./requests.ts";
 
@@ -34,7 +34,7 @@ export function proposeUnmap(
   run: { branch: number; grain: number; grainCount: number },
 ): boolean {
   const role = leadingRole(replica);
-  if (role === null || !hasRoom(replica, role)) return false;
+  if (role === null || !hasPipelineSlot(replica, role)) return false;
   propose(replica, role, { ...run, kind: "unmap" }, () => {});
   return true;
 }
@@ -46,7 +46,7 @@ export function proposeDrop(
   dropped: readonly DroppedKey[],
 ): boolean {
   const role = leadingRole(replica);
-  if (role === null || !hasRoom(replica, role)) return false;
+  if (role === null || !hasPipelineSlot(replica, role)) return false;
   propose(replica, role, { kind: "drop", branch, dropped }, () => {});
   return true;
 }
@@ -64,7 +64,7 @@ export function proposeHolders(
   gcEpoch: number,
 ): boolean {
   const role = leadingRole(replica);
-  if (role === null || !hasRoom(replica, role)) return false;
+  if (role === null || !hasPipelineSlot(replica, role)) return false;
   if (isTooOld(gcEpoch, replica.effects.gcEpoch())) return false;
   propose(replica, role, { ...chunk, kind: "rehint" }, () => {});
   return true;
@@ -82,8 +82,8 @@ export function proposeRewrite(
   committed: () => void,
 ): "proposed" | "changed" | "not_now" | "stale" {
   const role = leadingRole(replica);
-  if (role === null || !hasRoom(replica, role)) return "not_now";
-  if (replica.effects.spaceIn(replicasOf(replica.view!)) !== "room") return "not_now";
+  if (role === null || !hasPipelineSlot(replica, role)) return "not_now";
+  if (replica.effects.spaceIn(replicasOf(replica.view!)) !== "space") return "not_now";
   // The records would undo what an entry in flight does.
   if (records.length === 0 || isGrainChanging(replica, branch, grain)) return "changed";
   if (isTooOld(gcEpoch, replica.effects.gcEpoch())) return "stale";

@@ -3,7 +3,7 @@ import { test } from "node:test";
 import fc from "fast-check";
 import { grainsPerShardRun } from "../../cluster/cluster-state.ts";
 import { recordBodyBytesMax } from "../../log/segments.ts";
-import { emptyFacts, encodeFacts } from "./replica-facts.ts";
+import { emptyMetadata, encodeMetadata } from "./replica-facts.ts";
 import {
   changedRunsMax,
   imageOf,
@@ -46,7 +46,7 @@ test("windows know how every sequence ended, before and after encoding", () => {
 });
 
 test("the most windows that a shard may have fit one log record", () => {
-  const facts = emptyFacts(1);
+  const facts = emptyMetadata(1);
   const { windows } = facts;
   const epoch = 2 ** 47;
   for (let branch = 1; branch <= windowsMax; branch += 1) windows.fence(2 ** 46 + branch, epoch, 0);
@@ -55,7 +55,7 @@ test("the most windows that a shard may have fit one log record", () => {
       windows.settle({ branch: 2 ** 46 + branch, epoch, sequence, lowWater: 1 }, []);
     }
   }
-  const bytes = encodeFacts(1, facts, 0, windows).length;
+  const bytes = encodeMetadata(1, facts, 0, windows).length;
   assert.ok(bytes > settledRunsMax * 4 && bytes <= recordBodyBytesMax, `${bytes} bytes`);
 });
 

@@ -158,7 +158,8 @@ const cancelledBit = 2 ** 15;
 assert(windowSpanMax < cancelledBit);
 
 /**
- * Room for everything else in a record or message with windows: facts, starts, steps of a recovery.
+ * Space for everything else in a record or message with windows: facts, starts, steps of a
+ * recovery.
  */
 const besideWindowsBytesMax = 64 * KiB;
 /** Entries in flight when a limit is reached. Each may still add a window or a run. */

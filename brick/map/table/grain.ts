@@ -285,7 +285,7 @@ export const grainRecordBytesMax = recordHeaderBytes + partCountMax * extentByte
 /** Records stay in memory until the grain changes again. About ten of them share a buffer. */
 const recordMemory = new SmallBufferPool(8 * KiB);
 
-/** A record with its header, and room for this many extents and moved chunks. */
+/** A record with its header, and space for this many extents and moved chunks. */
 export function beginRecord(partCount: number, { op, generation }: LastChange): Buffer {
   assert(partCount <= partCountMax);
   const out = recordMemory.take(recordHeaderBytes + partCount * extentBytes);

@@ -16,7 +16,7 @@ function kvOf(store: SimKvStore): Kv {
     dials: { kvErrorChance: 0 },
     prng: new Prng(1),
     guard: () => {},
-    hasRoom: () => true,
+    hasSpace: () => true,
     later: setImmediate,
   });
 }

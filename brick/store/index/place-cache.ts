@@ -64,7 +64,7 @@ export class PlaceCache {
     if (found < 0 && 4 * this.#usedCount >= slots && slots < this.#slotsMax) this.#grow();
     const first = this.#setOf(this.#tag[0]!);
     const words = this.#words;
-    if (found < 0) this.#makeRoom(first);
+    if (found < 0) this.#makeSpace(first);
     // The newest entry is always the first of its set.
     else if (found !== first) words.copyWithin(found, first, first + wordsPerPlace);
     words.set(this.#tag, first);
@@ -87,7 +87,7 @@ export class PlaceCache {
   }
 
   /** Frees the first place of the set, dropping the older of two entries. */
-  #makeRoom(first: number): void {
+  #makeSpace(first: number): void {
     const second = first + wordsPerPlace;
     const words = this.#words;
     if (isEmpty(words, first) || isEmpty(words, second)) this.#usedCount += 1;
@@ -103,7 +103,7 @@ export class PlaceCache {
       for (const at of [set + wordsPerPlace, set]) {
         if (isEmpty(before, at)) continue;
         const first = this.#setOf(before[at]!);
-        this.#makeRoom(first);
+        this.#makeSpace(first);
         this.#words.set(before.subarray(at, at + wordsPerPlace), first);
       }
     }

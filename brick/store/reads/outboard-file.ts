@@ -41,7 +41,7 @@ interface Run {
 export class OutboardFile {
   readonly #disk: Disk;
   readonly #segmentBytes: number;
-  readonly #hasRoom: () => boolean;
+  readonly #hasSpace: () => boolean;
   #opening: Promise<void> | null = null;
   /** null while it is not open, or if it cannot be opened. */
   #file: DiskFile | null = null;
@@ -50,10 +50,10 @@ export class OutboardFile {
   /** Written after the current callback, because a commit brings many adjacent outboards. */
   #queued: Placed[] = [];
 
-  constructor(disk: Disk, segmentBytes: number, hasRoom: () => boolean) {
+  constructor(disk: Disk, segmentBytes: number, hasSpace: () => boolean) {
     this.#disk = disk;
     this.#segmentBytes = segmentBytes;
-    this.#hasRoom = hasRoom;
+    this.#hasSpace = hasSpace;
   }
 
   /** The chunk's checked outboard; null if there is none; "later" if `read` has to look. */
@@ -128,7 +128,7 @@ export class OutboardFile {
 
   async #write({ atBytes, endBytes, parts }: Run): Promise<void> {
     await this.#ensureOpen();
-    if (this.#file === null || !this.#hasRoom()) return;
+    if (this.#file === null || !this.#hasSpace()) return;
     try {
       await this.#file.write(atBytes, parts);
       this.#sizeBytes = Math.max(this.#sizeBytes, endBytes);

@@ -28,7 +28,7 @@ export function indexFloors(reopenBytes: number): IndexFloors {
 }
 
 /**
- * Writes to the index while the file system has room for it. Everything in the index follows from
+ * Writes to the index while the file system has space for it. Everything in the index follows from
  * the log, so without space a batch is postponed, and its contents stay in memory. RocksDB takes no
  * further writes after one of them, or a background job, found no space; it is reopened once there
  * is some. Reads work all the time.

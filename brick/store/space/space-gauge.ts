@@ -37,8 +37,8 @@ const shortSegments = 8;
 /** A brick counts as short of space for this long after it last was. */
 const shortForMs = 10_000;
 /** A full brick takes new data again with this much free, so that its state does not flap. */
-const roomAgainSteps = 1 / 4;
-const roomAgainBytesMax = 1 * GiB;
+const spaceAgainSteps = 1 / 4;
+const spaceAgainBytesMax = 1 * GiB;
 
 interface GaugeDeps {
   readonly clock: Clock;
@@ -116,8 +116,10 @@ export class SpaceGauge {
   /** Whether the brick takes no new data, and waiting would not change that. */
   isFull(): boolean {
     const { newBytes, stepBytes } = this.limits();
-    const roomBytes = this.#isFull ? Math.min(roomAgainBytesMax, roomAgainSteps * stepBytes) : 0;
-    this.#isFull = this.#usedBytes() >= newBytes - roomBytes || this.#isLogStuck(stepBytes);
+    const writableBytes = this.#isFull
+      ? Math.min(spaceAgainBytesMax, spaceAgainSteps * stepBytes)
+      : 0;
+    this.#isFull = this.#usedBytes() >= newBytes - writableBytes || this.#isLogStuck(stepBytes);
     return this.#isFull;
   }
 

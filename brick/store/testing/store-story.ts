@@ -229,7 +229,7 @@ export class StoreWork {
   async bursts(count: number): Promise<void> {
     const prng = this.#prng;
     for (let burst = 0; burst < count; burst += 1) {
-      await this.makeRoom();
+      await this.makeSpace();
       for (let left = prng.between(1, 4); left > 0; left -= 1) {
         if (prng.chance(0.2)) this.putAgain();
         else if (prng.chance(0.5)) this.put();
@@ -243,7 +243,7 @@ export class StoreWork {
   }
 
   /** Frees space, because no record may be refused: they are numbered. */
-  async makeRoom(): Promise<void> {
+  async makeSpace(): Promise<void> {
     while (this.#opened.store.gauge.unwrittenBytes() < spareBytes) await this.#collectGarbage();
   }
 

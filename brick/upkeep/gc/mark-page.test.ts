@@ -94,7 +94,7 @@ test("while too few copies are found the map keeps the hints that it has", () =>
   assert.deepEqual(page.corrections(state), []);
 });
 
-test("the copy at a volume's home is never the surplus one, present or away", () => {
+test("the copy at a volume's pinned brick is never the surplus one, present or away", () => {
   for (const away of [[], [4]]) {
     for (let seed = 1; seed <= 20; seed += 1) {
       const page = new MarkPage();
@@ -104,14 +104,18 @@ test("the copy at a volume's home is never the surplus one, present or away", ()
       const [{ holders, surplus }] = page.corrections(state) as [Correction];
       assert.ok(holders.includes(4), `${holders}`);
       const present = holders.filter((brick) => !away.includes(brick));
-      assert.equal(present.length, 2, "there are as many copies as before without the home");
+      assert.equal(
+        present.length,
+        2,
+        "there are as many copies as before without the pinned brick",
+      );
       assert.equal(surplus, 4 - away.length - 2);
     }
   }
   const page = new MarkPage();
   page.add(key(7), [1, 2, 3], 2, [1, 2, 3]);
   allHave(page, stateOf(3));
-  assert.deepEqual(page.corrections(stateOf(3)), [], "each of them is a home");
+  assert.deepEqual(page.corrections(stateOf(3)), [], "each of them is a pinned brick");
 });
 
 /** A page for which every brick that is asked has all chunks. */
@@ -199,9 +203,9 @@ test("marks decode to what was encoded, and random bytes do not crash the decode
 });
 
 /** The holders that are named in the end, when all that are not away have the chunk. */
-function namedAfter(state: ClusterState, holders: number[], homes: number[] = []) {
+function namedAfter(state: ClusterState, holders: number[], pins: number[] = []) {
   const page = new MarkPage();
-  page.add(key(7), holders, 2, homes);
+  page.add(key(7), holders, 2, pins);
   for (const brick of page.byHolder(state).keys()) page.noteAnswer(brick, [key(7)], [true]);
   return page.corrections(state)[0]?.holders ?? holders;
 }
@@ -214,10 +218,13 @@ test("the only copy on another machine is never surplus", () => {
 test("a full brick that lacks a chunk is no longer named, so that repair copies it elsewhere", () => {
   const page = new MarkPage();
   page.add(key(7), [1, 2], 2);
-  const roomy = stateOf(3);
-  const state = { ...roomy, bricks: { ...roomy.bricks, 2: { ...roomy.bricks[2]!, full: true } } };
+  const spacious = stateOf(3);
+  const state = {
+    ...spacious,
+    bricks: { ...spacious.bricks, 2: { ...spacious.bricks[2]!, full: true } },
+  };
   for (const brick of [1, 2, 3]) page.noteAnswer(brick, [key(7)], [brick === 1]);
-  assert.deepEqual([page.corrections(roomy), shown(page.shortfalls(roomy))], [[], ["2: 7"]]);
+  assert.deepEqual([page.corrections(spacious), shown(page.shortfalls(spacious))], [[], ["2: 7"]]);
   assert.deepEqual(page.corrections(state), [{ key: key(7), holders: [1], surplus: 0 }]);
   assert.deepEqual(shown(page.shortfalls(state)), []);
 });

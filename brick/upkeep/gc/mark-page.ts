@@ -17,7 +17,7 @@ interface Marked {
   readonly holders: Set<BrickNumber>;
   copies: number;
   /** Bricks that are to have it in any case. */
-  readonly homes: Set<BrickNumber>;
+  readonly pins: Set<BrickNumber>;
   /** Bricks that have it, and keep it in this epoch. */
   readonly having: BrickNumber[];
   /** Holders in the map that do not have it. */
@@ -57,7 +57,7 @@ export class MarkPage {
     key: Buffer,
     holders: readonly BrickNumber[],
     copies: number,
-    homes: readonly BrickNumber[] = [],
+    pins: readonly BrickNumber[] = [],
     namedBy: object | null = null,
   ): void {
     const name = keyName(key);
@@ -68,7 +68,7 @@ export class MarkPage {
         key,
         holders: new Set(),
         copies,
-        homes: new Set(),
+        pins: new Set(),
         ...found,
         namedBy,
         isShared: false,
@@ -78,7 +78,7 @@ export class MarkPage {
     marked.isShared ||= namedBy !== marked.namedBy;
     marked.copies = Math.max(marked.copies, copies);
     for (const brick of holders) marked.holders.add(brick);
-    for (const brick of homes) marked.homes.add(brick);
+    for (const brick of pins) marked.pins.add(brick);
   }
 
   /** The keys that each holder must keep. Bricks that will not sweep are left out. */
@@ -123,11 +123,11 @@ export class MarkPage {
   /**
    * Holders that the map should name instead; call this when all bricks have answered. Chunks with
    * too few copies found are left out: the others may be on bricks that were not asked. Of more
-   * copies than are wanted, only those at homes and the best placed ones are named.
+   * copies than are wanted, only those at pinned bricks and the best placed ones are named.
    */
   corrections(state: ClusterState): Correction[] {
     const found: Correction[] = [];
-    for (const { key, holders, copies, homes, having, lacking } of this.#marked.values()) {
+    for (const { key, holders, copies, pins, having, lacking } of this.#marked.values()) {
       if (having.length < copies) {
         // A full brick cannot fetch what it lacks. Once it is not named, repair finds another one.
         const full = lacking.filter((brick) => isFull(state, brick));
@@ -140,17 +140,17 @@ export class MarkPage {
       const away = [...holders].filter(
         (brick) => !having.includes(brick) && !lacking.includes(brick),
       );
-      const atHome = staying.filter((brick) => homes.has(brick));
-      // Homes that share a failure domain count as one copy.
-      const apart = Math.min(copies, domainCount(state, staying)) - domainCount(state, atHome);
-      const wanted = Math.max(copies, atHome.length + Math.max(0, apart));
+      const onPin = staying.filter((brick) => pins.has(brick));
+      // Pinned bricks that share a failure domain count as one copy.
+      const apart = Math.min(copies, domainCount(state, staying)) - domainCount(state, onPin);
+      const wanted = Math.max(copies, onPin.length + Math.max(0, apart));
       if (staying.length > wanted) {
         const others = readPlacement(state)
           .order(key)
-          .filter((brick) => staying.includes(brick) && !atHome.includes(brick));
-        const named = [...atHome, ...spreadOverDomains(state, atHome, others)].slice(0, wanted);
-        // A home that is away has its copy still, and needs no other one when it returns.
-        named.push(...away.filter((brick) => homes.has(brick)));
+          .filter((brick) => staying.includes(brick) && !onPin.includes(brick));
+        const named = [...onPin, ...spreadOverDomains(state, onPin, others)].slice(0, wanted);
+        // A pinned brick that is away has its copy still, and needs no other one when it returns.
+        named.push(...away.filter((brick) => pins.has(brick)));
         // So has the only brick in another failure domain.
         if (areTogether(state, named, copies)) named.push(...inOtherDomains(state, named, away));
         found.push({ key, holders: named, surplus: staying.length - wanted });

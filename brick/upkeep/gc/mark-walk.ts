@@ -161,11 +161,11 @@ export class MarkWalk {
     const copies = this.#unread.copiesOf(entry.branch);
     // Its last reader has just been deleted. The next walk drops it.
     if (copies === null) return;
-    const homes = this.#unread.homesOf(entry);
+    const pins = this.#unread.pinsOf(entry);
     for (const extent of entry.value.extents) {
       if (!hasChunk(extent)) continue;
       const namedBy = page.source === "present" && mayBeShared(extent.chunkSectors) ? entry : null;
-      page.add(extent.key, extent.holders, copies, homes, namedBy);
+      page.add(extent.key, extent.holders, copies, pins, namedBy);
     }
   }
 

@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { pastBranch } from "../../cluster/branch-numbers.ts";
 import { Branches } from "../../cluster/branches.ts";
 import type { ClusterState, Point } from "../../cluster/cluster-state.ts";
-import { encodeMoments } from "../../cluster/recovery-points.ts";
+import { encodeRecoveryPoints } from "../../cluster/recovery-points.ts";
 import { branch } from "../../map/testing/map-cluster.ts";
 import { begin, writeAll } from "../../map/testing/map-cluster-writes.ts";
 import { cut } from "../../map/testing/map-snapshots.ts";
@@ -13,14 +13,14 @@ import { PastSpaceWalk } from "./past-space-walk.ts";
 
 interface Readers {
   readonly snapshots?: readonly number[];
-  readonly moments?: readonly number[];
+  readonly recoveryPoints?: readonly number[];
   /** The generation from which there is a clone. */
   readonly cloned?: number;
   /** Whether a volume still writes the branch. */
   readonly isWritten?: boolean;
 }
 
-function stateOf({ snapshots = [], moments = [], cloned, isWritten = true }: Readers) {
+function stateOf({ snapshots = [], recoveryPoints = [], cloned, isWritten = true }: Readers) {
   const volume = (branch: number, origins: readonly Point[]) => {
     return { uuid: `uuid ${branch}`, branch, generation: 9, origins, copies: 2 };
   };
@@ -29,12 +29,17 @@ function stateOf({ snapshots = [], moments = [], cloned, isWritten = true }: Rea
     const point = { branch, generation, origins: [] };
     return { id: String(generation), volumes: { "uuid 1": point } };
   });
-  const times = moments.map((generation) => ({ generation, clusterS: 1, wallS: 1 }));
-  const line = { branch, origins: [], sizeBytes: 2 ** 20, moments: encodeMoments(times) };
+  const times = recoveryPoints.map((generation) => ({ generation, clusterS: 1, wallS: 1 }));
+  const line = {
+    branch,
+    origins: [],
+    sizeBytes: 2 ** 20,
+    recoveryPoints: encodeRecoveryPoints(times),
+  };
   return {
     volumes: { 1: volume(isWritten ? branch : 3, []), ...clone },
     snapshots: taken,
-    journals: moments.length === 0 ? {} : { "uuid 1": { lines: [line] } },
+    journals: recoveryPoints.length === 0 ? {} : { "uuid 1": { lines: [line] } },
     deleted: {},
     cuts: {},
     branchNext: 10,
@@ -55,12 +60,12 @@ const past = (generation: number, value: ReturnType<typeof grain>) => {
 };
 const present = (value: ReturnType<typeof grain>) => ({ branch, grain: 0, generation: 0, value });
 
-/** In units of 4 KiB: all, what only moments read, and what each snapshot alone reads. */
+/** In units of 4 KiB: all, what only recovery points read, and what each snapshot alone reads. */
 function count(readers: Readers, ...records: Parameters<PastSpace["addGrain"]>[3]) {
   const space = new PastSpace();
   space.addGrain(new Branches(), stateOf(readers), branch, records);
   const alone = [...space.snapshotBytes].map(([at, bytes]) => `${at}: ${bytes / (4 * KiB)}`);
-  return [space.bytes / (4 * KiB), space.momentBytes / (4 * KiB), ...alone];
+  return [space.bytes / (4 * KiB), space.recoveryPointBytes / (4 * KiB), ...alone];
 }
 
 // Chunk 1 is still there. Chunk 2 was overwritten in generation 5, chunk 3 in generation 3.
@@ -92,9 +97,9 @@ test("what a clone reads is not freed with the snapshot", () => {
 });
 
 test("a journal is counted as a whole", () => {
-  assert.deepEqual(count({ moments: [2, 3, 4, 5] }, ...records), [2, 2]);
-  assert.deepEqual(count({ moments: [4, 5], snapshots: [3] }, ...records), [2, 0, "3: 1"]);
-  assert.deepEqual(count({ moments: [4, 5], snapshots: [5] }, ...records), [1, 0]);
+  assert.deepEqual(count({ recoveryPoints: [2, 3, 4, 5] }, ...records), [2, 2]);
+  assert.deepEqual(count({ recoveryPoints: [4, 5], snapshots: [3] }, ...records), [2, 0, "3: 1"]);
+  assert.deepEqual(count({ recoveryPoints: [4, 5], snapshots: [5] }, ...records), [1, 0]);
 });
 
 test("after a rollback, what the volume held last is its past", () => {

@@ -12,14 +12,14 @@ import { sectorBytes } from "../../sizes.ts";
  */
 export class PastSpace {
   bytes = 0;
-  /** What only the moments of a journal read. */
-  momentBytes = 0;
+  /** What only the recovery points of a journal read. */
+  recoveryPointBytes = 0;
   /** By generation, what only the snapshot at that point reads: its deletion frees this. */
   readonly snapshotBytes = new Map<number, number>();
 
-  add({ bytes, momentBytes, snapshotBytes }: PastSpace): void {
+  add({ bytes, recoveryPointBytes, snapshotBytes }: PastSpace): void {
     this.bytes += bytes;
-    this.momentBytes += momentBytes;
+    this.recoveryPointBytes += recoveryPointBytes;
     for (const [generation, more] of snapshotBytes) this.#addSnapshot(generation, more);
   }
 
@@ -51,7 +51,7 @@ export class PastSpace {
       if (isPresent || !branches.isReadBetween(state, branch, after, upTo)) continue;
       this.bytes += bytes;
       const reader = branches.onlyReaderBetween(state, branch, after, upTo);
-      if (reader === "moments") this.momentBytes += bytes;
+      if (reader === "recoveryPoints") this.recoveryPointBytes += bytes;
       else if (reader !== null) this.#addSnapshot(reader, bytes);
     }
   }

@@ -20,7 +20,7 @@ test("an expired snapshot does not hide that a journal was shortened for space",
   const after: ClusterState = {
     ...state,
     journals: {},
-    journalRoomMade: { atMs: 1, markedMs: 0, epoch: 1 },
+    journalSpaceFreed: { atMs: 1, markedMs: 0, epoch: 1 },
   };
   assert.equal(releaseBetween(before, after), "deleted");
 });

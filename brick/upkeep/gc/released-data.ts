@@ -46,6 +46,6 @@ function releaseOfSnapshots(before: ClusterState, after: ClusterState): Release 
 function releaseOfJournals(before: ClusterState, after: ClusterState): Release | null {
   if (before.journals === after.journals) return null;
   const isEnded = Object.keys(before.journals).some((uuid) => !(uuid in after.journals));
-  const isShortened = before.journalRoomMade?.atMs !== after.journalRoomMade?.atMs;
+  const isShortened = before.journalSpaceFreed?.atMs !== after.journalSpaceFreed?.atMs;
   return isEnded || isShortened ? "deleted" : "expired";
 }

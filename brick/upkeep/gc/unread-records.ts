@@ -8,7 +8,7 @@ import {
 import type { Clock } from "../../host/host.ts";
 import { ShortTurns } from "../../host/short-turns.ts";
 import type { DroppedKey } from "../../map/messages/entry-tail.ts";
-import { homesOfRecord, reaches, readersOfRecord } from "../../map/replica/needed-records.ts";
+import { pinsOfRecord, reaches, readersOfRecord } from "../../map/replica/needed-records.ts";
 import type { Replica } from "../../map/replica/replica-state.ts";
 import { proposeDrop, proposeUnmap } from "../../map/replica/upkeep-changes.ts";
 import type { TableEntry } from "../../map/table/cached-records.ts";
@@ -33,9 +33,9 @@ export class UnreadRecords {
     return this.#branches.copiesOf(this.#state(), branch);
   }
 
-  /** The bricks that keep the record's chunks because they are the home of a volume. */
-  homesOf(entry: TableEntry): BrickNumber[] {
-    return homesOfRecord(this.#branches, this.#state(), entry).map(({ brick }) => brick);
+  /** The bricks that keep the record's chunks because they are the pinned brick of a volume. */
+  pinsOf(entry: TableEntry): BrickNumber[] {
+    return pinsOfRecord(this.#branches, this.#state(), entry).map(({ brick }) => brick);
   }
 
   /** Whether the record is read. Only if that depends on clones, the answer may take a while. */

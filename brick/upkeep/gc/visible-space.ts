@@ -65,7 +65,7 @@ export class VisibleSpace {
     const { marked } = this.#deps.state().gc;
     if (marked !== this.#marked) this.#origins.clear();
     this.#marked = marked;
-    // What comes from an archive grows all the time, and `addTo` knows its size without a count.
+    // What comes from a backup grows all the time, and `addTo` knows its size without a count.
     const volumes = keptVolumes(this.#deps.state()).filter(
       ({ origins, restore }) => origins.length > 0 && restore === undefined,
     );

@@ -61,7 +61,7 @@ export class LossTally {
       const range = [first, first + extent.sectorCount * sectorBytes] as const;
       const tally = this.#tallyOf(branch);
       (generation === liveGeneration ? tally.present : tally.past).set(range.join(), range);
-      if (reader.moments !== undefined) tally.isInJournal = true;
+      if (reader.recoveryPoints !== undefined) tally.isInJournal = true;
       else if (generation !== liveGeneration) tally.generations.add(generation);
     }
   }
@@ -97,12 +97,13 @@ export class LossTally {
 }
 
 /**
- * Where the reader looks for the grain. For a journal that is the first moment which can have read
- * the record: if that one does not, no later one does. null: there is no such moment.
+ * Where the reader looks for the grain. For a journal that is the first recovery point which can
+ * have read the record: if that one does not, no later one does. null: there is no such recovery
+ * point.
  */
-function pointsOf({ points, moments }: Reader, lost: LostGrain): readonly Point[] | null {
-  if (moments === undefined || points[0]!.branch !== lost.branch) return points;
-  const generation = moments.find((moment) => moment > lost.changedIn);
+function pointsOf({ points, recoveryPoints }: Reader, lost: LostGrain): readonly Point[] | null {
+  if (recoveryPoints === undefined || points[0]!.branch !== lost.branch) return points;
+  const generation = recoveryPoints.find((recoveryPoint) => recoveryPoint > lost.changedIn);
   return generation === undefined ? null : points.with(0, { branch: lost.branch, generation });
 }
 

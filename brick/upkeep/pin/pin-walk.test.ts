@@ -1,18 +1,18 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { awayLookMs, HomeWalk, retryMs } from "./pin-walk.ts";
+import { awayLookMs, PinWalk, retryMs } from "./pin-walk.ts";
 
-/** One walk over a shard whose home lacks that much of the volume. */
-function survey(walk: HomeWalk, nowMs: number, lackedBytes: number, isHomeOpen = true): void {
+/** One walk over a shard whose pinned brick lacks that much of the volume. */
+function survey(walk: PinWalk, nowMs: number, lackedBytes: number, isPinOpen = true): void {
   assert.ok(walk.isDue(nowMs) && !walk.isFetching);
   walk.begin();
-  walk.note("disk", 1000, true, isHomeOpen);
-  if (lackedBytes > 0) walk.note("disk", lackedBytes, false, isHomeOpen);
+  walk.note("disk", 1000, true, isPinOpen);
+  if (lackedBytes > 0) walk.note("disk", lackedBytes, false, isPinOpen);
   walk.finish(nowMs);
 }
 
-test("a home is complete once a survey has found everything there", () => {
-  const walk = new HomeWalk();
+test("a pinned brick is complete once a survey has found everything there", () => {
+  const walk = new PinWalk();
   walk.setPurpose("view 1");
   assert.equal(walk.shareOf("disk"), null);
   assert.equal(walk.isComplete("disk"), false, "nobody has looked yet");
@@ -30,7 +30,7 @@ test("a home is complete once a survey has found everything there", () => {
 });
 
 test("what could not be fetched is tried again after a while", () => {
-  const walk = new HomeWalk();
+  const walk = new PinWalk();
   walk.setPurpose("view 1");
   survey(walk, 0, 300);
   walk.noteFetched(["disk"], 300, false);
@@ -41,7 +41,7 @@ test("what could not be fetched is tried again after a while", () => {
 });
 
 test("a survey that may have passed a new entry is repeated", () => {
-  const walk = new HomeWalk();
+  const walk = new PinWalk();
   walk.setPurpose("view 1");
   walk.begin();
   walk.noteMissed("disk", true, 0);
@@ -55,8 +55,8 @@ test("a survey that may have passed a new entry is repeated", () => {
   assert.ok(walk.isComplete("disk"));
 });
 
-test("while the home is away, what it lacks is only counted, and rarely", () => {
-  const walk = new HomeWalk();
+test("while the pinned brick is away, what it lacks is only counted, and rarely", () => {
+  const walk = new PinWalk();
   walk.setPurpose("view 1");
   survey(walk, 0, 300, false);
   assert.equal(walk.isFetching, false);

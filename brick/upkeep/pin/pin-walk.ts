@@ -2,22 +2,22 @@ import type { GrainKey } from "../../map/table/map-table-keys.ts";
 
 /** The next survey after something could not be fetched, or an entry was missed. */
 export const retryMs = 2000;
-/** The same while the home is away or full: it only counts what the home lacks. */
+/** The same while the pinned brick is away or full: it only counts what the pinned brick lacks. */
 export const awayLookMs = 300_000;
 
-/** How much of a volume's data its home has and lacks, in one shard. */
-export interface HomeShare {
+/** How much of a volume's data its pinned brick has and lacks, in one shard. */
+export interface PinShare {
   readonly doneBytes: number;
   readonly leftBytes: number;
 }
 
 /**
- * Brings the homes of volumes up to date in one shard. As for repair, two kinds of walk alternate:
- * a survey counts what the homes lack, and the next walk has them fetch it. This goes on until a
- * survey finds nothing.
+ * Brings the pinned bricks of volumes up to date in one shard. As for repair, two kinds of walk
+ * alternate: a survey counts what the pinned bricks lack, and the next walk has them fetch it. This
+ * goes on until a survey finds nothing.
  */
-export class HomeWalk {
-  /** The view, the volumes and the homes for which the present walk is made. */
+export class PinWalk {
+  /** The view, the volumes and the pinned bricks for which the present walk is made. */
   purpose = "";
   /** The walk goes on behind this key. */
   after: GrainKey | null = null;
@@ -26,14 +26,14 @@ export class HomeWalk {
   #surveyedPurpose = "";
   #resumeAtMs = 0;
   /** What the last survey found, by volume, and what was fetched since. */
-  #shares = new Map<string, HomeShare>();
+  #shares = new Map<string, PinShare>();
   /** What the present survey has found so far. */
-  #found = new Map<string, HomeShare>();
-  /** Volumes of which data were committed without their homes since the survey began. */
+  #found = new Map<string, PinShare>();
+  /** Volumes of which data were committed without their pinned bricks since the survey began. */
   #missed = new Set<string>();
   /** When these are to be looked for. */
   #missedDueMs = Number.POSITIVE_INFINITY;
-  /** Homes that take data lack some. */
+  /** Pinned bricks that take data lack some. */
   #canFetch = false;
   /** Not everything could be fetched. */
   #failed = false;
@@ -51,12 +51,12 @@ export class HomeWalk {
   }
 
   /** null: it is not known yet. */
-  shareOf(volume: string): HomeShare | null {
+  shareOf(volume: string): PinShare | null {
     if (this.#surveyedPurpose !== this.purpose) return null;
     return this.#shares.get(volume) ?? { doneBytes: 0, leftBytes: 0 };
   }
 
-  /** Whether the home has everything of the volume that this shard maps. */
+  /** Whether the pinned brick has everything of the volume that this shard maps. */
   isComplete(volume: string): boolean {
     return this.shareOf(volume)?.leftBytes === 0 && !this.#missed.has(volume);
   }
@@ -71,9 +71,9 @@ export class HomeWalk {
   }
 
   /** Counts what a survey has found. */
-  note(volume: string, bytes: number, isThere: boolean, isHomeOpen: boolean): void {
+  note(volume: string, bytes: number, isThere: boolean, isPinOpen: boolean): void {
     add(this.#found, volume, isThere ? bytes : 0, isThere ? 0 : bytes);
-    if (!isThere && isHomeOpen) this.#canFetch = true;
+    if (!isThere && isPinOpen) this.#canFetch = true;
   }
 
   noteFetched(volumes: readonly string[], bytes: number, done: boolean): void {
@@ -81,10 +81,10 @@ export class HomeWalk {
     else for (const volume of volumes) add(this.#shares, volume, bytes, -bytes);
   }
 
-  /** An entry has committed whose data are not at the volume's home. */
-  noteMissed(volume: string, isHomeOpen: boolean, nowMs: number): void {
+  /** An entry has committed whose data are not at the volume's pinned brick. */
+  noteMissed(volume: string, isPinOpen: boolean, nowMs: number): void {
     this.#missed.add(volume);
-    const dueMs = nowMs + (isHomeOpen ? retryMs : awayLookMs);
+    const dueMs = nowMs + (isPinOpen ? retryMs : awayLookMs);
     this.#missedDueMs = Math.min(this.#missedDueMs, dueMs);
     this.#resumeAtMs = Math.min(this.#resumeAtMs, this.#missedDueMs);
   }
@@ -116,7 +116,7 @@ export class HomeWalk {
   }
 }
 
-function add(shares: Map<string, HomeShare>, volume: string, done: number, left: number): void {
+function add(shares: Map<string, PinShare>, volume: string, done: number, left: number): void {
   const { doneBytes, leftBytes } = shares.get(volume) ?? { doneBytes: 0, leftBytes: 0 };
   shares.set(volume, { doneBytes: doneBytes + done, leftBytes: Math.max(0, leftBytes + left) });
 }

@@ -1,12 +1,12 @@
 import { isPastBranch, ownBranch } from "../../cluster/branch-numbers.ts";
-import { Branches, type HomeCopy, liveGeneration } from "../../cluster/branches.ts";
+import { Branches, liveGeneration, type PinnedCopy } from "../../cluster/branches.ts";
 import { brickOf, type ClusterState, isReachable } from "../../cluster/cluster-state.ts";
-import { isHomeOpen, volumesWithHome } from "../../cluster/pins.ts";
+import { isPinOpen, volumesWithPin } from "../../cluster/pins.ts";
 import type { Host } from "../../host/host.ts";
 import { repeatSteps } from "../../host/repeat-steps.ts";
 import type { MapService } from "../../map/map-service.ts";
 import { type Entry, newChunksOf } from "../../map/messages/entry.ts";
-import { homesOfRecord } from "../../map/replica/needed-records.ts";
+import { pinsOfRecord } from "../../map/replica/needed-records.ts";
 import type { Replica } from "../../map/replica/replica-state.ts";
 import type { TableEntry } from "../../map/table/cached-records.ts";
 import { holdersMax } from "../../map/table/grain.ts";
@@ -16,7 +16,7 @@ import type { Calls } from "../../rpc/calls.ts";
 import { type BrickNumber, sectorBytes } from "../../sizes.ts";
 import { ChunkMover, type Relocation } from "../repair/chunk-mover.ts";
 import { extentsByChunk } from "../repair/repair-plan.ts";
-import { HomeWalk } from "./pin-walk.ts";
+import { PinWalk } from "./pin-walk.ts";
 
 /** The pause between two steps of a walk. */
 const pauseMs = 4;
@@ -25,17 +25,17 @@ const idleMs = 500;
 /** Chunks that the primary has fetched at a time. */
 const fetchesInFlightMax = 8;
 
-/** How much of a volume its home has, as far as the shards led here tell. */
-export interface HomeProgress {
+/** How much of a volume its pinned brick has, as far as the shards led here tell. */
+export interface PinProgress {
   readonly volume: string;
   readonly doneBytes: number;
   readonly leftBytes: number;
-  /** Shards in which this was counted, and those of which the home has everything. */
+  /** Shards in which this was counted, and those of which the pinned brick has everything. */
   readonly counted: readonly number[];
   readonly complete: readonly number[];
 }
 
-interface HomeDeps {
+interface PinDeps {
   readonly host: Host;
   readonly calls: Calls;
   readonly self: BrickNumber;
@@ -51,21 +51,22 @@ interface Fetch {
 }
 
 /**
- * Sees to it that the homes of volumes (pins.ts) have every chunk that the shards led here map. A
- * home takes its copies as they are written. So this only finds what was written before the volume
- * had that home, or while the home was away or full, and has the home fetch it.
+ * Sees to it that the pinned bricks of volumes (pins.ts) have every chunk that the shards led here
+ * map. A pinned brick takes its copies as they are written. So this only finds what was written
+ * before the volume had that pinned brick, or while the pinned brick was away or full, and has the
+ * pinned brick fetch it.
  */
-export class HomeCopies {
-  /** Chunk bytes that homes have fetched. They do not count as repair: no copy was lost. */
+export class PinnedCopies {
+  /** Chunk bytes that pinned bricks have fetched. They do not count as repair: no copy was lost. */
   copiedBytes = 0;
-  readonly #deps: HomeDeps;
+  readonly #deps: PinDeps;
   readonly #mover: ChunkMover;
-  readonly #walks = new Map<number, HomeWalk>();
+  readonly #walks = new Map<number, PinWalk>();
   readonly #branches = new Branches();
   #copying = new Throughput();
   #closed = false;
 
-  constructor(deps: HomeDeps) {
+  constructor(deps: PinDeps) {
     this.#deps = deps;
     this.#mover = new ChunkMover(deps);
     deps.map.onCommit.push((replica, entry) => this.#committed(replica, entry));
@@ -82,20 +83,20 @@ export class HomeCopies {
     return this.#copying.bytesPerSecond(this.#deps.host.clock.nowMs());
   }
 
-  progress(): HomeProgress[] {
+  progress(): PinProgress[] {
     const state = this.#deps.state();
-    const found = new Map<string, HomeProgress>();
+    const found = new Map<string, PinProgress>();
     for (const replica of this.#deps.map.led()) {
       const { shard } = replica;
       const walk = this.#walks.get(shard);
       if (walk === undefined || walk.purpose !== purposeOf(state, replica)) continue;
-      for (const { uuid, home } of volumesWithHome(state, shard)) {
+      for (const { uuid, pin } of volumesWithPin(state, shard)) {
         const share = walk.shareOf(uuid);
         if (share === null) continue;
         const known = found.get(uuid);
         const { counted = [], complete = [], doneBytes = 0, leftBytes = 0 } = known ?? {};
         // Without a whole replica of the map, the chunks alone are of no use.
-        const isWhole = walk.isComplete(uuid) && replica.view!.members.includes(home!);
+        const isWhole = walk.isComplete(uuid) && replica.view!.members.includes(pin!);
         found.set(uuid, {
           volume: uuid,
           doneBytes: doneBytes + share.doneBytes,
@@ -108,18 +109,20 @@ export class HomeCopies {
     return [...found.values()];
   }
 
-  /** A gateway did not wait for the home, because that was away or full, or seemed to be. */
+  /**
+   * A gateway did not wait for the pinned brick, because that was away or full, or seemed to be.
+   */
   #committed(replica: Replica, entry: Entry): void {
     const walk = this.#walks.get(replica.shard);
     if (walk === undefined || replica.role.is !== "primary") return;
     const state = this.#deps.state();
-    const homes = homesOfEntry(this.#branches, state, entry);
-    if (homes.length === 0) return;
+    const pins = pinsOfEntry(this.#branches, state, entry);
+    if (pins.length === 0) return;
     const chunks = newChunksOf(entry);
     const nowMs = this.#deps.host.clock.nowMs();
-    for (const { uuid, brick } of homes) {
+    for (const { uuid, brick } of pins) {
       if (chunks.every(({ holders }) => holders.includes(brick))) continue;
-      walk.noteMissed(uuid, isHomeOpen(state, brick), nowMs);
+      walk.noteMissed(uuid, isPinOpen(state, brick), nowMs);
     }
   }
 
@@ -138,20 +141,20 @@ export class HomeCopies {
     return false;
   }
 
-  /** null: no volume of the shard has a home. */
-  #walkOf(state: ClusterState, replica: Replica): HomeWalk | null {
+  /** null: no volume of the shard has a pinned brick. */
+  #walkOf(state: ClusterState, replica: Replica): PinWalk | null {
     const { shard } = replica;
-    if (volumesWithHome(state, shard).length === 0) {
+    if (volumesWithPin(state, shard).length === 0) {
       this.#walks.delete(shard);
       return null;
     }
-    const walk = this.#walks.get(shard) ?? new HomeWalk();
+    const walk = this.#walks.get(shard) ?? new PinWalk();
     this.#walks.set(shard, walk);
     walk.setPurpose(purposeOf(state, replica));
     return walk;
   }
 
-  async #page(replica: Replica, walk: HomeWalk): Promise<void> {
+  async #page(replica: Replica, walk: PinWalk): Promise<void> {
     const { purpose } = walk;
     if (walk.after === null) walk.begin();
     const isCurrent = () => !this.#closed && purposeOf(this.#deps.state(), replica) === purpose;
@@ -166,23 +169,23 @@ export class HomeCopies {
     if (next === null && isCurrent()) walk.finish(this.#deps.host.clock.nowMs());
   }
 
-  /** What homes are to fetch of the record. A survey only counts it. */
-  #lookAt(entry: TableEntry, walk: HomeWalk): Fetch[] {
+  /** What pinned bricks are to fetch of the record. A survey only counts it. */
+  #lookAt(entry: TableEntry, walk: PinWalk): Fetch[] {
     const state = this.#deps.state();
-    const homes = homesOfRecord(this.#branches, state, entry);
-    if (homes.length === 0) return [];
+    const pins = pinsOfRecord(this.#branches, state, entry);
+    if (pins.length === 0) return [];
     const fetches: Fetch[] = [];
     for (const extents of extentsByChunk(entry.value.extents)) {
       const { key, chunkSectors } = extents[0]!;
       const bytes = chunkSectors * sectorBytes;
       const isAt = (brick: BrickNumber) => extents.every(({ holders }) => holders.includes(brick));
       if (!walk.isFetching) {
-        for (const { uuid, brick } of homes) {
-          walk.note(uuid, bytes, isAt(brick), isHomeOpen(state, brick));
+        for (const { uuid, brick } of pins) {
+          walk.note(uuid, bytes, isAt(brick), isPinOpen(state, brick));
         }
         continue;
       }
-      const due = homes.filter(({ brick }) => !isAt(brick) && isHomeOpen(state, brick));
+      const due = pins.filter(({ brick }) => !isAt(brick) && isPinOpen(state, brick));
       if (due.length === 0) continue;
       const targets = [...new Set(due.map(({ brick }) => brick))];
       const holders = [...new Set(extents.flatMap((extent) => extent.holders))];
@@ -190,7 +193,7 @@ export class HomeCopies {
       const kept = holders
         .filter((brick) => !targets.includes(brick))
         .slice(0, holdersMax - targets.length);
-      const to = { key, targets, sources, kept, full: true, urgency: "home" } as const;
+      const to = { key, targets, sources, kept, full: true, urgency: "pin" } as const;
       fetches.push({ entry, to, bytes, volumes: due.map(({ uuid }) => uuid) });
     }
     return fetches;
@@ -198,31 +201,32 @@ export class HomeCopies {
 
   async #carryOut(
     replica: Replica,
-    walk: HomeWalk,
+    walk: PinWalk,
     { entry, to, volumes, bytes }: Fetch,
   ): Promise<void> {
     const moved = await this.#mover.relocate(replica, entry, to);
     this.copiedBytes += moved.bytes;
     walk.noteFetched(volumes, bytes, moved.done);
-    // The home may have had the chunk already. Then less was fetched than there is less to do.
+    // The pinned brick may have had the chunk already. Then less was fetched than there is less to
+    // do.
     if (moved.done) this.#copying.add(this.#deps.host.clock.nowMs(), bytes * volumes.length);
   }
 }
 
-/** What a walk is for. When it changes, the homes are looked at again. */
+/** What a walk is for. When it changes, the pinned bricks are looked at again. */
 function purposeOf(state: ClusterState, { shard, view }: Replica): string {
-  const volumes = volumesWithHome(state, shard).map(({ uuid, branch, home }) => {
-    return `${uuid}/${branch}@${home}${isHomeOpen(state, home!) ? "" : "-"}`;
+  const volumes = volumesWithPin(state, shard).map(({ uuid, branch, pin }) => {
+    return `${uuid}/${branch}@${pin}${isPinOpen(state, pin!) ? "" : "-"}`;
   });
   return `${view?.view}:${volumes.join()}`;
 }
 
-/** The home copies to which the chunks belong that the entry names. */
-function homesOfEntry(branches: Branches, state: ClusterState, entry: Entry): HomeCopy[] {
+/** The pinned copies to which the chunks belong that the entry names. */
+function pinsOfEntry(branches: Branches, state: ClusterState, entry: Entry): PinnedCopy[] {
   const { branch, epoch, generation } = entry;
   // What a gateway writes belongs to its generation. The shard's own entries change the holders of
   // records of any age.
   const after = epoch > 0 ? generation : 0;
   const upTo = isPastBranch(branch) ? generation : liveGeneration;
-  return branches.homesBetween(state, ownBranch(branch), after, upTo);
+  return branches.pinsBetween(state, ownBranch(branch), after, upTo);
 }

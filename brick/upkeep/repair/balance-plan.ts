@@ -27,14 +27,14 @@ function isFilling(state: ClusterState, number: BrickNumber): boolean {
  * Moves one copy of an extent's chunk to a growing brick, if the chunk's key places it there; null:
  * it stays. `lasting` depends on the bricks' capacities alone, so a moved chunk is not moved again
  * while the bricks are the same. The copies stay in as many failure domains as before. Chunks that
- * lack copies are left to repair. `homes` keep theirs in any case.
+ * lack copies are left to repair. `pins` keep theirs in any case.
  */
 export function planMove(
   state: ClusterState,
   lasting: Placement,
   copies: number,
   extent: Extent,
-  homes: readonly BrickNumber[] = [],
+  pins: readonly BrickNumber[] = [],
 ): Omit<Relocation, "urgency"> | null {
   const { key, holders } = extent;
   if (holders.length < copies) return null;
@@ -43,7 +43,7 @@ export function planMove(
     if (brick?.status !== "up" || !isReachable(brick)) return null;
   }
   const ideal = lasting.order(key).slice(0, copies);
-  const misplaced = holders.filter((holder) => !ideal.includes(holder) && !homes.includes(holder));
+  const misplaced = holders.filter((holder) => !ideal.includes(holder) && !pins.includes(holder));
   // The fullest brick gives its copy away first.
   const usedShare = (number: BrickNumber) => usedShareOf([brickOf(state, number)!]);
   misplaced.sort((a, b) => usedShare(b) - usedShare(a) || a - b);

@@ -38,7 +38,7 @@ interface BalanceDeps {
   readonly led: () => readonly Replica[];
   copiesOf(state: ClusterState, branch: number): number;
   /** Bricks that keep the record's chunks in any case. */
-  homesOf(state: ClusterState, entry: TableEntry): readonly BrickNumber[];
+  pinsOf(state: ClusterState, entry: TableEntry): readonly BrickNumber[];
   /** Whether every shard led here has all its copies. Repair goes first. */
   isInOrder(): boolean;
   /** When this brick last served an initiator. */
@@ -46,7 +46,7 @@ interface BalanceDeps {
   moved(bytes: number): void;
 }
 
-/** Moves chunks of the shards led here to bricks that were added with much room, at a low rate. */
+/** Moves chunks of the shards led here to bricks that were added with much space, at a low rate. */
 export class Balance {
   readonly #deps: BalanceDeps;
   readonly #walks = new Map<number, Walk>();
@@ -119,13 +119,13 @@ export class Balance {
     for (const entry of entries) {
       const copies = this.#deps.copiesOf(state, entry.branch);
       const lasting = lastingPlacement(state, copies);
-      const homes = this.#deps.homesOf(state, entry);
+      const pins = this.#deps.pinsOf(state, entry);
       const seen = new Set<string>();
       for (const extent of entry.value.extents) {
         const name = extent.key.toString("latin1");
         if (copies === 0 || !hasChunk(extent) || seen.has(name)) continue;
         seen.add(name);
-        const to = planMove(state, lasting, copies, extent, homes);
+        const to = planMove(state, lasting, copies, extent, pins);
         if (to !== null) moves.push({ entry, to, bytes: extent.chunkSectors * sectorBytes });
       }
     }

@@ -5,7 +5,8 @@ import { MiB } from "../../sizes.ts";
 /** The bandwidth that a brick spends on copies of chunks. */
 export interface CopyRates {
   /**
-   * Repair and homes may always use this, however busy initiators are, so that they end some day.
+   * Repair and pinned bricks may always use this, however busy initiators are, so that they end
+   * some day.
    */
   readonly floorBytesPerSecond: number;
   /** The most for all copies, while nothing else waits for the log. */
@@ -25,10 +26,10 @@ export const copyBurstBytes = 1 * MiB;
 assert(copyBurstBytes >= chunkBytesMax);
 
 /**
- * The most urgent first. Repair restores lost copies. Then come full copies at the homes of
+ * The most urgent first. Repair restores lost copies. Then come full copies at the pinned bricks of
  * volumes. Balance only moves chunks, and waits for both and for initiators.
  */
-export const copyUrgencies = ["repair", "home", "balance"] as const;
+export const copyUrgencies = ["repair", "pin", "balance"] as const;
 export type CopyUrgency = (typeof copyUrgencies)[number];
 
 class Allowance {

@@ -11,7 +11,7 @@ import {
 const key = new Prng(1).fill(Buffer.alloc(32));
 
 test("golden bytes of a copy request, encoded and decoded", () => {
-  for (const [at, urgency] of (["repair", "home", "balance"] as const).entries()) {
+  for (const [at, urgency] of (["repair", "pin", "balance"] as const).entries()) {
     const request = { key, sources: [3, 65_535], gcEpoch: 7, urgency };
     const body = Buffer.concat(encodeChunkCopy(request));
     assert.deepEqual(decodeChunkCopy(body), request);

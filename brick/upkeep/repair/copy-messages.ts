@@ -15,7 +15,7 @@ export interface CopyRequest {
 const headBytes = 8 + chunkKeyBytes;
 
 /**
- * A request to fetch a chunk: sourceCount[1] urgency[1] (0 repair, 1 home, 2 balance)
+ * A request to fetch a chunk: sourceCount[1] urgency[1] (0 repair, 1 pinned brick, 2 balance)
  * zero[2] garbage-collection epoch[4] key[32], sources[2 each].
  */
 export function encodeChunkCopy({ key, sources, gcEpoch, urgency }: CopyRequest): Buffer[] {

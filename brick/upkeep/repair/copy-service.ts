@@ -40,7 +40,7 @@ export class CopyService {
   readonly #budget: CopyBudget;
   readonly #queues: Record<CopyRequest["urgency"], Queued[]> = {
     repair: [],
-    home: [],
+    pin: [],
     balance: [],
   };
   #pumping = false;
@@ -106,7 +106,7 @@ export class CopyService {
     }
   }
 
-  /** The bytes fetched and stored; null: no source has the chunk, or there is no room. */
+  /** The bytes fetched and stored; null: no source has the chunk, or there is no space. */
   async #fetchAndKeep({ key, sources }: CopyRequest): Promise<number | null> {
     const { calls, store } = this.#deps;
     if (store.chunks.protect(key)) return 0;

@@ -235,13 +235,13 @@ test("repair walks begin again when a brick begins to leave, is lost, or stays a
   }
 });
 
-test("copies on one machine are spread as far as that goes, and homes keep theirs", () => {
-  const spread = (machines: string, holders: number[], homes: number[] = [], down = 0) => {
+test("copies on one machine are spread as far as that goes, and pinned bricks keep theirs", () => {
+  const spread = (machines: string, holders: number[], pins: number[] = [], down = 0) => {
     const bricks = [...machines].map((_, at) => (at + 1 === down ? "down" : "up"));
     const state = withLayout(stateOf(...bricks), machines);
     const copies = holders.length;
     const placement = repairPlacement(state, copies);
-    const [task] = planRepairs(state, placement, copies, 7, [extentAt(holders)], homes);
+    const [task] = planRepairs(state, placement, copies, 7, [extentAt(holders)], pins);
     if (typeof task !== "object") return task;
     return [...task.kept, ...task.targets]
       .map((brick) => machines[brick - 1])

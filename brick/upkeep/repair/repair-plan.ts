@@ -31,7 +31,7 @@ export interface RepairTask {
   /** Bricks that are to get a copy. */
   readonly targets: readonly BrickNumber[];
   /**
-   * With the targets there are enough copies. Otherwise the rest waits for more bricks with room.
+   * With the targets there are enough copies. Otherwise the rest waits for more bricks with space.
    */
   readonly full: boolean;
   /** A copy was lost or never made; false: it only moves, as from a draining brick. */
@@ -93,7 +93,7 @@ export function leaves(state: ClusterState, number: BrickNumber): boolean {
 
 /**
  * A task for each chunk of the grain for which some extent names too few bricks, or bricks in too
- * few failure domains. `homes` keep their copies in any case. Extents of one chunk may name
+ * few failure domains. `pins` keep their copies in any case. Extents of one chunk may name
  * different bricks, because copying sectors copies the holders as they are. The union of these
  * bricks counts, and repair then names the same bricks in all extents.
  */
@@ -103,7 +103,7 @@ export function planRepairs(
   copies: number,
   grain: number,
   extents: readonly Extent[],
-  homes: readonly BrickNumber[] = [],
+  pins: readonly BrickNumber[] = [],
 ): (RepairTask | "stuck")[] {
   const tasks: (RepairTask | "stuck")[] = [];
   for (const same of extentsByChunk(extents)) {
@@ -117,7 +117,7 @@ export function planRepairs(
     if (task !== null) tasks.push(task);
     else if (!maySpread(state, merged.holders, copies))
       tasks.push(planNaming(state, grain, merged));
-    else tasks.push(planSpread(state, placement, copies, planNaming(state, grain, merged), homes));
+    else tasks.push(planSpread(state, placement, copies, planNaming(state, grain, merged), pins));
   }
   return tasks;
 }
@@ -150,7 +150,7 @@ function planSpread(
   placement: Placement,
   copies: number,
   task: RepairTask,
-  homes: readonly BrickNumber[],
+  pins: readonly BrickNumber[],
 ): RepairTask | "stuck" {
   const { key, sources } = task;
   if (sources.length === 0) return "stuck";
@@ -161,15 +161,15 @@ function planSpread(
   );
   const missing = copies - domainCount(state, task.kept);
   const targets = apart.slice(0, Math.min(missing, domainCount(state, apart)));
-  const atHome = task.kept.filter((brick) => homes.includes(brick));
+  const onPin = task.kept.filter((brick) => pins.includes(brick));
   // The key decides who gives a copy up, so that all bricks of the domain get space back.
   const ranked = new Set([...placement.order(key), ...sources, ...task.kept]);
-  const others = [...ranked].filter((one) => task.kept.includes(one) && !atHome.includes(one));
+  const others = [...ranked].filter((one) => task.kept.includes(one) && !onPin.includes(one));
   const keptCount = Math.max(
     copies - targets.length,
-    atHome.length + domainCount(state, task.kept) - domainCount(state, atHome),
+    onPin.length + domainCount(state, task.kept) - domainCount(state, onPin),
   );
-  const kept = [...atHome, ...spreadOverDomains(state, atHome, others)].slice(0, keptCount);
+  const kept = [...onPin, ...spreadOverDomains(state, onPin, others)].slice(0, keptCount);
   return { ...task, kept, targets };
 }
 

@@ -43,7 +43,7 @@ export class RepairWalk {
   livingMax: number | null = null;
   /** What the last survey found, without what was repaired since. */
   #short = new Shortage();
-  /** Extents that cannot be repaired until more bricks are up, or have room. */
+  /** Extents that cannot be repaired until more bricks are up, or have space. */
   #stuck = 0;
   /** The holders of chunks with too few copies or a single one, each set once, by its text. */
   #thin = new Map<string, readonly BrickNumber[]>();

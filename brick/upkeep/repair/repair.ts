@@ -7,7 +7,7 @@ import type { Host } from "../../host/host.ts";
 import { repeatSteps } from "../../host/repeat-steps.ts";
 import type { MapService } from "../../map/map-service.ts";
 import { type Entry, newChunksOf } from "../../map/messages/entry.ts";
-import { homesOfRecord } from "../../map/replica/needed-records.ts";
+import { pinsOfRecord } from "../../map/replica/needed-records.ts";
 import type { Replica } from "../../map/replica/replica-state.ts";
 import type { TableEntry } from "../../map/table/cached-records.ts";
 import { hasChunk } from "../../map/table/grain.ts";
@@ -49,7 +49,7 @@ export interface RepairCounters {
 export interface RepairProgress {
   /** Extents short of copies, as far as the walks have found. */
   readonly short: number;
-  /** Extents among them that cannot be repaired until more bricks are up, or have room. */
+  /** Extents among them that cannot be repaired until more bricks are up, or have space. */
   readonly stuck: number;
   /** Bytes that are still to be copied, and the present speed; 0: none, or not known yet. */
   readonly leftBytes: number;
@@ -120,7 +120,7 @@ export class Repair {
       state: deps.state,
       led: () => this.#deps.map.led(),
       copiesOf: (state, branch) => this.#copiesOf(state, branch),
-      homesOf: (state, entry) => this.#homesOf(state, entry),
+      pinsOf: (state, entry) => this.#pinsOf(state, entry),
       isInOrder: () => this.pendingShards().length === 0,
       busyMs: () => this.#busyMs(),
       moved: (bytes) => {
@@ -249,9 +249,9 @@ export class Repair {
     return this.#branches.copiesOf(state, branch, 0) ?? 0;
   }
 
-  /** The bricks that keep the record's chunks because they are the home of a volume. */
-  #homesOf(state: ClusterState, entry: TableEntry): BrickNumber[] {
-    return homesOfRecord(this.#branches, state, entry).map(({ brick }) => brick);
+  /** The bricks that keep the record's chunks because they are the pinned brick of a volume. */
+  #pinsOf(state: ClusterState, entry: TableEntry): BrickNumber[] {
+    return pinsOfRecord(this.#branches, state, entry).map(({ brick }) => brick);
   }
 
   /** One page of the most urgent walk; false when none is due. */
@@ -318,13 +318,13 @@ export class Repair {
     for (const entry of entries) {
       const copies = this.#copiesOf(state, entry.branch);
       if (copies === 0) continue;
-      const homes = this.#homesOf(state, entry);
-      const placement = repairPlacement(state, copies, homes[0] ?? null);
+      const pins = this.#pinsOf(state, entry);
+      const placement = repairPlacement(state, copies, pins[0] ?? null);
       const extents = entry.value.extents.filter(
         (extent) => hasChunk(extent) && !this.#deps.isWrittenOff(shard, extent.key),
       );
       if (livingMax === null) noteThin(walk, state, copies, extents);
-      for (const task of planRepairs(state, placement, copies, entry.grain, extents, homes)) {
+      for (const task of planRepairs(state, placement, copies, entry.grain, extents, pins)) {
         if (livingMax === null) walk.noteShort(task);
         else if (task !== "stuck" && task.living <= livingMax) tasks.push({ entry, task });
       }

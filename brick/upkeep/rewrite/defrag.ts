@@ -1,5 +1,5 @@
 import type { VolumeRecord } from "../../cluster/cluster-state.ts";
-import { isHomeOpen } from "../../cluster/pins.ts";
+import { isPinOpen } from "../../cluster/pins.ts";
 import { packSlackMin, slackOf } from "../../cluster/slack.ts";
 import { pauseFor } from "../../host/pause.ts";
 import { repeatSteps } from "../../host/repeat-steps.ts";
@@ -140,8 +140,8 @@ export class Defrag {
       const sources = sourcesOf(records.map(({ value }) => value.extents));
       const chunks = planPack(extents, sources, this.#options);
       const redundancy = this.#rewriter.redundancyOf(branch, records);
-      const areHomesOpen = redundancy.homes.every((home) => isHomeOpen(state, home));
-      return chunks === null || !areHomesOpen ? [] : [{ at, chunks, ...redundancy }];
+      const arePinsOpen = redundancy.pins.every((pin) => isPinOpen(state, pin));
+      return chunks === null || !arePinsOpen ? [] : [{ at, chunks, ...redundancy }];
     });
   }
 

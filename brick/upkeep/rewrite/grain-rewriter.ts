@@ -6,7 +6,7 @@ import type { Host } from "../../host/host.ts";
 import { pauseFor } from "../../host/pause.ts";
 import type { MapService } from "../../map/map-service.ts";
 import { encodeMapForget } from "../../map/messages/forget-messages.ts";
-import { homesOfRecord } from "../../map/replica/needed-records.ts";
+import { pinsOfRecord } from "../../map/replica/needed-records.ts";
 import type { Replica } from "../../map/replica/replica-state.ts";
 import { isLeadConfirmed, proposeRewrite } from "../../map/replica/upkeep-changes.ts";
 import type { TableEntry } from "../../map/table/cached-records.ts";
@@ -59,8 +59,8 @@ export interface RewriterDeps {
 /** Where the new chunks of a grain must lie. */
 export interface Redundancy {
   readonly copies: number;
-  /** Each of these must get a copy: a volume's home must not lose what it has. */
-  readonly homes: readonly BrickNumber[];
+  /** Each of these must get a copy: a volume's pinned brick must not lose what it has. */
+  readonly pins: readonly BrickNumber[];
 }
 
 export interface RewriteTask extends Redundancy {
@@ -117,9 +117,9 @@ export class GrainRewriter {
   /** What the readers of these records of the branch want. */
   redundancyOf(branch: number, records: readonly Omit<TableEntry, "bytes">[]): Redundancy {
     const state = this.#deps.state();
-    const all = records.flatMap((entry) => homesOfRecord(this.#branches, state, entry));
-    const homes = [...new Set(all.map(({ brick }) => brick))];
-    return { copies: Math.max(this.#branches.copiesOf(state, branch) ?? 0, homes.length), homes };
+    const all = records.flatMap((entry) => pinsOfRecord(this.#branches, state, entry));
+    const pins = [...new Set(all.map(({ brick }) => brick))];
+    return { copies: Math.max(this.#branches.copiesOf(state, branch) ?? 0, pins.length), pins };
   }
 
   /** Resolves to whether the map names the new chunks now. */
@@ -191,7 +191,7 @@ export class GrainRewriter {
 
   /** Stores each chunk in as many copies as its readers want, never fewer; null: not now. */
   async #store(
-    { at: { branch, grain }, chunks, copies, homes }: RewriteTask,
+    { at: { branch, grain }, chunks, copies, pins }: RewriteTask,
     contents: readonly Buffer[],
     memory: LentMemory,
   ): Promise<StoredChunk[] | null> {
@@ -202,16 +202,16 @@ export class GrainRewriter {
     let leftCount = chunks.length;
     const { promise, resolve } = Promise.withResolvers<boolean>();
     const timer = this.#deps.host.clock.after(storeTimeoutMs, () => resolve(false));
-    const orderFor = (source: Source) => replacingOrder(this.#deps.state(), copies, source, homes);
+    const orderFor = (source: Source) => replacingOrder(this.#deps.state(), copies, source, pins);
     const handles = chunks.map((chunk, at) => {
       const content = contents[at]!;
       const key = chunkKey(content);
       const origin = { branch, grain, firstSector: chunk.firstSector, sequence: 0 };
       // The pieces of one chunk stay together.
-      const preferred = purpose === "upkeep" ? orderFor(chunk.parts[0]!.source) : homes;
+      const preferred = purpose === "upkeep" ? orderFor(chunk.parts[0]!.source) : pins;
       const bytes = { data: [content], lengthBytes: content.length, memory };
       const done = (outcome: StoreOutcome) => {
-        if (!outcome.ok || homes.some((home) => !outcome.holders.includes(home))) resolve(false);
+        if (!outcome.ok || pins.some((pin) => !outcome.holders.includes(pin))) resolve(false);
         else stored[at] = { ...chunk, key, holders: outcome.holders };
         leftCount -= 1;
         if (leftCount === 0) resolve(true);

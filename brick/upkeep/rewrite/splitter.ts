@@ -224,7 +224,7 @@ export class Splitter {
           .reduce((sum, { source, freedBytes }) => sum + source.holders.length * freedBytes, 0);
       walk.noteFound(coveredBytes + counted(splits));
       const isAway = (brick: BrickNumber) => !isReachable(brickOf(state, brick));
-      if (grain.copies > writingCount(state) || grain.homes.some(isAway)) return [];
+      if (grain.copies > writingCount(state) || grain.pins.some(isAway)) return [];
       const due = useful.filter((split) => isSplitDue(state, split, grain.copies));
       if (due.length === 0 && !(isShort && coveredBytes > 0)) return [];
       const task: RewriteTask = { ...grain, chunks: due.flatMap(({ pieces }) => pieces) };

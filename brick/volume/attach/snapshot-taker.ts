@@ -85,7 +85,8 @@ const holdMsFirst = 500;
 const stepMarginMs = 100;
 
 /**
- * Takes snapshots of one or several volumes as they are at one moment, while initiators write:
+ * Takes snapshots of one or several volumes as they are at one recovery point, while initiators
+ * write:
  *
  * 1. The cluster state gets the snapshot and the volumes' new generation.
  * 2. Every gateway holds its answers back.
@@ -151,7 +152,8 @@ export class SnapshotTaker {
       if (host.clock.nowMs() >= deadlineMs) {
         // A refusal of the control plane has this beginning already.
         const why = obstacle.replace(/^cannot take .*?: /, "");
-        const what = request.kind === "moment" ? "a moment" : `snapshot ${request.name}`;
+        const what =
+          request.kind === "recoveryPoint" ? "a recovery point" : `snapshot ${request.name}`;
         const message = `cannot take ${what}: ${why}; try again`;
         return { ok: false, fault: { code: "unavailable", message } };
       }

@@ -1,5 +1,5 @@
 import { type ClusterState, isReachable } from "../../cluster/cluster-state.ts";
-import { leavingForRoom } from "../../cluster/full-bricks.ts";
+import { leavingForSpace } from "../../cluster/full-bricks.ts";
 import type { Host } from "../../host/host.ts";
 import type { Calls } from "../../rpc/calls.ts";
 import type { BrickNumber } from "../../sizes.ts";
@@ -26,7 +26,7 @@ const writingCounts = new WeakMap<ClusterState["bricks"], number>();
 export function writingCount(state: ClusterState): number {
   const known = writingCounts.get(state.bricks);
   if (known !== undefined) return known;
-  const leaving = leavingForRoom(state);
+  const leaving = leavingForSpace(state);
   let count = 0;
   for (const brick of Object.values(state.bricks)) {
     if (isReachable(brick) && !brick.spare && !leaving.has(brick.number)) count += 1;

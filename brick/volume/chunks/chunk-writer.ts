@@ -13,7 +13,7 @@ import {
 } from "../../chunk/puts-messages.ts";
 import { brickOf, type ClusterState, isReachable } from "../../cluster/cluster-state.ts";
 import { domainCount, domainsOf, inOtherDomains } from "../../cluster/failure-domain.ts";
-import { openHome } from "../../cluster/pins.ts";
+import { openPin } from "../../cluster/pins.ts";
 import {
   localCopyPlacement,
   type Placement,
@@ -41,8 +41,8 @@ export type StoreOutcome =
 interface Copies {
   readonly copies: number;
   readonly degradedWrites: boolean;
-  /** This brick takes one of them, if it is up and has room. */
-  readonly home?: BrickNumber;
+  /** This brick takes one of them, if it is up and has space. */
+  readonly pin?: BrickNumber;
 }
 
 /**
@@ -144,8 +144,8 @@ export interface StoreHandle {
 /**
  * Stores chunks on as many bricks as the volume asks for, in parallel: usually on this brick and on
  * the first ones of the key's order, each in another failure domain. Full, failing and slow bricks
- * are passed over. Only for the volume's home it waits until that has the chunk, or is full or
- * down: the home has a replica of the map, and that waits as well.
+ * are passed over. Only for the volume's pinned brick it waits until that has the chunk, or is full
+ * or down: the pinned brick has a replica of the map, and that waits as well.
  *
  * Chunks that are begun in one turn of the event loop share one message per brick. Each is answered
  * separately.
@@ -211,16 +211,16 @@ export class ChunkWriter {
     if (storing.ended) return;
     const state = this.#context.state();
     const needed = copiesNeeded(state, storing.volume());
-    const home = this.#missingHome(storing);
+    const pin = this.#missingPin(storing);
     const isEnough = (bricks: readonly BrickNumber[]) =>
       bricks.length >= needed && !this.#lacksDomain(storing, bricks);
-    if (isEnough(storing.stored) && home === null) {
+    if (isEnough(storing.stored) && pin === null) {
       this.#end(storing);
       storing.done({ ok: true, holders: storing.stored, gcEpoch: storing.gcEpoch });
       return;
     }
-    if (home !== null && !storing.asked.some(({ brick }) => brick === home)) {
-      this.#ask(storing, home);
+    if (pin !== null && !storing.asked.some(({ brick }) => brick === pin)) {
+      this.#ask(storing, pin);
     }
     const expected = this.#expected(storing);
     // A copy on the last brick with space would be garbage, if the others cannot be made.
@@ -232,7 +232,7 @@ export class ChunkWriter {
       expected.push(next);
     }
     if (!isEnough(expected)) this.#exhausted(storing, needed);
-    else if (home !== null && storing.isLate()) this.#askAgainSoon(storing);
+    else if (pin !== null && storing.isLate()) this.#askAgainSoon(storing);
   }
 
   /** The bricks that have the chunk or will soon. A hedged request no longer counts. */
@@ -257,14 +257,17 @@ export class ChunkWriter {
     return domainCount(state, holders) < Math.min(storing.volume().copies, open);
   }
 
-  /** The volume's home, as long as the chunk is to be stored there and is not; null: no more. */
-  #missingHome(storing: Storing): BrickNumber | null {
-    const home = openHome(this.#context.state(), storing.volume());
-    if (home === null || storing.stored.includes(home)) return null;
+  /**
+   * The volume's pinned brick, as long as the chunk is to be stored there and is not; null: no
+   * more.
+   */
+  #missingPin(storing: Storing): BrickNumber | null {
+    const pin = openPin(this.#context.state(), storing.volume());
+    if (pin === null || storing.stored.includes(pin)) return null;
     const hasRefused = storing.asked.some(({ brick, state }) => {
-      return brick === home && state === "refused";
+      return brick === pin && state === "refused";
     });
-    return hasRefused ? null : home;
+    return hasRefused ? null : pin;
   }
 
   #askAgainSoon(storing: Storing): void {
@@ -457,8 +460,8 @@ export class ChunkWriter {
         if (nowMs - asked.sinceMs < this.#context.health.writeHedgeAfterMs(asked.brick)) continue;
         // A further copy would take space just when it is short.
         if (this.#mayHoldBack(asked.brick)) continue;
-        // No other brick can take the place of a home.
-        if (asked.brick === this.#missingHome(storing)) continue;
+        // No other brick can take the place of a pinned brick.
+        if (asked.brick === this.#missingPin(storing)) continue;
         // Without another brick to ask, keep waiting for this one.
         const others = this.#expected(storing).filter((brick) => brick !== asked.brick);
         if (this.#nextBrick(storing, others) === null) break;

@@ -37,7 +37,7 @@ test("a brick that is fuller than others takes fewer copies, even from its own g
   cluster.setState({ bricks: { ...state.bricks, "2": { ...own, usedBytes } } });
   await writeAll(cluster, 2);
   const counts = chunksOf(cluster);
-  // It has room for 0.4 of 3.4, so it holds 0.8 of 3.4 copies of each two.
+  // It has space for 0.4 of 3.4, so it holds 0.8 of 3.4 copies of each two.
   const expected = chunkCount * (0.8 / 3.4);
   assert.ok(Math.abs(counts[1]! - expected) < 25, counts.join());
 });

@@ -33,7 +33,7 @@ test("the chunks of a large write go to each brick in one message", async () => 
 
 test("chunks that a brick refuses from a shared message go to another brick", async () => {
   const bench = makeBench(makeCluster(31), uncached);
-  // These bricks have some of the chunks already, and room for no others.
+  // These bricks have some of the chunks already, and space for no others.
   assert.deepEqual(await write(bench, 0, wide.subarray(0, 512 * KiB)), { ok: true });
   for (const number of [2, 3]) bench.cluster.brick(number).full = true;
   assert.deepEqual(await write(bench, 0, wide), { ok: true });

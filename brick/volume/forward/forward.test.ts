@@ -296,7 +296,7 @@ test("a long read that is dropped half fetched begins again, and its parts match
   assert.ok(found.equals(expected));
 });
 
-test("long reads that are not fetched are dropped, and those without room wait", async () => {
+test("long reads that are not fetched are dropped, and those without space wait", async () => {
   const pair = new Pair();
   const lengthBytes = readBytesMax;
   const askPart = (sequence: number) =>
@@ -308,7 +308,7 @@ test("long reads that are not fetched are dropped, and those without room wait",
   assert.equal(pair.service.longReads.bytes, heldReadsBytesMax);
   const late = askPart(fit + 1);
   await pair.world.runFor(timeoutMs / 2);
-  assert.equal(pair.reads, fit, "a read began without room");
+  assert.equal(pair.reads, fit, "a read began without space");
   const over = encodePart(noPart);
   pair.calls.tell(server, messageType.volumeReadPart, [
     encodeForward(requestOf(1, { lengthBytes })),

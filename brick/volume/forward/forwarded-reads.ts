@@ -27,7 +27,7 @@ type FindGateway = (uuid: string, epoch: number) => Gateway | undefined;
  * A read that is too long for one message: read once, under one lock of its range, and held until
  * its reader has every part.
  *
- *     waiting ──there is room──▶ reading ──done───▶ held ──fetched, or reader gone──▶ forgotten
+ *     waiting ──there is space──▶ reading ──done───▶ held ──fetched, or reader gone──▶ forgotten
  */
 interface LongRead {
   readonly name: string;

@@ -46,7 +46,7 @@ export interface GatewayDeps {
   cipherOf(volume: VolumeRecord): VolumeCipher | null;
   /** A shard has refused this epoch: a newer attachment exists. */
   fenced(epoch: number): void;
-  /** Brings the data of an archive to the volume, whose record says which one. */
+  /** Brings the data of a backup to the volume, whose record says which one. */
   restore(attached: AttachedVolume): Restoring;
   /** Reads another volume, so that its data are in the cluster even if it is being restored. */
   readElsewhere(uuid: string, offsetBytes: number, lengthBytes: number): Promise<VolumeDone>;
@@ -76,7 +76,7 @@ export class AttachedVolume implements ShardLinkDeps {
   record: VolumeRecord;
   /** null: the volume is not encrypted. */
   cipher: VolumeCipher | null;
-  /** The archive's data that are not here yet; null: everything is. */
+  /** The backup's data that are not here yet; null: everything is. */
   restoring: Restoring | null;
   /** The SCSI state shared by all portals; null: no initiator has changed it yet. */
   unit: UnitRecord | null;

@@ -1,5 +1,5 @@
 import { type VolumeRecord, volumeByUuid } from "../../cluster/cluster-state.ts";
-import { openHome } from "../../cluster/pins.ts";
+import { openPin } from "../../cluster/pins.ts";
 import type { VolumeCipher } from "../../crypt/volume-cipher.ts";
 import { type Extent, hasChunk } from "../../map/table/grain.ts";
 import { grainBytes, sectorBytes } from "../../sizes.ts";
@@ -40,7 +40,7 @@ const retryEveryMs = 100;
  * Copies by reading and writing, where the target can't refer to the source's chunks:
  *
  * - from or to an encrypted volume, because ciphertext is bound to its address;
- * - where the target's home lacks a chunk, because it must have everything that was acknowledged.
+ * - where the target's pinned brick lacks a chunk, because it needs all acknowledged data.
  */
 export class CopyCarrier {
   readonly #attached: AttachedVolume;
@@ -58,10 +58,10 @@ export class CopyCarrier {
   isNeededFor(found: CopyStep["found"]): boolean {
     const { cipher, record } = this.#attached;
     if (cipher !== null || this.#source.keyDomain !== undefined) return true;
-    const home = openHome(this.#attached.state(), record);
-    if (home === null) return false;
+    const pin = openPin(this.#attached.state(), record);
+    if (pin === null) return false;
     const extents = [...found.values()].flat();
-    return extents.some((extent) => hasChunk(extent) && !extent.holders.includes(home));
+    return extents.some((extent) => hasChunk(extent) && !extent.holders.includes(pin));
   }
 
   abandon(): void {

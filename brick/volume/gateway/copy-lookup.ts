@@ -5,7 +5,7 @@ import type { VolumeFault } from "../volume.ts";
 import type { AttachedVolume } from "./attached-volume.ts";
 import type { CopyLookup } from "./copy-pieces.ts";
 import { type Operation, unavailable } from "./operation.ts";
-import { showsArchive } from "./restoring.ts";
+import { showsBackup } from "./restoring.ts";
 import { Lookup, ShardLink, type ShardLinkDeps } from "./shard-link.ts";
 import { sourceRefusal } from "./unit-check.ts";
 
@@ -40,7 +40,7 @@ export class OwnLookup implements CopyLookup {
         (grain) =>
           reply !== null &&
           grain < firstGrain + reply.coveredCount &&
-          showsArchive(reply, { grain, firstSector: 0, endSector: sectorsPerGrain }),
+          showsBackup(reply, { grain, firstSector: 0, endSector: sectorsPerGrain }),
       );
       if (lacking.length === 0) {
         done(reply);
@@ -102,7 +102,7 @@ export class ForeignLookup implements CopyLookup {
       this.#ask(firstGrain, grainCount, wanted, done);
       return;
     }
-    // The source's own gateway brings what an archive still has of the range.
+    // The source's own gateway brings what a backup still has of the range.
     const offsetBytes = firstGrain * grainBytes;
     const lengthBytes = Math.min(grainCount * grainBytes, volume.sizeBytes - offsetBytes);
     this.#attached.readElsewhere(uuid, offsetBytes, lengthBytes).then((read) => {

@@ -224,7 +224,7 @@ test("an atomic write that the first shard has lands in spite of a cancel", asyn
   task.cancel();
   await cluster.time.run(100);
   assert.equal(bench.gateway.attached.ranges.heldCount, 1, "it is not settled yet");
-  // What is behind it has no room at first.
+  // What is behind it has no space at first.
   cluster.noSpaceOnWrite = true;
   cluster.setShard(second, { primary });
   await cluster.time.run(500);

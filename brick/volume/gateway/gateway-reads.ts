@@ -21,7 +21,7 @@ import {
   type Reading,
   resultOf,
 } from "./read-parts.ts";
-import { hasGap, showsArchive } from "./restoring.ts";
+import { hasGap, showsBackup } from "./restoring.ts";
 import { Lookup } from "./shard-link.ts";
 import { crossesGrains } from "./split.ts";
 
@@ -311,7 +311,7 @@ export class Reads implements ChunkReceiver {
     this.#fills.splice(this.#fills.indexOf(fill), 1);
     this.#attached.stats.stages.took(stage.readMap, fill.sinceMs);
     const extentsOf = (grain: number) => reply!.grains.get(grain) ?? noExtents;
-    // The cache cannot tell these from what is still in an archive.
+    // The cache cannot tell these from what is still in a backup.
     for (const { grain } of reply?.unmapped ?? []) this.#attached.map.outdate(grain);
     this.#attached.map.endFill(
       fill.mapFill,
@@ -325,7 +325,7 @@ export class Reads implements ChunkReceiver {
       if (reply === null) part.read.fail(this.#attached.endFault());
       else if (part.grain >= coveredEnd) uncovered.push(part);
       else {
-        part.isRestored ||= !showsArchive(reply, part);
+        part.isRestored ||= !showsBackup(reply, part);
         this.#fetchChunks(part, overlapping(part, extentsOf(part.grain)));
       }
     }
@@ -335,7 +335,7 @@ export class Reads implements ChunkReceiver {
 
   // The chunks.
 
-  /** Waits for what an archive may have of the part, and then asks the map again. */
+  /** Waits for what a backup may have of the part, and then asks the map again. */
   #awaitRestored(part: Part): void {
     const lookAgain = () => {
       if (part.read.answered) return;

@@ -86,7 +86,7 @@ export class MapCache {
       if (first >= endSector) break;
       if (first + page[at + 5]! <= firstSector) continue;
       const extent = readCell(page, at);
-      // Mostly one: an array that grows has room for seventeen.
+      // Mostly one: an array that grows has space for seventeen.
       if (extents === null) extents = [extent];
       else extents.push(extent);
     }
@@ -341,7 +341,7 @@ export class MapCache {
 
   // The table of grains.
 
-  #home(grain: number): number {
+  #pin(grain: number): number {
     const high = Math.floor(grain / 2 ** 32);
     const mixed = Math.imul((grain >>> 0) ^ Math.imul(high, 0x85ebca6b), 0x9e3779b1);
     return mixed >>> (32 - this.#slotBits);
@@ -349,7 +349,7 @@ export class MapCache {
 
   #slotOf(grain: number): number {
     const mask = this.#grains.length - 1;
-    let slot = this.#home(grain);
+    let slot = this.#pin(grain);
     for (;;) {
       const there = this.#grains[slot]!;
       if (there === grain) return slot;
@@ -367,7 +367,7 @@ export class MapCache {
 
   #place(grain: number, head: number, used: number): number {
     const mask = this.#grains.length - 1;
-    let slot = this.#home(grain);
+    let slot = this.#pin(grain);
     while (this.#grains[slot] !== noGrain) slot = (slot + 1) & mask;
     this.#grains[slot] = grain;
     this.#heads[slot] = head;
@@ -419,8 +419,8 @@ export class MapCache {
       at = (at + 1) & mask;
       const grain = this.#grains[at]!;
       if (grain === noGrain) break;
-      const distanceFromHome = (at - this.#home(grain)) & mask;
-      if (distanceFromHome < ((at - gap) & mask)) continue;
+      const distanceFromPin = (at - this.#pin(grain)) & mask;
+      if (distanceFromPin < ((at - gap) & mask)) continue;
       this.#grains[gap] = grain;
       this.#heads[gap] = this.#heads[at]!;
       this.#used[gap] = this.#used[at]!;

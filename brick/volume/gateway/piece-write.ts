@@ -2,7 +2,7 @@ import { assert } from "../../assert.ts";
 import { chunkKey } from "../../chunk/key.ts";
 import { replicasOf, shardOf } from "../../cluster/cluster-state.ts";
 import { takeInlineChunks } from "../../cluster/full-bricks.ts";
-import { openHome } from "../../cluster/pins.ts";
+import { openPin } from "../../cluster/pins.ts";
 import type { GroupPart, MapChange } from "../../map/messages/group.ts";
 import type { MapLookupReply } from "../../map/messages/map-messages.ts";
 import type { LentMemory } from "../../memory/lent-memory.ts";
@@ -89,7 +89,7 @@ export class PieceWrite {
     }
     if (piece.data === null) {
       stats.piecesZero += 1;
-      // What was never written may still come from an archive, and has to be hidden then.
+      // What was never written may still come from a backup, and has to be hidden then.
       const isKnown = this.#owner.attached.restoring === null;
       if (piece.grainCount > 0 && isKnown) this.#unmapRun();
       else this.#commit(null);
@@ -130,16 +130,16 @@ export class PieceWrite {
   }
 
   /**
-   * Whether an inline chunk gets as many copies as it needs now, and one at the volume's home:
-   * every replica of the shard keeps it. None of them may be short of space.
+   * Whether an inline chunk gets as many copies as it needs now, and one at the volume's pinned
+   * brick: every replica of the shard keeps it. None of them may be short of space.
    */
   #mayInline(): boolean {
     const { attached } = this.#owner;
     const state = attached.state();
     const view = state.shards[shardOf(state, attached.record.family, this.piece.grain)]!;
     const replicas = replicasOf(view);
-    const home = openHome(state, attached.record);
-    if (home !== null && !replicas.includes(home)) return false;
+    const pin = openPin(state, attached.record);
+    if (pin !== null && !replicas.includes(pin)) return false;
     if (!takeInlineChunks(state, replicas)) return false;
     return replicas.length >= copiesNeeded(state, attached.record);
   }
@@ -293,7 +293,7 @@ export class PieceWrite {
     const parts: readonly GroupPart[] = this.#mapOperation?.parts ?? [];
     const { map, restoring } = this.#owner.attached;
     if (grainCount > 0 && restoring !== null) {
-      // The cache cannot tell what was unmapped from what is still in the archive.
+      // The cache cannot tell what was unmapped from what is still in the backup.
       for (let at = 0; at < grainCount; at += 1) map.outdate(grain + at);
     } else if (grainCount > 0) map.commitUnmapRun(grain, grainCount);
     else if (parts.length > 0) for (const change of parts) this.#cacheChange(change);

@@ -3,7 +3,7 @@ import { LinkedSet, type ListNode } from "../../memory/linked-set.ts";
 
 /**
  * A stream asks for chunks that were fetched ahead within milliseconds. Chunks older than this make
- * room for others. Newer ones do not: too many streams would only push out each other's chunks.
+ * space for others. Newer ones do not: too many streams would only push out each other's chunks.
  */
 export const aheadStaleMs = 1000;
 
@@ -30,26 +30,26 @@ export class ReadAheadBudget {
     return this.#bytes;
   }
 
-  /** Whether there is room for so many bytes, when those are given up whose time is over. */
-  hasRoom(lengthBytes: number, nowMs: number): boolean {
+  /** Whether there is space for so many bytes, when those are given up whose time is over. */
+  hasSpace(lengthBytes: number, nowMs: number): boolean {
     while (this.#bytes + lengthBytes > this.#bytesMax) {
       const oldest = this.#guests.first;
       if (oldest === null || nowMs - oldest.sinceMs < aheadStaleMs) return false;
       oldest.giveUp();
-      assert(this.#guests.first !== oldest, "what was given up stays in the room");
+      assert(this.#guests.first !== oldest, "what was given up stays in the space");
     }
     return true;
   }
 
   enter(guest: AheadGuest): ListNode<AheadGuest> {
     this.#bytes += guest.lengthBytes;
-    assert(this.#bytes <= this.#bytesMax, "more is fetched ahead than there is room for");
+    assert(this.#bytes <= this.#bytesMax, "more is fetched ahead than there is space for");
     return this.#guests.enter(guest);
   }
 
   leave(listNode: ListNode<AheadGuest>): void {
     const wasIn = this.#guests.leave(listNode);
-    assert(wasIn, "it has left the room before");
+    assert(wasIn, "it has left the space before");
     this.#bytes -= listNode.value.lengthBytes;
   }
 }

@@ -23,14 +23,14 @@ interface Asked {
  */
 class Scene {
   nowMs = 5000;
-  readonly room: ReadAheadBudget;
+  readonly space: ReadAheadBudget;
   readonly stats = new VolumeStats(new StageTimes({ nowMs: () => 0 }));
   readonly asked: Asked[] = [];
   /** What was lent and has not been given back. */
   lentCount = 0;
 
-  constructor(roomBytes = Number.POSITIVE_INFINITY) {
-    this.room = new ReadAheadBudget(roomBytes);
+  constructor(writableBytes = Number.POSITIVE_INFINITY) {
+    this.space = new ReadAheadBudget(writableBytes);
   }
 
   volume(number: number): ReadAhead {
@@ -41,7 +41,7 @@ class Scene {
         isSearching: () => false,
         fetch: (key, _holders, done) => void this.asked.push({ key, done }),
       },
-      readAheadBudget: this.room,
+      readAheadBudget: this.space,
       stats: this.stats,
       nowMs: () => this.nowMs,
     };
@@ -70,7 +70,7 @@ class Scene {
       ahead: grains(aheadBytes),
       used: grains(aheadUsedBytes),
       dropped: grains(aheadDroppedBytes),
-      held: grains(this.room.bytes),
+      held: grains(this.space.bytes),
     };
   }
 }
@@ -122,7 +122,7 @@ test("each volume has a bound of its own, and the oldest goes", () => {
     for (const ahead of volumes) follow(ahead, 1000 * at, 32);
     scene.arrive();
   }
-  assert.equal(scene.room.bytes, volumes.length * aheadBytesMax);
+  assert.equal(scene.space.bytes, volumes.length * aheadBytesMax);
   assert.equal(scene.lentCount, scene.counted.held);
   const { ahead, dropped, held } = scene.counted;
   assert.ok(dropped > 0);
@@ -146,7 +146,7 @@ test("many volumes stay within the smallest budget, and evict no chunk of anothe
       for (const grain of [2 * at, 2 * at + 1])
         ahead.takeChunk(keyOf(number, grain))?.memory?.release();
       follow(ahead, 2 * at, 2);
-      assert.ok(scene.room.bytes <= readAheadBytes);
+      assert.ok(scene.space.bytes <= readAheadBytes);
     }
     scene.arrive();
     assert.ok(scene.lentCount * grainBytes <= readAheadBytes);
@@ -169,7 +169,7 @@ test("a full budget takes nothing new until the chunks in it are stale", () => {
   scene.nowMs += 1;
   follow(second, 2, 1);
   assert.deepEqual(scene.counted, { ahead: 6, used: 0, dropped: 2, held: 4 });
-  assert.equal(scene.lentCount, 2, "what made room was given back");
+  assert.equal(scene.lentCount, 2, "what made space was given back");
   scene.arrive();
   assert.ok(first.takeChunk(keyOf(1, 4)) === null);
   assert.ok(first.takeChunk(keyOf(1, 5)) === null);

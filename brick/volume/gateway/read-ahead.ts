@@ -104,7 +104,7 @@ export class ReadAhead {
     while (this.#order.first !== null) this.#drop(this.#order.first);
   }
 
-  /** False when there is no room for it. */
+  /** False when there is no space for it. */
   #want({ key, holders, chunkSectors }: Extent): boolean {
     const { reader, readAheadBudget, stats } = this.#attached;
     const name = keyName(key);
@@ -113,7 +113,7 @@ export class ReadAhead {
     // The oldest was not asked for: its stream has ended, or reads elsewhere.
     while (this.#bytes + lengthBytes > aheadBytesMax) this.#drop(this.#order.first!);
     const nowMs = this.#attached.nowMs();
-    if (!readAheadBudget.hasRoom(lengthBytes, nowMs)) return false;
+    if (!readAheadBudget.hasSpace(lengthBytes, nowMs)) return false;
     const ahead = new Ahead(name, lengthBytes, nowMs, this.#giveUp);
     ahead.listNode = readAheadBudget.enter(ahead);
     ahead.place = this.#order.enter(ahead);

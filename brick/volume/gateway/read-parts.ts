@@ -21,7 +21,7 @@ export interface Part {
   readonly grain: number;
   readonly firstSector: number;
   readonly endSector: number;
-  /** When the map was asked, no data of the grain were in an archive alone. */
+  /** When the map was asked, no data of the grain were in a backup alone. */
   isRestored: boolean;
   extents: readonly Extent[];
   /** The bytes for each extent; undefined until they are there. */

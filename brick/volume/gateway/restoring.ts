@@ -3,16 +3,16 @@ import type { MapLookupReply } from "../../map/messages/map-messages.ts";
 import type { Extent } from "../../map/table/grain.ts";
 
 /**
- * The data of an archive that are not in the cluster yet, as the gateway of their volume sees them.
+ * The data of a backup that are not in the cluster yet, as the gateway of their volume sees them.
  *
- * A change needs none of them. A read asks the map first, and waits for the archive only if the map
+ * A change needs none of them. A read asks the map first, and waits for the backup only if the map
  * leaves a gap.
  */
 export interface Restoring {
   /** Whether the map knows everything about the grain. Ask before the map is asked. */
   isHere(grain: number): boolean;
   /**
-   * Calls back once the archive's data of the grain are here, or the restore has ended. They come
+   * Calls back once the backup's data of the grain are here, or the restore has ended. They come
    * before others, as long as they are wanted.
    */
   bring(grain: number, isWanted: () => boolean, done: () => void): void;
@@ -40,8 +40,8 @@ export function hasGap(
   return sector < endSector;
 }
 
-/** Whether an archive shows in some of the sectors: they were neither written nor unmapped. */
-export function showsArchive({ grains, unmapped = [] }: MapLookupReply, part: GrainPart): boolean {
+/** Whether a backup shows in some of the sectors: they were neither written nor unmapped. */
+export function showsBackup({ grains, unmapped = [] }: MapLookupReply, part: GrainPart): boolean {
   const { grain } = part;
   const changed = [...(grains.get(grain) ?? []), ...unmapped.filter((one) => one.grain === grain)];
   return hasGap(

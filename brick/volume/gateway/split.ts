@@ -81,12 +81,12 @@ function cutAtGrains(offsetBytes: number, data: readonly Buffer[]): Piece[] {
   for (const buffer of data) {
     let at = 0;
     while (at < buffer.length) {
-      const room = grainBytes - insideBytes - gatheredBytes;
-      const take = Math.min(room, buffer.length - at);
+      const space = grainBytes - insideBytes - gatheredBytes;
+      const take = Math.min(space, buffer.length - at);
       gathered.push(take === buffer.length ? buffer : buffer.subarray(at, at + take));
       gatheredBytes += take;
       at += take;
-      if (take < room) continue;
+      if (take < space) continue;
       pieces.push(partOfGrain(grain, insideBytes, gatheredBytes, gathered));
       grain += 1;
       insideBytes = 0;

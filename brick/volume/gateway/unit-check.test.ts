@@ -44,7 +44,7 @@ test("a notice ends the commands of its nexus that began before it", () => {
   assert.equal(isEnded(unit, here, 5), false);
   assert.equal(isEnded(unit, there, 4), false);
   assert.equal(isEnded(unit, here, 6), false);
-  // Notices 1 to 3 have made room: nobody can tell what they were.
+  // Notices 1 to 3 have made space: nobody can tell what they were.
   assert.equal(isEnded(unit, there, 3), true);
   assert.equal(isEnded(unitOf([notice(1, { except: here })]), here, 1), false);
 });

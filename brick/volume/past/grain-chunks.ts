@@ -28,7 +28,7 @@ export type GrainRead =
 
 /**
  * Puts whole grains together from their chunks. What initiators have in the chunk cache is used,
- * but nothing is added: an archive reads everything once.
+ * but nothing is added: a backup reads everything once.
  */
 export class GrainChunks {
   readonly #chunks: ChunkCache;

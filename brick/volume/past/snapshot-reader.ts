@@ -144,10 +144,7 @@ export class SnapshotReader implements SnapshotSource {
     if (volume === undefined || partOf(state, snapshot, uuid) === undefined) throw deleted();
     if (volume.restore === undefined) return volume;
     const { name } = volume;
-    throw new SnapshotFault(
-      "unavailable",
-      `volume ${name} is still being restored from an archive`,
-    );
+    throw new SnapshotFault("unavailable", `volume ${name} is still being restored from a backup`);
   }
 
   #cipher(): VolumeCipher | null {

@@ -40,7 +40,7 @@ import {
   type SnapshotReaderDeps,
 } from "../past/snapshot-reader.ts";
 import {
-  type ArchiveSource,
+  type BackupSource,
   type RestoreCommand,
   VolumeRestore,
 } from "../restore/volume-restore.ts";
@@ -72,8 +72,8 @@ export interface VolumesDeps {
   mappedBytes(brick: BrickNumber): Promise<ReadonlyMap<number, number> | null>;
   /** Absent: this brick has no keys, and serves what is not encrypted. */
   readonly keys?: CipherSource;
-  /** Absent: this brick cannot read archives, and only has what is restored already. */
-  readonly archives?: ArchiveSource;
+  /** Absent: this brick cannot read backups, and only has what is restored already. */
+  readonly backups?: BackupSource;
   readonly options?: Partial<VolumeOptions>;
   readonly hooks?: VolumeHooks;
   readonly stages?: StageTimes;
@@ -82,8 +82,8 @@ export interface VolumesDeps {
 /** A forwarded command is given up so long after its gateway's own deadline. */
 const forwardSlackMs = 2000;
 
-const noArchives: ArchiveSource = {
-  open: () => Promise.reject(new Error("this brick cannot read archives")),
+const noBackups: BackupSource = {
+  open: () => Promise.reject(new Error("this brick cannot read backups")),
 };
 /** A volume that is being restored, and that nobody serves, is looked at again after this. */
 const serveAgainMs = 1000;
@@ -313,7 +313,7 @@ export class Volumes implements VolumeDirectory, VolumeHandleDeps {
       state: () => deps.state(),
     };
     const chunks = new ChunkCache(this.#options.chunkCacheBytes);
-    const { keys = noKeys, archives = noArchives } = deps;
+    const { keys = noKeys, backups = noBackups } = deps;
     const submit = (command: RestoreCommand) => void deps.submit(command);
     const gatewayDeps: GatewayDeps = {
       context,
@@ -325,8 +325,7 @@ export class Volumes implements VolumeDirectory, VolumeHandleDeps {
       leaseValid: () => deps.leaseValid(),
       cipherOf: (volume) => keys.cipherOf(volume),
       fenced: (epoch) => this.attachments.onFenced(epoch),
-      restore: (attached) =>
-        new VolumeRestore({ gateway: gatewayDeps, archives, submit }, attached),
+      restore: (attached) => new VolumeRestore({ gateway: gatewayDeps, backups, submit }, attached),
       readElsewhere: (uuid, offset, length) => this.#read(uuid, offset, length),
     };
     return gatewayDeps;

@@ -1,17 +1,17 @@
 import type { VolumeRecord } from "../../cluster/cluster-state.ts";
-import { archivedGeneration } from "../../cluster/restore.ts";
+import { backedUpGeneration } from "../../cluster/restore.ts";
 import { StageTimes } from "../../metrics/stage-times.ts";
 import { sectorsPerGrain } from "../../sizes.ts";
 import type { AttachedVolume, GatewayDeps } from "../gateway/attached-volume.ts";
 import { Gateway } from "../gateway/gateway.ts";
 import { VolumeStats } from "../stats.ts";
 
-/** The branch that a volume's archive is restored to, as a volume that only the restore writes. */
-export function archiveRecord(volume: VolumeRecord): VolumeRecord {
+/** The branch that a volume's backup is restored to, as a volume that only the restore writes. */
+export function backupRecord(volume: VolumeRecord): VolumeRecord {
   const { restore, ...rest } = volume;
   if (restore === undefined) return rest;
   const { branch, sizeBytes } = restore;
-  return { ...rest, branch, sizeBytes, origins: [], generation: archivedGeneration };
+  return { ...rest, branch, sizeBytes, origins: [], generation: backedUpGeneration };
 }
 
 /**
@@ -19,7 +19,7 @@ export function archiveRecord(volume: VolumeRecord): VolumeRecord {
  * volume wants, and refused once the attachment has ended. Nothing that it does counts as work for
  * an initiator.
  */
-export function archiveGateway(deps: GatewayDeps, { record, epoch }: AttachedVolume): Gateway {
+export function backupGateway(deps: GatewayDeps, { record, epoch }: AttachedVolume): Gateway {
   const { context } = deps;
   const parts: GatewayDeps = {
     ...deps,
@@ -31,5 +31,5 @@ export function archiveGateway(deps: GatewayDeps, { record, epoch }: AttachedVol
       hooks: { ...context.hooks, answered: () => {} },
     },
   };
-  return new Gateway(parts, archiveRecord(record), epoch);
+  return new Gateway(parts, backupRecord(record), epoch);
 }

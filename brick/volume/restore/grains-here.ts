@@ -3,7 +3,7 @@ import type { GrainRange } from "../../cluster/restore.ts";
 /** Grains remembered beyond `upTo`. What is forgotten is fetched twice, and does no harm. */
 const beyondMax = 262_144;
 
-/** Which grains of an archive are in the cluster: all up to a place, and some beyond it. */
+/** Which grains of a backup are in the cluster: all up to a place, and some beyond it. */
 export class GrainsHere {
   readonly endGrain: number;
   #upTo: number;
@@ -19,7 +19,7 @@ export class GrainsHere {
     return this.#upTo;
   }
 
-  /** A volume that has grown has nothing to expect beyond its archive. */
+  /** A volume that has grown has nothing to expect beyond its backup. */
   has(grain: number): boolean {
     return grain < this.#upTo || grain >= this.endGrain || this.#beyond.has(grain);
   }

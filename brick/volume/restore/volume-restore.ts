@@ -1,4 +1,4 @@
-import type { ArchivedVolume } from "../../backup/backup-data.ts";
+import type { VolumeBackup } from "../../backup/backup-data.ts";
 import { grainsPerShardRun, type VolumeRecord } from "../../cluster/cluster-state.ts";
 import { restoreFaultMax, unrestoredGrains } from "../../cluster/restore.ts";
 import type { Clock, TimerHandle } from "../../host/host.ts";
@@ -8,13 +8,13 @@ import type { AttachedVolume, GatewayDeps } from "../gateway/attached-volume.ts"
 import type { Gateway } from "../gateway/gateway.ts";
 import type { Restoring } from "../gateway/restoring.ts";
 import { Lookup } from "../gateway/shard-link.ts";
-import { archiveGateway, archiveRecord } from "./backup-gateway.ts";
+import { backupGateway, backupRecord } from "./backup-gateway.ts";
 import { GrainsHere } from "./grains-here.ts";
 
-/** Where archives are read. */
-export interface ArchiveSource {
-  /** The archive that the volume's record names. */
-  open(volume: VolumeRecord): Promise<ArchivedVolume>;
+/** Where backups are read. */
+export interface BackupSource {
+  /** The backup that the volume's record names. */
+  open(volume: VolumeRecord): Promise<VolumeBackup>;
 }
 
 /** Tells the cluster how far a restore is. */
@@ -29,7 +29,7 @@ export interface RestoreCommand {
 
 export interface RestoreDeps {
   readonly gateway: GatewayDeps;
-  readonly archives: ArchiveSource;
+  readonly backups: BackupSource;
   submit(command: RestoreCommand): void;
 }
 
@@ -56,7 +56,7 @@ interface Waiter {
 }
 
 /**
- * Brings the data of an archive to its volume, under one attachment: first what commands wait for,
+ * Brings the data of a backup to its volume, under one attachment: first what commands wait for,
  * then everything from front to end. The next attachment goes on where the cluster state says.
  *
  * The data go to a branch of their own, always the same to the same place. So it does no harm if
@@ -65,7 +65,7 @@ interface Waiter {
 export class VolumeRestore implements Restoring {
   readonly #deps: RestoreDeps;
   readonly #attached: AttachedVolume;
-  /** Writes the archive's branch. */
+  /** Writes the backup's branch. */
   readonly #target: Gateway;
   readonly #here: GrainsHere;
   readonly #waiters = new Map<number, Waiter[]>();
@@ -76,7 +76,7 @@ export class VolumeRestore implements Restoring {
   /** Everything before it is here or on its way, unless a command asked for it. */
   #next: number;
   #fetches = 0;
-  #archive: Promise<ArchivedVolume> | null = null;
+  #backup: Promise<VolumeBackup> | null = null;
   #fault = "";
   #isPausing = false;
   #noteTimer: TimerHandle | null = null;
@@ -85,7 +85,7 @@ export class VolumeRestore implements Restoring {
   constructor(deps: RestoreDeps, attached: AttachedVolume) {
     this.#deps = deps;
     this.#attached = attached;
-    this.#target = archiveGateway(deps.gateway, attached);
+    this.#target = backupGateway(deps.gateway, attached);
     this.#here = new GrainsHere(unrestoredGrains(attached.record.restore));
     this.#next = this.#here.upTo;
     this.#clock.soon(() => this.#work());
@@ -116,7 +116,7 @@ export class VolumeRestore implements Restoring {
   }
 
   onState(record: VolumeRecord): void {
-    this.#target.attached.onState(archiveRecord(record));
+    this.#target.attached.onState(backupRecord(record));
   }
 
   end(): void {
@@ -167,7 +167,7 @@ export class VolumeRestore implements Restoring {
     return run;
   }
 
-  /** Goes on in order, while no command waits for the archive, and gently while any are served. */
+  /** Goes on in order, while no command waits for the backup, and gently while any are served. */
   #nextRun(): Run | null {
     const isBusy = this.#attached.operationCount > 0;
     if (this.#asked.size > 0 || this.#fetches >= (isBusy ? 1 : otherFetchesMax)) return null;
@@ -228,7 +228,7 @@ export class VolumeRestore implements Restoring {
     });
   }
 
-  /** Has the run's data written to the archive's branch; says why not, or "". */
+  /** Has the run's data written to the backup's branch; says why not, or "". */
   async #bringRun(run: Run): Promise<string> {
     const lacking = await this.#lackingOf(run);
     if (lacking === null || this.#ended) return "";
@@ -259,18 +259,18 @@ export class VolumeRestore implements Restoring {
     return first === end ? null : { firstGrain: first, count: end - first };
   }
 
-  /** The archived grains, or why they cannot be read now. */
+  /** The backed up grains, or why they cannot be read now. */
   async #read({ firstGrain, count }: Run): Promise<(Buffer | null)[] | string> {
-    this.#archive ??= this.#deps.archives.open(this.#attached.record);
-    const opened = this.#archive;
+    this.#backup ??= this.#deps.backups.open(this.#attached.record);
+    const opened = this.#backup;
     try {
-      const read = opened.then((archive) => archive.read(firstGrain, count));
+      const read = opened.then((backup) => backup.read(firstGrain, count));
       const grains = await this.#inTime(read);
       const isWhole = grains.every((grain) => grain === null || grain.length === grainBytes);
       if (isWhole && grains.length === count) return grains;
       return "what came from the repository has the wrong length";
     } catch (error) {
-      if (this.#archive === opened) this.#archive = null;
+      if (this.#backup === opened) this.#backup = null;
       return error instanceof Error ? error.message : String(error);
     }
   }

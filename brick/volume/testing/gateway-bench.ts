@@ -75,8 +75,8 @@ export function makeBench(
     leaseValid: () => lease.valid,
     cipherOf,
     fenced: (fencedEpoch) => fencedEpochs.push(fencedEpoch),
-    restore: () => assert.fail("no volume here is made from an archive"),
-    readElsewhere: () => assert.fail("no volume here is made from an archive"),
+    restore: () => assert.fail("no volume here is made from a backup"),
+    readElsewhere: () => assert.fail("no volume here is made from a backup"),
   };
   const gateway = new Gateway(parts, cluster.state.volumes[name]!, epoch);
   cluster.onState.add(() => {

@@ -1,11 +1,18 @@
 import { z } from "zod";
 import { hasEnded, own, roles } from "../../../brick/cluster/accounts.ts";
 import { apiTokenName, userName } from "../../state/account-schema.ts";
-import type { AdminFault, AdminReply } from "../api.ts";
-import { certificateView, makeCertificate } from "./certificates.ts";
 import { pageInput, pageOf } from "../admin/lists.ts";
-import { apiToken, type Certificate, listOf, session, user } from "../resources/cluster-resources.ts";
 import { type RouteContext, type RouteReply, route } from "../admin/route.ts";
+import type { AdminFault, AdminReply } from "../api.ts";
+import {
+  apiToken,
+  type Certificate,
+  listOf,
+  session,
+  user,
+} from "../resources/cluster-resources.ts";
+import { timeOf } from "../resources/time-text.ts";
+import { certificateView, makeCertificate } from "./certificates.ts";
 import {
   hashPassword,
   isNobodysPassword,
@@ -15,7 +22,6 @@ import {
   passwordCharactersMin,
   secretHash,
 } from "./secrets.ts";
-import { timeOf } from "../resources/time-text.ts";
 
 const linkMinutes = 10;
 const dayMs = 24 * 3_600_000;
@@ -36,7 +42,7 @@ const sessionRoutes = [
     method: "GET",
     path: "/v1/session",
     summary: "Who you are, and what you may do",
-    role: "look",
+    role: "viewer",
     commands: [],
     input: z.object({}),
     reply: session,
@@ -95,7 +101,7 @@ const sessionRoutes = [
     method: "POST",
     path: "/v1/session/password",
     summary: "Change your password; your other sessions end",
-    role: "look",
+    role: "viewer",
     commands: [],
     input: z.object({ password, newPassword }),
     reply: z.object({}),
@@ -117,7 +123,7 @@ const sessionRoutes = [
     method: "POST",
     path: "/v1/session/end",
     summary: "Sign out, at every brick",
-    role: "look",
+    role: "viewer",
     commands: [],
     input: z.object({}),
     reply: z.object({}),
@@ -135,7 +141,7 @@ const userRoutes = [
     method: "GET",
     path: "/v1/users",
     summary: "List the users of the dashboard and of this API",
-    role: "look",
+    role: "viewer",
     commands: ["user list"],
     input: z.object(pageInput),
     reply: listOf(user),
@@ -150,7 +156,7 @@ const userRoutes = [
     method: "POST",
     path: "/v1/users/{name}/remove",
     summary: "Remove a user, whose sessions end",
-    role: "change",
+    role: "admin",
     commands: ["user remove"],
     input: z.object({ name: userName }),
     reply: z.object({}),
@@ -160,9 +166,9 @@ const userRoutes = [
     method: "POST",
     path: "/v1/login-links",
     summary: "Make a link with which one person can choose a name and a password",
-    role: "change",
+    role: "admin",
     commands: ["login"],
-    input: z.object({ role: role.default("change") }),
+    input: z.object({ role: role.default("admin") }),
     reply: z.object({
       links: z
         .array(z.string())
@@ -202,7 +208,7 @@ const apiTokenRoutes = [
     method: "GET",
     path: "/v1/api-tokens",
     summary: "List the tokens with which programs use this API",
-    role: "look",
+    role: "viewer",
     commands: ["api-token list"],
     input: z.object(pageInput),
     reply: listOf(apiToken),
@@ -222,11 +228,11 @@ const apiTokenRoutes = [
     method: "POST",
     path: "/v1/api-tokens",
     summary: "Make a token for a program",
-    role: "change",
+    role: "admin",
     commands: ["api-token add"],
     input: z.object({
       name: apiTokenName,
-      role: role.default("look"),
+      role: role.default("viewer"),
       days: z
         .int()
         .min(1, "must be at least 1")
@@ -262,7 +268,7 @@ const apiTokenRoutes = [
     method: "POST",
     path: "/v1/api-tokens/{name}/remove",
     summary: "Remove a token, which ends its use at once",
-    role: "change",
+    role: "admin",
     commands: ["api-token remove"],
     input: z.object({ name: apiTokenName }),
     reply: z.object({}),

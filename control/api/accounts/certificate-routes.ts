@@ -1,13 +1,13 @@
 import { z } from "zod";
 import { certificateCharactersMax } from "../../state/account-schema.ts";
+import { route } from "../admin/route.ts";
+import { certificate } from "../resources/cluster-resources.ts";
 import {
   certificateView,
   makeCertificate,
   useCertificate,
   wrongCertificate,
 } from "./certificates.ts";
-import { certificate } from "../resources/cluster-resources.ts";
-import { route } from "../admin/route.ts";
 
 const pem = z.string().max(certificateCharactersMax);
 const hostName = z.string().refine((name) => {
@@ -20,7 +20,7 @@ export const certificateRoutes = [
     method: "GET",
     path: "/v1/certificate",
     summary: "Show the certificate that every brick shows to browsers",
-    role: "look",
+    role: "viewer",
     commands: ["certificate show"],
     input: z.object({}),
     reply: certificate,
@@ -35,7 +35,7 @@ export const certificateRoutes = [
     method: "POST",
     path: "/v1/certificate/make",
     summary: "Make a certificate that vouches for itself; browsers warn of it",
-    role: "change",
+    role: "admin",
     commands: ["certificate make"],
     input: z.object({
       names: z
@@ -52,7 +52,7 @@ export const certificateRoutes = [
     method: "POST",
     path: "/v1/certificate",
     summary: "Use a certificate of your own, for all bricks",
-    role: "change",
+    role: "admin",
     commands: ["certificate set"],
     input: z.object({
       chain: pem.meta({ description: "PEM text: the certificate, then those that vouch for it" }),

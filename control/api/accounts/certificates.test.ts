@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { makeCertificate } from "./certificates.ts";
 import type { RouteContext } from "../admin/route.ts";
+import { makeCertificate } from "./certificates.ts";
 
 test("a certificate is made for bricks that have only loopback addresses", async () => {
   const context = {

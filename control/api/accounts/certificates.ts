@@ -1,11 +1,11 @@
 import { createPrivateKey, generateKeyPairSync } from "node:crypto";
+import type { RouteContext } from "../admin/route.ts";
 import type { AdminReply } from "../api.ts";
 import { readCertificate } from "../certificate.ts";
+import type { Certificate } from "../resources/cluster-resources.ts";
+import { timeOf } from "../resources/time-text.ts";
 import { sealCertificateKey, sealIvBytes } from "../secret-seal.ts";
 import { selfSignedCertificate } from "../self-signed.ts";
-import type { Certificate } from "../resources/cluster-resources.ts";
-import type { RouteContext } from "../admin/route.ts";
-import { timeOf } from "../resources/time-text.ts";
 
 /** The certificate that browsers are shown, the same by every brick. */
 

@@ -9,6 +9,11 @@ import {
   volumeNamed,
 } from "../../../brick/cluster/cluster-state.ts";
 import type { ChapRecord } from "../../../brick/cluster/initiator-records.ts";
+import type { BrickNode } from "../../node/brick-node.ts";
+import { askAllStats, askStats, mappedBytes } from "../../node/brick-stats.ts";
+import { forceQuorum } from "../../node/force-quorum.ts";
+import type { CommandResult } from "../../state/command-result.ts";
+import type { Command, CommandOf } from "../../state/commands.ts";
 import type {
   AdminFault,
   AdminReply,
@@ -21,17 +26,15 @@ import type {
   JoinGrant,
   VolumeSummary,
 } from "../api.ts";
-import type { ArchiveBackend } from "../backup-api.ts";
 import type { AdminBackend } from "../backend.ts";
-import type { SnapshotBackend } from "../snapshot-api.ts";
-import type { CommandResult } from "../../state/command-result.ts";
-import type { Command, CommandOf } from "../../state/commands.ts";
-import type { BrickNode } from "../../node/brick-node.ts";
-import { askAllStats, askStats, mappedBytes } from "../../node/brick-stats.ts";
-import { forceQuorum } from "../../node/force-quorum.ts";
-import { faultReply, noQuorum, refusalOf, refused } from "./faults.ts";
-import { ArchiveAdmin } from "../backups/backup-admin.ts";
+import type { BackupBackend } from "../backup-api.ts";
+import { BackupAdmin } from "../backups/backup-admin.ts";
 import { lossRefusal } from "../bricks/brick-removal.ts";
+import type { SnapshotBackend } from "../snapshot-api.ts";
+import { SnapshotAdmin } from "../snapshots/snapshot-admin.ts";
+import { type Deletion, deleteVolume, restoreVolume } from "../volumes/volume-deletion.ts";
+import { dropTail } from "../volumes/volume-tail.ts";
+import { checkUse } from "../volumes/volume-use.ts";
 import {
   type AllStats,
   brickSummary,
@@ -41,10 +44,7 @@ import {
   initiatorSummaries,
   volumeSummary,
 } from "./cluster-status.ts";
-import { SnapshotAdmin } from "../snapshots/snapshot-admin.ts";
-import { type Deletion, deleteVolume, restoreVolume } from "../volumes/volume-deletion.ts";
-import { dropTail } from "../volumes/volume-tail.ts";
-import { checkUse } from "../volumes/volume-use.ts";
+import { faultReply, noQuorum, refusalOf, refused } from "./faults.ts";
 
 /** Carries out administration calls; every brick can do so for the whole cluster. */
 export class NodeBackend implements AdminBackend {
@@ -71,8 +71,8 @@ export class NodeBackend implements AdminBackend {
     });
   }
 
-  get archives(): ArchiveBackend {
-    return new ArchiveAdmin({
+  get backups(): BackupBackend {
+    return new BackupAdmin({
       node: this.#node,
       submit: (command) => this.#submit(command),
       random: this.#random,
@@ -246,8 +246,8 @@ export class NodeBackend implements AdminBackend {
     return this.#onVolume(name, { type: "protectVolume", name, copies });
   }
 
-  async volumeHome(name: string, brick: number | null) {
-    return this.#onVolume(name, { type: "setHome", name, brick });
+  async volumePin(name: string, brick: number | null) {
+    return this.#onVolume(name, { type: "pinVolume", name, brick });
   }
 
   async volumeDelete(name: string, force: boolean, now: boolean) {

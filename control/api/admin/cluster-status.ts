@@ -1,3 +1,4 @@
+import { buildVersion } from "../../../brick/build-version.ts";
 import {
   type BrickRecord,
   brickOf,
@@ -9,6 +10,24 @@ import type { InitiatorRecord } from "../../../brick/cluster/initiator-records.t
 import { copiesLeft } from "../../../brick/cluster/losses.ts";
 import { machineName } from "../../../brick/cluster/machines.ts";
 import { portalAddressOf } from "../../../brick/cluster/portal-address.ts";
+import { targetNameOf } from "../../../brick/logical-unit/target-name.ts";
+import type { HealthInput } from "../../health/facts.ts";
+import { jobsOf } from "../../health/jobs.ts";
+import { pinnedCopyOf } from "../../health/pinned-copy.ts";
+import { problemsOf } from "../../health/problems.ts";
+import { isDataSafe } from "../../health/safety.ts";
+import type { BrickNode } from "../../node/brick-node.ts";
+import {
+  type BrickStats,
+  isMappedKnown,
+  mappedBytes,
+  writableBytesBy,
+} from "../../node/brick-stats.ts";
+import { commonName } from "../../state/access.ts";
+import { isInternal } from "../../state/event-kinds.ts";
+import { type EventLog, eventsSince, eventText } from "../../state/events.ts";
+import { usualCopies } from "../../state/free-space.ts";
+import { replicasNow } from "../../state/shard-commands.ts";
 import type {
   AccessSummary,
   BrickSummary,
@@ -19,25 +38,6 @@ import type {
   ShardsSummary,
   VolumeSummary,
 } from "../api.ts";
-import { commonName } from "../../state/access.ts";
-import { isInternal } from "../../state/event-kinds.ts";
-import { type EventLog, eventsSince, eventText } from "../../state/events.ts";
-import { usualCopies } from "../../state/free-space.ts";
-import { replicasNow } from "../../state/shard-commands.ts";
-import { targetNameOf } from "../../../brick/logical-unit/target-name.ts";
-import type { HealthFacts } from "../../health/facts.ts";
-import { homeCopyOf } from "../../health/pinned-copy.ts";
-import { jobsOf } from "../../health/jobs.ts";
-import { problemsOf } from "../../health/problems.ts";
-import { isDataSafe } from "../../health/safety.ts";
-import type { BrickNode } from "../../node/brick-node.ts";
-import {
-  type BrickStats,
-  isMappedKnown,
-  mappedBytes,
-  writableBytesBy,
-} from "../../node/brick-stats.ts";
-import { buildVersion } from "../../../brick/build-version.ts";
 import { deletedSummary } from "../volumes/volume-deletion.ts";
 
 /** Turns the cluster state and the bricks' reports into what the administration interface shows. */
@@ -47,12 +47,12 @@ export type AllStats = ReadonlyMap<number, BrickStats>;
 
 export function clusterStatus(node: BrickNode, stats: AllStats): ClusterStatus {
   const state = node.control.state();
-  const facts = healthFacts(node, stats);
+  const facts = healthInput(node, stats);
   const problems = problemsOf(facts);
   const mapped = mappedBytes(stats);
   // Computed once for each number of copies, because there may be thousands of volumes.
-  const rooms: number[] = [];
-  const roomFor = (copies: number) => (rooms[copies] ??= writableBytesBy(state, stats, copies));
+  const spaces: number[] = [];
+  const spaceFor = (copies: number) => (spaces[copies] ??= writableBytesBy(state, stats, copies));
   const total = (pick: (one: BrickStats) => number) =>
     [...stats]
       // The space of spares does not count yet.
@@ -75,13 +75,13 @@ export function clusterStatus(node: BrickNode, stats: AllStats): ClusterStatus {
       .map((brick) => brickSummary(node, brick, stats.get(brick.number))),
     volumes: Object.values(state.volumes)
       .sort((a, b) => (a.name < b.name ? -1 : 1))
-      .map((volume) => volumeSummary(state, volume, { stats, mapped }, roomFor(volume.copies))),
+      .map((volume) => volumeSummary(state, volume, { stats, mapped }, spaceFor(volume.copies))),
     deleted: deletedVolumes(node, mapped),
     shards: shardsSummary(state),
     capacityBytes: total((one) => one.capacityBytes) + absent((one) => one.capacityBytes),
     usedBytes: total((one) => one.usedBytes) + absent((one) => one.usedBytes),
     freeBytes: total((one) => one.freeBytes),
-    roomBytes: roomFor(usualCopies(Object.values(state.volumes))),
+    writableBytes: spaceFor(usualCopies(Object.values(state.volumes))),
     chunkCount: total((one) => one.chunkCount),
     chunkBytes: total((one) => one.chunkBytes),
     writtenBytes: total((one) => one.mapped.reduce((sum, [, bytes]) => sum + bytes, 0)),
@@ -101,7 +101,7 @@ export function clusterStatus(node: BrickNode, stats: AllStats): ClusterStatus {
   };
 }
 
-function healthFacts({ control, host }: BrickNode, stats: AllStats): HealthFacts {
+function healthInput({ control, host }: BrickNode, stats: AllStats): HealthInput {
   return {
     state: control.state(),
     events: control.events(),
@@ -159,7 +159,7 @@ export function volumeSummary(
   state: ClusterState,
   volume: VolumeRecord,
   { stats, mapped }: { stats: AllStats; mapped: ReadonlyMap<number, number> },
-  roomBytes = writableBytesBy(state, stats, volume.copies),
+  writableBytes = writableBytesBy(state, stats, volume.copies),
 ): VolumeSummary {
   const { name, formerName, uuid, sizeBytes, copies } = volume;
   const usedBytes = mapped.get(volume.branch) ?? 0;
@@ -172,10 +172,10 @@ export function volumeSummary(
     sizeBytes,
     copies,
     copiesMade: copiesLeft(state, volume),
-    home: homeCopyOf({ state, stats }, volume),
+    pin: pinnedCopyOf({ state, stats }, volume),
     usedBytes,
     usedKnown: isMappedKnown(state, stats, volume.branch),
-    freeBytes: Math.max(0, Math.min(sizeBytes - usedBytes, roomBytes)),
+    freeBytes: Math.max(0, Math.min(sizeBytes - usedBytes, writableBytes)),
     attachedBrick: state.attachments[uuid]?.brick ?? 0,
     open: volume.open,
     encrypted: volume.keyDomain !== undefined,

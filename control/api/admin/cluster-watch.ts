@@ -1,16 +1,7 @@
 import { isReachable } from "../../../brick/cluster/cluster-state.ts";
 import { parseAddress } from "../../../brick/rpc/address.ts";
-import type { AdminReply, ProblemSummary } from "../api.ts";
-import type { History, Traffic } from "../resources/cluster-resources.ts";
-import type {
-  Activity,
-  ClusterView,
-  ClusterWatch,
-  Connected,
-} from "./route.ts";
-import { timeOf } from "../resources/time-text.ts";
-import { isLoopback } from "../../state/access.ts";
 import { problemSeverity } from "../../health/problem-codes.ts";
+import { noQuorumText } from "../../health/quorum.ts";
 import {
   askActivity,
   askHistory,
@@ -20,14 +11,18 @@ import {
 import type { BrickNode } from "../../node/brick-node.ts";
 import { askAllStats } from "../../node/brick-stats.ts";
 import { type Sums, slotCount, slotMs, tickMs } from "../../node/traffic.ts";
-import { noQuorum } from "./faults.ts";
+import { isLoopback } from "../../state/access.ts";
+import type { AdminReply, ProblemSummary } from "../api.ts";
+import type { History, Traffic } from "../resources/cluster-resources.ts";
+import { timeOf } from "../resources/time-text.ts";
 import {
   type AllStats,
   clusterStatus,
   eventSummaries,
   initiatorSummaries,
 } from "./cluster-status.ts";
-import { noQuorumText } from "../../health/quorum.ts";
+import { noQuorum } from "./faults.ts";
+import type { Activity, ClusterView, ClusterWatch, Connected } from "./route.ts";
 
 /** Reports of the bricks are asked for again after this time, however many people look. */
 const gatherAgainMs = 1000;

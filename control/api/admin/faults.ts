@@ -1,7 +1,7 @@
-import type { AdminFault, AdminFaultCode } from "../api.ts";
-import type { CommandFault, CommandResult } from "../../state/command-result.ts";
-import type { BrickNode } from "../../node/brick-node.ts";
 import { noQuorumText } from "../../health/quorum.ts";
+import type { BrickNode } from "../../node/brick-node.ts";
+import type { CommandFault, CommandResult } from "../../state/command-result.ts";
+import type { AdminFault, AdminFaultCode } from "../api.ts";
 
 /** How the administration interface words what the cluster refuses. */
 

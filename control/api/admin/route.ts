@@ -1,6 +1,7 @@
 import type { z } from "zod";
 import type { Accounts, Role } from "../../../brick/cluster/accounts.ts";
 import type { accountCommands } from "../../state/account-schema.ts";
+import type { Attempts } from "../accounts/attempts.ts";
 import type {
   AdminFaultCode,
   AdminReply,
@@ -9,7 +10,6 @@ import type {
   InitiatorSummary,
 } from "../api.ts";
 import type { AdminBackend } from "../backend.ts";
-import type { Attempts } from "../accounts/attempts.ts";
 import type { Caller } from "../http/caller.ts";
 import type { FaultCode, History, Traffic } from "../resources/cluster-resources.ts";
 

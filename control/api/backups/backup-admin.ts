@@ -1,6 +1,8 @@
 import { timingSafeEqual } from "node:crypto";
-import { type RepositoryRecord, repositoryNamed } from "../../../brick/cluster/backup-status.ts";
-import { archivesInUse } from "../../../brick/cluster/backups-in-use.ts";
+import { recoveryFileText } from "../../../brick/backup/recovery-file.ts";
+import type { FoundBackup } from "../../../brick/backup/worker/backup-worker.ts";
+import { type RepositoryRecord, repositoryNamed } from "../../../brick/cluster/backups.ts";
+import { backupsInUse } from "../../../brick/cluster/backups-in-use.ts";
 import {
   brickOf,
   type VolumeRecord,
@@ -9,34 +11,32 @@ import {
 } from "../../../brick/cluster/cluster-state.ts";
 import { type KeepRule, keepText } from "../../../brick/cluster/keep-rule.ts";
 import { pauseFor } from "../../../brick/host/pause.ts";
+import type { SealedRepository } from "../../backup/repository-keys.ts";
+import type { Work, WorkAnswer, WorkName } from "../../backup/work-messages.ts";
+import { backupStatusesOf } from "../../health/backup-status.ts";
+import type { BrickNode } from "../../node/brick-node.ts";
+import { askAllStats } from "../../node/brick-stats.ts";
+import type { CommandResult } from "../../state/command-result.ts";
+import type { Command, CommandOf } from "../../state/commands.ts";
+import { faultReply, noQuorum, refused } from "../admin/faults.ts";
 import type { AdminReply, VolumeSummary } from "../api.ts";
 import type {
-  ArchiveBackend,
-  ArchiveSchedule,
-  ArchiveSummary,
+  BackupBackend,
+  BackupSchedule,
+  BackupStatusSummary,
   BackupSummary,
   NewRepository,
   RepositoryMade,
   RepositorySummary,
   StoreCheck,
 } from "../backup-api.ts";
-import type { CommandResult } from "../../state/command-result.ts";
-import type { Command, CommandOf } from "../../state/commands.ts";
-import type { FoundArchive } from "../../../brick/backup/worker/backup-worker.ts";
-import { recoveryCard } from "../../../brick/backup/recovery-file.ts";
-import type { SealedRepository } from "../../backup/repository-keys.ts";
-import type { Work, WorkAnswer, WorkName } from "../../backup/work-messages.ts";
-import { backupsOf } from "../../health/backup-status.ts";
-import type { BrickNode } from "../../node/brick-node.ts";
-import { askAllStats } from "../../node/brick-stats.ts";
-import { faultReply, noQuorum, refused } from "../admin/faults.ts";
 
-export interface ArchiveAdminDeps {
+export interface BackupAdminDeps {
   readonly node: BrickNode;
   submit(command: Command): Promise<CommandResult>;
   /** Unpredictable bytes. */
   random(bytes: number): Buffer;
-  /** Creates a volume from an archive. */
+  /** Creates a volume from a backup. */
   restoreVolume(
     wanted: Omit<CommandOf<"createVolume">, "type" | "degradedWrites" | "keyDomain">,
     encrypt: boolean,
@@ -51,17 +51,17 @@ const copiesUsual = 2;
 const snapshotMsMax = 15_000;
 const lookAgainMs = 50;
 
-/** Carries out calls about repositories and archives. */
-export class ArchiveAdmin implements ArchiveBackend {
-  readonly #deps: ArchiveAdminDeps;
+/** Carries out calls about repositories and backups. */
+export class BackupAdmin implements BackupBackend {
+  readonly #deps: BackupAdminDeps;
 
-  constructor(deps: ArchiveAdminDeps) {
+  constructor(deps: BackupAdminDeps) {
     this.#deps = deps;
   }
 
   /**
    * The repository is made first, and the cluster learns of it then. If the brick dies in between,
-   * the same call can be repeated: a repository without archives may be made anew.
+   * the same call can be repeated: a repository without backups may be made anew.
    */
   async repositoryCreate(asked: NewRepository): Promise<AdminReply<RepositoryMade>> {
     const { node, submit, random } = this.#deps;
@@ -77,11 +77,11 @@ export class ArchiveAdmin implements ArchiveBackend {
     const key = await node.keys.make(id, keyCopies);
     if (!key.ok) return faultReply("unavailable", `cannot add repository ${name}: ${key.reason}`);
     const draft = { id, address, endpoint, region, brick, keyDomain: key.domain };
-    const { keys } = node.archives;
+    const { keys } = node.backups;
     const sealed = keys.seal(draft, asked);
     if (sealed === null) return this.#lacksKey(name);
     const work = { name: "make", encrypt: asked.encrypt } as const;
-    const made = await node.archives.work.ask({ ...draft, sealed }, work);
+    const made = await node.backups.work.ask({ ...draft, sealed }, work);
     if (!made.ok) return made;
     const access = keys.accessTo({ ...draft, sealed: made.value.sealed });
     if (access === null) return this.#lacksKey(name);
@@ -96,7 +96,7 @@ export class ArchiveAdmin implements ArchiveBackend {
     });
     if (!result.ok) return refused(result.fault);
     return this.#onRepository(name, (repository) => {
-      return { repository: summaryOf(repository), card: recoveryCard(name, access) };
+      return { repository: summaryOf(repository), recoveryFile: recoveryFileText(name, access) };
     });
   }
 
@@ -106,12 +106,12 @@ export class ArchiveAdmin implements ArchiveBackend {
     asked: NewRepository,
   ): Promise<AdminReply<RepositoryMade>> {
     const { node, submit } = this.#deps;
-    const { archives } = node;
+    const { backups } = node;
     const { name, address, id } = known;
-    const old = archives.keys.accessTo(known);
+    const old = backups.keys.accessTo(known);
     if (old === null) return this.#lacksKey(name);
     if (address !== asked.address || !isEqual(asked.identity, old.identity)) {
-      const message = `there is a repository ${name} already; to change its credentials, give the same address and its recovery card`;
+      const message = `there is a repository ${name} already; to change its credentials, give the same address and its recovery file`;
       return faultReply("exists", message);
     }
     if (asked.encrypt && !known.isEncrypted) {
@@ -119,17 +119,17 @@ export class ArchiveAdmin implements ArchiveBackend {
       return faultReply("exists", message);
     }
     const { endpoint, region, rateBytes, brick } = asked;
-    const sealed = archives.keys.seal(known, asked);
+    const sealed = backups.keys.seal(known, asked);
     if (sealed === null) return this.#lacksKey(name);
     const reach = { endpoint, region, brick, sealed };
     const work = { name: "make", encrypt: false } as const;
-    const opened = await archives.work.ask({ ...known, ...reach }, work);
+    const opened = await backups.work.ask({ ...known, ...reach }, work);
     if (!opened.ok) return opened;
     const result = await submit({ type: "changeRepository", id, ...reach, rateBytes });
     if (!result.ok) return refused(result.fault);
     const access = { ...old, ...asked };
     return this.#onRepository(name, (repository) => {
-      return { repository: summaryOf(repository), card: recoveryCard(name, access) };
+      return { repository: summaryOf(repository), recoveryFile: recoveryFileText(name, access) };
     });
   }
 
@@ -145,7 +145,7 @@ export class ArchiveAdmin implements ArchiveBackend {
   async repositoryConfirm(name: string, identity: string): Promise<AdminReply<RepositorySummary>> {
     const found = await this.#repository(name);
     if (!found.ok) return found;
-    const access = this.#deps.node.archives.keys.accessTo(found.value);
+    const access = this.#deps.node.backups.keys.accessTo(found.value);
     if (access === null) return this.#lacksKey(name);
     if (access.identity === "") {
       return faultReply("conflict", `repository ${name} is not encrypted, so it has no key`);
@@ -177,7 +177,7 @@ export class ArchiveAdmin implements ArchiveBackend {
   async repositoryVerify(
     name: string,
     share: number,
-  ): Promise<AdminReply<{ readBytes: number; damaged: ArchiveSummary[] }>> {
+  ): Promise<AdminReply<{ readBytes: number; damaged: BackupSummary[] }>> {
     const verified = await this.#work(name, { name: "verify", share });
     if (!verified.ok) return verified;
     const { readBytes, damaged } = verified.value;
@@ -187,26 +187,26 @@ export class ArchiveAdmin implements ArchiveBackend {
     return { ok: true, value: { readBytes, damaged: damaged.map((one) => shown(name, one)) } };
   }
 
-  async archiveCreate(
+  async backupCreate(
     volumes: readonly string[],
     repository: string,
-  ): Promise<AdminReply<{ backups: BackupSummary[] }>> {
+  ): Promise<AdminReply<{ backupStatuses: BackupStatusSummary[] }>> {
     const asked = await this.#volumesAnd(volumes, repository);
     if (!asked.ok) return asked;
     const { uuids } = asked.value;
     const { node, submit, random } = this.#deps;
     const [id, snapshot] = [random(16).toString("hex"), random(16).toString("hex")];
     const run = { id, snapshot, repository: asked.value.id, uuids, scheduled: false } as const;
-    const begun = await submit({ type: "beginArchive", ...run });
+    const begun = await submit({ type: "beginBackup", ...run });
     if (!begun.ok) return refused(begun.fault);
     if (!(await node.control.refresh())) return noQuorum(node);
     await this.#whenTaken(id, snapshot);
     const stats = await this.#stats();
     const state = node.control.state();
-    const all = backupsOf(state, stats);
-    const isAsked = (one: BackupSummary) =>
+    const all = backupStatusesOf(state, stats);
+    const isAsked = (one: BackupStatusSummary) =>
       one.repository === repository && uuids.includes(volumeCalled(state, one.volume)!.uuid);
-    return { ok: true, value: { backups: all.filter(isAsked) } };
+    return { ok: true, value: { backupStatuses: all.filter(isAsked) } };
   }
 
   /** Waits until the run has its snapshot, so that what is written from here on is not in it. */
@@ -214,79 +214,79 @@ export class ArchiveAdmin implements ArchiveBackend {
     const { control, host } = this.#deps.node;
     const untilMs = host.clock.nowMs() + snapshotMsMax;
     while (host.clock.nowMs() < untilMs) {
-      const { archiveRuns, snapshots } = control.state();
-      const record = archiveRuns[run];
+      const { backupRuns, snapshots } = control.state();
+      const record = backupRuns[run];
       const isStuck = record === undefined || record.fault !== "";
       if (isStuck || snapshots.some(({ id }) => id === snapshot)) return;
       await pauseFor(host.clock, lookAgainMs);
     }
   }
 
-  async archiveList(
+  async backupList(
     repository: string,
     volume: string,
-  ): Promise<AdminReply<{ archives: ArchiveSummary[] }>> {
+  ): Promise<AdminReply<{ backups: BackupSummary[] }>> {
     const found = await this.#work(repository, { name: "list" });
     if (!found.ok) return found;
     const state = this.#deps.node.control.state();
     const { clusterId } = state;
     const uuid = volumeCalled(state, volume)?.uuid ?? volume;
-    // A volume that was renamed since keeps its archives.
-    const isAsked = (one: FoundArchive) =>
+    // A volume that was renamed since keeps its backups.
+    const isAsked = (one: FoundBackup) =>
       volume === "" || one.volume === volume || (one.uuid === uuid && one.clusterId === clusterId);
-    const archives = found.value.filter(isAsked).map((one) => shown(repository, one));
-    return { ok: true, value: { archives } };
+    const backups = found.value.filter(isAsked).map((one) => shown(repository, one));
+    return { ok: true, value: { backups } };
   }
 
-  /** Archives of equal content have the same score. The oldest of them goes. */
-  async archiveDelete(repository: string, score: string): Promise<AdminReply<ArchiveSummary>> {
-    const found = await this.#archives(repository, score);
+  /** Backups of equal content have the same digest. The oldest of them goes. */
+  async backupDelete(repository: string, digest: string): Promise<AdminReply<BackupSummary>> {
+    const found = await this.#backups(repository, digest);
     if (!found.ok) return found;
     const state = this.#deps.node.control.state();
-    const used = archivesInUse(state, repositoryNamed(state, repository)!.id);
-    const oldest = found.value.findLast(({ archive }) => !used.has(archive));
+    const used = backupsInUse(state, repositoryNamed(state, repository)!.id);
+    const oldest = found.value.findLast(({ backup }) => !used.has(backup));
     if (oldest === undefined) {
       const { name } = [...used.values()][0]!;
-      const message = `cannot delete archive ${score}: volume ${name} is being restored from it; wait, or delete the volume for good`;
+      const message = `cannot delete backup ${digest}: volume ${name} is being restored from it; wait, or delete the volume for good`;
       return faultReply("conflict", message);
     }
-    const removed = await this.#work(repository, { name: "remove", archive: oldest.archive });
+    const removed = await this.#work(repository, { name: "remove", backup: oldest.backup });
     return removed.ok ? { ok: true, value: shown(repository, oldest) } : removed;
   }
 
-  async archiveLock(
+  async backupLock(
     repository: string,
-    score: string,
+    digest: string,
     untilMs: number,
-  ): Promise<AdminReply<ArchiveSummary>> {
-    const found = await this.#archives(repository, score);
+  ): Promise<AdminReply<BackupSummary>> {
+    const found = await this.#backups(repository, digest);
     if (!found.ok) return found;
     const [newest] = found.value;
-    const { archive, lockedUntilMs } = newest!;
+    const { backup, lockedUntilMs } = newest!;
     if (untilMs <= this.#deps.node.host.clock.wallMs()) {
-      return faultReply("invalid", `cannot lock archive ${score}: that time is past`);
+      return faultReply("invalid", `cannot lock backup ${digest}: that time is past`);
     }
     if (untilMs < lockedUntilMs) {
       // Lists show the end of a lock in whole seconds.
       if (lockedUntilMs - untilMs < 1000) return { ok: true, value: shown(repository, newest!) };
       const until = new Date(lockedUntilMs).toISOString();
-      const message = `archive ${score} is locked until ${until}, and a lock is never made shorter`;
+      const message = `backup ${digest} is locked until ${until}, and a lock is never made shorter`;
       return faultReply("conflict", message);
     }
-    const locked = await this.#work(repository, { name: "lock", archive, untilMs });
+    const locked = await this.#work(repository, { name: "lock", backup, untilMs });
     if (!locked.ok) return locked;
     return { ok: true, value: shown(repository, { ...newest!, lockedUntilMs: untilMs }) };
   }
 
-  async archiveSchedule(
+  async backupSchedule(
     volumes: readonly string[],
     repository: string,
     rule: { everyMs: number; keep: KeepRule } | null,
-  ): Promise<AdminReply<{ schedules: ArchiveSchedule[] }>> {
+  ): Promise<AdminReply<{ schedules: BackupSchedule[] }>> {
     const asked = await this.#volumesAnd(volumes, repository);
     if (!asked.ok) return asked;
     const { id, uuids } = asked.value;
-    const command = { type: "setArchiveSchedule", uuids, repository: id, rule } as const;
+    const command = { type: "setBackupSchedule", uuids, repository: id, rule } as const;
     const result = await this.#deps.submit(command);
     if (!result.ok) return refused(result.fault);
     const { node } = this.#deps;
@@ -295,14 +295,14 @@ export class ArchiveAdmin implements ArchiveBackend {
     return { ok: true, value: { schedules } };
   }
 
-  async archiveRestore(
+  async backupRestore(
     repository: string,
-    score: string,
+    digest: string,
     volume: string,
   ): Promise<AdminReply<VolumeSummary>> {
-    const found = await this.#archives(repository, score);
+    const found = await this.#backups(repository, digest);
     if (!found.ok) return found;
-    const { archive, score: whole, sizeBytes, uuid: from } = found.value[0]!;
+    const { backup, digest: whole, sizeBytes, uuid: from } = found.value[0]!;
     const { node, restoreVolume, random } = this.#deps;
     const state = node.control.state();
     const { id, isEncrypted } = repositoryNamed(state, repository)!;
@@ -311,15 +311,17 @@ export class ArchiveAdmin implements ArchiveBackend {
     const encrypt = original === undefined ? isEncrypted : original.keyDomain !== undefined;
     const uuid = random(16).toString("hex");
     const copies = original?.copies ?? copiesUsual;
-    const restore = { repository: id, score: whole, archive };
+    const restore = { repository: id, digest: whole, backup };
     return restoreVolume({ name: volume, uuid, sizeBytes, copies, restore }, encrypt);
   }
 
-  async backups(): Promise<AdminReply<{ backups: BackupSummary[]; schedules: ArchiveSchedule[] }>> {
+  async backupStatuses(): Promise<
+    AdminReply<{ backupStatuses: BackupStatusSummary[]; schedules: BackupSchedule[] }>
+  > {
     const { node } = this.#deps;
     if (!(await node.control.refresh())) return noQuorum(node);
-    const backups = backupsOf(node.control.state(), await this.#stats());
-    return { ok: true, value: { backups, schedules: this.#schedules() } };
+    const backupStatuses = backupStatusesOf(node.control.state(), await this.#stats());
+    return { ok: true, value: { backupStatuses, schedules: this.#schedules() } };
   }
 
   #stats() {
@@ -327,13 +329,13 @@ export class ArchiveAdmin implements ArchiveBackend {
     return askAllStats(calls, control.state());
   }
 
-  #schedules(): ArchiveSchedule[] {
+  #schedules(): BackupSchedule[] {
     const state = this.#deps.node.control.state();
     const names = new Map(Object.values(state.volumes).map(({ uuid, name }) => [uuid, name]));
     const repositories = new Map(
       Object.values(state.repositories).map(({ id, name }) => [id, name]),
     );
-    return state.archiveSchedules.flatMap(({ uuids, repository, everyMs, keep }) => {
+    return state.backupSchedules.flatMap(({ uuids, repository, everyMs, keep }) => {
       const volumes = uuids.flatMap((uuid) => names.get(uuid) ?? []).sort();
       if (volumes.length === 0) return [];
       const summary = { volumes, everyMs, keep: keepText(keep) };
@@ -341,17 +343,17 @@ export class ArchiveAdmin implements ArchiveBackend {
     });
   }
 
-  /** Archives whose score begins so, newest first. All of them have the same content. */
-  async #archives(repository: string, score: string): Promise<AdminReply<FoundArchive[]>> {
+  /** Backups whose digest begins so, newest first. All of them have the same content. */
+  async #backups(repository: string, digest: string): Promise<AdminReply<FoundBackup[]>> {
     const found = await this.#work(repository, { name: "list" });
     if (!found.ok) return found;
-    const all = found.value.filter((one) => one.score.startsWith(score));
-    const scores = [...new Set(all.map((one) => one.score))];
-    if (scores.length === 0) {
-      return faultReply("not_found", `repository ${repository} has no archive ${score}`);
+    const all = found.value.filter((one) => one.digest.startsWith(digest));
+    const digests = [...new Set(all.map((one) => one.digest))];
+    if (digests.length === 0) {
+      return faultReply("not_found", `repository ${repository} has no backup ${digest}`);
     }
-    if (scores.length > 1) {
-      const message = `${scores.length} archives in ${repository} begin with ${score}; write more digits of the one that you mean`;
+    if (digests.length > 1) {
+      const message = `${digests.length} backups in ${repository} begin with ${digest}; write more digits of the one that you mean`;
       return faultReply("conflict", message);
     }
     const { clusterId } = this.#deps.node.control.state();
@@ -365,7 +367,7 @@ export class ArchiveAdmin implements ArchiveBackend {
   ): Promise<AdminReply<WorkAnswer<Name>>> {
     const found = await this.#repository(repository);
     if (!found.ok) return found;
-    return this.#deps.node.archives.work.ask(found.value as SealedRepository, work);
+    return this.#deps.node.backups.work.ask(found.value as SealedRepository, work);
   }
 
   async #repository(name: string): Promise<AdminReply<RepositoryRecord>> {
@@ -408,7 +410,7 @@ export class ArchiveAdmin implements ArchiveBackend {
   }
 
   #lacksKey(name: string) {
-    const message = `this brick does not have the key of repository ${name} yet; try again in a moment`;
+    const message = `this brick does not have the key of repository ${name} yet; try again shortly`;
     return faultReply("unavailable", message);
   }
 }
@@ -424,7 +426,7 @@ function summaryOf(repository: RepositoryRecord): RepositorySummary {
   return { name, address, encrypted: isEncrypted, confirmed: isConfirmed, rateBytes, brick };
 }
 
-function shown(repository: string, found: FoundArchive): ArchiveSummary {
-  const { archive: _archive, uuid: _uuid, ...summary } = found;
+function shown(repository: string, found: FoundBackup): BackupSummary {
+  const { backup: _backup, uuid: _uuid, ...summary } = found;
   return { repository, ...summary };
 }

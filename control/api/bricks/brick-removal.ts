@@ -1,9 +1,9 @@
 import { brickOf, isReachable } from "../../../brick/cluster/cluster-state.ts";
 import { pauseFor } from "../../../brick/host/pause.ts";
-import { previewCommand } from "../../state/committed-entry.ts";
 import { removalRisk } from "../../health/safety.ts";
 import type { BrickNode } from "../../node/brick-node.ts";
 import { askAllStats } from "../../node/brick-stats.ts";
+import { previewCommand } from "../../state/committed-entry.ts";
 import { type FaultReply, faultReply, noQuorum } from "../admin/faults.ts";
 
 /** New primaries count their shards' copies within this time, unless the shards are large. */

@@ -1,13 +1,13 @@
 import { z } from "zod";
 import { bricksMax } from "../../state/brick-commands.ts";
 import { tokenValidMsMax } from "../../state/values.ts";
-import { type AdminReply, type BrickSummary, tokenValidMsDefault } from "../api.ts";
-import { makeJoinToken } from "../join-token.ts";
-import { nothing } from "../cluster/cluster-routes.ts";
 import { pageInput, pageOf } from "../admin/lists.ts";
-import { brick, listOf } from "../resources/cluster-resources.ts";
 import { answerFrom, route } from "../admin/route.ts";
+import { type AdminReply, type BrickSummary, tokenValidMsDefault } from "../api.ts";
+import { nothing } from "../cluster/cluster-routes.ts";
 import { brickOf, bricksOf } from "../http/views.ts";
+import { makeJoinToken } from "../join-token.ts";
+import { brick, listOf } from "../resources/cluster-resources.ts";
 
 const number = z.coerce
   .number()
@@ -20,7 +20,7 @@ export const brickRoutes = [
     method: "GET",
     path: "/v1/bricks",
     summary: "List the bricks",
-    role: "look",
+    role: "viewer",
     commands: ["brick list"],
     input: z.object(pageInput),
     reply: listOf(brick),
@@ -31,7 +31,7 @@ export const brickRoutes = [
     method: "GET",
     path: "/v1/bricks/{number}",
     summary: "Show a brick",
-    role: "look",
+    role: "viewer",
     commands: ["brick show"],
     input: z.object({ number }),
     reply: brick,
@@ -44,7 +44,7 @@ export const brickRoutes = [
     method: "POST",
     path: "/v1/bricks/{number}/drain",
     summary: "Move all data off a brick, so that it can be removed",
-    role: "change",
+    role: "admin",
     commands: ["brick drain"],
     input: z.object({
       number,
@@ -60,7 +60,7 @@ export const brickRoutes = [
     method: "POST",
     path: "/v1/bricks/{number}/use",
     summary: "Let a spare brick take data now",
-    role: "change",
+    role: "admin",
     commands: ["brick use"],
     input: z.object({ number }),
     reply: brick,
@@ -70,7 +70,7 @@ export const brickRoutes = [
     method: "POST",
     path: "/v1/bricks/{number}/remove",
     summary: "Remove a brick that is drained or lost for good",
-    role: "change",
+    role: "admin",
     commands: ["brick remove"],
     input: z.object({
       number,
@@ -91,7 +91,7 @@ export const brickRoutes = [
     method: "POST",
     path: "/v1/force-quorum",
     summary: "Let the bricks that still run go on, after most voters were lost for good",
-    role: "change",
+    role: "admin",
     commands: ["force-quorum"],
     input: z.object({
       lost: z
@@ -112,7 +112,7 @@ export const brickRoutes = [
     method: "POST",
     path: "/v1/join-tokens",
     summary: "Make a token with which one new brick can join; it is shown only here",
-    role: "change",
+    role: "admin",
     commands: ["token"],
     input: z.object({
       minutes: z

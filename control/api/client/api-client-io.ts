@@ -14,25 +14,25 @@ import type {
   VolumeSummary,
 } from "../api.ts";
 import type {
-  ArchiveSchedule,
-  ArchiveSummary,
+  BackupSchedule,
+  BackupStatusSummary,
   BackupSummary,
   NewRepository,
   RepositoryMade,
   RepositorySummary,
   StoreCheck,
 } from "../backup-api.ts";
-import { askAsMember, type HttpReply, NotMemberError, noGreeting } from "./http-client-io.ts";
 import type { MemberCallName } from "../member-calls.ts";
 import type {
   FromPast,
   PastChoice,
   PastSummary,
   SnapshotChoice,
-  SnapshotScore,
+  SnapshotDigest,
   SnapshotSummary,
 } from "../snapshot-api.ts";
 import { isChange, uncertainText } from "../uncertain.ts";
+import { askAsMember, type HttpReply, NotMemberError, noGreeting } from "./http-client-io.ts";
 import { unreachedText, whyUnreached } from "./unreached.ts";
 
 /** Time limit of a call. */
@@ -145,8 +145,8 @@ export class ApiClient {
   volumeProtect(name: string, copies: number): Promise<AdminReply<VolumeSummary>> {
     return this.#call("VolumeProtect", { name, copies });
   }
-  volumeHome(name: string, brick: number | null): Promise<AdminReply<VolumeSummary>> {
-    return this.#call("VolumeHome", { name, brick });
+  volumePin(name: string, brick: number | null): Promise<AdminReply<VolumeSummary>> {
+    return this.#call("VolumePin", { name, brick });
   }
   volumeDelete(
     name: string,
@@ -184,8 +184,8 @@ export class ApiClient {
   snapshotDelete(choice: SnapshotChoice): Promise<AdminReply<SnapshotSummary>> {
     return this.#call("SnapshotDelete", choice);
   }
-  snapshotScores(choice: SnapshotChoice): Promise<AdminReply<{ scores: SnapshotScore[] }>> {
-    return this.#call("SnapshotScores", choice, wholeDeadlineMs);
+  snapshotDigests(choice: SnapshotChoice): Promise<AdminReply<{ digests: SnapshotDigest[] }>> {
+    return this.#call("SnapshotDigests", choice, wholeDeadlineMs);
   }
 
   snapshotLock(choice: SnapshotChoice, untilMs: number): Promise<AdminReply<SnapshotSummary>> {
@@ -235,48 +235,50 @@ export class ApiClient {
   repositoryVerify(
     name: string,
     share: number,
-  ): Promise<AdminReply<{ readBytes: number; damaged: ArchiveSummary[] }>> {
+  ): Promise<AdminReply<{ readBytes: number; damaged: BackupSummary[] }>> {
     return this.#call("RepositoryVerify", { name, share }, wholeDeadlineMs);
   }
-  archiveCreate(
+  backupCreate(
     volumes: readonly string[],
     repository: string,
-  ): Promise<AdminReply<{ backups: BackupSummary[] }>> {
-    return this.#call("ArchiveCreate", { volumes, repository }, storeDeadlineMs);
+  ): Promise<AdminReply<{ backupStatuses: BackupStatusSummary[] }>> {
+    return this.#call("BackupCreate", { volumes, repository }, storeDeadlineMs);
   }
   /** `volume`: "" for all. */
-  archiveList(
+  backupList(
     repository: string,
     volume: string,
-  ): Promise<AdminReply<{ archives: ArchiveSummary[] }>> {
-    return this.#call("ArchiveList", { repository, volume }, storeDeadlineMs);
+  ): Promise<AdminReply<{ backups: BackupSummary[] }>> {
+    return this.#call("BackupList", { repository, volume }, storeDeadlineMs);
   }
-  archiveDelete(repository: string, score: string): Promise<AdminReply<ArchiveSummary>> {
-    return this.#call("ArchiveDelete", { repository, score }, storeDeadlineMs);
+  backupDelete(repository: string, digest: string): Promise<AdminReply<BackupSummary>> {
+    return this.#call("BackupDelete", { repository, digest }, storeDeadlineMs);
   }
-  archiveLock(
+  backupLock(
     repository: string,
-    score: string,
+    digest: string,
     untilMs: number,
-  ): Promise<AdminReply<ArchiveSummary>> {
-    return this.#call("ArchiveLock", { repository, score, untilMs }, storeDeadlineMs);
+  ): Promise<AdminReply<BackupSummary>> {
+    return this.#call("BackupLock", { repository, digest, untilMs }, storeDeadlineMs);
   }
-  archiveSchedule(
+  backupSchedule(
     volumes: readonly string[],
     repository: string,
     rule: { everyMs: number; keep: KeepRule } | null,
-  ): Promise<AdminReply<{ schedules: ArchiveSchedule[] }>> {
-    return this.#call("ArchiveSchedule", { volumes, repository, rule });
+  ): Promise<AdminReply<{ schedules: BackupSchedule[] }>> {
+    return this.#call("BackupSchedule", { volumes, repository, rule });
   }
-  archiveRestore(
+  backupRestore(
     repository: string,
-    score: string,
+    digest: string,
     volume: string,
   ): Promise<AdminReply<VolumeSummary>> {
-    return this.#call("ArchiveRestore", { repository, score, volume }, storeDeadlineMs);
+    return this.#call("BackupRestore", { repository, digest, volume }, storeDeadlineMs);
   }
-  backups(): Promise<AdminReply<{ backups: BackupSummary[]; schedules: ArchiveSchedule[] }>> {
-    return this.#call("Backups", {});
+  backupStatuses(): Promise<
+    AdminReply<{ backupStatuses: BackupStatusSummary[]; schedules: BackupSchedule[] }>
+  > {
+    return this.#call("BackupStatuses", {});
   }
   initiatorList(): Promise<AdminReply<{ initiators: InitiatorSummary[] }>> {
     return this.#call("InitiatorList", {});
@@ -319,7 +321,7 @@ export class ApiClient {
   #call<T>(name: MemberCallName, request: object, leastMs = 0): Promise<AdminReply<T>> {
     const read = (reply: HttpReply): AdminReply<T> => {
       if (reply.status === 200) return JSON.parse(reply.body);
-      return turnedAway("the brick has too much to do: try again in a moment");
+      return turnedAway("the brick has too much to do: try again shortly");
     };
     const sent = {
       method: "POST",

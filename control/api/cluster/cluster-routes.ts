@@ -1,17 +1,17 @@
 import { z } from "zod";
 import { rebalanceModes } from "../../../brick/cluster/cluster-state.ts";
-import type { AdminReply } from "../api.ts";
 import { pageInput, pageOf } from "../admin/lists.ts";
-import { event, history, listOf, live, overview } from "../resources/cluster-resources.ts";
 import { answerFrom, route } from "../admin/route.ts";
+import type { AdminReply } from "../api.ts";
 import { eventOf, liveOf, overviewOf } from "../http/views.ts";
+import { event, history, listOf, live, overview } from "../resources/cluster-resources.ts";
 
 export const clusterRoutes = [
   route({
     method: "GET",
     path: "/v1/overview",
     summary: "How the cluster is: health, space, traffic, long jobs, newest events",
-    role: "look",
+    role: "viewer",
     commands: ["status"],
     input: z.object({}),
     reply: overview,
@@ -26,7 +26,7 @@ export const clusterRoutes = [
     path: "/v1/live",
     summary:
       "The cluster as it is now, and every 2 s what has changed, as a JSON merge patch (RFC 7396)",
-    role: "look",
+    role: "viewer",
     commands: [],
     input: z.object({}),
     reply: live,
@@ -37,7 +37,7 @@ export const clusterRoutes = [
     method: "GET",
     path: "/v1/history",
     summary: "Traffic of all volumes in the last 15 minutes",
-    role: "look",
+    role: "viewer",
     commands: [],
     input: z.object({}),
     reply: history,
@@ -47,7 +47,7 @@ export const clusterRoutes = [
     method: "GET",
     path: "/v1/events",
     summary: "What has happened in the cluster, oldest first",
-    role: "look",
+    role: "viewer",
     commands: ["events"],
     input: z.object({
       ...pageInput,
@@ -64,7 +64,7 @@ export const clusterRoutes = [
     method: "POST",
     path: "/v1/rebalance",
     summary: "Choose when data moves to new bricks",
-    role: "change",
+    role: "admin",
     commands: ["rebalance"],
     input: z.object({ mode: z.enum(rebalanceModes) }),
     reply: z.object({}),

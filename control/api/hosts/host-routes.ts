@@ -3,12 +3,12 @@ import { type ChapRecord, chapAlgorithms } from "../../../brick/cluster/initiato
 import { canonicalName } from "../../../brick/logical-unit/iscsi-name.ts";
 import { initiatorName } from "../../state/access-schema.ts";
 import { chapUser } from "../../state/values.ts";
+import { pageInput, pageOf } from "../admin/lists.ts";
+import { answerFrom, type RouteContext, route } from "../admin/route.ts";
 import { makeChapSecret, sealedChap, wrongSecret } from "../chap-secret.ts";
 import { nothing } from "../cluster/cluster-routes.ts";
-import { pageInput, pageOf } from "../admin/lists.ts";
-import { host, listOf } from "../resources/cluster-resources.ts";
-import { answerFrom, type RouteContext, route } from "../admin/route.ts";
 import { hostsOf } from "../http/views.ts";
+import { host, listOf } from "../resources/cluster-resources.ts";
 
 /** Upper case is allowed, as on the command line: initiators compare names without it. */
 const name = z.preprocess(
@@ -47,7 +47,7 @@ export const hostRoutes = [
     method: "GET",
     path: "/v1/hosts",
     summary: "List the hosts, and what each may use and uses now",
-    role: "look",
+    role: "viewer",
     commands: ["initiator list"],
     input: z.object(pageInput),
     reply: listOf(host),
@@ -60,7 +60,7 @@ export const hostRoutes = [
     method: "GET",
     path: "/v1/hosts/{name}",
     summary: "Show a host",
-    role: "look",
+    role: "viewer",
     commands: ["initiator show"],
     input: z.object({ name }),
     reply: host,
@@ -70,7 +70,7 @@ export const hostRoutes = [
     method: "POST",
     path: "/v1/hosts",
     summary: "Add a host by its iSCSI name, and how it proves itself",
-    role: "change",
+    role: "admin",
     commands: ["initiator add"],
     input: z.object({
       name,
@@ -96,7 +96,7 @@ export const hostRoutes = [
     method: "POST",
     path: "/v1/hosts/{name}/remove",
     summary: "Remove a host that has access to no volume",
-    role: "change",
+    role: "admin",
     commands: ["initiator remove"],
     input: z.object({ name }),
     reply: z.object({}),
@@ -106,7 +106,7 @@ export const hostRoutes = [
     method: "POST",
     path: "/v1/discovery-chap",
     summary: "Set the credentials that every discovery session needs",
-    role: "change",
+    role: "admin",
     commands: ["discovery chap set"],
     input: chap,
     reply: z.object({ user: z.string(), secret: madeSecret }),
@@ -120,7 +120,7 @@ export const hostRoutes = [
     method: "POST",
     path: "/v1/discovery-chap/clear",
     summary: "Let hosts use their own credentials for discovery again",
-    role: "change",
+    role: "admin",
     commands: ["discovery chap clear"],
     input: z.object({}),
     reply: z.object({}),

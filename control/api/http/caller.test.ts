@@ -1,21 +1,21 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { type Accounts, noAccounts, sessionIdleMsMax } from "../../../brick/cluster/accounts.ts";
+import { secretHash } from "../accounts/secrets.ts";
 import { type CallerDeps, callerOf, type RequestFacts } from "./caller.ts";
 import { mayCall } from "./dispatch.ts";
-import { secretHash } from "../accounts/secrets.ts";
 
 const nowMs = 1_790_000_000_000;
 const accounts: Accounts = {
-  users: { ada: { role: "change", password: { salt: "", hash: "" }, madeMs: 1 } },
+  users: { ada: { role: "admin", password: { salt: "", hash: "" }, madeMs: 1 } },
   sessions: {
     [secretHash("fresh")]: { user: "ada", usedMs: nowMs - sessionIdleMsMax },
     [secretHash("old")]: { user: "ada", usedMs: nowMs - sessionIdleMsMax - 1 },
     [secretHash("widowed")]: { user: "bob", usedMs: nowMs },
   },
   tokens: {
-    [secretHash("lasting")]: { name: "backup", role: "look", madeMs: 1, endsMs: 0 },
-    [secretHash("ended")]: { name: "trial", role: "look", madeMs: 1, endsMs: nowMs },
+    [secretHash("lasting")]: { name: "backup", role: "viewer", madeMs: 1, endsMs: 0 },
+    [secretHash("ended")]: { name: "trial", role: "viewer", madeMs: 1, endsMs: nowMs },
   },
   links: {},
 };
@@ -110,10 +110,10 @@ test("without users, only the owner's own browser on this machine needs no passw
 });
 
 test("a route asks for a role, and strangers may only sign in", () => {
-  const status = (role: "look" | "change" | null, caller: Parameters<typeof mayCall>[1]) =>
+  const status = (role: "viewer" | "admin" | null, caller: Parameters<typeof mayCall>[1]) =>
     mayCall({ role }, caller)?.status ?? 200;
-  const looker = { role: "look", by: "", session: null } as const;
-  const changer = { role: "change", by: "", session: null } as const;
+  const looker = { role: "viewer", by: "", session: null } as const;
+  const changer = { role: "admin", by: "", session: null } as const;
   const foreign = { code: "forbidden", message: "" } as const;
   const oldToken = { code: "sign_in", message: "" } as const;
   const callers = [null, looker, changer, foreign, oldToken];
@@ -122,11 +122,11 @@ test("a route asks for a role, and strangers may only sign in", () => {
     [200, 200, 200, 403, 200],
   );
   assert.deepEqual(
-    callers.map((caller) => status("look", caller)),
+    callers.map((caller) => status("viewer", caller)),
     [401, 200, 200, 403, 401],
   );
   assert.deepEqual(
-    callers.map((caller) => status("change", caller)),
+    callers.map((caller) => status("admin", caller)),
     [401, 403, 200, 403, 401],
   );
 });

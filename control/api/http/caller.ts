@@ -57,7 +57,7 @@ export function callerOf(facts: RequestFacts, deps: CallerDeps): Caller | Caller
   const { accounts, nowMs } = deps;
   const from = `from ${plainAddress(facts.remote)}`;
   const member = facts.memberName();
-  if (member !== null) return { role: "change", by: member, session: null };
+  if (member !== null) return { role: "admin", by: member, session: null };
   const token = bearerToken(facts);
   if (token !== null) {
     const record = tokenOf(accounts, secretHash(token), nowMs);
@@ -78,7 +78,7 @@ export function callerOf(facts: RequestFacts, deps: CallerDeps): Caller | Caller
     }
   }
   const isOpen = Object.keys(accounts.users).length === 0 && isOnThisMachine(facts);
-  if (isOpen && facts.isFromOwner()) return { role: "change", by: "this machine", session: null };
+  if (isOpen && facts.isFromOwner()) return { role: "admin", by: "this machine", session: null };
   return null;
 }
 

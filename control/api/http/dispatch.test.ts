@@ -1,13 +1,13 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { z } from "zod";
-import { carryOut, findRoute, type HttpAnswer } from "./dispatch.ts";
 import { type RouteContext, route } from "../admin/route.ts";
+import { carryOut, findRoute, type HttpAnswer } from "./dispatch.ts";
 
 /** Routes that answer with what they were given. */
 const echo = {
   summary: "",
-  role: "look",
+  role: "viewer",
   commands: [],
   reply: z.object({ got: z.any() }),
 } as const;

@@ -1,9 +1,9 @@
 import type { z } from "zod";
 import { wrongValuesText } from "../../state/wrong-values.ts";
+import type { Route, RouteContext, RouteFaultCode } from "../admin/route.ts";
+import type { Fault, FaultCode } from "../resources/cluster-resources.ts";
 import { uncertainText } from "../uncertain.ts";
 import type { Caller, CallerFault } from "./caller.ts";
-import type { Fault, FaultCode } from "../resources/cluster-resources.ts";
-import type { Route, RouteContext, RouteFaultCode } from "../admin/route.ts";
 
 /** Finds the route of a request, checks the request against it, and carries it out. */
 
@@ -59,7 +59,7 @@ export function mayCall(
       "sign in first; `endisk login`, run beside a brick, prints a link for those who have no password";
     return faultAnswer("sign_in", message);
   }
-  if (role === "look" || caller.role === "change") return null;
+  if (role === "viewer" || caller.role === "admin") return null;
   return faultAnswer("forbidden", "you may look, but not change anything");
 }
 

@@ -3,12 +3,13 @@ import { promisify } from "node:util";
 import { gzip } from "node:zlib";
 import { pageFile, plainBytes } from "../../dashboard/page-files-io.ts";
 import { isLoopback } from "../../state/access.ts";
+import { Attempts } from "../accounts/attempts.ts";
+import type { RouteContext } from "../admin/route.ts";
 import type { AdminBackend } from "../backend.ts";
 import { requestBytesMax } from "../call-limits.ts";
 import { byHeader, proofHeader } from "../member-key.ts";
 import { readBody } from "../read-body-io.ts";
 import { isMember } from "../tls-front-io.ts";
-import { Attempts } from "../accounts/attempts.ts";
 import {
   type Caller,
   type CallerFault,
@@ -20,7 +21,6 @@ import {
 import { carryOut, faultAnswer, findRoute, type HttpAnswer, mayCall } from "./dispatch.ts";
 import { LiveStream } from "./live-io.ts";
 import { openApi } from "./openapi.ts";
-import type { RouteContext } from "../admin/route.ts";
 import { routes } from "./routes.ts";
 import { isFromOwner } from "./socket-owner-io.ts";
 import { liveOf } from "./views.ts";

@@ -3,11 +3,11 @@ import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { test } from "node:test";
 import { type Accounts, noAccounts, sessionIdleMsMax } from "../../../brick/cluster/accounts.ts";
+import { hashPassword, secretHash } from "../accounts/secrets.ts";
+import type { AccountCommand, ClusterWatch } from "../admin/route.ts";
 import type { AdminBackend } from "../backend.ts";
 import { requestBytesMax } from "../call-limits.ts";
 import { httpApi } from "./http-api-io.ts";
-import type { AccountCommand, ClusterWatch } from "../admin/route.ts";
-import { hashPassword, secretHash } from "../accounts/secrets.ts";
 
 const password = "correct horse";
 
@@ -71,14 +71,14 @@ const post = (body: object, headers = {}): RequestInit => ({
 
 const random = (bytes: number) => Buffer.alloc(bytes, 5);
 const users = {
-  ada: { role: "look", password: await hashPassword(password, random), madeMs: 1 },
+  ada: { role: "viewer", password: await hashPassword(password, random), madeMs: 1 },
 } as const;
 
 test("the cookie is for this site and its server alone, and wrong passwords slow down", async () => {
   await withApi({ ...noAccounts, users }, async ({ ask, commands }) => {
     const signIn = (given: string) => ask("/v1/session", post({ name: "ada", password: given }));
     const right = await signIn(password);
-    assert.deepEqual(await right.json(), { user: "ada", role: "look" });
+    assert.deepEqual(await right.json(), { user: "ada", role: "viewer" });
     const cookie = right.headers.get("set-cookie")!;
     assert.match(cookie, /^endisk-01234567=[\w-]{43}; Path=\/; HttpOnly; SameSite=Strict$/);
     assert.ok(!JSON.stringify(commands).includes(cookie.slice(16, 59)), "only its hash is kept");
@@ -118,7 +118,7 @@ test("a body that is too large is refused, and the refusal arrives", async () =>
 test("data of a snapshot come as they are, and not to callers who may only look", async () => {
   const data = Buffer.from([...new Array(3000).keys()]);
   const read = async () => ({ ok: true, value: data });
-  const roles = ["look", "change"] as const;
+  const roles = ["viewer", "admin"] as const;
   const tokens = Object.fromEntries(
     roles.map((role) => [secretHash(role), { name: role, role, madeMs: 1, endsMs: 2e12 }]),
   );
@@ -128,8 +128,8 @@ test("data of a snapshot come as they are, and not to callers who may only look"
     async (api) => {
       const by = (secret: string) =>
         api.ask(ask, { headers: { authorization: `Bearer ${secret}` } });
-      assert.equal((await by("look")).status, 403);
-      const reply = await by("change");
+      assert.equal((await by("viewer")).status, 403);
+      const reply = await by("admin");
       assert.equal(reply.headers.get("content-type"), "application/octet-stream");
       assert.deepEqual(Buffer.from(await reply.arrayBuffer()), data);
     },

@@ -1,8 +1,8 @@
 import type { ServerResponse } from "node:http";
 import { setTimeout as sleep } from "node:timers/promises";
 import { constants, createGzip, type Gzip } from "node:zlib";
-import { mergePatchOf } from "./merge-patch.ts";
 import type { Live } from "../resources/cluster-resources.ts";
+import { mergePatchOf } from "./merge-patch.ts";
 
 /**
  * Sends the state of the cluster to every open dashboard, as server-sent events (HTML standard,

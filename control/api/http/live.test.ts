@@ -2,8 +2,8 @@ import assert from "node:assert/strict";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { test } from "node:test";
-import { LiveStream } from "./live-io.ts";
 import type { Live } from "../resources/cluster-resources.ts";
+import { LiveStream } from "./live-io.ts";
 
 /** A stream over a counter in place of the cluster, and readers of it. */
 class Scene {

@@ -1,8 +1,8 @@
 import { z } from "zod";
 import { capital } from "../../state/counted-text.ts";
-import { statusOfFault } from "./dispatch.ts";
-import { fault } from "../resources/cluster-resources.ts";
 import type { Route } from "../admin/route.ts";
+import { fault } from "../resources/cluster-resources.ts";
+import { statusOfFault } from "./dispatch.ts";
 
 /** Describes the HTTP API for programs: OpenAPI 3.1, made from the schemas of the routes. */
 export function openApi(routes: readonly Route[]): object {

@@ -1,11 +1,11 @@
 import { accountRoutes } from "../accounts/account-routes.ts";
-import { archiveRoutes } from "../backups/backup-routes.ts";
-import { brickRoutes } from "../bricks/brick-routes.ts";
 import { certificateRoutes } from "../accounts/certificate-routes.ts";
+import type { Route } from "../admin/route.ts";
+import { backupRoutes } from "../backups/backup-routes.ts";
+import { brickRoutes } from "../bricks/brick-routes.ts";
 import { clusterRoutes } from "../cluster/cluster-routes.ts";
 import { hostRoutes } from "../hosts/host-routes.ts";
 import { pastRoutes } from "../snapshots/snapshot-data-routes.ts";
-import type { Route } from "../admin/route.ts";
 import { snapshotRoutes } from "../snapshots/snapshot-routes.ts";
 import { volumeRoutes } from "../volumes/volume-routes.ts";
 
@@ -15,7 +15,7 @@ export const routes: readonly Route[] = [
   ...volumeRoutes,
   ...snapshotRoutes,
   ...pastRoutes,
-  ...archiveRoutes,
+  ...backupRoutes,
   ...brickRoutes,
   ...hostRoutes,
   ...accountRoutes,

@@ -1,15 +1,15 @@
 import { usualCopies } from "../../state/free-space.ts";
+import type { Activity, ClusterView } from "../admin/route.ts";
 import type {
   BrickSummary,
   ClusterStatus,
   DeletedVolumeSummary,
   EventSummary,
-  HomeSummary,
   InitiatorSummary,
   JobSummary,
+  PinSummary,
   VolumeSummary,
 } from "../api.ts";
-import { healthOf } from "./health-view.ts";
 import type {
   Brick,
   DeletedVolume,
@@ -21,8 +21,8 @@ import type {
   Traffic,
   Volume,
 } from "../resources/cluster-resources.ts";
-import type { Activity, ClusterView } from "../admin/route.ts";
 import { timeOf } from "../resources/time-text.ts";
+import { healthOf } from "./health-view.ts";
 
 /** Turns what the bricks report into what the HTTP API shows. */
 
@@ -51,7 +51,7 @@ export function overviewOf(
       capacityBytes,
       usedBytes,
       freeBytes,
-      roomBytes: status.roomBytes,
+      writableBytes: status.writableBytes,
       copies,
       reclaimableBytes: Math.max(0, status.reclaimableBytes),
     },
@@ -97,12 +97,12 @@ function totalOf(all: readonly Traffic[]): Traffic {
 }
 
 export function volumeOf(volume: VolumeSummary, activity: Activity): Volume {
-  const { open, access, loopback, attachedBrick, freeBytes, home, ...same } = volume;
+  const { open, access, loopback, attachedBrick, freeBytes, pin, ...same } = volume;
   const connected = activity.connected.get(volume.uuid) ?? [];
   return {
     ...same,
     freeBytes,
-    ...(home !== null && { home: homeOf(home) }),
+    ...(pin !== null && { pin: pinOf(pin) }),
     ...(attachedBrick > 0 && { servedBy: attachedBrick }),
     access: accessWord(volume),
     allowed: access.map(({ initiator, lun }) => ({ host: initiator, ...(lun >= 0 && { lun }) })),
@@ -115,7 +115,7 @@ export function volumeOf(volume: VolumeSummary, activity: Activity): Volume {
   };
 }
 
-function homeOf({ brick, complete, progress, waitsFor }: HomeSummary): NonNullable<Volume["home"]> {
+function pinOf({ brick, complete, progress, waitsFor }: PinSummary): NonNullable<Volume["pin"]> {
   const { doneBytes, totalBytes } = progress;
   return {
     brick,

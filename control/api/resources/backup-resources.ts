@@ -1,15 +1,15 @@
 import { z } from "zod";
 import type { Progress } from "../../../brick/metrics/progress.ts";
 import type {
-  ArchiveSchedule,
-  ArchiveSummary,
+  BackupSchedule,
+  BackupStatusSummary,
   BackupSummary,
   RepositorySummary,
 } from "../backup-api.ts";
 import { keepCounts, keepCountsOf } from "./snapshot-resources.ts";
 import { timeOf } from "./time-text.ts";
 
-/** Repositories and archives as the HTTP API shows them. */
+/** Repositories and backups as the HTTP API shows them. */
 
 const time = z.iso.datetime();
 const bytes = z.int().min(0);
@@ -21,8 +21,8 @@ export const repository = z
     name: z.string(),
     address: about(z.string(), "a folder, or s3://BUCKET/PREFIX"),
     encrypted: z.boolean(),
-    confirmed: about(z.boolean(), "the key on its recovery card was typed in again"),
-    bytesPerSecondMax: about(bytes.optional(), "the most that archiving sends; absent: no limit"),
+    confirmed: about(z.boolean(), "the key on its recovery file was typed in again"),
+    bytesPerSecondMax: about(bytes.optional(), "the most that backing up sends; absent: no limit"),
     brick: about(z.int().optional(), "the only brick that can reach it; absent: every brick can"),
   })
   .meta({ id: "Repository" });
@@ -37,28 +37,28 @@ export const storeCheck = z
   .meta({ id: "StoreCheck" });
 export type StoreCheck = z.infer<typeof storeCheck>;
 
-export const archive = z
+export const backup = z
   .object({
     repository: z.string(),
-    score: about(z.string(), "64 hex digits, which prove its whole content"),
+    digest: about(z.string(), "64 hex digits, which prove its whole content"),
     volume: about(z.string(), "the name that the volume had then"),
     sizeBytes: bytes,
     takenAt: about(time, "the moment that it shows"),
     clusterId: about(z.string(), "the cluster that it came from"),
     lockedUntil: about(time.optional(), "nobody can delete it before"),
   })
-  .meta({ id: "Archive" });
-export type Archive = z.infer<typeof archive>;
+  .meta({ id: "Backup" });
+export type Backup = z.infer<typeof backup>;
 
-export const archiveSchedule = z
+export const backupSchedule = z
   .object({
-    volumes: about(z.array(z.string()), "their archives show the same moment"),
+    volumes: about(z.array(z.string()), "their backups show the same moment"),
     repository: z.string(),
     everySeconds: z.int(),
-    keep: about(keepCounts, "how many archives to keep"),
+    keep: about(keepCounts, "how many backups to keep"),
   })
-  .meta({ id: "ArchiveSchedule" });
-export type ArchiveScheduleView = z.infer<typeof archiveSchedule>;
+  .meta({ id: "BackupSchedule" });
+export type BackupScheduleView = z.infer<typeof backupSchedule>;
 
 /** How far a run is. */
 const run = z.object({
@@ -68,18 +68,18 @@ const run = z.object({
   leftSeconds: z.number().min(0).optional(),
 });
 
-export const backup = z
+export const backupStatus = z
   .object({
     volume: z.string(),
     repository: z.string(),
-    lastGoodAt: about(time.optional(), "the moment that its newest whole archive shows"),
-    score: about(z.string().optional(), "the score of that archive"),
-    run: about(run.optional(), "how far the archive is that is being made now"),
+    lastGoodAt: about(time.optional(), "the moment that its newest whole backup shows"),
+    digest: about(z.string().optional(), "the digest of that backup"),
+    run: about(run.optional(), "how far the backup is that is being made now"),
     fault: about(z.string().optional(), "why that cannot go on, and what would help"),
     faultSince: time.optional(),
   })
   .meta({ id: "Backup" });
-export type Backup = z.infer<typeof backup>;
+export type BackupStatus = z.infer<typeof backupStatus>;
 
 export function repositoryOf(summary: RepositorySummary): Repository {
   const { name, address, encrypted, confirmed, rateBytes, brick } = summary;
@@ -93,7 +93,7 @@ export function repositoryOf(summary: RepositorySummary): Repository {
   };
 }
 
-export function archiveOf(summary: ArchiveSummary): Archive {
+export function backupOf(summary: BackupSummary): Backup {
   const { takenMs, lockedUntilMs, ...same } = summary;
   return {
     ...same,
@@ -102,24 +102,24 @@ export function archiveOf(summary: ArchiveSummary): Archive {
   };
 }
 
-export function archiveScheduleOf(schedule: ArchiveSchedule): ArchiveScheduleView {
+export function backupScheduleOf(schedule: BackupSchedule): BackupScheduleView {
   const { volumes, repository: name, everyMs, keep } = schedule;
   return { volumes, repository: name, everySeconds: everyMs / 1000, keep: keepCountsOf(keep) };
 }
 
-export function backupOf(summary: BackupSummary): Backup {
-  const { volume, repository: name, lastGoodMs, score, progress, fault, faultSinceMs } = summary;
+export function backupStatusOf(summary: BackupStatusSummary): BackupStatus {
+  const { volume, repository: name, lastGoodMs, digest, progress, fault, faultSinceMs } = summary;
   return {
     volume,
     repository: name,
-    ...(lastGoodMs > 0 && { lastGoodAt: timeOf(lastGoodMs), score }),
+    ...(lastGoodMs > 0 && { lastGoodAt: timeOf(lastGoodMs), digest }),
     ...(progress !== null && { run: runOf(progress) }),
     ...(fault !== "" && { fault }),
     ...(faultSinceMs > 0 && { faultSince: timeOf(faultSinceMs) }),
   };
 }
 
-function runOf({ doneBytes, totalBytes, bytesPerSecond, leftMs }: Progress): Backup["run"] {
+function runOf({ doneBytes, totalBytes, bytesPerSecond, leftMs }: Progress): BackupStatus["run"] {
   return {
     doneBytes,
     totalBytes,

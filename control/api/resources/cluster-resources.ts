@@ -50,8 +50,8 @@ export type History = z.infer<typeof history>;
 export const task = z
   .object({
     kind: about(
-      z.enum(["repair", "drain", "fill", "erase", "protect", "home", "archive", "restore"]),
-      "repair: missing copies are made again; erase: a host has a volume sanitized; protect: a volume gets more copies; home: a volume's home gets what it lacks",
+      z.enum(["repair", "drain", "fill", "erase", "protect", "pin", "backup", "restore"]),
+      "repair: missing copies are made again; erase: a host has a volume sanitized; protect: a volume gets more copies; pinned brick: a volume's pinned brick gets what it lacks",
     ),
     what: about(z.string(), "a sentence for people"),
     brick: brickNumber.optional(),
@@ -113,7 +113,7 @@ export const overview = z
       capacityBytes: bytes,
       usedBytes: bytes,
       freeBytes: bytes,
-      roomBytes: about(bytes, "what can still be written, with the usual number of copies"),
+      writableBytes: about(bytes, "what can still be written, with the usual number of copies"),
       copies: about(count, "the usual number of copies"),
       reclaimableBytes: about(bytes, "garbage; it counts as free, and makes way for new data"),
     }),
@@ -144,7 +144,7 @@ export const volume = z
     freeBytes: about(bytes, "what can still be written, by its size and the bricks' free space"),
     copies: about(count, "how many bricks are to have a copy of its data"),
     copiesMade: about(count, "as many copies do all its data have; fewer while more are made"),
-    home: about(
+    pin: about(
       z
         .object({
           brick: brickNumber,

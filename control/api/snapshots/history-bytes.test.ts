@@ -20,7 +20,7 @@ const snapshot = (generation: number, ...branches: [uuid: string, branch: number
 };
 
 function report(shards: number[], branch: number, ...snapshotBytes: [number, number][]) {
-  const counted = { branch, bytes: 1000, momentBytes: 7, snapshotBytes };
+  const counted = { branch, bytes: 1000, recoveryPointBytes: 7, snapshotBytes };
   return { past: { shards, branches: [counted] } } satisfies Pick<BrickStats, "past">;
 }
 
@@ -30,7 +30,7 @@ test("a snapshot frees what the shards of all its volumes hold for it alone", ()
   assert.equal(bytes.ofSnapshot(snapshot(3, ["a", 5])), 30);
   assert.equal(bytes.ofSnapshot(snapshot(3, ["a", 5], ["b", 1])), 430);
   assert.equal(bytes.ofSnapshot(snapshot(5, ["a", 5])), 0);
-  const line = { branch: 5, origins: [], sizeBytes: 1, moments: "" };
+  const line = { branch: 5, origins: [], sizeBytes: 1, recoveryPoints: "" };
   assert.equal(bytes.ofJournal("a", { lines: [line, line] }), 14);
 });
 

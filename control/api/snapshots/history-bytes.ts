@@ -38,12 +38,13 @@ export class PastBytes {
     return sum;
   }
 
-  /** What only the moments of this volume's journal hold. */
+  /** What only the recovery points of this volume's journal hold. */
   ofJournal(uuid: string, { lines }: Pick<JournalRecord, "lines">): number {
     if (!this.#areCounted([uuid])) return -1;
     let sum = 0;
     for (const branch of new Set(lines.map((line) => line.branch))) {
-      for (const { momentBytes } of this.#branches.get(branch) ?? []) sum += momentBytes;
+      for (const { recoveryPointBytes } of this.#branches.get(branch) ?? [])
+        sum += recoveryPointBytes;
     }
     return sum;
   }

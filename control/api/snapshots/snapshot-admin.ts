@@ -6,8 +6,20 @@ import {
   volumeCalled,
 } from "../../../brick/cluster/cluster-state.ts";
 import { type KeepRule, keepText } from "../../../brick/cluster/keep-rule.ts";
-import { momentCount, newestMoment, oldestMoment } from "../../../brick/cluster/recovery-points.ts";
+import {
+  newestRecoveryPoint,
+  oldestRecoveryPoint,
+  recoveryPointCount,
+} from "../../../brick/cluster/recovery-points.ts";
 import type { SnapshotReader } from "../../../brick/volume/past/snapshot-reader.ts";
+import { faultCodeOf } from "../../backup/store-fault.ts";
+import type { BrickNode } from "../../node/brick-node.ts";
+import { askAllStats } from "../../node/brick-stats.ts";
+import type { CommandFault, CommandResult } from "../../state/command-result.ts";
+import type { Command } from "../../state/commands.ts";
+import { type PastPoint, pastPointAt } from "../../state/past-points.ts";
+import { snapshotsOf } from "../../state/snapshot-commands.ts";
+import { type FaultReply, faultReply, noQuorum, refusalOf, refused } from "../admin/faults.ts";
 import type { AdminReply, VolumeSummary } from "../api.ts";
 import type {
   ChangedRanges,
@@ -18,20 +30,12 @@ import type {
   ScheduleSummary,
   SnapshotBackend,
   SnapshotChoice,
-  SnapshotScore,
+  SnapshotDigest,
   SnapshotSummary,
 } from "../snapshot-api.ts";
-import type { CommandFault, CommandResult } from "../../state/command-result.ts";
-import type { Command } from "../../state/commands.ts";
-import { type PastPoint, pastPointAt } from "../../state/past-points.ts";
-import { snapshotsOf } from "../../state/snapshot-commands.ts";
-import { faultCodeOf } from "../../backup/store-fault.ts";
-import type { BrickNode } from "../../node/brick-node.ts";
-import { askAllStats } from "../../node/brick-stats.ts";
-import { type FaultReply, faultReply, noQuorum, refusalOf, refused } from "../admin/faults.ts";
+import { checkUse } from "../volumes/volume-use.ts";
 import { PastBytes } from "./history-bytes.ts";
 import { changedRanges, readRange } from "./snapshot-reads.ts";
-import { checkUse } from "../volumes/volume-use.ts";
 
 /** Clocks of the caller and of this brick may differ by this. */
 const clockSlackMs = 60_000;
@@ -89,23 +93,23 @@ export class SnapshotAdmin implements SnapshotBackend {
     return refusalOf(result) ?? this.#shown(id);
   }
 
-  async scores(choice: SnapshotChoice): Promise<AdminReply<{ scores: SnapshotScore[] }>> {
+  async digests(choice: SnapshotChoice): Promise<AdminReply<{ digests: SnapshotDigest[] }>> {
     const snapshot = await this.#chosen(choice);
     if (!snapshot.ok) return snapshot;
     const { id, volumes } = snapshot.value;
-    const scores: SnapshotScore[] = [];
+    const digests: SnapshotDigest[] = [];
     try {
       for (const uuid of Object.keys(volumes)) {
-        const score = await this.#deps.node.archives.scoreOf(uuid, id);
-        if (score === null) return faultReply("not_found", "the snapshot was deleted meanwhile");
-        scores.push({ volume: this.#namesOf([uuid])[0]!, score });
+        const digest = await this.#deps.node.backups.digestOf(uuid, id);
+        if (digest === null) return faultReply("not_found", "the snapshot was deleted meanwhile");
+        digests.push({ volume: this.#namesOf([uuid])[0]!, digest });
       }
     } catch (error) {
       // Perhaps the bricks with its data are away.
       if (!(error instanceof Error)) throw error;
       return faultReply(faultCodeOf(error), `the snapshot cannot be read now: ${error.message}`);
     }
-    return { ok: true, value: { scores } };
+    return { ok: true, value: { digests } };
   }
 
   async schedule(
@@ -256,7 +260,7 @@ export class SnapshotAdmin implements SnapshotBackend {
       }
       const found = pastPointAt(state, uuid, atMs);
       if (found !== null) return found;
-      const message = `volume ${name} has no snapshot or moment from that time or before; \`endisk snapshot list --volume ${name}\` shows what there is`;
+      const message = `volume ${name} has no snapshot or recovery point from that time or before; \`endisk snapshot list --volume ${name}\` shows what there is`;
       return faultReply("not_found", message);
     }
     const named = state.snapshots.find(
@@ -345,9 +349,9 @@ export class SnapshotAdmin implements SnapshotBackend {
       volume: this.#namesOf([uuid])[0]!,
       windowMs: journal.windowMs,
       everyMs: journal.everyMs,
-      momentCount: momentCount(journal),
-      oldestMs: 1000 * (oldestMoment(journal)?.wallS ?? 0),
-      newestMs: 1000 * (newestMoment(journal)?.wallS ?? 0),
+      recoveryPointCount: recoveryPointCount(journal),
+      oldestMs: 1000 * (oldestRecoveryPoint(journal)?.wallS ?? 0),
+      newestMs: 1000 * (newestRecoveryPoint(journal)?.wallS ?? 0),
       onlyBytes: bytes.ofJournal(uuid, journal),
     };
   }

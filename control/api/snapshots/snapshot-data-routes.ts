@@ -33,7 +33,7 @@ export const pastRoutes = [
     method: "GET",
     path: "/v1/snapshots/{name}/changes",
     summary: "List the parts of a volume that have changed between two of its snapshots",
-    role: "look",
+    role: "viewer",
     commands: [],
     input: z.object({
       ...ofSnapshot,
@@ -59,7 +59,7 @@ export const pastRoutes = [
     path: "/v1/snapshots/{name}/data",
     summary: "Read a part of a volume as it was in a snapshot",
     // This role may also let a host read the volume.
-    role: "change",
+    role: "admin",
     commands: [],
     input: z.object({
       ...ofSnapshot,

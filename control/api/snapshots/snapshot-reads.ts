@@ -7,9 +7,9 @@ import {
   type SnapshotFaultCode,
 } from "../../../brick/volume/past/snapshot-fault.ts";
 import type { SnapshotReader } from "../../../brick/volume/past/snapshot-reader.ts";
+import { faultReply } from "../admin/faults.ts";
 import type { AdminFaultCode, AdminReply } from "../api.ts";
 import type { ChangedRange, ChangedRanges } from "../snapshot-api.ts";
-import { faultReply } from "../admin/faults.ts";
 
 /** Reads snapshots for programs that back volumes up. */
 

@@ -7,12 +7,12 @@ import {
   snapshotVolumesMax,
 } from "../../state/snapshot-schema.ts";
 import { clientId, snapshotName, volumeName } from "../../state/values.ts";
-import type { AdminReply } from "../api.ts";
-import { type GivenTime, timeField } from "../read-time.ts";
-import type { FromPast, PastSummary, SnapshotSummary } from "../snapshot-api.ts";
 import { pageInput, pageOf } from "../admin/lists.ts";
-import { listOf, volume } from "../resources/cluster-resources.ts";
 import { type RouteContext, route } from "../admin/route.ts";
+import type { AdminReply } from "../api.ts";
+import { volumeOf } from "../http/views.ts";
+import { type GivenTime, timeField } from "../read-time.ts";
+import { listOf, volume } from "../resources/cluster-resources.ts";
 import {
   journal,
   journalsOf,
@@ -22,7 +22,7 @@ import {
   snapshotOf,
 } from "../resources/snapshot-resources.ts";
 import { timeOf } from "../resources/time-text.ts";
-import { volumeOf } from "../http/views.ts";
+import type { FromPast, PastSummary, SnapshotSummary } from "../snapshot-api.ts";
 
 const volumes = z.array(volumeName).min(1).max(snapshotVolumesMax);
 const ofVolume = volumeName
@@ -52,7 +52,7 @@ export const snapshotRoutes = [
     method: "GET",
     path: "/v1/snapshots",
     summary: "List snapshots, newest first",
-    role: "look",
+    role: "viewer",
     commands: ["snapshot list"],
     input: z.object({ ...pageInput, volume: volumeName.optional() }),
     reply: listOf(snapshot),
@@ -71,8 +71,8 @@ export const snapshotRoutes = [
   route({
     method: "POST",
     path: "/v1/snapshots",
-    summary: "Take a snapshot of one or more volumes, all at the same moment",
-    role: "change",
+    summary: "Take a snapshot of one or more volumes, all at the same point in time",
+    role: "admin",
     commands: ["snapshot create"],
     input: z.object({
       name: snapshotName,
@@ -87,19 +87,19 @@ export const snapshotRoutes = [
   }),
   route({
     method: "GET",
-    path: "/v1/snapshots/{name}/scores",
-    summary: "Compute the scores that prove what a snapshot holds; this reads all its data",
-    role: "look",
+    path: "/v1/snapshots/{name}/digests",
+    summary: "Compute the digests that prove what a snapshot holds; this reads all its data",
+    role: "viewer",
     commands: ["snapshot show"],
     input: z.object({ name: snapshotName, volume: ofVolume }),
-    reply: z.object({ scores: z.array(z.object({ volume: z.string(), score: z.string() })) }),
-    act: ({ backend }, { name, volume = "" }) => backend.snapshots.scores({ name, volume }),
+    reply: z.object({ digests: z.array(z.object({ volume: z.string(), digest: z.string() })) }),
+    act: ({ backend }, { name, volume = "" }) => backend.snapshots.digests({ name, volume }),
   }),
   route({
     method: "POST",
     path: "/v1/snapshots/{name}/delete",
     summary: "Delete a snapshot; clones of it stay as they are",
-    role: "change",
+    role: "admin",
     commands: ["snapshot delete"],
     input: z.object({ name: snapshotName, volume: ofVolume }),
     reply: snapshot,
@@ -110,7 +110,7 @@ export const snapshotRoutes = [
     method: "POST",
     path: "/v1/snapshots/{name}/lock",
     summary: "Keep a snapshot from being deleted until a certain time; never shortened",
-    role: "change",
+    role: "admin",
     commands: ["snapshot lock"],
     input: z.object({ name: snapshotName, volume: ofVolume, until: timeField }),
     reply: snapshot,
@@ -121,7 +121,7 @@ export const snapshotRoutes = [
     method: "GET",
     path: "/v1/schedules",
     summary: "List the schedules of snapshots",
-    role: "look",
+    role: "viewer",
     commands: ["snapshot list"],
     input: z.object({}),
     reply: listOf(schedule),
@@ -131,7 +131,7 @@ export const snapshotRoutes = [
     method: "POST",
     path: "/v1/schedules",
     summary: "Take snapshots of volumes by themselves, and delete old ones",
-    role: "change",
+    role: "admin",
     commands: ["snapshot schedule"],
     input: z.object({
       volumes,
@@ -145,7 +145,7 @@ export const snapshotRoutes = [
     method: "GET",
     path: "/v1/journals",
     summary: "List the journals, whose moments volumes can go back to",
-    role: "look",
+    role: "viewer",
     commands: ["snapshot list"],
     input: z.object({}),
     reply: listOf(journal),
@@ -155,7 +155,7 @@ export const snapshotRoutes = [
     method: "POST",
     path: "/v1/volumes/{name}/journal",
     summary: "Keep moments of a volume, so that it can go back to any of them",
-    role: "change",
+    role: "admin",
     commands: ["volume journal"],
     input: z.object({
       name: volumeName,
@@ -177,7 +177,7 @@ export const snapshotRoutes = [
     method: "POST",
     path: "/v1/volumes/{name}/clone",
     summary: "Make a new volume that begins as another one was; no data is copied",
-    role: "change",
+    role: "admin",
     commands: ["volume clone"],
     input: z.object({
       name: volumeName,
@@ -197,7 +197,7 @@ export const snapshotRoutes = [
     method: "POST",
     path: "/v1/volumes/{name}/rollback",
     summary: "Take a volume back to an earlier state; this can be undone",
-    role: "change",
+    role: "admin",
     commands: ["volume rollback"],
     input: z.object({
       name: volumeName,

@@ -6,11 +6,11 @@ import {
   volumeCalled,
   volumeNamed,
 } from "../../../brick/cluster/cluster-state.ts";
-import type { AdminFault, DeletedVolumeSummary } from "../api.ts";
+import type { BrickNode } from "../../node/brick-node.ts";
 import type { CommandFault } from "../../state/command-result.ts";
 import type { Command } from "../../state/commands.ts";
 import { keepDeletedMs } from "../../state/deletion-commands.ts";
-import type { BrickNode } from "../../node/brick-node.ts";
+import type { AdminFault, DeletedVolumeSummary } from "../api.ts";
 import { checkUse } from "./volume-use.ts";
 
 /** The reply to a destruction waits this long until all bricks have destroyed the volume's key. */

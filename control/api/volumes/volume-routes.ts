@@ -2,11 +2,17 @@ import { z } from "zod";
 import { volumeBytesMax, volumeBytesStep } from "../../../brick/sizes.ts";
 import { initiatorName, lun } from "../../state/access-schema.ts";
 import { clientId, copiesMax, volumeName } from "../../state/values.ts";
-import { type AdminReply, checkVolume, type VolumeSummary } from "../api.ts";
 import { pageInput, pageOf } from "../admin/lists.ts";
-import { brickNumber, deletedVolume, history, listOf, volume } from "../resources/cluster-resources.ts";
 import { answerFrom, type RouteContext, route } from "../admin/route.ts";
+import { type AdminReply, checkVolume, type VolumeSummary } from "../api.ts";
 import { deletedVolumeOf, volumeOf } from "../http/views.ts";
+import {
+  brickNumber,
+  deletedVolume,
+  history,
+  listOf,
+  volume,
+} from "../resources/cluster-resources.ts";
 
 const name = volumeName;
 const sizeBytes = z.int().meta({
@@ -19,7 +25,7 @@ export const volumeRoutes = [
     method: "GET",
     path: "/v1/volumes",
     summary: "List the volumes",
-    role: "look",
+    role: "viewer",
     commands: ["volume list"],
     input: z.object(pageInput),
     reply: listOf(volume),
@@ -34,7 +40,7 @@ export const volumeRoutes = [
     method: "POST",
     path: "/v1/volumes",
     summary: "Create a thin volume",
-    role: "change",
+    role: "admin",
     commands: ["volume create"],
     input: z.object({
       name,
@@ -61,7 +67,7 @@ export const volumeRoutes = [
     method: "GET",
     path: "/v1/volumes/{name}",
     summary: "Show a volume",
-    role: "look",
+    role: "viewer",
     commands: ["volume show"],
     input: z.object({ name }),
     reply: volume,
@@ -71,7 +77,7 @@ export const volumeRoutes = [
     method: "GET",
     path: "/v1/volumes/{name}/history",
     summary: "Traffic of a volume in the last 15 minutes",
-    role: "look",
+    role: "viewer",
     commands: [],
     input: z.object({ name }),
     reply: history,
@@ -84,7 +90,7 @@ export const volumeRoutes = [
     method: "POST",
     path: "/v1/volumes/{name}/resize",
     summary: "Change the size of a volume",
-    role: "change",
+    role: "admin",
     commands: ["volume resize"],
     input: z.object({
       name,
@@ -110,7 +116,7 @@ export const volumeRoutes = [
     method: "POST",
     path: "/v1/volumes/{name}/rename",
     summary: "Give a volume and its iSCSI target another name; its WWN and all else stay",
-    role: "change",
+    role: "admin",
     commands: ["volume rename"],
     input: z.object({ name, to: name.meta({ description: "the new name" }), force }),
     reply: volume,
@@ -121,8 +127,8 @@ export const volumeRoutes = [
     method: "POST",
     path: "/v1/volumes/{name}/protect",
     summary: "Change how many bricks keep a copy of a volume's data",
-    role: "change",
-    commands: ["volume protect"],
+    role: "admin",
+    commands: ["volume set"],
     input: z.object({ name, copies: z.int().meta({ description: `1 to ${copiesMax}` }) }),
     reply: volume,
     act: async (context, asked) =>
@@ -130,23 +136,23 @@ export const volumeRoutes = [
   }),
   route({
     method: "POST",
-    path: "/v1/volumes/{name}/home",
+    path: "/v1/volumes/{name}/pin",
     summary: "Keep a full copy of a volume on one brick",
-    role: "change",
-    commands: ["volume home"],
+    role: "admin",
+    commands: ["volume pin"],
     input: z.object({
       name,
       brick: brickNumber.optional().meta({ description: "absent: no full copy any more" }),
     }),
     reply: volume,
     act: async (context, asked) =>
-      shown(context, await context.backend.volumeHome(asked.name, asked.brick ?? null)),
+      shown(context, await context.backend.volumePin(asked.name, asked.brick ?? null)),
   }),
   route({
     method: "POST",
     path: "/v1/volumes/{name}/delete",
     summary: "Delete a volume; it can be restored for a day",
-    role: "change",
+    role: "admin",
     commands: ["volume delete"],
     input: z.object({
       name,
@@ -167,7 +173,7 @@ export const volumeRoutes = [
     method: "GET",
     path: "/v1/deleted-volumes",
     summary: "List deleted volumes that can still be restored, newest first",
-    role: "look",
+    role: "viewer",
     commands: ["volume list"],
     input: z.object({}),
     reply: listOf(deletedVolume),
@@ -178,7 +184,7 @@ export const volumeRoutes = [
     method: "POST",
     path: "/v1/deleted-volumes/{volume}/restore",
     summary: "Restore a deleted volume by its name or UUID",
-    role: "change",
+    role: "admin",
     commands: ["volume undelete"],
     input: z.object({
       volume: z.string().max(63),
@@ -192,7 +198,7 @@ export const volumeRoutes = [
     method: "POST",
     path: "/v1/volumes/{name}/allow",
     summary: "Allow a host, or everyone, to use a volume",
-    role: "change",
+    role: "admin",
     commands: ["volume allow"],
     input: z.object({
       name,
@@ -215,7 +221,7 @@ export const volumeRoutes = [
     method: "POST",
     path: "/v1/volumes/{name}/deny",
     summary: "End the access of a host, or of everyone, to a volume",
-    role: "change",
+    role: "admin",
     commands: ["volume deny"],
     input: z.object({
       name,

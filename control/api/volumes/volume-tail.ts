@@ -1,7 +1,7 @@
 import { volumeCalled } from "../../../brick/cluster/cluster-state.ts";
 import { GiB } from "../../../brick/sizes.ts";
-import type { AdminFault } from "../api.ts";
 import type { BrickNode } from "../../node/brick-node.ts";
+import type { AdminFault } from "../api.ts";
 import { checkUse } from "./volume-use.ts";
 
 /** How much is unmapped at a time. */

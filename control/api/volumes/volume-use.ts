@@ -1,12 +1,12 @@
 import { isReachable, type VolumeRecord } from "../../../brick/cluster/cluster-state.ts";
 import { pauseFor } from "../../../brick/host/pause.ts";
 import { initiatorNameOf } from "../../../brick/logical-unit/iscsi-name.ts";
-import type { AdminReply } from "../api.ts";
-import { orphansPerVolumeMax } from "../../state/commands.ts";
-import { bricksText, counted, listText } from "../../state/counted-text.ts";
 import type { BrickNode } from "../../node/brick-node.ts";
 import { askVolumeUsers, hostsReturnMs } from "../../node/volume-users.ts";
+import { orphansPerVolumeMax } from "../../state/commands.ts";
+import { bricksText, counted, listText } from "../../state/counted-text.ts";
 import { faultReply } from "../admin/faults.ts";
+import type { AdminReply } from "../api.ts";
 
 /**
  * Some commands take a volume or its data from the hosts that use it, and are refused while there

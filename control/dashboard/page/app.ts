@@ -66,7 +66,7 @@ function Dashboard({ session, onRefused, onSignOut }: DashboardProps) {
   }, [said]);
   if (live === null && !isFresh) return noDashboard("This brick does not answer.");
   if (live === null) return html`<main class="first">${loadingRows(5)}</main>`;
-  const mayChange = session.role === "change";
+  const mayChange = session.role === "admin";
   const page: PageContext = { live, session, now: new Date(live.at), mayChange, go, say };
   return html`<${Page.Provider} value=${page}>
     <${Frame} live=${live} session=${session} place=${place} go=${go} onSignOut=${onSignOut} say=${say}>

@@ -1,7 +1,7 @@
 import type {
-  Archive,
-  ArchiveScheduleView,
   Backup,
+  BackupScheduleView,
+  BackupStatus,
   Repository,
 } from "../../api/resources/backup-resources.ts";
 import { sampleNowMs } from "./sample-cluster.ts";
@@ -10,7 +10,7 @@ import { sampleNowMs } from "./sample-cluster.ts";
 
 const gib = 1024 ** 3;
 const timeBefore = (minutes: number) => new Date(sampleNowMs - minutes * 60_000).toISOString();
-const scoreOf = (number: number) => number.toString(16).padStart(2, "0").repeat(32);
+const digestOf = (number: number) => number.toString(16).padStart(2, "0").repeat(32);
 
 export const sampleRepositories: readonly Repository[] = [
   {
@@ -23,28 +23,32 @@ export const sampleRepositories: readonly Repository[] = [
   { name: "usb", address: "/mnt/usb/end", encrypted: true, confirmed: false, brick: 2 },
 ];
 
-const backupOf = (volume: string, minutes: number, more: Partial<Backup> = {}): Backup => ({
+const backupStatusOf = (
+  volume: string,
+  minutes: number,
+  more: Partial<BackupStatus> = {},
+): BackupStatus => ({
   volume,
   repository: "offsite",
   lastGoodAt: timeBefore(minutes),
-  score: scoreOf(minutes % 251),
+  digest: digestOf(minutes % 251),
   ...more,
 });
 
-export const sampleBackups: readonly Backup[] = [
-  backupOf("media", 412),
-  backupOf("postgres-main", 52, {
+export const sampleBackupStatuses: readonly BackupStatus[] = [
+  backupStatusOf("media", 412),
+  backupStatusOf("postgres-main", 52, {
     run: { doneBytes: 3 * gib, totalBytes: 7 * gib, bytesPerSecond: 20e6, leftSeconds: 236 },
   }),
-  backupOf("vm-store", 4400, {
+  backupStatusOf("vm-store", 4400, {
     fault: "access denied by s3://example-backup/end: check its credentials",
     faultSince: timeBefore(2900),
   }),
-  backupOf("web-projects", 52),
-  backupOf("win-profiles", 52),
+  backupStatusOf("web-projects", 52),
+  backupStatusOf("win-profiles", 52),
 ];
 
-export const sampleArchiveSchedules: readonly ArchiveScheduleView[] = [
+export const sampleBackupSchedules: readonly BackupScheduleView[] = [
   {
     volumes: ["postgres-main", "web-projects", "win-profiles"],
     repository: "offsite",
@@ -59,10 +63,10 @@ export const sampleArchiveSchedules: readonly ArchiveScheduleView[] = [
   },
 ];
 
-export const sampleArchives: readonly Archive[] = [52, 112, 172, 1500, 2940].map(
-  (minutes, at): Archive => ({
+export const sampleBackups: readonly Backup[] = [52, 112, 172, 1500, 2940].map(
+  (minutes, at): Backup => ({
     repository: "offsite",
-    score: scoreOf(at + 1),
+    digest: digestOf(at + 1),
     volume: "postgres-main",
     sizeBytes: 2048 * gib,
     takenAt: timeBefore(minutes),

@@ -1,10 +1,21 @@
 import { test } from "node:test";
 import { z } from "zod";
-import { archive, archiveSchedule, backup, repository } from "../../api/resources/backup-resources.ts";
-import { deletedVolume, event, history, host, live } from "../../api/resources/cluster-resources.ts";
 import {
-  sampleArchiveSchedules,
-  sampleArchives,
+  backup,
+  backupSchedule,
+  backupStatus,
+  repository,
+} from "../../api/resources/backup-resources.ts";
+import {
+  deletedVolume,
+  event,
+  history,
+  host,
+  live,
+} from "../../api/resources/cluster-resources.ts";
+import {
+  sampleBackupSchedules,
+  sampleBackupStatuses,
   sampleBackups,
   sampleRepositories,
 } from "./sample-backups.ts";
@@ -26,7 +37,7 @@ test("the made-up clusters are what the HTTP API could answer", () => {
     history.parse(sampleHistory(cluster.live.overview.traffic));
   }
   z.array(repository).parse(sampleRepositories);
+  z.array(backupStatus).parse(sampleBackupStatuses);
+  z.array(backupSchedule).parse(sampleBackupSchedules);
   z.array(backup).parse(sampleBackups);
-  z.array(archiveSchedule).parse(sampleArchiveSchedules);
-  z.array(archive).parse(sampleArchives);
 });

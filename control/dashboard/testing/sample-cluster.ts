@@ -208,7 +208,7 @@ export function sampleCluster(): SampleCluster {
         capacityBytes: inTib(32),
         usedBytes: inTib(16.7),
         freeBytes: inTib(15.3),
-        roomBytes: inTib(7.65),
+        writableBytes: inTib(7.65),
         copies: 2,
         reclaimableBytes: 120 * gib,
       },
@@ -226,7 +226,7 @@ export function sampleCluster(): SampleCluster {
     hosts: hostsOf(list),
     deleted: [sampleDeleted],
     events: events.toReversed(),
-    session: { user: "admin", role: "change" },
+    session: { user: "admin", role: "admin" },
   };
 }
 
@@ -269,7 +269,7 @@ export const sampleJournals: readonly Journal[] = [
     volume: "postgres-main",
     windowSeconds: 48 * 3600,
     everySeconds: 10,
-    moments: 4100,
+    recoveryPoints: 4100,
     oldestAt: timeBefore(48 * 60),
     newestAt: timeBefore(0),
     onlyBytes: 31 * gib,
@@ -277,14 +277,14 @@ export const sampleJournals: readonly Journal[] = [
 ];
 
 export const sampleUsers: readonly User[] = [
-  { name: "admin", role: "change", createdAt: timeBefore(9000) },
-  { name: "anna", role: "look", createdAt: timeBefore(3000) },
+  { name: "admin", role: "admin", createdAt: timeBefore(9000) },
+  { name: "anna", role: "viewer", createdAt: timeBefore(3000) },
 ];
 
 export const sampleTokens: readonly ApiToken[] = [
   {
     name: "terraform",
-    role: "change",
+    role: "admin",
     createdAt: timeBefore(800),
     validUntil: timeBefore(-90_000),
   },
@@ -387,7 +387,7 @@ export function sampleOfNothing(): SampleCluster {
     hosts: [],
     deleted: [],
     events: [],
-    session: { role: "change" },
+    session: { role: "admin" },
   };
 }
 

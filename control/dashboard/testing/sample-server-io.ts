@@ -2,8 +2,8 @@ import { createServer, type IncomingMessage, type ServerResponse } from "node:ht
 import type { AddressInfo } from "node:net";
 import { pageFile } from "../page-files-io.ts";
 import {
-  sampleArchiveSchedules,
-  sampleArchives,
+  sampleBackupSchedules,
+  sampleBackupStatuses,
   sampleBackups,
   sampleRepositories,
 } from "./sample-backups.ts";
@@ -77,9 +77,9 @@ async function answer(
     "/v1/schedules": () => ({ items: sampleSchedules }),
     "/v1/journals": () => ({ items: sampleJournals }),
     "/v1/repositories": () => ({ items: live.volumes.media ? sampleRepositories : [] }),
+    "/v1/backup-status": () => ({ items: sampleBackupStatuses }),
+    "/v1/backup-schedules": () => ({ items: sampleBackupSchedules }),
     "/v1/backups": () => ({ items: sampleBackups }),
-    "/v1/archive-schedules": () => ({ items: sampleArchiveSchedules }),
-    "/v1/archives": () => ({ items: sampleArchives }),
     "/v1/users": () => ({ items: sampleUsers }),
     "/v1/api-tokens": () => ({ items: sampleTokens }),
   };

@@ -3,16 +3,16 @@ import type {
   ClusterState,
   ShardRecord,
 } from "../../../brick/cluster/cluster-state.ts";
+import type { BrickStats } from "../../node/brick-stats.ts";
 import type { EventKind } from "../../state/event-kinds.ts";
 import { emptyEventLog, withEvents } from "../../state/events.ts";
 import { TestCluster, uuid } from "../../state/testing/test-cluster.ts";
-import type { BrickStats } from "../../node/brick-stats.ts";
-import type { HealthFacts } from "../facts.ts";
+import type { HealthInput } from "../facts.ts";
 
 /** A cluster in order as a report sees it, and ways to break it. */
 
 export const wallMs = 1_790_000_000_000;
-/** The cluster's time now; `wallMs` is the same moment. */
+/** The cluster's time now; `wallMs` is the same recovery point. */
 export const clusterMs = 1_000_000;
 export const hourMs = 3_600_000;
 
@@ -43,8 +43,8 @@ export const stats: BrickStats = {
   moves: [],
   repairBytesPerSecond: 0,
   fillBytesPerSecond: 0,
-  homes: [],
-  homeBytesPerSecond: 0,
+  pins: [],
+  pinBytesPerSecond: 0,
   corruptChunks: 0,
   damagedRanges: 0,
   healedChunks: 0,
@@ -62,7 +62,7 @@ export const stats: BrickStats = {
   mapped: [[1, 2 ** 20]],
   mappedShards: 2,
   mappedGuesses: [],
-  archives: [],
+  backups: [],
   past: { shards: [], branches: [] },
 };
 
@@ -91,7 +91,7 @@ export function wellState(): ClusterState {
   return { ...state, clusterTimeMs: clusterMs, bricks: Object.fromEntries(bricks), shards };
 }
 
-export function wellFacts(): HealthFacts {
+export function healthyInput(): HealthInput {
   return {
     state: wellState(),
     events: emptyEventLog,
@@ -106,56 +106,56 @@ export function wellFacts(): HealthFacts {
 }
 
 export function withBrick(
-  facts: HealthFacts,
+  facts: HealthInput,
   number: number,
   change: Partial<BrickRecord>,
-): HealthFacts {
+): HealthInput {
   const brick = { ...facts.state.bricks[number]!, ...change };
   const bricks = { ...facts.state.bricks, [number]: brick };
   return { ...facts, state: { ...facts.state, bricks } };
 }
 
-export function withShards(facts: HealthFacts, change: Partial<ShardRecord>): HealthFacts {
+export function withShards(facts: HealthInput, change: Partial<ShardRecord>): HealthInput {
   const [first, ...rest] = facts.state.shards;
   return { ...facts, state: { ...facts.state, shards: [{ ...first!, ...change }, ...rest] } };
 }
 
 export function withStats(
-  facts: HealthFacts,
+  facts: HealthInput,
   number: number,
   change: Partial<BrickStats>,
-): HealthFacts {
+): HealthInput {
   const known = new Map(facts.stats);
   known.set(number, { ...known.get(number)!, ...change });
   return { ...facts, stats: known };
 }
 
-export function without(facts: HealthFacts, number: number): HealthFacts {
+export function without(facts: HealthInput, number: number): HealthInput {
   const known = new Map(facts.stats);
   known.delete(number);
   return { ...facts, stats: known };
 }
 
-export function withState(facts: HealthFacts, change: Partial<ClusterState>): HealthFacts {
+export function withState(facts: HealthInput, change: Partial<ClusterState>): HealthInput {
   return { ...facts, state: { ...facts.state, ...change } };
 }
 
 export function noted(
-  facts: HealthFacts,
+  facts: HealthInput,
   kind: EventKind,
   subject: string,
   agoMs: number,
-): HealthFacts {
+): HealthInput {
   const draft = { severity: "info", kind, subject, text: kind } as const;
   const stamp = { clusterMs: clusterMs - agoMs, wallMs: wallMs - agoMs };
   return { ...facts, events: withEvents(facts.events, [draft], stamp) };
 }
 
-export const downFor = (facts: HealthFacts, agoMs: number) =>
+export const downFor = (facts: HealthInput, agoMs: number) =>
   withBrick(facts, 3, { status: "down", reachable: false, downSinceMs: clusterMs - agoMs });
 
 /** The brick leaves, and a quarter of its data is on other bricks. */
-export const moving = (facts: HealthFacts, change: Partial<BrickRecord>) =>
+export const moving = (facts: HealthInput, change: Partial<BrickRecord>) =>
   withStats(withBrick(facts, 3, { ...change, moving: true }), 1, {
     moves: [{ brick: 3, doneBytes: 2 ** 20, leftBytes: 3 * 2 ** 20 }],
     repairBytesPerSecond: 2 ** 16,

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
 import { type ShardRecord, shardsOfFamily } from "../../../brick/cluster/cluster-state.ts";
-import { homesWithRoom } from "../../../brick/cluster/pins.ts";
+import { pinsWithSpace } from "../../../brick/cluster/pins.ts";
 import { noPressure } from "../../../brick/cluster/space-pressure.ts";
 import { nextQuiescence, type Quiescence } from "../../membership/quiescence.ts";
 import { noHealth } from "../../state/brick-commands.ts";
@@ -241,10 +241,10 @@ export class Model extends TestCluster {
       assert.equal(shard.members.length, replicasNow(this.state)(number), what);
       assert.deepEqual([...shard.candidates, ...shard.chain], [], what);
       assert.equal(shard.shortSinceMs, 0, what);
-      const homes = homesWithRoom(this.state, number);
+      const pins = pinsWithSpace(this.state, number);
       assert.ok(
-        homes.every((home) => shard.members.includes(home)),
-        `${what}; homes ${homes}`,
+        pins.every((pin) => shard.members.includes(pin)),
+        `${what}; pinned bricks ${pins}`,
       );
       assert.ok(this.isComplete(number, shard.primary), what);
       const before = this.committed[number]!;
@@ -285,7 +285,7 @@ export const event = fc.oneof(
   { weight: 1, arbitrary: fc.record({ kind: fc.constant("wait" as const), at: fc.nat(2) }) },
   { weight: 2, arbitrary: fc.record({ kind: fc.constant("transfer" as const), at: fc.nat(2) }) },
   { weight: 2, arbitrary: fc.record({ kind: fc.constant("attach" as const), at: fc.nat(14) }) },
-  { weight: 2, arbitrary: fc.record({ kind: fc.constant("home" as const), at: fc.nat(14) }) },
+  { weight: 2, arbitrary: fc.record({ kind: fc.constant("pin" as const), at: fc.nat(14) }) },
   { weight: 2, arbitrary: fc.record({ kind: fc.constant("full" as const), at: fc.nat(4) }) },
   { weight: 1, arbitrary: fc.record({ kind: fc.constant("stand" as const), at: fc.nat(2) }) },
   { weight: 1, arbitrary: fc.record({ kind: fc.constant("fill" as const), at: fc.nat(14) }) },
@@ -300,9 +300,9 @@ export function happen(cluster: Model, { kind, at }: { kind: string; at: number 
   if (kind === "up" && !brick.reachable) cluster.up(brick.number);
   if (kind === "restart") cluster.announce(brick.number, brick.boot + 1);
   if (kind === "attach" && brick.reachable) cluster.attach(`disk${at % 3}`, brick.number);
-  if (kind === "home") {
+  if (kind === "pin") {
     // It is refused if there is no such volume yet, or if that changes nothing.
-    cluster.run({ type: "setHome", name: `disk${at % 3}`, brick: at < 3 ? null : brick.number });
+    cluster.run({ type: "pinVolume", name: `disk${at % 3}`, brick: at < 3 ? null : brick.number });
   }
   if (kind === "stand")
     for (const uuid of Object.keys(cluster.state.attachments)) cluster.stableVolumes.add(uuid);

@@ -29,7 +29,7 @@ export async function openStore(disk: FakeDisk): Promise<Opened> {
     onFailure: (reason) => {
       throw reason;
     },
-    waitForRoom: () => new Promise((resolve) => setImmediate(resolve)),
+    waitForSpace: () => new Promise((resolve) => setImmediate(resolve)),
     aheadBytes: testAheadBytes,
   });
   assert(opened.ok);

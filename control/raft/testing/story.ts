@@ -24,7 +24,7 @@ async function openStore(host: TraceHost) {
     folder: "raft",
     onPersisted: (ticket) => host.mark({ type: "persisted", ticket } satisfies Mark),
     onFailure: (reason) => host.crash(reason),
-    waitForRoom: () => Promise.reject(new Error("there is room")),
+    waitForSpace: () => Promise.reject(new Error("there is space")),
   });
   assert.ok(opened.ok, "the vote is lost");
   return opened;

@@ -141,7 +141,7 @@ const examples: Examples = {
       sizeBytes: 2 ** 30,
       copies: 2,
       degradedWrites: true,
-      restore: { repository: uuid(90), score: digest, archive: "archive" },
+      restore: { repository: uuid(90), digest: digest, backup: "backup" },
     },
   ],
   noteRestore: [
@@ -157,7 +157,7 @@ const examples: Examples = {
   ],
   protectVolume: [{ type: "protectVolume", name: exampleVolume.name, copies: 3 }],
   copiesMade: [{ type: "copiesMade", uuid: exampleVolume.uuid, copies: 3 }],
-  setHome: [{ type: "setHome", name: exampleVolume.name, brick: 1 }],
+  pinVolume: [{ type: "pinVolume", name: exampleVolume.name, brick: 1 }],
   deleteVolume: [
     { type: "deleteVolume", uuid: uuid(51), keepMs: 1000, sessions: [nexus.initiatorPort] },
   ],
@@ -189,17 +189,17 @@ const examples: Examples = {
     },
   ],
   noteRepository: [{ type: "noteRepository", id: repository, damagedCount: 1 }],
-  setArchiveSchedule: [
+  setBackupSchedule: [
     {
-      type: "setArchiveSchedule",
+      type: "setBackupSchedule",
       uuids: [exampleVolume.uuid],
       repository,
       rule: { everyMs: 3_600_000, keep: { daily: 7 } },
     },
   ],
-  beginArchive: [
+  beginBackup: [
     {
-      type: "beginArchive",
+      type: "beginBackup",
       id: uuid(61),
       repository,
       snapshot: uuid(62),
@@ -213,15 +213,15 @@ const examples: Examples = {
       type: "beginSnapshot",
       id: uuid(71),
       name: "",
-      kind: "moment",
+      kind: "recoveryPoint",
       uuids: [exampleVolume.uuid],
       by,
     },
     {
       type: "beginSnapshot",
       id: uuid(62),
-      name: "archive-1",
-      kind: "archive",
+      name: "backup-1",
+      kind: "backup",
       uuids: [exampleVolume.uuid],
       by,
     },
@@ -230,12 +230,12 @@ const examples: Examples = {
     { type: "endSnapshot", id: uuid(70), ok: true },
     { type: "endSnapshot", id: uuid(62), ok: true },
   ],
-  noteArchiveFault: [{ type: "noteArchiveFault", id: uuid(61), fault: "access denied" }],
-  endArchive: [
+  noteBackupFault: [{ type: "noteBackupFault", id: uuid(61), fault: "access denied" }],
+  endBackup: [
     {
-      type: "endArchive",
+      type: "endBackup",
       id: uuid(61),
-      archives: [{ uuid: exampleVolume.uuid, score: digest }],
+      backups: [{ uuid: exampleVolume.uuid, digest: digest }],
       sentBytes: 2 ** 30,
     },
   ],
@@ -281,7 +281,7 @@ const examples: Examples = {
     },
   ],
   detach: [{ type: "detach", uuid: exampleVolume.uuid, epoch: 1 }],
-  addLoginLink: [{ type: "addLoginLink", hash: digest, role: "look", endsMs: 60_000, nowMs: 1 }],
+  addLoginLink: [{ type: "addLoginLink", hash: digest, role: "viewer", endsMs: 60_000, nowMs: 1 }],
   useLoginLink: [
     {
       type: "useLoginLink",
@@ -297,7 +297,7 @@ const examples: Examples = {
   noteSession: [{ type: "noteSession", hash: "c".repeat(64), nowMs: 4 }],
   endSession: [{ type: "endSession", hash: "c".repeat(64) }],
   addApiToken: [
-    { type: "addApiToken", hash: digest, name: "backup", role: "look", endsMs: 0, nowMs: 5 },
+    { type: "addApiToken", hash: digest, name: "backup", role: "viewer", endsMs: 0, nowMs: 5 },
   ],
   removeApiToken: [{ type: "removeApiToken", name: "backup" }],
   setCertificate: [{ type: "setCertificate", chain: "PEM", sealedKey: "ab" }],

@@ -3,10 +3,10 @@ import { by, SnapshotScene } from "./snapshot-scene.ts";
 import { uuid } from "./test-cluster.ts";
 
 export const offsite = uuid(501);
-export const score = "5c".repeat(32);
+export const digest = "5c".repeat(32);
 
 /** The cluster of `SnapshotScene`, with an encrypted repository "offsite". */
-export class ArchiveScene extends SnapshotScene {
+export class BackupScene extends SnapshotScene {
   #next = 5000;
 
   constructor() {
@@ -38,24 +38,24 @@ export class ArchiveScene extends SnapshotScene {
   }
 
   /** Answers the run's id. */
-  beginRun(uuids: string[], change: Partial<CommandOf<"beginArchive">> = {}): string {
+  beginRun(uuids: string[], change: Partial<CommandOf<"beginBackup">> = {}): string {
     const [id, snapshot] = [uuid(this.#next++), uuid(this.#next++)];
     const run = { id, snapshot, repository: offsite, uuids, scheduled: false };
-    this.ok({ type: "beginArchive", ...run, ...change });
+    this.ok({ type: "beginBackup", ...run, ...change });
     return id;
   }
 
   /** The leader takes the snapshot of the run. Answers its id. */
   takeSnapshotOf(run: string): string {
-    const { snapshot, uuids } = this.state.archiveRuns[run]!;
-    const asked = { id: snapshot, name: `archive-${snapshot.slice(-8)}`, uuids: [...uuids], by };
-    this.ok({ type: "beginSnapshot", ...asked, kind: "archive" });
+    const { snapshot, uuids } = this.state.backupRuns[run]!;
+    const asked = { id: snapshot, name: `backup-${snapshot.slice(-8)}`, uuids: [...uuids], by };
+    this.ok({ type: "beginSnapshot", ...asked, kind: "backup" });
     this.ok({ type: "endSnapshot", id: snapshot, ok: true });
     return snapshot;
   }
 
   /** A run from its beginning to its end. Answers the id of its snapshot. */
-  archive(uuids: string[], change: Partial<CommandOf<"beginArchive">> = {}): string {
+  backup(uuids: string[], change: Partial<CommandOf<"beginBackup">> = {}): string {
     const run = this.beginRun(uuids, change);
     const snapshot = this.takeSnapshotOf(run);
     this.endRun(run);
@@ -63,7 +63,7 @@ export class ArchiveScene extends SnapshotScene {
   }
 
   endRun(run: string): void {
-    const archives = this.state.archiveRuns[run]!.uuids.map((one) => ({ uuid: one, score }));
-    this.ok({ type: "endArchive", id: run, archives, sentBytes: 1.25 * 2 ** 30 });
+    const backups = this.state.backupRuns[run]!.uuids.map((one) => ({ uuid: one, digest }));
+    this.ok({ type: "endBackup", id: run, backups, sentBytes: 1.25 * 2 ** 30 });
   }
 }

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import type { ArchiveRunRecord } from "../../../brick/cluster/backup-status.ts";
+import type { BackupRunRecord } from "../../../brick/cluster/backups.ts";
 import { Branches, liveGeneration } from "../../../brick/cluster/branches.ts";
 import {
   type ClusterState,
@@ -10,10 +10,10 @@ import {
   snapshotById,
   type VolumeRecord,
 } from "../../../brick/cluster/cluster-state.ts";
-import { decodeMoments } from "../../../brick/cluster/recovery-points.ts";
+import { decodeRecoveryPoints } from "../../../brick/cluster/recovery-points.ts";
 import { wantedKey } from "../../../brick/crypt/key-domains.ts";
 import { GiB, MiB } from "../../../brick/sizes.ts";
-import { archivePrefix, scheduledPrefix } from "../values.ts";
+import { backupPrefix, scheduledPrefix } from "../values.ts";
 import { exampleRepository } from "./any-command.ts";
 import { deletion, TestCluster, uuid } from "./test-cluster.ts";
 
@@ -22,7 +22,7 @@ export const stepKinds = [
   ...(["begin", "begin", "begin", "cut", "cut", "cut", "end", "end", "deleteSnapshot"] as const),
   ...(["clone", "clone", "rollback", "rollback", "lock", "wait", "destroy"] as const),
   ...(["schedule", "journal", "journal", "trim", "sanitize"] as const),
-  ...(["archive", "archive", "endArchive", "endArchive"] as const),
+  ...(["backup", "backup", "endBackup", "endBackup"] as const),
 ];
 
 /** `a` and `b` choose what the step concerns. */
@@ -54,7 +54,7 @@ interface Readable {
 /**
  * Volumes with tiny contents, under random commands. The contents are stored by branch and
  * generation, as in the address map, and dropped once `Branches` says that nobody reads them. They
- * are compared with plain copies of what each volume, snapshot and moment must hold.
+ * are compared with plain copies of what each volume, snapshot and recovery point must hold.
  */
 export class SnapshotHistory {
   readonly cluster = new TestCluster(3);
@@ -63,7 +63,7 @@ export class SnapshotHistory {
   readonly #stored = new Map<number, StoredValue[][]>();
   /** The generation that the shards have reached in each branch. */
   readonly #reached = new Map<number, number>();
-  /** What each volume, snapshot and moment must hold, by its first point. */
+  /** What each volume, snapshot and recovery point must hold, by its first point. */
   readonly #copies = new Map<string, readonly number[]>();
   /** Whether all shards have begun the generation of a snapshot, by its id. */
   readonly #isCut = new Map<string, boolean>();
@@ -101,10 +101,10 @@ export class SnapshotHistory {
       this.cluster.ok({ type: "destroyVolume", uuid, why: "asked" });
     }
     const { volumes, deleted, snapshots, cuts, schedules, journals, units } = this.state;
-    const { archiveRuns, archived } = this.state;
+    const { backupRuns, backedUp } = this.state;
     const tables: readonly object[] = [
       ...[volumes, deleted, snapshots, cuts, schedules, journals, units],
-      ...[archiveRuns, archived],
+      ...[backupRuns, backedUp],
     ];
     assert.deepEqual(
       tables.flatMap((table) => Object.values(table)),
@@ -139,8 +139,8 @@ export class SnapshotHistory {
       const uuids = Object.keys(state.journals);
       const beforeMs = a % 2 === 0 ? 0 : Math.max(0, clusterTimeMs - 10 ** (b % 8));
       cluster.run({ type: "trimJournals", uuids, beforeMs });
-    } else if (kind === "endArchive") {
-      this.#endArchive(pick(Object.values(state.archiveRuns), a), b % 4 > 0);
+    } else if (kind === "endBackup") {
+      this.#endBackup(pick(Object.values(state.backupRuns), a), b % 4 > 0);
     } else if (volume !== undefined) this.#actOn(volume, { kind, a, b });
   }
 
@@ -156,7 +156,7 @@ export class SnapshotHistory {
     else if (kind === "rollback") this.#rollBack(volume, b);
     else if (kind === "delete") cluster.run(deletion(uuid, b % 3 === 0 ? 0 : 1000));
     else if (kind === "begin") this.#begin(uuids, b);
-    else if (kind === "archive") this.#archive(uuids);
+    else if (kind === "backup") this.#backup(uuids);
     else if (kind === "schedule") {
       const keep = b % 3 === 0 ? null : { hourly: b };
       cluster.run({ type: "setSchedule", uuids, keep });
@@ -187,13 +187,13 @@ export class SnapshotHistory {
   }
 
   #begin(uuids: readonly string[], b: number): void {
-    const kind = pick<SnapshotKind>(["named", "scheduled", "moment"], b)!;
+    const kind = pick<SnapshotKind>(["named", "scheduled", "recoveryPoint"], b)!;
     const name = pick(snapshotNames, b >> 2)!;
     const names = {
       named: name,
       scheduled: `${scheduledPrefix}${name}`,
-      moment: "",
-      archive: `${archivePrefix}${name}`,
+      recoveryPoint: "",
+      backup: `${backupPrefix}${name}`,
     };
     const by = { brick: 1, boot: 1 };
     const id = uuid(this.#next++);
@@ -201,22 +201,22 @@ export class SnapshotHistory {
     this.cluster.run({ ...asked, type: "beginSnapshot" });
   }
 
-  #archive(uuids: readonly string[]): void {
+  #backup(uuids: readonly string[]): void {
     const [id, snapshot] = [uuid(this.#next++), uuid(this.#next++)];
     const run = { repository: exampleRepository.id, uuids: [...uuids], scheduled: false };
-    this.cluster.run({ type: "beginArchive", id, snapshot, ...run });
-    const name = `${archivePrefix}${this.#next}`;
-    const asked = { id: snapshot, name, kind: "archive", uuids: run.uuids } as const;
+    this.cluster.run({ type: "beginBackup", id, snapshot, ...run });
+    const name = `${backupPrefix}${this.#next}`;
+    const asked = { id: snapshot, name, kind: "backup", uuids: run.uuids } as const;
     this.cluster.run({ type: "beginSnapshot", ...asked, by: { brick: 1, boot: 1 } });
   }
 
   /** The run may be given up, before or after its snapshot was taken. */
-  #endArchive(run: ArchiveRunRecord | undefined, isDone: boolean): void {
+  #endBackup(run: BackupRunRecord | undefined, isDone: boolean): void {
     if (run === undefined) return;
     const isTaken = snapshotById(this.state, run.snapshot) !== undefined;
-    const score = "5c".repeat(32);
-    const archives = isDone && isTaken ? run.uuids.map((volume) => ({ uuid: volume, score })) : [];
-    this.cluster.ok({ type: "endArchive", id: run.id, archives, sentBytes: 0 });
+    const digest = "5c".repeat(32);
+    const backups = isDone && isTaken ? run.uuids.map((volume) => ({ uuid: volume, digest })) : [];
+    this.cluster.ok({ type: "endBackup", id: run.id, backups, sentBytes: 0 });
   }
 
   /** The shards begin the new generation, but not all of them if it fails. */
@@ -318,16 +318,16 @@ export class SnapshotHistory {
   #checkReferences(): void {
     const { state } = this;
     const kept = new Set(keptVolumes(state).map(({ uuid }) => uuid));
-    const { archiveRuns, archived } = state;
-    const runs = Object.values(archiveRuns);
-    const archivedUuids = [...runs.flatMap((run) => run.uuids), ...archived.map((one) => one.uuid)];
-    assert.ok(archivedUuids.every((uuid) => kept.has(uuid)));
-    const needed = new Set([...runs, ...archived].map(({ snapshot }) => snapshot));
+    const { backupRuns, backedUp } = state;
+    const runs = Object.values(backupRuns);
+    const backedUpUuids = [...runs.flatMap((run) => run.uuids), ...backedUp.map((one) => one.uuid)];
+    assert.ok(backedUpUuids.every((uuid) => kept.has(uuid)));
+    const needed = new Set([...runs, ...backedUp].map(({ snapshot }) => snapshot));
     const left = state.snapshots.filter(
       ({ id, name, lockedUntilMs }) =>
-        name.startsWith(archivePrefix) && !needed.has(id) && lockedUntilMs === 0,
+        name.startsWith(backupPrefix) && !needed.has(id) && lockedUntilMs === 0,
     );
-    assert.deepEqual(left, [], "snapshots that no archive needs are left behind");
+    assert.deepEqual(left, [], "snapshots that no backup needs are left behind");
     const inUse = new Set(Object.values(state.volumes).map(({ uuid }) => uuid));
     const uuidsIn = (table: object) =>
       Object.values(table).flatMap(({ volumes }) => Object.keys(volumes));
@@ -350,7 +350,7 @@ export class SnapshotHistory {
   /** Locked snapshots stay, others go only on request, and generations never fall. */
   #checkWhatStays(before: ClusterState, { kind }: Step): void {
     const { clusterTimeMs } = this.state;
-    const mayGo = ["deleteSnapshot", "delete", "destroy", "endArchive"].includes(kind);
+    const mayGo = ["deleteSnapshot", "delete", "destroy", "endBackup"].includes(kind);
     for (const old of before.snapshots) {
       const snapshot = snapshotById(this.state, old.id);
       if (mayGo && old.lockedUntilMs <= clusterTimeMs) continue;
@@ -364,7 +364,9 @@ export class SnapshotHistory {
   }
 }
 
-/** Everything that can be read: volumes, also deleted ones, and their snapshots and moments. */
+/**
+ * Everything that can be read: volumes, also deleted ones, and their snapshots and recovery points.
+ */
 function readable(state: ClusterState): Readable[] {
   return keptVolumes(state).flatMap(({ name, uuid, branch, origins }) => [
     { name, points: [{ branch, generation: liveGeneration }, ...origins] },
@@ -379,12 +381,12 @@ function pastOf(state: ClusterState, uuid: string): Readable[] {
     return [{ name, points: [{ branch, generation }, ...origins] }];
   });
   const lines = state.journals[uuid]?.lines ?? [];
-  const moments = lines.flatMap(({ branch, origins, moments }) =>
-    decodeMoments(moments).map(({ generation }) => {
-      return { name: "a moment", points: [{ branch, generation }, ...origins] };
+  const recoveryPoints = lines.flatMap(({ branch, origins, recoveryPoints }) =>
+    decodeRecoveryPoints(recoveryPoints).map(({ generation }) => {
+      return { name: "a recovery point", points: [{ branch, generation }, ...origins] };
     }),
   );
-  return [...snapshots, ...moments];
+  return [...snapshots, ...recoveryPoints];
 }
 
 function present(branch: number): string {

@@ -287,7 +287,7 @@ export class SimDiskStore {
           check("allocate");
           return later(operation.allocate, dials.writeMs, () => {
             if (!this.#allocates) return false;
-            if (!this.#hasRoom(file.missingBytes(offsetBytes, lengthBytes))) {
+            if (!this.#hasSpace(file.missingBytes(offsetBytes, lengthBytes))) {
               throw new DiskError("ENOSPC", "the simulated disk is full");
             }
             file.allocate(offsetBytes, lengthBytes);
@@ -398,7 +398,7 @@ export class SimDiskStore {
     }
     const lengthBytes = bytesOf(buffers);
     const missing = file.missingBytes(offsetBytes, lengthBytes);
-    if (missing > 0 && !this.#hasRoom(missing)) {
+    if (missing > 0 && !this.#hasSpace(missing)) {
       throw new DiskError("ENOSPC", "the simulated disk is full");
     }
     const straying = this.stray?.(write.path, file, lengthBytes) ?? null;
@@ -413,13 +413,13 @@ export class SimDiskStore {
     const known = this.#names.get(path);
     if (known !== undefined) return known;
     if (!create) throw new DiskError("ENOENT", `there is no ${path}`);
-    if (!this.#hasRoom(1)) throw new DiskError("ENOSPC", `no space for the name ${path}`);
+    if (!this.#hasSpace(1)) throw new DiskError("ENOSPC", `no space for the name ${path}`);
     const file = new SimFile();
     this.#changeNames(folderOf(path), (names) => names.set(path, file));
     return file;
   }
 
-  #hasRoom(bytes: number): boolean {
+  #hasSpace(bytes: number): boolean {
     return this.usedBytes() + bytes <= this.dials.capacityBytes;
   }
 
@@ -467,11 +467,11 @@ export class SimDiskStore {
   #openKv(folder: string, guard: Guard, later: (action: () => void) => void): Kv {
     let store = this.#kvs.get(folder);
     if (store === undefined) this.#kvs.set(folder, (store = new SimKvStore()));
-    const hasRoom = () => {
+    const hasSpace = () => {
       const asked = this.fault?.("write", folder, { from: 0, to: 0 });
-      return this.#hasRoom(1) && asked !== "ENOSPC";
+      return this.#hasSpace(1) && asked !== "ENOSPC";
     };
-    return openSimKv(store, { dials: this.dials, prng: this.#prng, guard, hasRoom, later });
+    return openSimKv(store, { dials: this.dials, prng: this.#prng, guard, hasSpace, later });
   }
 }
 

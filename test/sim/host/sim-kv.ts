@@ -167,7 +167,7 @@ export interface KvMachine {
   readonly prng: Prng;
   /** Throws when that boot is dead. */
   readonly guard: Guard;
-  readonly hasRoom: () => boolean;
+  readonly hasSpace: () => boolean;
   /** Runs the action after the time of a synced batch, unless the boot has ended by then. */
   readonly later: (action: () => void) => void;
 }
@@ -175,15 +175,15 @@ export interface KvMachine {
 /** The store as one boot sees it. */
 export function openSimKv(
   store: SimKvStore,
-  { dials, prng, guard, hasRoom, later }: KvMachine,
+  { dials, prng, guard, hasSpace, later }: KvMachine,
 ): Kv {
   let open = true;
   let failed = false;
   let writing = false;
-  const checkRoom = () => {
-    if (!hasRoom()) throw new DiskError("ENOSPC", "no space for the simulated key-value store");
+  const checkSpace = () => {
+    if (!hasSpace()) throw new DiskError("ENOSPC", "no space for the simulated key-value store");
   };
-  checkRoom();
+  checkSpace();
   store.settle(prng);
   const check = (change?: string) => {
     guard(change);
@@ -201,9 +201,9 @@ export function openSimKv(
       throw new DiskError("EIO", "the simulated key-value store failed to write");
     }
     if (failed) throw new DiskError("ENOSPC", "no space was left for an earlier batch");
-    failed = !hasRoom();
+    failed = !hasSpace();
     if (failed) store.doubt(batch);
-    checkRoom();
+    checkSpace();
     store.apply(batch, sync);
   };
   const copy = (value: Buffer | undefined) =>
@@ -259,7 +259,7 @@ export function openSimKv(
     reopen: () => {
       check();
       assert(!writing, "a batch is being written");
-      checkRoom();
+      checkSpace();
       store.settle(prng);
       failed = false;
     },

@@ -118,7 +118,7 @@ test("a replica away for longer than tombstones last rebuilds from an empty tabl
   assert.deepEqual([await scene.at(7), await scene.at(8)], ["new", null]);
 });
 
-test("a home away for long keeps its records, except for what was unmapped meanwhile", async () => {
+test("a pinned brick away for long keeps its records, except for what was unmapped meanwhile", async () => {
   const scene = await withCandidate();
   const awaited = [{ brick: 2, view: scene.chain[0]!.view }];
   scene.shard = { ...scene.shard, transfer: true };

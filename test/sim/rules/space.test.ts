@@ -68,7 +68,7 @@ test("a brick keeps running on a full file system and takes data again once it c
   const boot = () => scene.cluster.world.machine(victim).bootCount;
   assert.deepEqual(await writeFor(scene, portal, 3_000, texts), []);
   const before = boot();
-  const makeRoom = fill(scene, victim);
+  const makeSpace = fill(scene, victim);
   // Before the free space has been checked.
   scene.node(victim).store.checkpoint();
   // Commands wait while the shards move elsewhere; none is refused.
@@ -80,7 +80,7 @@ test("a brick keeps running on a full file system and takes data again once it c
   assert.ok(node.store.postponesCheckpoints);
   // The full brick keeps serving reads.
   await checkAll(scene, victim, texts);
-  makeRoom();
+  makeSpace();
   await scene.until(() => !isFull(scene, victim) && !node.store.postponesCheckpoints);
   assert.deepEqual(await writeFor(scene, portal, 3_000, texts), []);
   await scene.until(() => scene.state.shards.some(({ members }) => members.includes(victim)));
@@ -101,14 +101,14 @@ test("a full file system stops no volume, although one wants a copy on every bri
   const texts = Array.from({ length: 24 }, () => "");
   const portal = cluster.bricks[0]!;
   const victim = scene.otherThan(portal);
-  const makeRoom = fill(scene, victim);
+  const makeSpace = fill(scene, victim);
   assert.deepEqual(await writeFor(scene, portal, longMs, texts), []);
   assert.ok(isFull(scene, victim));
   for (const bytes of [smallBytes, grainBytes]) {
     const written = cluster.volumeAt(portal, triple.name)!.write(bytes, [Buffer.alloc(bytes, 3)]);
     assert.deepEqual(await cluster.world.complete(written), { ok: true });
   }
-  makeRoom();
+  makeSpace();
   await scene.until(() => !isFull(scene, victim));
   await scene.until(() => cluster.isWhole() && shortOfCopies(cluster) === null, 600_000);
   await checkAll(scene, victim, texts);
@@ -137,13 +137,13 @@ test("when all file systems are full, writes are refused and reads continue", as
     scene.cluster.bricks.map((brick) => scene.cluster.world.machine(brick).bootCount);
   assert.deepEqual(await writeFor(scene, portal, 2_000, texts), []);
   const before = boots();
-  const makeRoom = scene.cluster.bricks.map((brick) => fill(scene, brick));
+  const makeSpace = scene.cluster.bricks.map((brick) => fill(scene, brick));
   await scene.until(() => scene.cluster.bricks.every((brick) => isFull(scene, brick)));
   const refused = await writeFor(scene, portal, longMs, texts);
   assert.ok(refused.length > 20);
   assert.deepEqual(new Set(refused), new Set(["fault: no_space"]));
   await checkAll(scene, portal, texts);
-  for (const make of makeRoom) make();
+  for (const make of makeSpace) make();
   await scene.until(() => scene.cluster.bricks.every((brick) => !isFull(scene, brick)));
   assert.deepEqual(await writeFor(scene, portal, 2_000, texts), []);
   assert.deepEqual(boots(), before);
@@ -167,7 +167,7 @@ test("a brick can restart repeatedly on a full file system without losing data",
   const portal = scene.cluster.bricks[0]!;
   const victim = scene.otherThan(portal);
   assert.deepEqual(await writeFor(scene, portal, startupReserveMs, texts), []);
-  const makeRoom = fill(scene, victim);
+  const makeSpace = fill(scene, victim);
   await scene.until(() => isFull(scene, victim));
   for (let start = 0; start < 3; start += 1) {
     assert.deepEqual(await writeFor(scene, portal, 1_000, texts), []);
@@ -187,7 +187,7 @@ test("a brick can restart repeatedly on a full file system without losing data",
     await checkAll(scene, victim, texts);
     await scene.run(3_000);
   }
-  makeRoom();
+  makeSpace();
   await scene.until(() => !isFull(scene, victim));
   await scene.until(() => scene.state.shards.some(({ members }) => members.includes(victim)));
   assert.deepEqual(await writeFor(scene, portal, 3_000, texts), []);

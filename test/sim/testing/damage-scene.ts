@@ -420,8 +420,8 @@ export async function openWithDamagedSnapshot(how: RestDamage, which: "newest" |
   const open = async (onPersisted: (ticket: number) => void) => {
     const disk = store.mount(clock, owner, () => {});
     const onFailure = (reason: unknown) => assert(false, String(reason));
-    const waitForRoom = () => Promise.reject(new Error("there is room"));
-    const options = { disk, folder: "raft", onPersisted, onFailure, waitForRoom };
+    const waitForSpace = () => Promise.reject(new Error("there is space"));
+    const options = { disk, folder: "raft", onPersisted, onFailure, waitForSpace };
     const opened = await run(RaftStore.open(options));
     assert(opened.ok, "the store opens");
     return opened;

@@ -1,17 +1,17 @@
 import type { ClusterState } from "../../../brick/cluster/cluster-state.ts";
-import { encodeMoments } from "../../../brick/cluster/recovery-points.ts";
+import { encodeRecoveryPoints } from "../../../brick/cluster/recovery-points.ts";
 import { messageType } from "../../../brick/rpc/message-types.ts";
+import { NodeBackend } from "../../../control/api/admin/admin-backend.ts";
+import { NodeWatch } from "../../../control/api/admin/cluster-watch.ts";
 import type { RouteContext } from "../../../control/api/admin/route.ts";
 import { routes } from "../../../control/api/http/routes.ts";
 import { memberCalls } from "../../../control/api/member-calls.ts";
-import { defaultTiming } from "../../../control/membership/membership.ts";
-import { emptyEventLog } from "../../../control/state/events.ts";
-import { uuid } from "../../../control/state/testing/test-cluster.ts";
-import { NodeBackend } from "../../../control/api/admin/admin-backend.ts";
-import { NodeWatch } from "../../../control/api/admin/cluster-watch.ts";
 import { stats, wallMs, wellState } from "../../../control/health/testing/well-facts.ts";
+import { defaultTiming } from "../../../control/membership/membership.ts";
 import type { BrickNode } from "../../../control/node/brick-node.ts";
 import type { BrickStats } from "../../../control/node/brick-stats.ts";
+import { emptyEventLog } from "../../../control/state/events.ts";
+import { uuid } from "../../../control/state/testing/test-cluster.ts";
 
 /** A cluster with many of everything, and all the ways to list it. No brick has to run. */
 
@@ -20,12 +20,14 @@ const repository = uuid(1);
 const host = "iqn.2026-11.example:host";
 const keep = { daily: 7 };
 
-/** Each volume has a home, a host, snapshots, a journal, both schedules, a backup and a run. */
+/**
+ * Each volume has a pinned brick, a host, snapshots, a journal, both schedules, a backup and a run.
+ */
 export function manyThings(volumeCount: number): ClusterState {
   const state = wellState();
   const volumes = Array.from({ length: volumeCount }, (_, at) => {
     const names = { name: `v${at}`, uuid: uuid(1000 + at), branch: at + 1, family: at + 1 };
-    return { ...state.volumes.disk0!, ...names, home: 1, access: { [host]: { lun: null } } };
+    return { ...state.volumes.disk0!, ...names, pin: 1, access: { [host]: { lun: null } } };
   });
   const byUuid = <Value>(make: (volume: (typeof volumes)[number]) => Value) =>
     Object.fromEntries(volumes.map((volume) => [volume.uuid, make(volume)]));
@@ -39,7 +41,7 @@ export function manyThings(volumeCount: number): ClusterState {
       volumes: { [volume]: { branch, generation: at + 2, origins: [], sizeBytes } },
     })),
   );
-  const moments = encodeMoments([{ generation: 9, clusterS: 1, wallS: 1 }]);
+  const recoveryPoints = encodeRecoveryPoints([{ generation: 9, clusterS: 1, wallS: 1 }]);
   const place = { name: "away", id: repository, address: "/srv", endpoint: "", region: "" };
   const key = { isEncrypted: false, isConfirmed: true, keyDomain: 1, keyCheck: "", sealed: "" };
   const times = { setMs: 1, begunMs: 1, takenMs: 1, everyMs: 60_000 };
@@ -50,15 +52,15 @@ export function manyThings(volumeCount: number): ClusterState {
     snapshots,
     schedules: volumes.map(({ uuid }) => ({ uuids: [uuid], keep, ...times })),
     journals: byUuid(({ branch, sizeBytes }) => {
-      const lines = [{ branch, origins: [], sizeBytes, moments }];
+      const lines = [{ branch, origins: [], sizeBytes, recoveryPoints }];
       return { windowMs: 3_600_000, everyMs: 10_000, lines };
     }),
     repositories: {
       away: { ...place, ...key, rateBytes: 0, brick: 0, tendedMs: 1, damagedCount: 0 },
     },
-    archiveSchedules: volumes.map(({ uuid }) => ({ uuids: [uuid], repository, keep, ...times })),
-    archived: volumes.map(({ uuid }) => ({ uuid, repository, snapshot: "", score: "", ...times })),
-    archiveRuns: byUuid(({ uuid }) => {
+    backupSchedules: volumes.map(({ uuid }) => ({ uuids: [uuid], repository, keep, ...times })),
+    backedUp: volumes.map(({ uuid }) => ({ uuid, repository, snapshot: "", digest: "", ...times })),
+    backupRuns: byUuid(({ uuid }) => {
       const run = { id: uuid, repository, snapshot: "", uuids: [uuid], scheduled: true };
       return { ...run, ...times, fault: "", faultSinceMs: 0 };
     }),
@@ -72,12 +74,17 @@ function statsOf({ volumes, shards }: ClusterState): BrickStats {
   return {
     ...stats,
     mapped: all.map(({ branch }) => [branch, 1]),
-    homes: all.map(({ uuid }) => {
+    pins: all.map(({ uuid }) => {
       return { volume: uuid, doneBytes: 1, leftBytes: 1, counted, complete: [] };
     }),
     past: {
       shards: counted,
-      branches: all.map(({ branch }) => ({ branch, bytes: 1, momentBytes: 1, snapshotBytes: [] })),
+      branches: all.map(({ branch }) => ({
+        branch,
+        bytes: 1,
+        recoveryPointBytes: 1,
+        snapshotBytes: [],
+      })),
     },
   };
 }
@@ -107,7 +114,7 @@ export function listings(state: ClusterState): Map<string, Listing> {
   const node = nodeWith(state);
   const backend = new NodeBackend(node);
   const accounts = { now: () => state.accounts, certificate: () => null };
-  const caller = { role: "look", session: null };
+  const caller = { role: "viewer", session: null };
   const parts = { backend, accounts, caller, brick: 1, build: "", wallMs: () => wallMs };
   const found = new Map<string, Listing>();
   for (const { method, path, role, input, act } of routes) {
@@ -117,7 +124,13 @@ export function listings(state: ClusterState): Map<string, Listing> {
     const context = () => ({ ...parts, watch: new NodeWatch(node) }) as unknown as RouteContext;
     found.set(path, () => act(context(), fields.data as never));
   }
-  const names = ["Status", "VolumeList", "SnapshotList", "Backups", "InitiatorList"] as const;
+  const names = [
+    "Status",
+    "VolumeList",
+    "SnapshotList",
+    "BackupStatuses",
+    "InitiatorList",
+  ] as const;
   for (const name of names) {
     found.set(name, () => memberCalls[name].act(backend, { volume: "" } as never, Buffer.alloc));
   }

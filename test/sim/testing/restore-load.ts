@@ -25,7 +25,7 @@ export interface KnownSnapshot {
  * of its own, and repeats a command until it is answered, so it knows what every sector must hold.
  */
 export class RestoreLoad {
-  /** What the range must hold now: at first, what the archive has there. */
+  /** What the range must hold now: at first, what the backup has there. */
   readonly content: Buffer;
   readonly snapshots: KnownSnapshot[] = [];
   readonly counts = { reads: 0, writes: 0, unmaps: 0, rollbacks: 0, unanswered: 0 };

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { Prng } from "../../../brick/host/prng.ts";
 import { MiB } from "../../../brick/sizes.ts";
-import type { AdminReply } from "../../../control/api/api.ts";
 import type { NodeBackend } from "../../../control/api/admin/admin-backend.ts";
+import type { AdminReply } from "../../../control/api/api.ts";
 import { Ballast, blockBytes } from "../ballast.ts";
 import { ClusterScene } from "../rules/testing/cluster-scene.ts";
 import { type SimClusterOptions, volumeName } from "../sim-cluster.ts";

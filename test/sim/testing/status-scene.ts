@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { Prng } from "../../../brick/host/prng.ts";
 import type { BrickNumber } from "../../../brick/sizes.ts";
+import { NodeBackend } from "../../../control/api/admin/admin-backend.ts";
 import type { AdminReply, ClusterStatus, ProblemSummary } from "../../../control/api/api.ts";
 import { healthOf } from "../../../control/api/http/health-view.ts";
-import { NodeBackend } from "../../../control/api/admin/admin-backend.ts";
 import type { ClusterScene } from "../rules/testing/cluster-scene.ts";
 
 /** Asks a simulated cluster as an operator does. */

@@ -13,8 +13,8 @@ export function stoppedFiles(disk: SimDiskStore, lost: string | null = null): St
   const openKv = (store: SimKvStore) => {
     const dials = { kvErrorChance: 0 };
     const guard = () => {};
-    const hasRoom = () => true;
-    return openSimKv(store, { dials, prng: new Prng(1), guard, hasRoom, later: setImmediate });
+    const hasSpace = () => true;
+    return openSimKv(store, { dials, prng: new Prng(1), guard, hasSpace, later: setImmediate });
   };
   return {
     open: async (path) => {

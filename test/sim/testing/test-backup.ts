@@ -3,17 +3,17 @@ import type { Host } from "../../../brick/host/host.ts";
 import { pauseFor } from "../../../brick/host/pause.ts";
 import type { Prng } from "../../../brick/host/prng.ts";
 import { grainBytes } from "../../../brick/sizes.ts";
-import type { ArchiveSource } from "../../../brick/volume/restore/volume-restore.ts";
+import type { BackupSource } from "../../../brick/volume/restore/volume-restore.ts";
 
 /** How the cluster state names it. */
-export const archiveRecord = {
+export const backupRecord = {
   repository: "7".repeat(32),
-  score: "5".repeat(64),
-  archive: "monday",
+  digest: "5".repeat(64),
+  backup: "monday",
 } as const;
 
-/** An archived volume in memory. Its repository may be slow, or away. */
-export class TestArchive {
+/** An backed up volume in memory. Its repository may be slow, or away. */
+export class TestBackup {
   readonly sizeBytes: number;
   readonly grains: readonly (Buffer | null)[];
   isAway = false;
@@ -29,8 +29,8 @@ export class TestArchive {
     );
   }
 
-  /** The archive as one brick reads it: what a brick waits for ends with it. */
-  readonly openAt = (host: Host): ArchiveSource => {
+  /** The backup as one brick reads it: what a brick waits for ends with it. */
+  readonly openAt = (host: Host): BackupSource => {
     const answer = async (ms: number) => {
       await pauseFor(host.clock, ms);
       if (this.isAway) throw new StoreError("unreachable", "the repository does not answer");

@@ -1,13 +1,13 @@
-import type { NewRepository } from "../../../control/api/backup-api.ts";
 import {
   MemoryRepositories,
   MemoryWorker,
 } from "../../../brick/backup/worker/testing/memory-worker.ts";
+import type { NewRepository } from "../../../control/api/backup-api.ts";
 import { volumeName } from "../sim-cluster.ts";
 import { change, type Verb } from "./verb.ts";
 import type { VerbScene } from "./verb-scene.ts";
 
-/** Commands about repositories and archives. */
+/** Commands about repositories and backups. */
 
 const name = "offsite";
 /** Without a key that somebody would have to confirm. */
@@ -26,34 +26,34 @@ const repository: NewRepository = {
 const rule = { everyMs: 3_600_000, keep: { daily: 7 } };
 
 const withRepository = (scene: VerbScene) =>
-  scene.order(({ archives }) => archives.repositoryCreate(repository));
+  scene.order(({ backups }) => backups.repositoryCreate(repository));
 
 /** Each run has repositories of its own. */
-export function archiveVerbs(): readonly Verb[] {
+export function backupVerbs(): readonly Verb[] {
   const repositories = new MemoryRepositories();
-  const archiveWorker = () => new MemoryWorker(repositories, () => Promise.resolve());
+  const backupWorker = () => new MemoryWorker(repositories, () => Promise.resolve());
   const verbs: Verb[] = [
     change("repository create", {
-      ask: (_scene, { archives }) => archives.repositoryCreate(repository),
+      ask: (_scene, { backups }) => backups.repositoryCreate(repository),
       isDone: (state) => state.repositories[name] !== undefined,
     }),
     change("repository forget", {
       prepare: withRepository,
-      ask: (_scene, { archives }) => archives.repositoryForget(name),
+      ask: (_scene, { backups }) => backups.repositoryForget(name),
       isDone: (state) => state.repositories[name] === undefined,
       refusedWhenDone: "not_found",
     }),
-    change("archive create", {
+    change("backup create", {
       prepare: withRepository,
-      ask: (_scene, { archives }) => archives.archiveCreate([volumeName], name),
-      isDone: ({ archived }) => archived.length === 1,
+      ask: (_scene, { backups }) => backups.backupCreate([volumeName], name),
+      isDone: ({ backedUp }) => backedUp.length === 1,
     }),
-    change("archive schedule", {
+    change("backup schedule", {
       prepare: withRepository,
-      ask: (_scene, { archives }) => archives.archiveSchedule([volumeName], name, rule),
-      isDone: ({ archiveSchedules }) => archiveSchedules.length === 1,
+      ask: (_scene, { backups }) => backups.backupSchedule([volumeName], name, rule),
+      isDone: ({ backupSchedules }) => backupSchedules.length === 1,
       refusedWhenDone: "conflict",
     }),
   ];
-  return verbs.map((verb) => ({ ...verb, cluster: { archiveWorker } }));
+  return verbs.map((verb) => ({ ...verb, cluster: { backupWorker } }));
 }

@@ -93,10 +93,10 @@ test("a verb that needs the brick that is down says so at once", async () => {
     RepositoryTest: { name },
     RepositoryPrune: { name },
     RepositoryVerify: { name, share: 1 },
-    ArchiveList: { repository, volume: "" },
-    ArchiveDelete: { repository, score: "abcdef" },
-    ArchiveLock: { repository, score: "abcdef", untilMs: 2 ** 42 },
-    ArchiveRestore: { repository, score: "abcdef", volume: "old" },
+    BackupList: { repository, volume: "" },
+    BackupDelete: { repository, digest: "abcdef" },
+    BackupLock: { repository, digest: "abcdef", untilMs: 2 ** 42 },
+    BackupRestore: { repository, digest: "abcdef", volume: "old" },
     VolumeCreate: { name: "secret", sizeBytes: MiB, copies: 3, encrypt: true },
   };
   for (const [verb, fields] of Object.entries(requests)) {

@@ -1,8 +1,8 @@
 import { generateKeyPairSync } from "node:crypto";
+import { memoryIdentity } from "../../../brick/backup/worker/testing/memory-worker.ts";
 import { MiB } from "../../../brick/sizes.ts";
 import type { MemberCallName } from "../../../control/api/member-calls.ts";
 import { selfSignedCertificate } from "../../../control/api/self-signed.ts";
-import { memoryIdentity } from "../../../brick/backup/worker/testing/memory-worker.ts";
 import { type Operator, password } from "./operator.ts";
 
 /**
@@ -29,7 +29,7 @@ const ofBrick =
   async (has) => ({ number: has.absent, ...more });
 const ofSnapshot: Fields = (has) => has.snapshot();
 const ofHost: Fields = async (has) => ({ name: await has.host() });
-const ofArchive: Fields = (has) => has.archive();
+const ofBackup: Fields = (has) => has.backup();
 const newVolume: Fields = async (has) => ({
   name: has.name(),
   sizeBytes,
@@ -38,13 +38,13 @@ const newVolume: Fields = async (has) => ({
 });
 const shrink = ofVolume({ sizeBytes: sizeBytes / 2, shrink: true, force: false });
 const rename: Fields = async (has) => ({ name: await has.volume(), to: has.name(), force: false });
-const home: Fields = async (has) => ({ name: await has.volume(), brick: has.absent });
+const pin: Fields = async (has) => ({ name: await has.volume(), brick: has.absent });
 const destroy: Fields = async (has) => ({ name: await has.volume(true), force: false, now: true });
 const newSnapshot: Fields = async (has) => {
   return { id: has.id(), name: "now", volumes: [await has.volume(), await has.volume()] };
 };
 const schedule: Fields = async (has) => ({ volumes: [await has.volume()], keep });
-const newArchive: Fields = async (has) => {
+const newBackup: Fields = async (has) => {
   return { volumes: [await has.volume()], repository: await has.repository() };
 };
 
@@ -67,7 +67,7 @@ export const callFields: Readonly<Record<Exclude<MemberCallName, "ForceQuorum">,
   VolumeResize: shrink,
   VolumeRename: rename,
   VolumeProtect: ofVolume({ copies: 1 }),
-  VolumeHome: home,
+  VolumePin: pin,
   VolumeDelete: destroy,
   VolumeUndelete: async (has) => ({ name: await has.deletedVolume(), as: "" }),
   VolumeAllow: async (has) => ({ name: await has.volume(), initiator: await has.host(), lun: 1 }),
@@ -92,7 +92,7 @@ export const callFields: Readonly<Record<Exclude<MemberCallName, "ForceQuorum">,
   SnapshotList: async () => ({ volume: "" }),
   SnapshotDelete: ofSnapshot,
   SnapshotLock: async (has) => ({ choice: await has.snapshot(), untilMs: untilMs(has) }),
-  SnapshotScores: ofSnapshot,
+  SnapshotDigests: ofSnapshot,
   SnapshotSchedule: schedule,
   RepositoryCreate: async (has) => has.newRepository(),
   RepositoryList: none,
@@ -101,16 +101,16 @@ export const callFields: Readonly<Record<Exclude<MemberCallName, "ForceQuorum">,
   RepositoryForget: ofRepository(),
   RepositoryPrune: ofRepository(),
   RepositoryVerify: ofRepository({ share: 1 }),
-  ArchiveCreate: newArchive,
-  ArchiveList: async (has) => ({ repository: await has.repository(), volume: "" }),
-  ArchiveDelete: ofArchive,
-  ArchiveLock: async (has) => ({ ...(await has.archive()), untilMs: untilMs(has) }),
-  ArchiveSchedule: async (has) => ({
-    ...(await newArchive(has)),
+  BackupCreate: newBackup,
+  BackupList: async (has) => ({ repository: await has.repository(), volume: "" }),
+  BackupDelete: ofBackup,
+  BackupLock: async (has) => ({ ...(await has.backup()), untilMs: untilMs(has) }),
+  BackupSchedule: async (has) => ({
+    ...(await newBackup(has)),
     rule: { everyMs: 86_400_000, keep },
   }),
-  ArchiveRestore: async (has) => ({ ...(await has.archive()), volume: has.name() }),
-  Backups: none,
+  BackupRestore: async (has) => ({ ...(await has.backup()), volume: has.name() }),
+  BackupStatuses: none,
 };
 
 /** By method and path. */
@@ -127,7 +127,7 @@ export const routeFields: Readonly<Record<string, Fields>> = {
   "POST /v1/volumes/{name}/resize": shrink,
   "POST /v1/volumes/{name}/rename": rename,
   "POST /v1/volumes/{name}/protect": ofVolume({ copies: 1 }),
-  "POST /v1/volumes/{name}/home": home,
+  "POST /v1/volumes/{name}/pin": pin,
   "POST /v1/volumes/{name}/delete": ofVolume(),
   "GET /v1/deleted-volumes": none,
   "POST /v1/deleted-volumes/{volume}/restore": async (has) => ({
@@ -140,7 +140,7 @@ export const routeFields: Readonly<Record<string, Fields>> = {
   },
   "GET /v1/snapshots": none,
   "POST /v1/snapshots": newSnapshot,
-  "GET /v1/snapshots/{name}/scores": ofSnapshot,
+  "GET /v1/snapshots/{name}/digests": ofSnapshot,
   "POST /v1/snapshots/{name}/delete": ofSnapshot,
   "POST /v1/snapshots/{name}/lock": async (has) => ({
     ...(await has.snapshot()),
@@ -174,20 +174,20 @@ export const routeFields: Readonly<Record<string, Fields>> = {
   "POST /v1/repositories/{name}/forget": ofRepository(),
   "POST /v1/repositories/{name}/prune": ofRepository(),
   "POST /v1/repositories/{name}/verify": ofRepository(),
-  "GET /v1/backups": none,
-  "GET /v1/archives": async (has) => ({ repository: await has.repository() }),
-  "POST /v1/archives": newArchive,
-  "POST /v1/archives/{score}/restore": async (has) => ({
-    ...(await has.archive()),
+  "GET /v1/backup-status": none,
+  "GET /v1/backups": async (has) => ({ repository: await has.repository() }),
+  "POST /v1/backups": newBackup,
+  "POST /v1/backups/{digest}/restore": async (has) => ({
+    ...(await has.backup()),
     as: has.name(),
   }),
-  "POST /v1/archives/{score}/lock": async (has) => ({
-    ...(await has.archive()),
+  "POST /v1/backups/{digest}/lock": async (has) => ({
+    ...(await has.backup()),
     until: until(has),
   }),
-  "POST /v1/archives/{score}/delete": ofArchive,
-  "GET /v1/archive-schedules": none,
-  "POST /v1/archive-schedules": async (has) => ({ ...(await newArchive(has)), keep }),
+  "POST /v1/backups/{digest}/delete": ofBackup,
+  "GET /v1/backup-schedules": none,
+  "POST /v1/backup-schedules": async (has) => ({ ...(await newBackup(has)), keep }),
   "GET /v1/bricks": none,
   "GET /v1/bricks/{number}": ofBrick(),
   "POST /v1/bricks/{number}/use": ofBrick(),

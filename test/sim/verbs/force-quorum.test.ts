@@ -76,7 +76,7 @@ test("a brick that starts without a quorum knows who may force it", async () => 
   const token = {
     hash: "a".repeat(64),
     name: "robot",
-    role: "change",
+    role: "admin",
     endsMs: 0,
     nowMs: 0,
   } as const;

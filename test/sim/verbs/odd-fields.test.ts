@@ -16,7 +16,7 @@ const seed = Number(process.env.SEED ?? 1);
 const numbers = [0, -1, 1, 60, 0.5, 65_536, 2 ** 31, 2 ** 53 - 1, 1e300];
 /** Names of the cluster's commands, as "beginSnapshot: ", and the same words twice. */
 const unfit =
-  /(?:^|: )[a-z]+(?:Volume|Snapshots?|Journal|Archive|Brick|Repository)\w*(?::| failed)|(cannot [^:]+): .*\1|undefined|\[object|NaN/;
+  /(?:^|: )[a-z]+(?:Volume|Snapshots?|Journal|Backup|Brick|Repository)\w*(?::| failed)|(cannot [^:]+): .*\1|undefined|\[object|NaN/;
 
 function withOddValue(prng: Prng, value: unknown): unknown {
   if (typeof value === "string") return oddText(prng, value);

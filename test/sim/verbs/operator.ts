@@ -1,24 +1,24 @@
 import assert from "node:assert/strict";
-import { pauseFor } from "../../../brick/host/pause.ts";
-import { Prng } from "../../../brick/host/prng.ts";
-import { type BrickNumber, grainBytes, MiB } from "../../../brick/sizes.ts";
-import type { NewRepository } from "../../../control/api/backup-api.ts";
-import { Attempts } from "../../../control/api/accounts/attempts.ts";
-import { carryOut } from "../../../control/api/http/dispatch.ts";
-import type { RouteContext } from "../../../control/api/admin/route.ts";
-import { routes } from "../../../control/api/http/routes.ts";
-import { secretHash } from "../../../control/api/accounts/secrets.ts";
-import { callBackend } from "../../../control/api/member-calls.ts";
 import {
   MemoryRepositories,
   MemoryWorker,
 } from "../../../brick/backup/worker/testing/memory-worker.ts";
+import { pauseFor } from "../../../brick/host/pause.ts";
+import { Prng } from "../../../brick/host/prng.ts";
+import { type BrickNumber, grainBytes, MiB } from "../../../brick/sizes.ts";
+import { Attempts } from "../../../control/api/accounts/attempts.ts";
+import { secretHash } from "../../../control/api/accounts/secrets.ts";
 import { NodeBackend } from "../../../control/api/admin/admin-backend.ts";
 import { NodeWatch } from "../../../control/api/admin/cluster-watch.ts";
-import { accountsOf } from "../../../tools/endisk/server/http-front.ts";
+import type { RouteContext } from "../../../control/api/admin/route.ts";
+import type { NewRepository } from "../../../control/api/backup-api.ts";
+import { carryOut } from "../../../control/api/http/dispatch.ts";
+import { routes } from "../../../control/api/http/routes.ts";
+import { callBackend } from "../../../control/api/member-calls.ts";
 import { serveActivity } from "../../../control/node/activity.ts";
 import type { BrickNode } from "../../../control/node/brick-node.ts";
 import { TrafficMeter } from "../../../control/node/traffic.ts";
+import { accountsOf } from "../../../tools/endisk/server/http-front.ts";
 import { SimCluster } from "../sim-cluster.ts";
 
 export const password = "a long password";
@@ -62,7 +62,7 @@ export class Operator {
     const context: RouteContext = {
       backend,
       random,
-      caller: { role: "change", by: "ada", session: this.#session },
+      caller: { role: "admin", by: "ada", session: this.#session },
       from: "10.0.0.9",
       cookie: {
         set: (secret) => {
@@ -159,13 +159,13 @@ export class Operator {
     return repository.name;
   }
 
-  async archive(): Promise<{ repository: string; score: string }> {
+  async backup(): Promise<{ repository: string; digest: string }> {
     const [volume, repository] = [await this.volume(), await this.repository()];
-    await this.order("ArchiveCreate", { volumes: [volume], repository });
+    await this.order("BackupCreate", { volumes: [volume], repository });
     const { uuid } = this.#node.control.state().volumes[volume]!;
-    const made = () => this.#node.control.state().archived.find((one) => one.uuid === uuid);
+    const made = () => this.#node.control.state().backedUp.find((one) => one.uuid === uuid);
     await this.#until(() => made() !== undefined);
-    return { repository, score: made()!.score };
+    return { repository, digest: made()!.digest };
   }
 
   async loginCode(): Promise<string> {
@@ -192,9 +192,9 @@ export async function beginOperating(
   role: (typeof roles)[number],
 ): Promise<{ cluster: SimCluster; operator: Operator }> {
   const repositories = new MemoryRepositories();
-  const archiveWorker = () => new MemoryWorker(repositories, () => Promise.resolve());
+  const backupWorker = () => new MemoryWorker(repositories, () => Promise.resolve());
   const sizes = { bricks: 3, shardCount: 4, volumeBytes: 64 * MiB, copies: 2 };
-  const cluster = new SimCluster({ seed, ...sizes, archiveWorker });
+  const cluster = new SimCluster({ seed, ...sizes, backupWorker });
   await cluster.create();
   for (const { calls } of cluster.nodes.values()) {
     serveActivity(calls, { meter: new TrafficMeter(), hosts: () => [] });

@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { mock, test } from "node:test";
 import { MiB } from "../../../brick/sizes.ts";
-import type { EventSummary, VolumeSummary } from "../../../control/api/api.ts";
-import type { ArchiveSummary, BackupSummary } from "../../../control/api/backup-api.ts";
-import type { FromPast, PastSummary } from "../../../control/api/snapshot-api.ts";
 import { NodeBackend } from "../../../control/api/admin/admin-backend.ts";
+import type { EventSummary, VolumeSummary } from "../../../control/api/api.ts";
+import type { BackupStatusSummary, BackupSummary } from "../../../control/api/backup-api.ts";
+import type { FromPast, PastSummary } from "../../../control/api/snapshot-api.ts";
 import { ClusterScene } from "../rules/testing/cluster-scene.ts";
 import { volumeName } from "../sim-cluster.ts";
 import { beginOperating } from "./operator.ts";
@@ -20,8 +20,8 @@ test("all that a volume has follows it to its new name, and nothing to the old o
   await order("SnapshotCreate", { id: operator.id(), name: "before", volumes });
   await order("SnapshotSchedule", { volumes, keep });
   await order("VolumeJournal", { name, rule: { windowMs: 3_600_000, everyMs: 10_000 } });
-  await order("ArchiveSchedule", { volumes, repository, rule: { everyMs: 86_400_000, keep } });
-  await world.runUntil(() => cluster.anyNode()!.control.state().archived.length === 1);
+  await order("BackupSchedule", { volumes, repository, rule: { everyMs: 86_400_000, keep } });
+  await world.runUntil(() => cluster.anyNode()!.control.state().backedUp.length === 1);
   const before = await order<VolumeSummary>("VolumeShow", { name });
 
   const rename = { name, to: "db", force: false };
@@ -46,17 +46,17 @@ test("all that a volume has follows it to its new name, and nothing to the old o
   assert.deepEqual(await order("SnapshotList", { volume: name }), none);
   const past = await order<PastSummary>("SnapshotList", { volume: "db" });
   assert.deepEqual([past.schedules[0]!.volumes, past.journals[0]!.volume], [["db"], "db"]);
-  const { backups } = await order<{ backups: BackupSummary[] }>("Backups", {});
+  const { backupStatuses } = await order<{ backupStatuses: BackupStatusSummary[] }>("Backups", {});
   assert.deepEqual(
-    backups.map(({ volume, lastGoodMs }) => [volume, lastGoodMs > 0]),
+    backupStatuses.map(({ volume, lastGoodMs }) => [volume, lastGoodMs > 0]),
     [["db", true]],
   );
-  const { archives } = await order<{ archives: ArchiveSummary[] }>("ArchiveList", {
+  const { backups } = await order<{ backups: BackupSummary[] }>("BackupList", {
     repository,
     volume: "db",
   });
   assert.deepEqual(
-    archives.map(({ volume }) => volume),
+    backups.map(({ volume }) => volume),
     [name],
   );
   const from = { snapshot: "before", atMs: 0 };

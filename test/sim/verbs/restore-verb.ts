@@ -1,21 +1,21 @@
 import { Prng } from "../../../brick/host/prng.ts";
 import { grainBytes } from "../../../brick/sizes.ts";
 import { refused } from "../../../control/api/admin/faults.ts";
-import { archiveRecord, TestArchive } from "../testing/test-backup.ts";
+import { backupRecord, TestBackup } from "../testing/test-backup.ts";
 import { extraBytes, offered, spareName, type Verb } from "./verb.ts";
 
 const checkedGrains = 12;
 
-/** Makes a volume from an archive. It is in flight until all archived data are in the cluster. */
+/** Makes a volume from a backup. It is in flight until all backed up data are in the cluster. */
 export function restoreVerb(): Verb {
-  const archive = new TestArchive(new Prng(1), extraBytes, 0, checkedGrains);
+  const backup = new TestBackup(new Prng(1), extraBytes, 0, checkedGrains);
   return {
-    name: "archive restore",
-    cluster: { archives: archive.openAt },
+    name: "backup restore",
+    cluster: { backups: backup.openAt },
     prepare: async ({ load }) => {
       for (let grain = 0; grain < checkedGrains; grain += 1) {
         const offsetBytes = grain * grainBytes;
-        load.expect(spareName, offsetBytes, archive.bytesAt(offsetBytes, grainBytes));
+        load.expect(spareName, offsetBytes, backup.bytesAt(offsetBytes, grainBytes));
       }
     },
     ask: async ({ cluster, asked }) => {
@@ -26,7 +26,7 @@ export function restoreVerb(): Verb {
         sizeBytes: extraBytes,
         copies: 2,
         degradedWrites: true,
-        restore: archiveRecord,
+        restore: backupRecord,
       });
       return made.ok ? { ok: true, value: null } : refused(made.fault);
     },

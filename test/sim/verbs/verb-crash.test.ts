@@ -23,7 +23,7 @@ const changes = [
   "snapshot schedule",
   "volume journal",
   "repository forget",
-  "volume home --off",
+  "volume pin --off",
   "volume rename",
 ];
 /** Commands with a test of their own below. */

@@ -86,7 +86,7 @@ function shardsAmiss(state: ClusterState): string | null {
 
 /** Remains of the first steps of a command that takes several. */
 function leftOver(state: ClusterState): string | null {
-  const { attachments, units, cuts, pendingKeys, archiveRuns } = state;
+  const { attachments, units, cuts, pendingKeys, backupRuns } = state;
   const uuids = new Set(keptVolumes(state).map(({ uuid }) => uuid));
   for (const uuid of [...Object.keys(attachments), ...Object.keys(units)]) {
     if (!uuids.has(uuid)) return `there is something of volume ${uuid}, which is not there`;
@@ -97,8 +97,8 @@ function leftOver(state: ClusterState): string | null {
   if (erased !== undefined) return `volume ${erased[0]} is being erased`;
   const [cut] = Object.values(cuts);
   if (cut !== undefined) return `snapshot ${cut.name} is being taken`;
-  const [run] = Object.keys(archiveRuns);
-  if (run !== undefined) return `archive run ${run} goes on`;
+  const [run] = Object.keys(backupRuns);
+  if (run !== undefined) return `backup run ${run} goes on`;
   const [pending] = Object.keys(pendingKeys);
   return pending === undefined ? null : `key ${pending} waits for its volume`;
 }

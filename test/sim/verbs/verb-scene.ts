@@ -1,9 +1,9 @@
 import type { ClusterState } from "../../../brick/cluster/cluster-state.ts";
 import { Prng } from "../../../brick/host/prng.ts";
 import { type BrickNumber, MiB } from "../../../brick/sizes.ts";
+import { NodeBackend } from "../../../control/api/admin/admin-backend.ts";
 import type { AdminReply } from "../../../control/api/api.ts";
 import type { AdminBackend } from "../../../control/api/backend.ts";
-import { NodeBackend } from "../../../control/api/admin/admin-backend.ts";
 import { isHealthy } from "../../../control/health/problems.ts";
 import { BrickStopped } from "../host/sim-clock.ts";
 import { patiently } from "../scene.ts";

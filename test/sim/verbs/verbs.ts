@@ -3,11 +3,11 @@ import type { ChapRecord } from "../../../brick/cluster/initiator-records.ts";
 import type { FeatureLevels } from "../../../brick/rpc/feature-level.ts";
 import { type BrickNumber, MiB } from "../../../brick/sizes.ts";
 import type { AdminBackend } from "../../../control/api/backend.ts";
-import { lackAtHome, lackOfCopies, lackOfPrimaries } from "../copies.ts";
+import { lackOfCopies, lackOfPrimaries, missingOnPin } from "../copies.ts";
 import { nextBuild, previousBuild } from "../next-build.ts";
 import { pause } from "../scene.ts";
 import { slowCopies, volumeName } from "../sim-cluster.ts";
-import { archiveVerbs } from "./backup-verbs.ts";
+import { backupVerbs } from "./backup-verbs.ts";
 import { restoreVerb } from "./restore-verb.ts";
 import { snapshotVerbs } from "./snapshot-verbs.ts";
 import {
@@ -184,7 +184,7 @@ const volumes: readonly Verb[] = [
     },
   },
   {
-    name: "volume protect",
+    name: "volume set",
     ask: (_scene, api) => api.volumeProtect(volumeName, 3),
     effect: ({ state, cluster }) => {
       if (state.volumes[volumeName]!.copies === 2) return "absent";
@@ -194,24 +194,26 @@ const volumes: readonly Verb[] = [
     isInFlight: ({ state }) => widenedVolumes(state).length > 0,
   },
   {
-    name: "volume home",
-    ask: (scene, api) => api.volumeHome(volumeName, scene.asked),
+    name: "volume pin",
+    ask: (scene, api) => api.volumePin(volumeName, scene.asked),
     effect: ({ state, cluster, asked }) => {
-      const { home } = state.volumes[volumeName]!;
-      if (home === undefined) return "absent";
-      const lack = lackAtHome(cluster);
-      return home === asked && lack === null ? "whole" : { half: lack ?? `the home is ${home}` };
+      const { pin } = state.volumes[volumeName]!;
+      if (pin === undefined) return "absent";
+      const lack = missingOnPin(cluster);
+      return pin === asked && lack === null
+        ? "whole"
+        : { half: lack ?? `the pinned brick is ${pin}` };
     },
-    isInFlight: ({ cluster }) => lackAtHome(cluster) !== null,
+    isInFlight: ({ cluster }) => missingOnPin(cluster) !== null,
   },
-  change("volume home --off", {
+  change("volume pin --off", {
     prepare: async (scene) => {
-      await scene.order((api) => api.volumeHome(volumeName, scene.asked));
-      await scene.until(() => lackAtHome(scene.cluster) === null);
+      await scene.order((api) => api.volumePin(volumeName, scene.asked));
+      await scene.until(() => missingOnPin(scene.cluster) === null);
       await scene.calm();
     },
-    ask: (_scene, api) => api.volumeHome(volumeName, null),
-    isDone: ({ volumes }) => volumes[volumeName]!.home === undefined,
+    ask: (_scene, api) => api.volumePin(volumeName, null),
+    isDone: ({ volumes }) => volumes[volumeName]!.pin === undefined,
   }),
   deleted("volume delete", false, false),
   deleted("volume delete --now, of an encrypted one", true, true),
@@ -457,8 +459,8 @@ function upgrade(): Verb {
 
 /** A function, because some commands keep state that each run needs anew. */
 function verbs(): readonly Verb[] {
-  const archives = [...archiveVerbs(), restoreVerb()];
-  return [...access, ...volumes, ...snapshotVerbs, ...archives, ...bricks, upgrade()];
+  const backups = [...backupVerbs(), restoreVerb()];
+  return [...access, ...volumes, ...snapshotVerbs, ...backups, ...bricks, upgrade()];
 }
 
 export const verbNames: readonly string[] = verbs().map(({ name }) => name);

@@ -30,7 +30,7 @@ export class Playback {
     return this.#shownMs >= this.#film.lengthMs;
   }
 
-  /** The pieces that the buffer has room for. */
+  /** The pieces that the buffer has space for. */
   get piecesWanted(): number {
     const { lengthMs, bufferMs, pieceMs } = this.#film;
     const left = Math.ceil((lengthMs - this.#loadedMs) / pieceMs);

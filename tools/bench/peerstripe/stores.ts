@@ -93,7 +93,9 @@ export function past(trace: Trace, seed: number): StoreFile {
   };
 }
 
-/** PeerStripe.0: chunks of 4 MB. If the first node lacks room, a second name is tried (a guess). */
+/**
+ * PeerStripe.0: chunks of 4 MB. If the first node lacks space, a second name is tried (a guess).
+ */
 export function fixedChunks(trace: Trace, seed: number): StoreFile {
   const store = new RingStore(trace, seed);
   return (fileMb) => {
@@ -111,7 +113,7 @@ export function fixedChunks(trace: Trace, seed: number): StoreFile {
 
 /**
  * PeerStripe asks each node how much it takes, and makes the next chunk that large. Guesses: a node
- * offers at most 12 MB, and the file fails after three nodes without room.
+ * offers at most 12 MB, and the file fails after three nodes without space.
  */
 export function probedChunks(trace: Trace, seed: number): StoreFile {
   const store = new RingStore(trace, seed);

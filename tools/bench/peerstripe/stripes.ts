@@ -37,10 +37,10 @@ export interface Stripes {
 }
 
 /** The codes take up to twice the space of the data, so the nodes are twice as large for all. */
-const roomFactor = 2;
+const spaceFactor = 2;
 
 function wideNodes({ nodes }: Trace): number[] {
-  return nodes.map((mb) => mb * roomFactor);
+  return nodes.map((mb) => mb * spaceFactor);
 }
 
 export function placeStripes(trace: Trace, code: Code, seed: number): Stripes {

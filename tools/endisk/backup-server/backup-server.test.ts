@@ -11,65 +11,72 @@ import { S3Client } from "../../../brick/backup/store/s3-client-io.ts";
 import { S3Store } from "../../../brick/backup/store/s3-store-io.ts";
 import { GiB } from "../../../brick/sizes.ts";
 import { freePort } from "../../harness/free-port-io.ts";
-import { handOverInvitation } from "./server-identity-io.ts";
-import { type OpenedRoom, openRoom } from "./server-process-io.ts";
+import { handOverAccessToken } from "./server-identity-io.ts";
+import { type OpenedServer, openBackupServer } from "./server-process-io.ts";
 
-/** Rooms as friends use them: over TLS, by invitation. */
+/** Backup servers as friends use them: over TLS, by access token. */
 
-async function openAt(folder: string, port: number, name = "lab2"): Promise<OpenedRoom> {
+async function openAt(folder: string, port: number, name = "lab2"): Promise<OpenedServer> {
   const listen = { host: "127.0.0.1", port };
   const log = (line: string) => assert.fail(line);
-  return openRoom({ name, folder, sizeBytes: GiB, listen, address: `127.0.0.1:${port}`, log });
+  return openBackupServer({
+    name,
+    folder,
+    sizeBytes: GiB,
+    listen,
+    address: `127.0.0.1:${port}`,
+    log,
+  });
 }
 
 function makeFolder(t: TestContext): string {
-  const folder = mkdtempSync(join(tmpdir(), "endisk-room-"));
+  const folder = mkdtempSync(join(tmpdir(), "endisk-server-"));
   t.after(() => rmSync(folder, { recursive: true }));
   return folder;
 }
 
-function storeIn(invitations: readonly string[]) {
+function storeIn(accessTokens: readonly string[]) {
   return openStore({
-    address: "rooms:friends",
+    address: "servers:friends",
     endpoint: "",
     region: "",
     accessKeyId: "",
-    secretAccessKey: invitations.join("\n"),
+    secretAccessKey: accessTokens.join("\n"),
     identity: "",
   });
 }
 
-test("two friends' rooms keep a repository, and either one is enough to read it", async (t) => {
+test("two friends' backup servers keep a repository, and either one is enough to read it", async (t) => {
   const folders = [makeFolder(t), makeFolder(t)];
   const ports = [await freePort(), await freePort()];
-  const rooms = await Promise.all(folders.map((folder, index) => openAt(folder, ports[index]!)));
-  const invitations = rooms.map(({ invitation }) => invitation);
+  const servers = await Promise.all(folders.map((folder, index) => openAt(folder, ports[index]!)));
+  const accessTokens = servers.map(({ accessToken }) => accessToken);
   const object = Buffer.alloc(100_000, "some data");
   try {
-    await storeIn(invitations).put("blocks/1", [object]);
+    await storeIn(accessTokens).put("blocks/1", [object]);
     for (const folder of folders) assert.ok(existsSync(join(folder, "objects/blocks/1")));
   } finally {
-    await Promise.all(rooms.map((room) => room.close()));
+    await Promise.all(servers.map((server) => server.close()));
   }
-  // The same invitation is good after a restart.
+  // The same access token is good after a restart.
   const again = await openAt(folders[1]!, ports[1]!);
   try {
-    assert.equal(again.invitation, invitations[1]);
+    assert.equal(again.accessToken, accessTokens[1]);
     assert.ok(again.usedBytes > 100_000);
-    assert.ok((await storeIn(invitations).get("blocks/1"))?.bytes.equals(object));
+    assert.ok((await storeIn(accessTokens).get("blocks/1"))?.bytes.equals(object));
   } finally {
     await again.close();
   }
 });
 
 test("nothing is sent to a server with another certificate", async (t) => {
-  const room = await openAt(makeFolder(t), await freePort());
+  const server = await openAt(makeFolder(t), await freePort());
   try {
-    const other = room.invitation.replace(/#.*/, `#${"0".repeat(64)}`);
+    const other = server.accessToken.replace(/#.*/, `#${"0".repeat(64)}`);
     await assert.rejects(() => storeIn([other]).put("a", []), /another certificate/);
-    await storeIn([room.invitation]).put("a", []);
+    await storeIn([server.accessToken]).put("a", []);
   } finally {
-    await room.close();
+    await server.close();
   }
 });
 
@@ -86,22 +93,25 @@ test("a machine that takes connections and says nothing is given up soon", async
   await assert.rejects(() => store.get("a"), /no connection within 200 ms/);
 });
 
-test("only a terminal shows the invitation, and logs say where it is", (t) => {
+test("only a terminal shows the access token, and logs say where it is", (t) => {
   const folder = makeFolder(t);
-  assert.match(handOverInvitation(folder, "room://secret", true), /room:\/\/secret$/);
+  assert.match(
+    handOverAccessToken(folder, "endisk-backup://secret", true),
+    /endisk-backup:\/\/secret$/,
+  );
   assert.deepEqual(readdirSync(folder), []);
-  const path = join(folder, "invitation.txt");
-  for (const invitation of ["room://secret", "room://secret?size=2"]) {
-    assert.equal(handOverInvitation(folder, invitation, false), `The invitation is in ${path}`);
-    assert.equal(readFileSync(path, "utf8"), `${invitation}\n`);
+  const path = join(folder, "access-token.txt");
+  for (const accessToken of ["endisk-backup://secret", "endisk-backup://secret?size=2"]) {
+    assert.equal(handOverAccessToken(folder, accessToken, false), `The access token is in ${path}`);
+    assert.equal(readFileSync(path, "utf8"), `${accessToken}\n`);
     assert.equal(statSync(path).mode & 0o777, 0o600);
   }
 });
 
-test("a folder keeps its room's name", async (t) => {
+test("a folder keeps its backup server's name", async (t) => {
   const folder = makeFolder(t);
   const port = await freePort();
-  const room = await openAt(folder, port);
-  await room.close();
-  await assert.rejects(() => openAt(folder, port, "lab3"), /is the room lab2/);
+  const server = await openAt(folder, port);
+  await server.close();
+  await assert.rejects(() => openAt(folder, port, "lab3"), /is the backup server lab2/);
 });

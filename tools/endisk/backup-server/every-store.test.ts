@@ -7,16 +7,16 @@ import { type TestContext, test } from "node:test";
 import { KnownBlocks } from "../../../brick/backup/known-blocks.ts";
 import { openStore } from "../../../brick/backup/store/open-store-io.ts";
 import type { RepositoryAccess } from "../../../brick/backup/store/repository-access.ts";
-import { startRoom } from "../../../brick/backup/store/testing/server-rig.ts";
+import { startServer } from "../../../brick/backup/store/testing/server-rig.ts";
 import { rejectsWith } from "../../../brick/backup/store/testing/store-suite.ts";
 import { MemoryVolume } from "../../../brick/backup/testing/backup-scene.ts";
 import { memoryKv } from "../../../brick/backup/testing/memory-kv.ts";
+import { LocalWorker } from "../../../brick/backup/worker/local-worker.ts";
 import { realClock } from "../../../brick/machine/host-io.ts";
 import { GiB, MiB } from "../../../brick/sizes.ts";
 import { freePort } from "../../harness/free-port-io.ts";
-import { openRoom } from "./server-process-io.ts";
-import { LocalWorker } from "../../../brick/backup/worker/local-worker.ts";
 import { restoreToFile } from "../client/restore-file-io.ts";
+import { openBackupServer } from "./server-process-io.ts";
 
 /** A volume goes into each kind of store, and comes back without any cluster. */
 
@@ -43,7 +43,7 @@ function makeFolder(t: TestContext): string {
 }
 
 /** `beforeRestore`: what goes wrong in the meantime. */
-async function archiveAndRestore(
+async function backUpAndRestore(
   t: TestContext,
   place: Partial<RepositoryAccess>,
   beforeRestore = async () => {},
@@ -55,9 +55,9 @@ async function archiveAndRestore(
   for (let grain = 1; grain < 30; grain += 3) volume.writeRandom(grain);
   const snapshot = volume.snapshot();
   const { uuid, name } = volume;
-  const { archives } = await worker.run(access, {
+  const { backups } = await worker.run(access, {
     clusterId: "c".repeat(32),
-    snapshot: { id: "5".repeat(32), name: "archive-1", takenMs: Date.now(), volumeCount: 1 },
+    snapshot: { id: "5".repeat(32), name: "backup-1", takenMs: Date.now(), volumeCount: 1 },
     isScheduled: false,
     rateBytes: 0,
     volumes: [{ uuid, name, base: "", source: snapshot.since(null) }],
@@ -68,36 +68,43 @@ async function archiveAndRestore(
   assert.deepEqual(await worker.prune(access), { freedBytes: 0, laterBytes: 0 });
   await beforeRestore();
   const path = join(makeFolder(t), "disk.img");
-  await restoreToFile(access, archives[0]!.score.slice(0, 8), path, () => {});
+  await restoreToFile(access, backups[0]!.digest.slice(0, 8), path, () => {});
   assert.ok(readFileSync(path).equals(snapshot.bytes()));
 }
 
 test("a folder", async (t) => {
-  await archiveAndRestore(t, { address: makeFolder(t) });
+  await backUpAndRestore(t, { address: makeFolder(t) });
 });
 
 test("an S3-compatible store", async (t) => {
-  const { origin, credentials, close } = await startRoom();
+  const { origin, credentials, close } = await startServer();
   t.after(close);
-  await archiveAndRestore(t, { address: "s3://lab2/end", endpoint: origin, ...credentials });
+  await backUpAndRestore(t, { address: "s3://lab2/end", endpoint: origin, ...credentials });
 });
 
-test("four rooms, of which two are gone when the data is needed", async (t) => {
-  const rooms = await Promise.all(
+test("four backup servers, of which two are gone when the data is needed", async (t) => {
+  const servers = await Promise.all(
     ["lab1", "lab2", "lab3", "lab4"].map(async (name) => {
       const port = await freePort();
       const listen = { host: "127.0.0.1", port };
       const log = (line: string) => assert.fail(line);
       const address = `127.0.0.1:${port}`;
-      return openRoom({ name, folder: makeFolder(t), sizeBytes: GiB, listen, address, log });
+      return openBackupServer({
+        name,
+        folder: makeFolder(t),
+        sizeBytes: GiB,
+        listen,
+        address,
+        log,
+      });
     }),
   );
-  const [first, second, ...others] = rooms;
-  t.after(() => Promise.all(others.map((room) => room.close())));
-  const secretAccessKey = rooms.map(({ invitation }) => invitation).join("\n");
-  const place = { address: "rooms:friends", secretAccessKey };
+  const [first, second, ...others] = servers;
+  t.after(() => Promise.all(others.map((server) => server.close())));
+  const secretAccessKey = servers.map(({ accessToken }) => accessToken).join("\n");
+  const place = { address: "servers:friends", secretAccessKey };
   await rejectsWith("wrong", () => makeWorker().make({ ...nowhere, ...place }, false));
-  await archiveAndRestore(t, place, async () => {
+  await backUpAndRestore(t, place, async () => {
     await Promise.all([first!.close(), second!.close()]);
   });
 });

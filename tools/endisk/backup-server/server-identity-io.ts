@@ -8,11 +8,13 @@ import { CommandError, exitCode } from "../command-line/exit-codes.ts";
 import { schemaFault } from "../command-line/failure.ts";
 import { syncFolder } from "../data-folder/sync-folder-io.ts";
 
-/** What makes a room: its name, what its friend proves itself with, and its certificate. */
+/**
+ * What makes a backup server: its name, what its friend proves itself with, and its certificate.
+ */
 
-/** Lies beside the folder with the friend's objects, and marks the room's folder. */
+/** Lies beside the folder with the friend's objects, and marks the backup server's folder. */
 export const identityFileName = "room.json";
-const invitationFileName = "invitation.txt";
+const accessTokenFileName = "access-token.txt";
 
 const identitySchema = z.object({
   version: z.literal(1),
@@ -24,21 +26,24 @@ const identitySchema = z.object({
   privateKey: z.string(),
 });
 
-export type RoomIdentity = z.infer<typeof identitySchema>;
+export type ServerIdentity = z.infer<typeof identitySchema>;
 
 /** Nobody replaces it, and its friend compares only its fingerprint. */
 const validMs = 100 * 365 * 24 * 3_600_000;
 
-/** Reads the room in this folder, or makes one there. */
-export function establishRoom(folder: string, name: string): RoomIdentity {
-  const known = readRoom(folder);
-  if (known === null) return makeRoom(folder, name);
+/** Reads the backup server in this folder, or makes one there. */
+export function establishServer(folder: string, name: string): ServerIdentity {
+  const known = readServer(folder);
+  if (known === null) return makeServer(folder, name);
   if (known.name === name) return known;
   const advice = "give that name, or choose another folder";
-  throw new CommandError(exitCode.conflict, `${folder} is the room ${known.name}: ${advice}`);
+  throw new CommandError(
+    exitCode.conflict,
+    `${folder} is the backup server ${known.name}: ${advice}`,
+  );
 }
 
-function readRoom(folder: string): RoomIdentity | null {
+function readServer(folder: string): ServerIdentity | null {
   const path = join(folder, identityFileName);
   const text = readPrivateFile(path);
   if (text === null) return null;
@@ -51,10 +56,10 @@ function readRoom(folder: string): RoomIdentity | null {
   }
 }
 
-function makeRoom(folder: string, name: string): RoomIdentity {
+function makeServer(folder: string, name: string): ServerIdentity {
   const keys = generateKeyPairSync("ec", { namedCurve: "P-256" });
   const nowMs = Date.now();
-  const identity: RoomIdentity = {
+  const identity: ServerIdentity = {
     version: 1,
     name,
     accessKeyId: randomBytes(10).toString("hex"),
@@ -68,7 +73,7 @@ function makeRoom(folder: string, name: string): RoomIdentity {
     }),
     privateKey: keys.privateKey.export({ type: "pkcs8", format: "pem" }).toString(),
   };
-  // The invitation is printed only after this, so an interrupted start leaves nothing behind.
+  // The access token is printed only after this, so an interrupted start leaves nothing behind.
   const path = join(folder, identityFileName);
   try {
     writePrivateFile(path, `${JSON.stringify(identity, null, 2)}\n`);
@@ -81,22 +86,22 @@ function makeRoom(folder: string, name: string): RoomIdentity {
 }
 
 /**
- * How the owner gets the invitation. It holds a secret, so only a terminal shows it. Otherwise it
+ * How the owner gets the access token. It holds a secret, so only a terminal shows it. Otherwise it
  * goes to a file, because many people may read the logs of a service.
  */
-export function handOverInvitation(
+export function handOverAccessToken(
   folder: string,
-  invitation: string,
+  accessToken: string,
   isTerminal: boolean,
 ): string {
-  if (isTerminal) return `The invitation:\n${invitation}`;
-  const path = join(folder, invitationFileName);
+  if (isTerminal) return `The access token:\n${accessToken}`;
+  const path = join(folder, accessTokenFileName);
   rmSync(path, { force: true });
-  writePrivateFile(path, `${invitation}\n`);
-  return `The invitation is in ${path}`;
+  writePrivateFile(path, `${accessToken}\n`);
+  return `The access token is in ${path}`;
 }
 
 /** SHA-256 of the certificate, 64 hex digits. */
-export function fingerprintOf({ certificate }: RoomIdentity): string {
+export function fingerprintOf({ certificate }: ServerIdentity): string {
   return createHash("sha256").update(new X509Certificate(certificate).raw).digest("hex");
 }

@@ -1,12 +1,12 @@
 import { once } from "node:events";
-import { Room } from "../../../brick/backup/server/backup-server.ts";
-import { createRoomServer } from "../../../brick/backup/server/backup-server-io.ts";
+import { BackupServer } from "../../../brick/backup/server/backup-server.ts";
+import { createHttpsServer } from "../../../brick/backup/server/backup-server-io.ts";
+import { accessTokenText } from "../../../brick/backup/store/access-token.ts";
 import { FolderStore } from "../../../brick/backup/store/folder-store-io.ts";
-import { invitationText } from "../../../brick/backup/store/access-token.ts";
 import type { Address } from "../../../brick/rpc/address.ts";
-import { establishRoom, fingerprintOf, identityFileName } from "./server-identity-io.ts";
+import { establishServer, fingerprintOf, identityFileName } from "./server-identity-io.ts";
 
-export interface RoomOptions {
+export interface BackupServerOptions {
   readonly name: string;
   readonly folder: string;
   readonly sizeBytes: number;
@@ -16,29 +16,29 @@ export interface RoomOptions {
   log(line: string): void;
 }
 
-export interface OpenedRoom {
-  readonly invitation: string;
+export interface OpenedServer {
+  readonly accessToken: string;
   readonly usedBytes: number;
   /** Resolves when the requests that had begun are answered. */
   close(): Promise<void>;
 }
 
-export async function openRoom(options: RoomOptions): Promise<OpenedRoom> {
+export async function openBackupServer(options: BackupServerOptions): Promise<OpenedServer> {
   const { name, folder, sizeBytes, listen, address, log } = options;
-  const identity = establishRoom(folder, name);
-  const room = await Room.open(
+  const identity = establishServer(folder, name);
+  const backupServer = await BackupServer.open(
     name,
     new FolderStore(folder, { markerName: identityFileName }),
     sizeBytes,
   );
   const certificate = { cert: identity.certificate, key: identity.privateKey };
-  const server = createRoomServer({ room, credentials: identity, certificate, log });
+  const server = createHttpsServer({ backupServer, credentials: identity, certificate, log });
   server.listen(listen.port, listen.host);
   await once(server, "listening");
   const fingerprint = fingerprintOf(identity);
   return {
-    invitation: invitationText({ ...identity, address, sizeBytes, fingerprint }),
-    usedBytes: room.usedBytes,
+    accessToken: accessTokenText({ ...identity, address, sizeBytes, fingerprint }),
+    usedBytes: backupServer.usedBytes,
     close: async () => {
       server.close();
       server.closeIdleConnections();

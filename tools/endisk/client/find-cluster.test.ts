@@ -4,8 +4,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, afterEach, test } from "node:test";
 import { makeSecret, writeSecret } from "../../../control/api/api-secret-io.ts";
-import { pidFileIn, takePidFile } from "../server/pid-file-io.ts";
 import { writeIdentity } from "../data-folder/brick-identity-io.ts";
+import { pidFileIn, takePidFile } from "../server/pid-file-io.ts";
 import { type ClusterOptions, dataFolderDefault, findCluster } from "./find-cluster-io.ts";
 import { startingBricks } from "./starting-bricks-io.ts";
 

@@ -1,31 +1,31 @@
 import { closeSync, fsyncSync, openSync, unlinkSync, writeSync } from "node:fs";
+import { parseRecoveryFile, recoveryKeyIn } from "../../../brick/backup/recovery-file.ts";
 import type { RepositoryAccess } from "../../../brick/backup/store/repository-access.ts";
 import { readPrivateFile } from "../../../control/api/api-secret-io.ts";
-import { readCard, recoveryKeyIn } from "../../../brick/backup/recovery-file.ts";
 import { CommandError, exitCode } from "../command-line/exit-codes.ts";
 import { UsageError } from "../command-line/options.ts";
 import { sayNote } from "../command-line/output-io.ts";
 
-/** Files with recovery cards, which only their owner can read. */
+/** Files with recovery files, which only their owner can read. */
 
 /**
- * What is needed to open a repository: its card, or the address and a file with the key. If both
- * have an address, the given one counts: the repository may have been copied elsewhere.
+ * What is needed to open a repository: its recovery file, or the address and a file with the key.
+ * If both have an address, the given one counts: the repository may have been copied elsewhere.
  */
 export function accessBy(
   address: string | null,
   keyFile: string | undefined,
 ): RepositoryAccess | null {
   if (address === null && keyFile === undefined) return null;
-  const text = keyFile === undefined ? "" : readKeyFile("--key-file", keyFile);
-  const card = readCard(text);
-  if (card !== null) return address === null ? card : { ...card, address };
+  const text = keyFile === undefined ? "" : readKeyFile("--recovery-file", keyFile);
+  const recoveryFile = parseRecoveryFile(text);
+  if (recoveryFile !== null) return address === null ? recoveryFile : { ...recoveryFile, address };
   if (address === null) {
     throw new UsageError(
-      `--key-file ${keyFile} is no whole recovery card: give --from ADDRESS, too`,
+      `--recovery-file ${keyFile} is no whole recovery file: give --from ADDRESS, too`,
     );
   }
-  const identity = keyFile === undefined ? "" : keyIn("--key-file", keyFile, text);
+  const identity = keyFile === undefined ? "" : keyIn("--recovery-file", keyFile, text);
   return { address, endpoint: "", region: "", accessKeyId: "", secretAccessKey: "", identity };
 }
 
@@ -45,8 +45,8 @@ function readKeyFile(option: string, path: string): string {
   return text;
 }
 
-/** A new, empty file for a card that is still to come. */
-export class CardFile {
+/** A new, empty file for a recovery file that is still to come. */
+export class NewRecoveryFile {
   readonly #path: string;
   readonly #file: number;
 
@@ -56,19 +56,22 @@ export class CardFile {
       this.#file = openSync(path, "wx", 0o600);
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code !== "EEXIST") throw error;
-      throw new CommandError(exitCode.conflict, `${path} exists: choose another name for the card`);
+      throw new CommandError(
+        exitCode.conflict,
+        `${path} exists: choose another name for the recovery file`,
+      );
     }
   }
 
-  /** False: there was no room for it, and the file is gone. */
-  write(card: string): boolean {
+  /** False: there was no backup server for it, and the file is gone. */
+  write(recoveryFile: string): boolean {
     try {
-      writeSync(this.#file, card);
+      writeSync(this.#file, recoveryFile);
       fsyncSync(this.#file);
       closeSync(this.#file);
       return true;
     } catch (error) {
-      sayNote(`the recovery card could not be written: ${(error as Error).message}`);
+      sayNote(`the recovery file could not be written: ${(error as Error).message}`);
       this.remove();
       return false;
     }

@@ -1,23 +1,19 @@
 import fs, { type FileHandle } from "node:fs/promises";
-import { ArchiveReader } from "../../../brick/backup/backup-reader.ts";
-import type { ArchiveRecord, NamedArchive } from "../../../brick/backup/backup-record.ts";
-import { archiveWithScore, listArchives } from "../../../brick/backup/keeping.ts";
+import { BackupReader } from "../../../brick/backup/backup-reader.ts";
+import type { BackupRecord, NamedBackup } from "../../../brick/backup/backup-record.ts";
+import { backupWithDigest, listBackups } from "../../../brick/backup/keeping.ts";
 import { Repository } from "../../../brick/backup/repository.ts";
-import {
-  type DamagedRange,
-  type RestoreTarget,
-  restoreTo,
-} from "../../../brick/backup/restore.ts";
+import { type DamagedRange, type RestoreTarget, restoreTo } from "../../../brick/backup/restore.ts";
 import { openStore } from "../../../brick/backup/store/open-store-io.ts";
 import type { RepositoryAccess } from "../../../brick/backup/store/repository-access.ts";
 import { grainBytes } from "../../../brick/sizes.ts";
 import { writeAll } from "../data-folder/write-all-io.ts";
 
-/** Gets archives back without any cluster: a recovery card is enough. */
+/** Gets backups back without any cluster: a recovery file is enough. */
 
 /** Newest first. Rejects with a StoreError. */
-export async function archivesIn(access: RepositoryAccess): Promise<NamedArchive[]> {
-  return listArchives(await Repository.open(openStore(access), access.identity));
+export async function backupsIn(access: RepositoryAccess): Promise<NamedBackup[]> {
+  return listBackups(await Repository.open(openStore(access), access.identity));
 }
 
 /** The target is a disk of another size. */
@@ -26,19 +22,19 @@ export class TargetSizeError extends Error {
 }
 
 /**
- * Writes the archive whose score begins with these digits to a file or a disk. What is there
+ * Writes the backup whose digest begins with these digits to a file or a disk. What is there
  * already is not fetched, so an interrupted restore goes on where it was. Rejects with a
- * StoreError, a DamagedArchiveError, or what the file system says.
+ * StoreError, a DamagedBackupError, or what the file system says.
  */
 export async function restoreToFile(
   access: RepositoryAccess,
-  score: string,
+  digest: string,
   path: string,
   progress: (doneBytes: number, totalBytes: number) => void,
-): Promise<{ record: ArchiveRecord; damaged: DamagedRange[] }> {
+): Promise<{ record: BackupRecord; damaged: DamagedRange[] }> {
   const repository = await Repository.open(openStore(access), access.identity);
-  const { record } = archiveWithScore(await listArchives(repository), score);
-  const reader = await ArchiveReader.open(repository, record);
+  const { record } = backupWithDigest(await listBackups(repository), digest);
+  const reader = await BackupReader.open(repository, record);
   const file = await openTarget(path);
   try {
     await setSize(file, path, record.sizeBytes);

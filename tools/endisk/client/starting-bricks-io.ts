@@ -6,8 +6,9 @@ const sayAfterMs = 5000;
 
 /**
  * Tells a client whether to wait for a brick of this machine whose api port is still closed: a
- * script may call `endisk token` right after it has started `endisk brick`. A brick is starting
- * while a process holds its folder. `say` tells of a long wait, which ends after `waitMsMax`.
+ * script may call `endisk join-token` right after it has started `endisk brick`. A brick is
+ * starting while a process holds its folder. `say` tells of a long wait, which ends after
+ * `waitMsMax`.
  */
 export function startingBricks(
   folders: readonly string[],

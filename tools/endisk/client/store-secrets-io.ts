@@ -12,21 +12,25 @@ export function readCredentials(option: string, path: string): S3Credentials {
   );
 }
 
-/** Invitations to rooms, one a line. The brick that serves the repository checks them. */
-export function readInvitations(option: string, path: string): string {
+/**
+ * Access tokens to backup servers, one a line. The brick that serves the repository checks them.
+ */
+export function readAccessTokens(option: string, path: string): string {
   const lines = readSecrets(option, path)
     .split("\n")
     .map((line) => line.trim())
     .filter((line) => line !== "" && !line.startsWith("#"));
   if (lines.length > 0) return lines.join("\n");
-  throw new UsageError(`${option} ${path} has no invitation: \`endisk room open\` prints one`);
+  throw new UsageError(
+    `${option} ${path} has no access token: \`endisk backup-server open\` prints one`,
+  );
 }
 
-/** Whether the loss of a single room loses data for good. */
-export function dependsOnOneRoom(invitations: string): boolean {
-  const lines = invitations.split("\n");
-  const rooms = lines.filter((line) => !line.startsWith("code "));
-  return rooms.length === 1 || lines.includes("code 1+0");
+/** Whether the loss of a single backup server loses data for good. */
+export function dependsOnOneServer(accessTokens: string): boolean {
+  const lines = accessTokens.split("\n");
+  const servers = lines.filter((line) => !line.startsWith("code "));
+  return servers.length === 1 || lines.includes("code 1+0");
 }
 
 function readSecrets(option: string, path: string): string {

@@ -1,12 +1,12 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { dependsOnOneRoom } from "./store-secrets-io.ts";
+import { dependsOnOneServer } from "./store-secrets-io.ts";
 
-test("a single room, or a code without parity, loses data with one room", () => {
-  const [one, other] = ["room://a", "room://b"];
-  assert.ok(dependsOnOneRoom(one));
-  assert.ok(dependsOnOneRoom(`${one}\ncode 1+0`));
-  assert.ok(dependsOnOneRoom(`${one}\n${other}\ncode 1+0`));
-  assert.ok(!dependsOnOneRoom(`${one}\n${other}`));
-  assert.ok(!dependsOnOneRoom(`${one}\n${other}\ncode 1+1`));
+test("a single backup server, or a code without parity, loses data with one backup server", () => {
+  const [one, other] = ["endisk-backup://a", "endisk-backup://b"];
+  assert.ok(dependsOnOneServer(one));
+  assert.ok(dependsOnOneServer(`${one}\ncode 1+0`));
+  assert.ok(dependsOnOneServer(`${one}\n${other}\ncode 1+0`));
+  assert.ok(!dependsOnOneServer(`${one}\n${other}`));
+  assert.ok(!dependsOnOneServer(`${one}\n${other}\ncode 1+1`));
 });

@@ -70,5 +70,5 @@ export type BrickStartCode =
   | "unavailable"
   /** The cluster refused: token or secret. */
   | "refused"
-  /** The file system has no room for a new brick. */
-  | "no_room";
+  /** The file system has no space for a new brick. */
+  | "no_space";

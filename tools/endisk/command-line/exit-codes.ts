@@ -25,7 +25,7 @@ export const exitCodeHelp = `
 Exit codes: 0 done, 1 failed, 2 wrong option, 3 cluster not reachable now, 4 not found,
 5 conflict with the present state, 6 refused (secret or token), 7 data directory or address in use,
 8 \`status --check\` or a test of a repository found something wrong, or \`rescue\` or
-\`archive restore\` could not give everything back.`;
+\`backup restore\` could not give everything back.`;
 
 /** Ends a command with a message and an exit code, without a stack trace. */
 export class CommandError extends Error {

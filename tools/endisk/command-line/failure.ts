@@ -31,7 +31,7 @@ function exitOfStart(error: BrickStartError): number {
     case "refused":
       return exitCode.refused;
     case "exists":
-    case "no_room":
+    case "no_space":
       return exitCode.conflict;
   }
 }

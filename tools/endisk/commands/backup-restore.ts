@@ -3,7 +3,7 @@ import type { Command } from "commander";
 import type { DamagedRange } from "../../../brick/backup/restore.ts";
 import { percentDone, progressOf, progressText } from "../../../brick/metrics/progress.ts";
 import { sizeText } from "../../../brick/metrics/size-text.ts";
-import { scoreStart } from "../../../control/api/backup-calls.ts";
+import { digestStart } from "../../../control/api/backup-calls.ts";
 import { repositoryAddress } from "../../../control/state/backup-schema.ts";
 import { volumeName } from "../../../control/state/values.ts";
 import { accessBy } from "../client/recovery-file-io.ts";
@@ -11,9 +11,9 @@ import { CommandError, exitCode } from "../command-line/exit-codes.ts";
 import { parseOption, parseOptional, UsageError } from "../command-line/options.ts";
 import { sayNote } from "../command-line/output-io.ts";
 import { showProgress } from "../command-line/screen-io.ts";
-import { timeText } from "./health-text.ts";
 import { type AdminOptions, ask, print, withClusterOptions } from "./admin.ts";
 import { chosenRepository } from "./chosen-repository.ts";
+import { timeText } from "../command-line/health-text.ts";
 import { volumesText } from "./status.ts";
 import { openingStore } from "./store-failure.ts";
 import { waitForRestore } from "./wait-for-job.ts";
@@ -25,58 +25,59 @@ interface RestoreOptions extends AdminOptions {
   volume?: string;
   from?: string;
   to?: string;
-  keyFile?: string;
+  recoveryFile?: string;
   overwrite?: boolean;
 }
 
 const help = `
 Examples:
-  endisk archive restore 60c5cc2c --volume disk0-old
-  endisk archive restore 60c5cc2c --to disk0.img --key-file card.txt
+  endisk backup restore 60c5cc2c --volume disk0-old
+  endisk backup restore 60c5cc2c --to disk0.img --recovery-file recovery.txt
 
 The first makes a new volume, which can be used at once: what is not there yet is fetched when it is
 read. The second needs no cluster. If it is interrupted, give it again with --overwrite: it fetches
 only what the file lacks.`;
 
-export function addArchiveRestore(archive: Command): void {
+export function addBackupRestore(backup: Command): void {
   withClusterOptions(
-    archive
-      .command("restore <SCORE>")
-      .description("Get an archive back, as a new volume or as a file")
+    backup
+      .command("restore <DIGEST>")
+      .description("Get a backup back, as a new volume or as a file")
       .option("--volume <NAME>", "make a new volume of this name")
       .option("--from <REPOSITORY>", "repository, if there are several; for --to, its address")
       .option("--to <FILE>", "write a file or a disk instead, without any cluster")
-      .option("--key-file <CARD>", "for --to: the repository's recovery card")
-      .option("--overwrite", "for --to: the file exists, and may become the archived disk"),
+      .option("--recovery-file <FILE>", "for --to: the repository's recovery file")
+      .option("--overwrite", "for --to: the file exists, and may become the backed up disk"),
   )
     .addHelpText("after", help)
     .action(async (given: string, options: RestoreOptions) => {
-      const score = parseOption("SCORE", given, scoreStart);
+      const digest = parseOption("DIGEST", given, digestStart);
       if ((options.volume === undefined) === (options.to === undefined)) {
-        throw new UsageError("say where the archive shall go: --volume NAME or --to FILE");
+        throw new UsageError("say where the backup shall go: --volume NAME or --to FILE");
       }
-      if (options.to === undefined) await restoreVolume(score, options);
-      else await restoreFile(score, options.to, options);
+      if (options.to === undefined) await restoreVolume(digest, options);
+      else await restoreFile(digest, options.to, options);
     });
 }
 
-async function restoreVolume(score: string, options: RestoreOptions): Promise<void> {
+async function restoreVolume(digest: string, options: RestoreOptions): Promise<void> {
   const name = parseOption("--volume", options.volume, volumeName);
-  if (options.keyFile !== undefined) throw new UsageError("--key-file belongs to --to FILE");
+  if (options.recoveryFile !== undefined)
+    throw new UsageError("--recovery-file belongs to --to FILE");
   const repository = await chosenRepository("--from", options.from, options);
-  const made = await ask(options, (client) => client.archiveRestore(repository, score, name));
+  const made = await ask(options, (client) => client.backupRestore(repository, digest, name));
   sayNote(`volume ${name} can be used already; its data follow, also if you stop this command`);
   const value = await waitForRestore(options, made);
   print(options, value, () => volumesText([value]));
 }
 
-async function restoreFile(score: string, file: string, options: RestoreOptions): Promise<void> {
+async function restoreFile(digest: string, file: string, options: RestoreOptions): Promise<void> {
   const access = accessBy(
     parseOptional("--from", options.from, repositoryAddress),
-    options.keyFile,
+    options.recoveryFile,
   );
   if (access === null) {
-    throw new UsageError("--key-file is missing: give the repository's recovery card");
+    throw new UsageError("--recovery-file is missing: give the repository's recovery file");
   }
   if (existsSync(file) && options.overwrite !== true) {
     const message = `${file} exists: choose another name, or give --overwrite to lose what is in it`;
@@ -86,7 +87,7 @@ async function restoreFile(score: string, file: string, options: RestoreOptions)
   const { restoreToFile } = await import("../client/restore-file-io.ts");
   const startMs = performance.now();
   const { record, damaged } = await openingStore(() =>
-    restoreToFile(access, score, file, (doneBytes, totalBytes) => {
+    restoreToFile(access, digest, file, (doneBytes, totalBytes) => {
       const progress = progressSince(startMs, doneBytes, totalBytes);
       showProgress({ text: progressText(progress), step: `${percentDone(progress)}` });
     }),
@@ -97,7 +98,7 @@ async function restoreFile(score: string, file: string, options: RestoreOptions)
   print(options, { file, ...record, damaged }, () => {
     const then = timeText(snapshot.takenMs);
     if (damaged.length > 0) return damagedText(file, damaged);
-    return `${file} is as volume ${volume.name} was at ${then}, proven by its score ${record.score}`;
+    return `${file} is as volume ${volume.name} was at ${then}, proven by its digest ${record.digest}`;
   });
 }
 
@@ -107,7 +108,7 @@ function damagedText(file: string, damaged: readonly DamagedRange[]): string {
     return `  ${sizeText(lengthBytes)} at byte ${offsetBytes}`;
   });
   const more = damaged.length > rangesShown ? [`  and ${damaged.length - rangesShown} more`] : [];
-  const what = `${sizeText(sum)} of the archive are damaged or gone. ${file} has all the rest. Missing:`;
+  const what = `${sizeText(sum)} of the backup are damaged or gone. ${file} has all the rest. Missing:`;
   return [what, ...places, ...more].join("\n");
 }
 

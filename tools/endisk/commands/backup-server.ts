@@ -4,7 +4,6 @@ import type { Command } from "commander";
 import { sizeText } from "../../../brick/metrics/size-text.ts";
 import { addressText, isWildcard } from "../../../brick/rpc/address.ts";
 import { repositoryName } from "../../../control/state/backup-schema.ts";
-import { takePidFile } from "../server/pid-file-io.ts";
 import {
   endpointSchema,
   outerHost,
@@ -15,6 +14,7 @@ import {
   UsageError,
 } from "../command-line/options.ts";
 import { sayLine } from "../command-line/output-io.ts";
+import { takePidFile } from "../server/pid-file-io.ts";
 
 interface OpenOptions {
   size?: string;
@@ -24,23 +24,23 @@ interface OpenOptions {
 }
 
 const help = `
-Everything that comes here is encrypted. The command prints an invitation: a line that your friend
-puts into a file with the invitations of other rooms. Send it so that nobody else can read it. If
-the output is no terminal, as in a service, it goes to invitation.txt in the room's folder.
+Everything that comes here is encrypted. The command prints an access token: a line that your friend
+puts into a file with the access tokens of other backup servers. Send it so that nobody else can read it. If
+the output is no terminal, as in a service, it goes to access-token.txt in the backup server's folder.
 
 Example:
-  endisk room open lab2 --size 500GiB --data /srv/room --listen 0.0.0.0:3290 \\
+  endisk backup-server open lab2 --size 500GiB --data /srv/backup server --listen 0.0.0.0:3290 \\
     --address lab2.example.org:3290`;
 
-export function addRoom(endisk: Command): void {
+export function addBackupServer(endisk: Command): void {
   endisk
-    .command("room")
-    .description("Give a friend's archives room on this machine; it needs no cluster")
+    .command("backup-server")
+    .description("Give a friend's backups backup server on this machine; it needs no cluster")
     .command("open <NAME>")
-    .description("Open a room, and serve it until the command is stopped")
+    .description("Open a backup server, and serve it until the command is stopped")
     .option("--size <SIZE>", "how much your friend may store, as in 500GiB (required)")
-    .option("--data <DIR>", "folder for the room (required)")
-    .option("--listen <HOST:PORT>", "where the room answers (required)")
+    .option("--data <DIR>", "folder for the backup server (required)")
+    .option("--listen <HOST:PORT>", "where the backup server answers (required)")
     .option("--address <HOST:PORT>", "where your friend reaches it (default: as --listen)")
     .addHelpText("after", help)
     .action(open);
@@ -53,14 +53,14 @@ async function open(given: string, options: OpenOptions): Promise<void> {
   const address = parseOptional("--address", options.address, reachedAddressSchema);
   if (options.data === undefined) throw new UsageError("--data is missing");
   const folder = resolve(options.data);
-  const pidFile = await takePidFile(`${folder}/room.pid`);
+  const pidFile = await takePidFile(`${folder}/server.pid`);
   // Loaded only here, since other commands need none of it.
-  const { openRoom } = await import("../backup-server/server-process-io.ts");
-  const { handOverInvitation } = await import("../backup-server/server-identity-io.ts");
+  const { openBackupServer } = await import("../backup-server/server-process-io.ts");
+  const { handOverAccessToken } = await import("../backup-server/server-identity-io.ts");
   const reached = isWildcard(listen.host)
     ? { ...listen, host: outerHost() ?? "127.0.0.1" }
     : listen;
-  const room = await openRoom({
+  const server = await openBackupServer({
     name,
     folder,
     sizeBytes,
@@ -68,10 +68,10 @@ async function open(given: string, options: OpenOptions): Promise<void> {
     address: address ?? addressText(reached),
     log: (line) => sayLine(line, process.stderr),
   });
-  const used = `${sizeText(room.usedBytes)} of ${sizeText(sizeBytes)} in use`;
-  const invitation = handOverInvitation(folder, room.invitation, process.stdout.isTTY);
-  sayLine(`room ${name} is open at ${addressText(listen)}, ${used}. ${invitation}`);
+  const used = `${sizeText(server.usedBytes)} of ${sizeText(sizeBytes)} in use`;
+  const accessToken = handOverAccessToken(folder, server.accessToken, process.stdout.isTTY);
+  sayLine(`backup server ${name} is open at ${addressText(listen)}, ${used}. ${accessToken}`);
   await Promise.race(["SIGINT", "SIGTERM"].map((signal) => once(process, signal)));
-  await room.close();
+  await server.close();
   pidFile.release();
 }

@@ -1,30 +1,30 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { BackupSummary } from "../../../control/api/backup-api.ts";
-import { archivesText, backupsText } from "./backup-text.ts";
+import type { BackupStatusSummary } from "../../../control/api/backup-api.ts";
+import { backupStatusText, backupsText } from "./backup-text.ts";
 
 const wallMs = Date.UTC(2026, 11, 24, 12);
 const hour = 3_600_000;
 const gib = 1024 ** 3;
 
-const backup: BackupSummary = {
+const backupStatus: BackupStatusSummary = {
   volume: "disk0",
   repository: "offsite",
   lastGoodMs: wallMs - 52 * 60_000,
-  score: "60".repeat(32),
+  digest: "60".repeat(32),
   progress: null,
   fault: "",
   faultSinceMs: 0,
 };
 
-test("the status says how old each archive is, how far a run is, and what is wrong", () => {
+test("the status says how old each backup is, how far a run is, and what is wrong", () => {
   const progress = { doneBytes: gib, totalBytes: 4 * gib, bytesPerSecond: gib, leftMs: 3000 };
   const fault = "access denied; check the credentials";
-  const text = backupsText(
+  const text = backupStatusText(
     [
-      { ...backup, progress },
-      { ...backup, volume: "mail", lastGoodMs: 0, fault, faultSinceMs: wallMs - 2 * hour },
-      { ...backup, volume: "web" },
+      { ...backupStatus, progress },
+      { ...backupStatus, volume: "mail", lastGoodMs: 0, fault, faultSinceMs: wallMs - 2 * hour },
+      { ...backupStatus, volume: "web" },
     ],
     wallMs,
   );
@@ -36,8 +36,8 @@ test("the status says how old each archive is, how far a run is, and what is wro
   ]);
 });
 
-test("scores are as short as they can be without naming two archives", () => {
-  const archive = {
+test("digests are as short as they can be without naming two backups", () => {
+  const backup = {
     repository: "offsite",
     volume: "disk0",
     sizeBytes: gib,
@@ -45,10 +45,10 @@ test("scores are as short as they can be without naming two archives", () => {
     clusterId: "",
     lockedUntilMs: 0,
   };
-  const scores = [`${"a".repeat(10)}b`, `${"a".repeat(10)}c`, "d"].map((one) =>
+  const digests = [`${"a".repeat(10)}b`, `${"a".repeat(10)}c`, "d"].map((one) =>
     one.padEnd(64, "0"),
   );
-  const text = archivesText(scores.map((score) => ({ ...archive, score })));
+  const text = backupsText(digests.map((digest) => ({ ...backup, digest })));
   const shown = text.split("\n").map((line) => line.split(" ")[0]);
-  assert.deepEqual(shown, ["score", "aaaaaaaaaab", "aaaaaaaaaac", "d0000000000"]);
+  assert.deepEqual(shown, ["digest", "aaaaaaaaaab", "aaaaaaaaaac", "d0000000000"]);
 });

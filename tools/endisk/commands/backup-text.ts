@@ -1,56 +1,60 @@
-import type { ArchiveRecord } from "../../../brick/backup/backup-record.ts";
+import type { BackupRecord } from "../../../brick/backup/backup-record.ts";
 import { durationText, exactDurationText } from "../../../brick/metrics/duration-text.ts";
 import { progressText } from "../../../brick/metrics/progress.ts";
 import { exactSizeText } from "../../../brick/metrics/size-text.ts";
 import type {
-  ArchiveSchedule,
-  ArchiveSummary,
+  BackupSchedule,
+  BackupStatusSummary,
   BackupSummary,
 } from "../../../control/api/backup-api.ts";
 import { table } from "../command-line/table.ts";
-import { timeText } from "./health-text.ts";
+import { timeText } from "../command-line/health-text.ts";
 
-/** Archives and how old they are, as the command line shows them. */
+/** Backups and how old they are, as the command line shows them. */
 
-export function archivesText(archives: readonly ArchiveSummary[]): string {
-  if (archives.length === 0) return "no archives";
-  const shown = shortScores(archives);
-  const rows = archives.map((one, at) => [
+export function backupsText(backups: readonly BackupSummary[]): string {
+  if (backups.length === 0) return "no backups";
+  const shown = shortDigests(backups);
+  const rows = backups.map((one, at) => [
     shown[at]!,
     one.volume,
     timeText(one.takenMs),
     exactSizeText(one.sizeBytes),
     one.lockedUntilMs === 0 ? "" : timeText(one.lockedUntilMs),
   ]);
-  return table(["score", "volume", "taken", "size", "locked until"], rows);
+  return table(["digest", "volume", "taken", "size", "locked until"], rows);
 }
 
-/** Archives as they are found in a repository without any cluster. */
-export function recordsText(records: readonly ArchiveRecord[]): string {
-  if (records.length === 0) return "no archives";
-  const shown = shortScores(records);
+/** Backups as they are found in a repository without any cluster. */
+export function recordsText(records: readonly BackupRecord[]): string {
+  if (records.length === 0) return "no backups";
+  const shown = shortDigests(records);
   const rows = records.map(({ volume, snapshot, sizeBytes }, at) => [
     shown[at]!,
     volume.name,
     timeText(snapshot.takenMs),
     exactSizeText(sizeBytes),
   ]);
-  return table(["score", "volume", "taken", "size"], rows);
+  return table(["digest", "volume", "taken", "size"], rows);
 }
 
 const shownDigitsMin = 8;
 
-/** As many digits as tell every score in the list from all others. */
-function shortScores(archives: readonly { readonly score: string }[]): string[] {
-  const scores = [...new Set(archives.map(({ score }) => score))];
+/** As many digits as tell every digest in the list from all others. */
+function shortDigests(backups: readonly { readonly digest: string }[]): string[] {
+  const digests = [...new Set(backups.map(({ digest }) => digest))];
   let digits = shownDigitsMin;
-  while (new Set(scores.map((score) => score.slice(0, digits))).size < scores.length) digits += 1;
-  return archives.map(({ score }) => score.slice(0, digits));
+  while (new Set(digests.map((digest) => digest.slice(0, digits))).size < digests.length)
+    digits += 1;
+  return backups.map(({ digest }) => digest.slice(0, digits));
 }
 
-export function backupsText(backups: readonly BackupSummary[], wallMs: number): string {
-  if (backups.length === 0) return "no volume is archived; `endisk archive create` does it";
-  const rows = backups.map((one) => [
+export function backupStatusText(
+  backupStatuses: readonly BackupStatusSummary[],
+  wallMs: number,
+): string {
+  if (backupStatuses.length === 0) return "no volume is backed up; `endisk backup create` does it";
+  const rows = backupStatuses.map((one) => [
     one.volume,
     one.repository,
     one.lastGoodMs === 0 ? "NEVER" : `${durationText(wallMs - one.lastGoodMs)} ago`,
@@ -59,12 +63,12 @@ export function backupsText(backups: readonly BackupSummary[], wallMs: number): 
   return table(["volume", "to", "last good", "now"], rows);
 }
 
-function stateText({ progress, fault, faultSinceMs }: BackupSummary, wallMs: number): string {
+function stateText({ progress, fault, faultSinceMs }: BackupStatusSummary, wallMs: number): string {
   if (fault !== "") return `FAILED for ${durationText(wallMs - faultSinceMs)}: ${fault}`;
   return progress === null ? "-" : progressText(progress);
 }
 
-export function archiveSchedulesText(schedules: readonly ArchiveSchedule[]): string {
+export function backupSchedulesText(schedules: readonly BackupSchedule[]): string {
   if (schedules.length === 0) return "no schedules";
   const rows = schedules.map((one) => [
     one.volumes.join(", "),

@@ -1,78 +1,78 @@
 import type { Command } from "commander";
-import { scoreStart } from "../../../control/api/backup-calls.ts";
-import { archiveEveryMs, repositoryAddress } from "../../../control/state/backup-schema.ts";
+import { digestStart } from "../../../control/api/backup-calls.ts";
+import { backupEveryMs, repositoryAddress } from "../../../control/state/backup-schema.ts";
 import { volumeName } from "../../../control/state/values.ts";
 import { accessBy } from "../client/recovery-file-io.ts";
 import { parseOption, parseOptional, UsageError } from "../command-line/options.ts";
 import { table } from "../command-line/table.ts";
 import { durationSchema, futureTimeSchema, keepSchema } from "../command-line/time-options.ts";
-import { timeText } from "./health-text.ts";
 import { type AdminOptions, ask, print, withClusterOptions } from "./admin.ts";
-import { addArchiveRestore } from "./backup-restore.ts";
-import { archiveSchedulesText, archivesText, backupsText, recordsText } from "./backup-text.ts";
+import { addBackupRestore } from "./backup-restore.ts";
+import { backupSchedulesText, backupStatusText, backupsText, recordsText } from "./backup-text.ts";
 import { chosenRepository } from "./chosen-repository.ts";
+import { timeText } from "../command-line/health-text.ts";
 import { openingStore } from "./store-failure.ts";
-import { waitForArchives } from "./wait-for-backup.ts";
+import { waitForBackups } from "./wait-for-backup.ts";
 
 type ToOptions = AdminOptions & { to?: string };
 type ChoiceOptions = AdminOptions & { repository?: string };
 
 const toHelp = "repository; needed if there are several";
 
-export function addArchive(endisk: Command): void {
-  const archive = endisk
-    .command("archive")
+export function addBackup(endisk: Command): void {
+  const backup = endisk
+    .command("backup")
     .description("Keep volumes outside the cluster, and get them back");
 
   withClusterOptions(
-    archive
+    backup
       .command("create <VOLUMES...>")
-      .description("Archive volumes as they are now, all at the same moment")
+      .description("Backup volumes as they are now, all at the same point in time")
       .option("--to <REPOSITORY>", toHelp),
   ).action(async (given: string[], options: ToOptions) => {
     const volumes = volumesOf(given);
     const repository = await chosenRepository("--to", options.to, options);
-    const made = await waitForArchives(options, volumes, repository);
-    print(options, { backups: made }, () =>
+    const made = await waitForBackups(options, volumes, repository);
+    print(options, { backupStatuses: made }, () =>
       table(
-        ["volume", "archived in", "score"],
-        made.map(({ volume, score }) => [volume, repository, score]),
+        ["volume", "backed up in", "digest"],
+        made.map(({ volume, digest }) => [volume, repository, digest]),
       ),
     );
   });
 
   withClusterOptions(
-    archive
+    backup
       .command("status")
-      .description("Show how old the newest archive of each volume is, and what goes on now"),
+      .description("Show how old the newest backup of each volume is, and what goes on now"),
   ).action(async (options: AdminOptions) => {
-    const value = await ask(options, (client) => client.backups());
-    const { backups, schedules } = value;
+    const value = await ask(options, (client) => client.backupStatuses());
+    const { backupStatuses, schedules } = value;
     print(options, value, () => {
-      const parts = [backupsText(backups, Date.now())];
-      if (schedules.length > 0) parts.push(archiveSchedulesText(schedules));
+      const parts = [backupStatusText(backupStatuses, Date.now())];
+      if (schedules.length > 0) parts.push(backupSchedulesText(schedules));
       return parts.join("\n\n");
     });
   });
 
-  addSchedule(archive);
-  addArchiveRestore(archive);
-  addStored(archive);
+  addSchedule(backup);
+  addBackupRestore(backup);
+  addStored(backup);
 }
 
-function addSchedule(archive: Command): void {
+function addSchedule(backup: Command): void {
   withClusterOptions(
-    archive
+    backup
       .command("schedule <VOLUMES...>")
-      .description("Archive volumes by themselves, and delete old archives")
+      .description("Backup volumes by themselves, and delete old backups")
       .option("--to <REPOSITORY>", toHelp)
-      .option("--every <DURATION>", "time between two archives, from 5m to 31d", "1d")
+      .option("--every <DURATION>", "time between two backups, from 5m to 31d", "1d")
       .option("--keep <RULE>", "how many to keep, as in daily=7,weekly=5 (required unless --off)")
-      .option("--off", "end the schedule; its archives stay"),
+      .option("--off", "end the schedule; its backups stay"),
   )
     .addHelpText(
       "after",
-      "\nA volume's newest archive and locked ones are never deleted by a schedule.",
+      "\nA volume's newest backup and locked ones are never deleted by a schedule.",
     )
     .action(
       async (
@@ -88,75 +88,75 @@ function addSchedule(archive: Command): void {
         const repository = await chosenRepository("--to", options.to, options);
         const rule = keep === null ? null : { everyMs, keep };
         const { schedules } = await ask(options, (client) =>
-          client.archiveSchedule(volumes, repository, rule),
+          client.backupSchedule(volumes, repository, rule),
         );
-        print(options, schedules, () => archiveSchedulesText(schedules));
+        print(options, schedules, () => backupSchedulesText(schedules));
       },
     );
 }
 
-const everySchema = durationSchema.pipe(archiveEveryMs);
+const everySchema = durationSchema.pipe(backupEveryMs);
 
-/** Commands for archives that exist already. */
-function addStored(archive: Command): void {
+/** Commands for backups that exist already. */
+function addStored(backup: Command): void {
   withClusterOptions(
-    archive
+    backup
       .command("list")
-      .description("List the archives in a repository, newest first")
+      .description("List the backups in a repository, newest first")
       .option("--repository <REPOSITORY>", toHelp)
       .option("--volume <VOLUME>", "only those of this volume")
-      .option("--key-file <CARD>", "the repository of this recovery card, without any cluster")
+      .option("--recovery-file <FILE>", "the repository of this recovery file, without any cluster")
       .option("--from <ADDRESS>", "where that repository is now, if it was moved"),
   ).action(list);
 
   withClusterOptions(
-    archive
-      .command("lock <SCORE>")
-      .description("Keep an archive from being deleted, by anybody, until a certain time")
+    backup
+      .command("lock <DIGEST>")
+      .description("Keep a backup from being deleted, by anybody, until a certain time")
       .option("--until <TIME>", 'as in "2027-02-01", or 30d for in thirty days (required)')
       .option("--repository <REPOSITORY>", toHelp),
   )
     .addHelpText("after", "\nA lock can be made longer, and never shorter.")
     .action(async (given: string, options: ChoiceOptions & { until?: string }) => {
-      const score = parseOption("SCORE", given, scoreStart);
+      const digest = parseOption("DIGEST", given, digestStart);
       const untilMs = parseOption("--until", options.until, futureTimeSchema);
       const repository = await chosenRepository("--repository", options.repository, options);
-      const value = await ask(options, (client) => client.archiveLock(repository, score, untilMs));
-      print(options, value, () => archivesText([value]));
+      const value = await ask(options, (client) => client.backupLock(repository, digest, untilMs));
+      print(options, value, () => backupsText([value]));
     });
 
   withClusterOptions(
-    archive
-      .command("delete <SCORE>")
-      .description("Delete an archive; the others stay whole")
+    backup
+      .command("delete <DIGEST>")
+      .description("Delete a backup; the others stay whole")
       .option("--repository <REPOSITORY>", toHelp),
   ).action(async (given: string, options: ChoiceOptions) => {
-    const score = parseOption("SCORE", given, scoreStart);
+    const digest = parseOption("DIGEST", given, digestStart);
     const repository = await chosenRepository("--repository", options.repository, options);
-    const value = await ask(options, (client) => client.archiveDelete(repository, score));
+    const value = await ask(options, (client) => client.backupDelete(repository, digest));
     const { volume, takenMs } = value;
-    print(options, value, () => `the archive of ${volume} from ${timeText(takenMs)} is deleted`);
+    print(options, value, () => `the backup of ${volume} from ${timeText(takenMs)} is deleted`);
   });
 }
 
-type ListOptions = ChoiceOptions & { volume?: string; keyFile?: string; from?: string };
+type ListOptions = ChoiceOptions & { volume?: string; recoveryFile?: string; from?: string };
 
 async function list(options: ListOptions): Promise<void> {
   const volume = parseOptional("--volume", options.volume, volumeName) ?? "";
   const address = parseOptional("--from", options.from, repositoryAddress);
-  const access = accessBy(address, options.keyFile);
+  const access = accessBy(address, options.recoveryFile);
   if (access !== null) {
     // Loaded only here, since other commands need none of it.
-    const { archivesIn } = await import("../client/restore-file-io.ts");
-    const found = (await openingStore(() => archivesIn(access)))
+    const { backupsIn } = await import("../client/restore-file-io.ts");
+    const found = (await openingStore(() => backupsIn(access)))
       .map(({ record }) => record)
       .filter((record) => volume === "" || record.volume.name === volume);
     print(options, found, () => recordsText(found));
     return;
   }
   const repository = await chosenRepository("--repository", options.repository, options);
-  const { archives } = await ask(options, (client) => client.archiveList(repository, volume));
-  print(options, archives, () => archivesText(archives));
+  const { backups } = await ask(options, (client) => client.backupList(repository, volume));
+  print(options, backups, () => backupsText(backups));
 }
 
 function volumesOf(given: readonly string[]): string[] {

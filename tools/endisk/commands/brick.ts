@@ -4,9 +4,6 @@ import type { Command } from "commander";
 import { sizeText } from "../../../brick/metrics/size-text.ts";
 import type { BrickDetail } from "../../../control/api/api.ts";
 import { failureDomain, machineName } from "../../../control/state/values.ts";
-import { requireMachine } from "../server/machine-needs-io.ts";
-import { pidFileIn, takePidFile } from "../server/pid-file-io.ts";
-import { requireRoom, withStartRoom } from "../server/start-space-io.ts";
 import type { BrickOptions, RunningBrick } from "../command-line/brick-options.ts";
 import { CommandError, exitCode } from "../command-line/exit-codes.ts";
 import {
@@ -26,9 +23,12 @@ import { readIdentity } from "../data-folder/brick-identity-io.ts";
 import { saveCompiledCode } from "../runtime/compiled-code-io.js";
 import { collectWhenIdle } from "../runtime/idle-memory.ts";
 import { beginWithin } from "../runtime/memory-exec-io.ts";
+import { requireMachine } from "../server/machine-needs-io.ts";
+import { pidFileIn, takePidFile } from "../server/pid-file-io.ts";
+import { requireSpace, withStartSpace } from "../server/start-space-io.ts";
 import { type AdminOptions, ask, print, withClusterOptions } from "./admin.ts";
 import { bricksText } from "./status.ts";
-import { homesEndedText } from "./volume-pin.ts";
+import { pinsEndedText } from "./volume-pin.ts";
 import { waitForJob } from "./wait-for-job.ts";
 
 const tokenLookEveryMs = 20;
@@ -135,7 +135,7 @@ Examples:
   endisk brick --data /srv/endisk    runs the brick in this folder
   endisk brick list                  lists the bricks of the cluster
 
-A new brick joins a cluster with a token that \`endisk token\` has printed there:
+A new brick joins a cluster with a token that \`endisk join-token\` has printed there:
   endisk brick --data /srv/endisk --listen 10.0.0.2:3300 --portal 10.0.0.2:3260 \\
     --api 10.0.0.2:3280 --join 10.0.0.1:3280 --token-file join.token`;
 
@@ -153,7 +153,7 @@ export function addBrick(endisk: Command): void {
     )
     .option(...peerEncryptionOption)
     .option("--join <HOST:PORT>", "API address of any brick of the cluster to join")
-    .option("--token-file <FILE>", "file with a token that `endisk token` printed")
+    .option("--token-file <FILE>", "file with a token that `endisk join-token` printed")
     .option("--spare", "stay empty until another brick is lost, then take its place")
     .option(
       "--supervised",
@@ -228,11 +228,7 @@ async function remove(given: string, options: RemoveOptions): Promise<void> {
   const value = await ask(options, (client) => client.brickRemove(number, lost, acceptLoss));
   if (wait) await waitForJob(options, number);
   const next = lost && !wait ? "; `endisk status --watch` shows how its copies are restored" : "";
-  print(
-    options,
-    value,
-    () => `brick ${number} is removed${next}${homesEndedText(volumes, number)}`,
-  );
+  print(options, value, () => `brick ${number} is removed${next}${pinsEndedText(volumes, number)}`);
 }
 
 function detailText(detail: BrickDetail): string {
@@ -253,8 +249,8 @@ async function runBrick(options: BrickOptions, supervised: boolean): Promise<voi
   requireMachine();
   beginWithin(options.memoryBytes);
   const { dataFolder, log } = options;
-  if (readIdentity(dataFolder) === null) requireRoom(dataFolder, 1);
-  const pidFile = await withStartRoom(dataFolder, log, () => takePidFile(pidFileIn(dataFolder)));
+  if (readIdentity(dataFolder) === null) requireSpace(dataFolder, 1);
+  const pidFile = await withStartSpace(dataFolder, log, () => takePidFile(pidFileIn(dataFolder)));
   try {
     const stopAsked = stopRequest(supervised);
     const { startBrick } = await import("../server/brick-process.ts");

@@ -2,8 +2,8 @@ import { readFileSync } from "node:fs";
 import type { Command } from "commander";
 import type { Certificate } from "../../../control/api/resources/cluster-resources.ts";
 import { UsageError } from "../command-line/options.ts";
-import { timeText } from "./health-text.ts";
 import { type AdminOptions, ask, print, withClusterOptions } from "./admin.ts";
+import { timeText } from "../command-line/health-text.ts";
 
 type SetOptions = AdminOptions & { chain?: string; key?: string };
 

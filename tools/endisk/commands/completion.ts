@@ -86,7 +86,7 @@ const sources: Readonly<Record<string, Source | null>> = {
   REPOSITORY: repositoryNames,
   "repository NAME": repositoryNames,
   "repository create NAME": null,
-  "archive restore NAME": null,
+  "backup restore NAME": null,
   INITIATOR: initiatorNames,
   "initiator NAME": initiatorNames,
   "initiator add NAME": null,

@@ -4,8 +4,8 @@ import { z } from "zod";
 import type { EventSummary } from "../../../control/api/api.ts";
 import { CommandError, exitCode } from "../command-line/exit-codes.ts";
 import { parseOption } from "../command-line/options.ts";
-import { timeText } from "./health-text.ts";
 import { type AdminOptions, ask, withClusterOptions } from "./admin.ts";
+import { timeText } from "../command-line/health-text.ts";
 
 /** How often `--follow` asks, even while the cluster is unreachable. */
 const followEveryMs = 1000;

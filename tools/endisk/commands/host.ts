@@ -10,13 +10,13 @@ type AddOptions = AdminOptions & ChapOptions & { auth: boolean; replace?: boolea
 
 const addHelp = `
 Example; the name is the host's own, on Linux in /etc/iscsi/initiatorname.iscsi:
-  endisk initiator add iqn.1993-08.org.debian:01:4f2a --generate
+  endisk host add iqn.1993-08.org.debian:01:4f2a --generate
 
 Windows, ESXi, FreeBSD and QEMU need --weakest md5.`;
 
 export function addInitiator(endisk: Command): void {
   const initiator = endisk
-    .command("initiator")
+    .command("host")
     .description("Manage initiators and their CHAP credentials");
 
   withChapOptions(

@@ -1,8 +1,8 @@
 import type { Command } from "commander";
+import { establishIdentity, readIdentity } from "../data-folder/brick-identity-io.ts";
 import { requireMachine } from "../server/machine-needs-io.ts";
 import { pidFileIn, takePidFile } from "../server/pid-file-io.ts";
-import { requireRoom, withStartRoom } from "../server/start-space-io.ts";
-import { establishIdentity, readIdentity } from "../data-folder/brick-identity-io.ts";
+import { requireSpace, withStartSpace } from "../server/start-space-io.ts";
 import { type BrickCommandOptions, brickOptions, withBrickOptions } from "./brick.ts";
 
 const initHelp = `
@@ -23,12 +23,12 @@ export function addInit(endisk: Command): void {
       const options = { ...brickOptions(given), init: true };
       requireMachine();
       const { dataFolder, log } = options;
-      if (readIdentity(dataFolder) === null) requireRoom(dataFolder, 1);
+      if (readIdentity(dataFolder) === null) requireSpace(dataFolder, 1);
       const pidPath = pidFileIn(dataFolder);
-      const pidFile = await withStartRoom(dataFolder, log, () => takePidFile(pidPath));
+      const pidFile = await withStartSpace(dataFolder, log, () => takePidFile(pidPath));
       try {
         const establish = () => establishIdentity(options);
-        const { identity } = await withStartRoom(dataFolder, log, establish);
+        const { identity } = await withStartSpace(dataFolder, log, establish);
         const text = `created cluster ${identity.clusterId} with brick 1 in ${dataFolder}`;
         process.stdout.write(`${given.json ? JSON.stringify(identity, null, 2) : text}\n`);
       } finally {

@@ -4,7 +4,7 @@ import { type AdminOptions, ask, print, withClusterOptions } from "./admin.ts";
 
 export function addToken(endisk: Command): void {
   withClusterOptions(
-    endisk.command("token").description("Print a token with which one new brick can join"),
+    endisk.command("join-token").description("Print a token with which one new brick can join"),
   )
     .option("--minutes <N>", "minutes until the token expires", "60")
     .addHelpText(

@@ -16,7 +16,7 @@ export function addLogin(endisk: Command): void {
       .command("login")
       .description("Print a link to the dashboard with which one person can choose a password"),
   )
-    .option("--role <ROLE>", "what that person may do: look, or change", "change")
+    .option("--role <ROLE>", "what that person may do: viewer or admin", "admin")
     .action(async (options: AdminOptions & { role: string }) => {
       const role = parseOption("--role", options.role, z.enum(roles));
       const made = await ask(options, (client) =>

@@ -1,9 +1,10 @@
+import { existsSync } from "node:fs";
 import type { Command } from "commander";
 import { z } from "zod";
 import { exactSizeText, sizeText } from "../../../brick/metrics/size-text.ts";
 import type { RepositorySummary, StoreCheck } from "../../../control/api/backup-api.ts";
 import {
-  archiveRate,
+  backupRate,
   repositoryAddress,
   repositoryName,
   storeEndpoint,
@@ -11,8 +12,12 @@ import {
 } from "../../../control/state/backup-schema.ts";
 import { recoveryKey } from "../../../control/state/values.ts";
 import { askLine } from "../client/ask-line-io.ts";
-import { CardFile, recoveryKeyFile } from "../client/recovery-file-io.ts";
-import { dependsOnOneRoom, readCredentials, readInvitations } from "../client/store-secrets-io.ts";
+import { NewRecoveryFile, recoveryKeyFile } from "../client/recovery-file-io.ts";
+import {
+  dependsOnOneServer,
+  readAccessTokens,
+  readCredentials,
+} from "../client/store-secrets-io.ts";
 import { exitCode } from "../command-line/exit-codes.ts";
 import {
   brickNumberSchema,
@@ -25,20 +30,19 @@ import {
 import { sayNote } from "../command-line/output-io.ts";
 import { table } from "../command-line/table.ts";
 import { type AdminOptions, ask, print, withClusterOptions } from "./admin.ts";
-import { archivesText } from "./backup-text.ts";
+import { backupsText } from "./backup-text.ts";
 
 interface CreateOptions extends AdminOptions {
   at?: string;
   endpoint?: string;
   region?: string;
   credentialsFile?: string;
-  rooms?: string;
+  accessTokens?: string;
   code?: string;
   encrypt: boolean;
-  keyFile?: string;
   rate?: string;
   brick?: string;
-  card?: string;
+  recoveryFile?: string;
 }
 
 const createHelp = `
@@ -46,19 +50,19 @@ Examples:
   endisk repository create usb --at /mnt/usb/end --brick 1
   endisk repository create offsite --at s3://backup/end --endpoint https://s3.example.org \\
     --credentials-file s3.txt --rate 20MiB
-  endisk repository create friends --rooms invitations.txt
+  endisk repository create friends --access-tokens tokens.txt
 
 The credentials file has two lines, the access key ID and the secret access key, or the form of
-~/.aws/credentials. Invitations come from \`endisk room open\` on your friends' machines, one a line.
+~/.aws/credentials. Access tokens come from \`endisk backup-server open\` on your friends' machines, one a line.
 Only you may be able to read these files (mode 0600).
 
-The command prints a recovery card, once. Keep it outside the cluster, then type its key into
+The command prints a recovery file, once. Keep it outside the cluster, then type its key into
 \`endisk repository confirm\`.`;
 
 export function addRepository(endisk: Command): void {
   const repository = endisk
     .command("repository")
-    .description("Manage the places outside the cluster where archives are kept");
+    .description("Manage the places outside the cluster where backups are kept");
   addCreate(repository);
 
   withClusterOptions(
@@ -74,7 +78,7 @@ export function addRepository(endisk: Command): void {
       .description("Show that the recovery key was written down, by typing it in again"),
   ).action(async (given: string, options: AdminOptions) => {
     const name = parseOption("NAME", given, repositoryName);
-    const key = recoveryKey.safeParse(askLine("Recovery key, from the card: "));
+    const key = recoveryKey.safeParse(askLine("Recovery key, from the recovery file: "));
     if (!key.success) throw new UsageError(`the recovery key ${key.error.issues[0]!.message}`);
     const value = await ask(options, (client) => client.repositoryConfirm(name, key.data));
     print(options, value, () => `the recovery key of ${name} is right`);
@@ -98,7 +102,7 @@ export function addRepository(endisk: Command): void {
   ).action(async (given: string, options: AdminOptions) => {
     const name = parseOption("NAME", given, repositoryName);
     const value = await ask(options, (client) => client.repositoryForget(name));
-    print(options, value, () => `${name} is forgotten; its archives are still in ${value.address}`);
+    print(options, value, () => `${name} is forgotten; its backups are still in ${value.address}`);
   });
 
   addUpkeep(repository);
@@ -113,13 +117,21 @@ function addCreate(repository: Command): void {
       .option("--endpoint <URL>", "where the S3 service answers (default: Amazon's own)")
       .option("--region <REGION>", "region of the S3 service, if it wants one")
       .option("--credentials-file <FILE>", "credentials for S3, mode 0600")
-      .option("--rooms <FILE>", "instead of --at: invitations to rooms on friends' machines")
-      .option("--code <K+M>", "for --rooms: any K of K+M rooms are enough to read, as in 8+8")
+      .option(
+        "--access-tokens <FILE>",
+        "instead of --at: access tokens to backup servers on friends' machines",
+      )
+      .option(
+        "--code <K+M>",
+        "for --access-tokens: any K of K+M backup servers are enough to read, as in 8+8",
+      )
       .option("--no-encrypt", "store the data so that anybody who has them can read them")
-      .option("--key-file <FILE>", "the recovery card of a repository that exists there already")
-      .option("--rate <SIZE>", "most bytes a second that archiving sends, as in 20MiB")
+      .option("--rate <SIZE>", "most bytes a second that backing up sends, as in 20MiB")
       .option("--brick <NUMBER>", "the only brick that can reach it, as for a disk in one machine")
-      .option("--card <FILE>", "write the recovery card to a new file, mode 0600"),
+      .option(
+        "--recovery-file <FILE>",
+        "where to save the recovery file; or that of an existing repository",
+      ),
   )
     .addHelpText("after", createHelp)
     .action(create);
@@ -127,34 +139,36 @@ function addCreate(repository: Command): void {
 
 async function create(given: string, options: CreateOptions): Promise<void> {
   const name = parseOption("NAME", given, repositoryName);
+  const { recoveryFile: path } = options;
+  const isKnown = path !== undefined && existsSync(path);
   const asked = {
     name,
     ...placeOf(name, options),
     endpoint: parseOptional("--endpoint", options.endpoint, storeEndpoint) ?? "",
     region: parseOptional("--region", options.region, storeRegion) ?? "",
     encrypt: options.encrypt,
-    identity: options.keyFile === undefined ? "" : recoveryKeyFile("--key-file", options.keyFile),
-    rateBytes: parseOptional("--rate", options.rate, rateSchema.pipe(archiveRate)) ?? 0,
+    identity: isKnown ? recoveryKeyFile("--recovery-file", path) : "",
+    rateBytes: parseOptional("--rate", options.rate, rateSchema.pipe(backupRate)) ?? 0,
     brick: parseOptional("--brick", options.brick, brickNumberSchema) ?? 0,
   };
-  // The file is made first: a card that has no place to go would be lost.
-  const file = options.card === undefined ? null : new CardFile(options.card);
+  // The file is made first: a recovery file that has no place to go would be lost.
+  const file = path === undefined || isKnown ? null : new NewRecoveryFile(path);
   const made = await ask(options, (client) => client.repositoryCreate(asked)).catch((error) => {
     file?.remove();
     throw error;
   });
-  if (options.rooms !== undefined && dependsOnOneRoom(asked.secretAccessKey)) {
+  if (options.accessTokens !== undefined && dependsOnOneServer(asked.secretAccessKey)) {
     sayNote(
-      `each archive lies in one room alone, and is lost with it; for safety, forget ${name} and create it in new rooms of two friends or more`,
+      `each backup lies in one backup server alone, and is lost with it; for safety, forget ${name} and create it in new backup servers of two friends or more`,
     );
   }
-  const { repository, card } = made;
-  const isKept = file?.write(card) === true;
+  const { repository, recoveryFile } = made;
+  const isKept = file?.write(recoveryFile) === true;
   const confirm = `Then type its key into \`endisk repository confirm ${name}\`.`;
   const lines = [
     isKept
-      ? `The recovery card is in ${options.card}. Keep it outside the cluster.`
-      : card.trimEnd(),
+      ? `The recovery file is in ${options.recoveryFile}. Keep it outside the cluster.`
+      : recoveryFile.trimEnd(),
     ...(repository.confirmed ? [] : ["", confirm]),
   ];
   print(options, isKept ? { repository } : made, () => lines.join("\n"));
@@ -162,17 +176,17 @@ async function create(given: string, options: CreateOptions): Promise<void> {
 
 /** Where the repository lies, and what opens it there. */
 function placeOf(name: string, options: CreateOptions) {
-  const { at, rooms, code, credentialsFile } = options;
-  if ((at === undefined) === (rooms === undefined)) {
-    throw new UsageError("say where the repository shall be: --at ADDRESS or --rooms FILE");
+  const { at, accessTokens: tokensFile, code, credentialsFile } = options;
+  if ((at === undefined) === (tokensFile === undefined)) {
+    throw new UsageError("say where the repository shall be: --at ADDRESS or --access-tokens FILE");
   }
-  if (rooms !== undefined) {
-    const chosen = parseOptional("--code", code, roomCodeSchema);
-    const invitations = readInvitations("--rooms", rooms);
-    const secretAccessKey = chosen === null ? invitations : `${invitations}\ncode ${chosen}`;
-    return { address: `rooms:${name}`, accessKeyId: "", secretAccessKey };
+  if (tokensFile !== undefined) {
+    const chosen = parseOptional("--code", code, serverCodeSchema);
+    const accessTokens = readAccessTokens("--access-tokens", tokensFile);
+    const secretAccessKey = chosen === null ? accessTokens : `${accessTokens}\ncode ${chosen}`;
+    return { address: `servers:${name}`, accessKeyId: "", secretAccessKey };
   }
-  if (code !== undefined) throw new UsageError("--code belongs to --rooms FILE");
+  if (code !== undefined) throw new UsageError("--code belongs to --access-tokens FILE");
   const address = parseOption("--at", at, repositoryAddress);
   const isS3 = address.startsWith("s3://");
   if (isS3 && credentialsFile === undefined) {
@@ -185,13 +199,15 @@ function placeOf(name: string, options: CreateOptions) {
   return { address, ...(isS3 ? readCredentials("--credentials-file", credentialsFile!) : none) };
 }
 
-const roomCodeSchema = z.string().regex(/^\d{1,2}\+\d{1,2}$/, "is not a code: write it as in 8+8");
+const serverCodeSchema = z
+  .string()
+  .regex(/^\d{1,2}\+\d{1,2}$/, "is not a code: write it as in 8+8");
 
 function addUpkeep(repository: Command): void {
   withClusterOptions(
     repository
       .command("prune <NAME>")
-      .description("Free the space that no archive in a repository uses any more"),
+      .description("Free the space that no backup in a repository uses any more"),
   )
     .addHelpText(
       "after",
@@ -210,7 +226,7 @@ function addUpkeep(repository: Command): void {
   withClusterOptions(
     repository
       .command("verify <NAME>")
-      .description("Read the data in a repository, and name the archives that are damaged")
+      .description("Read the data in a repository, and name the backups that are damaged")
       .option("--read <SHARE>", "read only this share of the data, as in 5%", "100%"),
   ).action(async (given: string, options: AdminOptions & { read: string }) => {
     const name = parseOption("NAME", given, repositoryName);
@@ -220,7 +236,7 @@ function addUpkeep(repository: Command): void {
     print(options, value, () => {
       const read = `${sizeText(readBytes)} read`;
       if (damaged.length === 0) return `${read}, and nothing is damaged`;
-      return `${read}\n\nThese archives are DAMAGED:\n\n${archivesText(damaged)}`;
+      return `${read}\n\nThese backups are DAMAGED:\n\n${backupsText(damaged)}`;
     });
     if (damaged.length > 0) process.exitCode = exitCode.unhealthy;
   });

@@ -4,7 +4,7 @@ import { exactDurationText } from "../../../brick/metrics/duration-text.ts";
 import { sizeText } from "../../../brick/metrics/size-text.ts";
 import type {
   PastSummary,
-  SnapshotScore,
+  SnapshotDigest,
   SnapshotSummary,
 } from "../../../control/api/snapshot-api.ts";
 import { snapshotName, volumeName } from "../../../control/state/values.ts";
@@ -12,8 +12,8 @@ import { CommandError, exitCode } from "../command-line/exit-codes.ts";
 import { parseOption, parseOptional, UsageError } from "../command-line/options.ts";
 import { table } from "../command-line/table.ts";
 import { futureTimeSchema, keepSchema } from "../command-line/time-options.ts";
-import { exactTimeText, timeText } from "./health-text.ts";
 import { type AdminOptions, ask, print, withClusterOptions } from "./admin.ts";
+import { exactTimeText, timeText } from "../command-line/health-text.ts";
 
 type VolumesOptions = AdminOptions & { volume?: string[] };
 type ChoiceOptions = AdminOptions & { volume?: string };
@@ -26,7 +26,7 @@ export function addSnapshot(endisk: Command): void {
   withClusterOptions(
     snapshot
       .command("create <NAME>")
-      .description("Take a snapshot of one or more volumes, all at the same moment")
+      .description("Take a snapshot of one or more volumes, all at the same point in time")
       .option("--volume <VOLUME...>", "volumes to include (required)"),
   ).action(async (given: string, options: VolumesOptions) => {
     const name = parseOption("NAME", given, snapshotName);
@@ -53,12 +53,12 @@ export function addSnapshot(endisk: Command): void {
       .command("show <NAME>")
       .description("Show a snapshot")
       .option("--volume <VOLUME>", "needed if several volumes have a snapshot of that name")
-      .option("--score", "compute the score that its archives have; this reads all its data"),
-  ).action(async (given: string, options: ChoiceOptions & { score?: boolean }) => {
+      .option("--digest", "compute the digest that its backups have; this reads all its data"),
+  ).action(async (given: string, options: ChoiceOptions & { digest?: boolean }) => {
     const choice = choiceOf(given, options);
-    if (options.score === true) {
-      const { scores } = await ask(options, (client) => client.snapshotScores(choice));
-      print(options, scores, () => table(["volume", "score"], scores.map(scoreRow)));
+    if (options.digest === true) {
+      const { digests } = await ask(options, (client) => client.snapshotDigests(choice));
+      print(options, digests, () => table(["volume", "digest"], digests.map(digestRow)));
       return;
     }
     const { snapshots } = await ask(options, (client) => client.snapshotList(choice.volume));
@@ -112,8 +112,8 @@ export function addSnapshot(endisk: Command): void {
   });
 }
 
-function scoreRow({ volume, score }: SnapshotScore): string[] {
-  return [volume, score];
+function digestRow({ volume, digest }: SnapshotDigest): string[] {
+  return [volume, digest];
 }
 
 function volumesOption({ volume = [] }: VolumesOptions): string[] {

@@ -9,14 +9,14 @@ import type {
   JobSummary,
   VolumeSummary,
 } from "../../../control/api/api.ts";
+import { isHealthy } from "../../../control/health/problems.ts";
 import { counted } from "../../../control/state/counted-text.ts";
 import { CommandError, exitCode } from "../command-line/exit-codes.ts";
 import { UsageError } from "../command-line/options.ts";
 import { showAgain } from "../command-line/screen-io.ts";
 import { table } from "../command-line/table.ts";
-import { healthText, timeText } from "./health-text.ts";
-import { isHealthy } from "../../../control/health/problems.ts";
 import { type AdminOptions, ask, print, withClusterOptions } from "./admin.ts";
+import { healthText, timeText } from "../command-line/health-text.ts";
 
 type StatusOptions = AdminOptions & { check?: boolean; watch?: boolean; all?: boolean };
 
@@ -203,27 +203,27 @@ function statusWord({ status, full, spare, growing }: BrickSummary): string {
 
 export function volumesText(volumes: readonly VolumeSummary[]): string {
   if (volumes.length === 0) return "no volumes";
-  // Few clusters have homes, and the table is wide.
-  const hasHomes = volumes.some(({ home }) => home !== null);
+  // Few clusters have pinned bricks, and the table is wide.
+  const hasPins = volumes.some(({ pin }) => pin !== null);
   const rows = volumes.map((volume) => [
     volume.name,
     exactSizeText(volume.sizeBytes),
     volume.usedKnown ? sizeText(volume.usedBytes) : "unknown",
     volume.usedKnown ? sizeText(volume.freeBytes) : "unknown",
     copiesWord(volume),
-    ...(hasHomes ? [homeWord(volume)] : []),
+    ...(hasPins ? [pinWord(volume)] : []),
     volume.encrypted ? "yes" : "no",
     volume.attachedBrick === 0 ? "-" : `brick ${volume.attachedBrick}`,
     accessWord(volume),
     volume.target,
   ]);
-  const heads = ["volume", "size", "used", "free", "copies", ...(hasHomes ? ["home"] : [])];
+  const heads = ["volume", "size", "used", "free", "copies", ...(hasPins ? ["pin"] : [])];
   return table([...heads, "encrypted", "attached", "access", "target"], rows);
 }
 
-function homeWord({ home }: VolumeSummary): string {
-  if (home === null) return "-";
-  return `brick ${home.brick}${home.complete ? "" : ", incomplete"}`;
+function pinWord({ pin }: VolumeSummary): string {
+  if (pin === null) return "-";
+  return `brick ${pin.brick}${pin.complete ? "" : ", incomplete"}`;
 }
 
 function copiesWord({ copies, copiesMade }: VolumeSummary): number | string {

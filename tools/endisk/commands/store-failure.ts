@@ -20,7 +20,7 @@ export async function openingStore<Result>(work: () => Promise<Result>): Promise
     if (error.name === "StoreError" && "fault" in error) {
       throw new CommandError(exits[error.fault as StoreFault], error.message);
     }
-    if (error.name === "DamagedArchiveError") {
+    if (error.name === "DamagedBackupError") {
       throw new CommandError(exitCode.unhealthy, error.message);
     }
     if (error.name === "TargetSizeError") throw new CommandError(exitCode.conflict, error.message);

@@ -6,15 +6,11 @@ import { memoryRuntime } from "../../../brick/memory/memory-budget.ts";
 import { sizeText } from "../../../brick/metrics/size-text.ts";
 import { addressText, isWildcard } from "../../../brick/rpc/address.ts";
 import type { ClusterStatus } from "../../../control/api/api.ts";
-import { ApiClient } from "../../../control/api/client/api-client-io.ts";
 import { readSecret, writePrivateFile } from "../../../control/api/api-secret-io.ts";
+import { ApiClient } from "../../../control/api/client/api-client-io.ts";
 import { votersWanted } from "../../../control/planning/voters.ts";
 import { isLoopback } from "../../../control/state/access.ts";
 import { bricksText, counted } from "../../../control/state/counted-text.ts";
-import { isNotYetThere } from "../server/late-listener-io.ts";
-import { requireMachine } from "../server/machine-needs-io.ts";
-import { pidFileHolder, pidFileIn } from "../server/pid-file-io.ts";
-import { requireRoom, withStartRoom } from "../server/start-space-io.ts";
 import { dataFolderDefault } from "../client/find-cluster-io.ts";
 import { startingBricks } from "../client/starting-bricks-io.ts";
 import type { BrickOptions } from "../command-line/brick-options.ts";
@@ -25,6 +21,10 @@ import { establishIdentity, offeredBytes, readIdentity } from "../data-folder/br
 import { requireFree } from "../data-folder/free-address-io.ts";
 import { isNewCluster, markNewCluster, unmarkNewCluster } from "../data-folder/new-cluster-io.ts";
 import { endiskCommand, shellWord } from "../runtime/program-path-io.ts";
+import { isNotYetThere } from "../server/late-listener-io.ts";
+import { requireMachine } from "../server/machine-needs-io.ts";
+import { pidFileHolder, pidFileIn } from "../server/pid-file-io.ts";
+import { requireSpace, withStartSpace } from "../server/start-space-io.ts";
 import { SupervisorLink } from "../up/supervisor-link-io.ts";
 import { patiently, provideVolumes } from "../up/wanted-volumes-io.ts";
 import { peerEncryptionOption } from "./brick.ts";
@@ -115,9 +115,9 @@ async function up(plan: UpPlan): Promise<void> {
   requireMachine();
   const supervisor = new SupervisorLink();
   const newCount = newBricks(plan).length;
-  if (newCount > 0) requireRoom(plan.folder, newCount);
+  if (newCount > 0) requireSpace(plan.folder, newCount);
   const pidFile = join(plan.folder, "endisk.pid");
-  await withStartRoom(brickFolder(plan, 1), say, () => supervisor.take(pidFile));
+  await withStartSpace(brickFolder(plan, 1), say, () => supervisor.take(pidFile));
   await bricksGone(plan);
   await checkFree(plan, newCount === 0);
   const { restart, memoryBytes } = plan;
@@ -179,7 +179,7 @@ async function run(plan: UpPlan, supervisor: SupervisorLink): Promise<void> {
       masterKeyFile: plan.masterKeyFile,
       log: say,
     };
-    await withStartRoom(first, say, () => {
+    await withStartSpace(first, say, () => {
       markNewCluster(first);
       return establishIdentity(options);
     });
@@ -281,7 +281,7 @@ async function startJoining(
   number: number,
   capacityBytes: number,
 ): Promise<void> {
-  await withStartRoom(brickFolder(plan, number), say, () => {
+  await withStartSpace(brickFolder(plan, number), say, () => {
     mkdirSync(brickFolder(plan, number), { recursive: true, mode: 0o700 });
     // With the token file of an interrupted start, the brick would join too early.
     rmSync(tokenFileOf(plan, number), { force: true });
@@ -298,7 +298,7 @@ async function addBrick(
 ): Promise<void> {
   const tokenFile = tokenFileOf(plan, number);
   const made = await patiently(joinWaitMsMax, () => client.token(joinWaitMsMax * 10));
-  await withStartRoom(brickFolder(plan, number), say, () =>
+  await withStartSpace(brickFolder(plan, number), say, () =>
     writePrivateFile(tokenFile, `${made.token}\n`),
   );
   const folder = brickFolder(plan, number);

@@ -5,8 +5,8 @@ import type { ApiToken, User } from "../../../control/api/resources/cluster-reso
 import { apiTokenName, userName } from "../../../control/state/account-schema.ts";
 import { parseOption, parseOptional, wholeNumberSchema } from "../command-line/options.ts";
 import { table } from "../command-line/table.ts";
-import { timeText } from "./health-text.ts";
 import { type AdminOptions, ask, print, withClusterOptions } from "./admin.ts";
+import { timeText } from "../command-line/health-text.ts";
 
 /** People and programs that use the dashboard and the HTTP API. */
 
@@ -47,7 +47,7 @@ export function addApiToken(endisk: Command): void {
     .description("Manage the tokens with which programs use the HTTP API");
 
   withClusterOptions(token.command("add <NAME>").description("Make a token and print it once"))
-    .option("--role <ROLE>", "what the program may do: look, or change", "look")
+    .option("--role <ROLE>", "what the program may do: viewer or admin", "viewer")
     .option("--days <N>", "days until the token ends (default: it does not)")
     .action(async (given: string, options: AdminOptions & { role: string; days?: string }) => {
       const name = parseOption("NAME", given, apiTokenName);
@@ -73,7 +73,7 @@ export function addApiToken(endisk: Command): void {
           timeShown(createdAt),
           validUntil === undefined ? "-" : timeShown(validUntil),
         ]);
-        return table(["token", "role", "made", "ends"], rows);
+        return table(["join-token", "role", "made", "ends"], rows);
       });
     },
   );

@@ -4,8 +4,8 @@ import { journalEveryMs, journalWindowMs } from "../../../control/state/snapshot
 import { snapshotName, volumeName } from "../../../control/state/values.ts";
 import { parseOption, parseOptional, UsageError } from "../command-line/options.ts";
 import { durationSchema, pastTimeSchema } from "../command-line/time-options.ts";
-import { exactTimeText } from "./health-text.ts";
 import { type AdminOptions, ask, print, withClusterOptions } from "./admin.ts";
+import { exactTimeText } from "../command-line/health-text.ts";
 import { journalsText } from "./snapshot.ts";
 import { volumesText } from "./status.ts";
 
@@ -64,17 +64,17 @@ export function addVolumePast(volume: Command): void {
   withClusterOptions(
     volume
       .command("journal <NAME>")
-      .description("Keep moments of a volume, so that it can go back to any of them")
+      .description("Keep recovery points of a volume, so that it can go back to any of them")
       .option("--window <DURATION>", "how far back, from 1h to 30d (required unless --off)")
-      .option("--every <DURATION>", "least time between two moments, from 1s to 1h", "10s")
+      .option("--every <DURATION>", "least time between two recovery points, from 1s to 1h", "10s")
       .option("--off", "keep none; snapshots stay"),
   )
     .addHelpText(
       "after",
       `
-Moments thin out with age: one a minute after an hour, and one every ten minutes after a day. The
+Recovery points thin out with age: one a minute after an hour, and one every ten minutes after a day. The
 window becomes shorter by itself before bricks fill up. \`endisk volume clone\` and \`rollback\` go to
-a moment with --at.`,
+a recovery point with --at.`,
     )
     .action(async (given: string, options: JournalOptions) => {
       const name = parseOption("NAME", given, volumeName);

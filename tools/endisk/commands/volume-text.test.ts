@@ -1,24 +1,24 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { volumeSummary } from "../../../control/api/admin/cluster-status.ts";
-import { wellFacts } from "../../../control/health/testing/well-facts.ts";
+import { healthyInput } from "../../../control/health/testing/well-facts.ts";
 import { volumesText } from "./status.ts";
 import { singleCopyText } from "./volume.ts";
-import { homesEndedText } from "./volume-pin.ts";
+import { pinsEndedText } from "./volume-pin.ts";
 
-const { state, stats } = wellFacts();
+const { state, stats } = healthyInput();
 const disk0 = state.volumes.disk0!;
 const mapped = new Map<number, number>();
 
-function summary(change: { home?: number; copies?: number }) {
+function summary(change: { pin?: number; copies?: number }) {
   return volumeSummary(state, { ...disk0, ...change }, { stats, mapped });
 }
 
-test("the list of volumes names their homes if there are any", () => {
-  assert.doesNotMatch(volumesText([summary({})]), /home/);
-  const [heads, withHome, without] = volumesText([summary({ home: 3 }), summary({})]).split("\n");
-  assert.match(heads!, / copies +home +encrypted/);
-  assert.match(withHome!, / 2 +brick 3, incomplete +no/);
+test("the list of volumes names their pinned bricks if there are any", () => {
+  assert.doesNotMatch(volumesText([summary({})]), /pinned/);
+  const [heads, withPin, without] = volumesText([summary({ pin: 3 }), summary({})]).split("\n");
+  assert.match(heads!, / copies +pinned brick +encrypted/);
+  assert.match(withPin!, / 2 +brick 3, incomplete +no/);
   assert.match(without!, / 2 +- +no/);
 });
 
@@ -39,9 +39,12 @@ test("a volume with a single copy comes with a warning", () => {
   assert.match(singleCopyText(summary({ copies: 1 })), /disk0 has one copy.*loses data for good/);
 });
 
-test("who removes a brick learns which volumes had their home there", () => {
-  const volumes = [summary({ home: 3 }), summary({ home: 2 }), summary({})];
-  assert.equal(homesEndedText(volumes, 1), "");
-  assert.equal(homesEndedText(volumes, 3).trim().split("\n").length, 1);
-  assert.match(homesEndedText(volumes, 3), /volume disk0 had its home there, and has none now/);
+test("who removes a brick learns which volumes had their pinned brick there", () => {
+  const volumes = [summary({ pin: 3 }), summary({ pin: 2 }), summary({})];
+  assert.equal(pinsEndedText(volumes, 1), "");
+  assert.equal(pinsEndedText(volumes, 3).trim().split("\n").length, 1);
+  assert.match(
+    pinsEndedText(volumes, 3),
+    /volume disk0 had its pinned brick there, and has none now/,
+  );
 });

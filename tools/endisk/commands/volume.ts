@@ -14,11 +14,11 @@ import {
 } from "../command-line/options.ts";
 import { sayNote } from "../command-line/output-io.ts";
 import { table } from "../command-line/table.ts";
-import { timeText } from "./health-text.ts";
 import { type AdminOptions, ask, print, withClusterOptions } from "./admin.ts";
+import { timeText } from "../command-line/health-text.ts";
 import { volumesText } from "./status.ts";
-import { addVolumeHome, homeText } from "./volume-pin.ts";
 import { addVolumePast } from "./volume-past.ts";
+import { addVolumePin, pinText } from "./volume-pin.ts";
 import { waitForCopies } from "./wait-for-job.ts";
 
 type CreateOptions = AdminOptions & { size: string; copies: string; encrypt?: boolean };
@@ -56,8 +56,8 @@ export function addVolume(endisk: Command): void {
     async (given: string, options: AdminOptions) => {
       const name = parseOption("NAME", given, volumeName);
       const value = await ask(options, (client) => client.volumeShow(name));
-      const home = homeText(value);
-      const parts = [volumesText([value]), ...(home === null ? [] : [home]), accessText(value)];
+      const pin = pinText(value);
+      const parts = [volumesText([value]), ...(pin === null ? [] : [pin]), accessText(value)];
       print(options, value, () => parts.join("\n\n"));
     },
   );
@@ -84,7 +84,7 @@ export function addVolume(endisk: Command): void {
 
   withClusterOptions(
     volume
-      .command("protect <NAME>")
+      .command("set <NAME>")
       .description("Change how many bricks keep a copy of a volume's data"),
   )
     .option("--copies <N>", "number of bricks (required)")
@@ -92,7 +92,7 @@ export function addVolume(endisk: Command): void {
     .action(protect);
 
   addRename(volume);
-  addVolumeHome(volume);
+  addVolumePin(volume);
   addVolumePast(volume);
   addDeletion(volume);
   addAccess(volume);
@@ -198,7 +198,7 @@ type AccessOptions = AdminOptions & { lun?: string; auth: boolean; loopback?: bo
 
 const allowHelp = `
 On a network, the initiator must first be known, with a secret:
-  endisk initiator add iqn.1993-08.org.debian:01:4f2a --generate
+  endisk host add iqn.1993-08.org.debian:01:4f2a --generate
   endisk volume allow disk0 iqn.1993-08.org.debian:01:4f2a`;
 
 function addAccess(volume: Command): void {

@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { percentDone, progressText } from "../../../brick/metrics/progress.ts";
-import type { BackupSummary } from "../../../control/api/backup-api.ts";
+import type { BackupStatusSummary } from "../../../control/api/backup-api.ts";
 import { CommandError, exitCode } from "../command-line/exit-codes.ts";
 import { sayNote } from "../command-line/output-io.ts";
 import { showProgress } from "../command-line/screen-io.ts";
@@ -8,31 +8,31 @@ import { type AdminOptions, ask, askPatiently } from "./admin.ts";
 
 const lookEveryMs = 1000;
 
-/** Begins a run, and shows how far it is until every volume has its archive. */
-export async function waitForArchives(
+/** Begins a run, and shows how far it is until every volume has its backup. */
+export async function waitForBackups(
   options: AdminOptions,
   given: readonly string[],
   repository: string,
-): Promise<BackupSummary[]> {
-  const known = await ask(options, (client) => client.backups());
-  const begun = await ask(options, (client) => client.archiveCreate(given, repository));
+): Promise<BackupStatusSummary[]> {
+  const known = await ask(options, (client) => client.backupStatuses());
+  const begun = await ask(options, (client) => client.backupCreate(given, repository));
   // Volumes may have been given by their uuids.
-  const named = begun.backups.map(({ volume }) => volume);
+  const named = begun.backupStatuses.map(({ volume }) => volume);
   const volumes = named.length === new Set(given).size ? named : given;
-  const ofRun = (backups: readonly BackupSummary[]) =>
-    backups.filter((one) => one.repository === repository && volumes.includes(one.volume));
-  const before = ofRun(known.backups);
+  const ofRun = (backupStatuses: readonly BackupStatusSummary[]) =>
+    backupStatuses.filter((one) => one.repository === repository && volumes.includes(one.volume));
+  const before = ofRun(known.backupStatuses);
   const stopTelling = tellOfInterrupt();
   for (;;) {
-    const found = await askPatiently(options, (client) => client.backups());
-    const run = found === null ? null : runOf(before, ofRun(found.backups), volumes);
+    const found = await askPatiently(options, (client) => client.backupStatuses());
+    const run = found === null ? null : runOf(before, ofRun(found.backupStatuses), volumes);
     if (run !== null && !run.isOver) showRun(run.at);
     else if (run !== null) {
       showProgress(null);
       stopTelling();
       if (run.lacking.length === 0) return run.made;
       const names = run.lacking.join(", ");
-      const message = `no archive was made of ${names}; \`endisk events\` says what happened`;
+      const message = `no backup was made of ${names}; \`endisk events\` says what happened`;
       throw new CommandError(exitCode.failed, message);
     }
     await sleep(lookEveryMs);
@@ -40,18 +40,18 @@ export async function waitForArchives(
 }
 
 type Run =
-  | { readonly isOver: false; readonly at: BackupSummary }
+  | { readonly isOver: false; readonly at: BackupStatusSummary }
   | {
       readonly isOver: true;
-      readonly made: BackupSummary[];
-      /** Volumes that got no archive, because the run was given up. */
+      readonly made: BackupStatusSummary[];
+      /** Volumes that got no backup, because the run was given up. */
       readonly lacking: string[];
     };
 
 /** How far a run is, by what was known of its volumes before and is known now. */
 export function runOf(
-  before: readonly BackupSummary[],
-  now: readonly BackupSummary[],
+  before: readonly BackupStatusSummary[],
+  now: readonly BackupStatusSummary[],
   volumes: readonly string[],
 ): Run {
   const at = now.find(({ progress }) => progress !== null);
@@ -62,9 +62,9 @@ export function runOf(
   return { isOver: true, made, lacking };
 }
 
-function showRun({ volume, repository, progress, fault }: BackupSummary): void {
+function showRun({ volume, repository, progress, fault }: BackupStatusSummary): void {
   const waits = fault === "" ? "" : `; it waits: ${fault}`;
-  const text = `archiving ${volume} to ${repository}: ${progressText(progress!)}${waits}`;
+  const text = `backing up ${volume} to ${repository}: ${progressText(progress!)}${waits}`;
   showProgress({ text, step: `${volume} ${percentDone(progress!)}${waits}` });
 }
 
@@ -72,7 +72,7 @@ function showRun({ volume, repository, progress, fault }: BackupSummary): void {
 function tellOfInterrupt(): () => void {
   const onInterrupt = () => {
     showProgress(null);
-    sayNote("the cluster goes on with it; `endisk archive status` shows how far it is");
+    sayNote("the cluster goes on with it; `endisk backup status` shows how far it is");
     // Ends this process as if nothing had listened.
     process.kill(process.pid, "SIGINT");
   };

@@ -41,21 +41,24 @@ export function waitForCopies(
   });
 }
 
-/** Shows how a volume's home gets what it lacks, until it has everything or is no home any more. */
-export function waitForHome(options: AdminOptions, volume: VolumeSummary): Promise<VolumeSummary> {
+/**
+ * Shows how a volume's pinned brick gets what it lacks, until it has everything or is no pinned
+ * brick any more.
+ */
+export function waitForPin(options: AdminOptions, volume: VolumeSummary): Promise<VolumeSummary> {
   let last = volume;
   return watchUntil(options, ({ volumes }) => {
     const now = volumes.find(({ uuid }) => uuid === volume.uuid);
     last = now ?? last;
-    const home = now?.home ?? null;
-    if (home === null || home.complete) return { ended: last };
-    const { brick, progress, waitsFor } = home;
+    const pin = now?.pin ?? null;
+    if (pin === null || pin.complete) return { ended: last };
+    const { brick, progress, waitsFor } = pin;
     const what = `copying volume ${last.name} to brick ${brick}`;
-    return { job: { kind: "home", brick: 0, what, progress, waitsFor } };
+    return { job: { kind: "pin", brick: 0, what, progress, waitsFor } };
   });
 }
 
-/** Shows how the data of an archive come to a volume, until all are there or the volume is gone. */
+/** Shows how the data of a backup come to a volume, until all are there or the volume is gone. */
 export function waitForRestore(
   options: AdminOptions,
   volume: VolumeSummary,

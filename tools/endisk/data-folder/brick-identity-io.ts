@@ -31,7 +31,7 @@ import { type BrickOptions, BrickStartError } from "../command-line/brick-option
 import { schemaFault } from "../command-line/failure.ts";
 import { addressHere, addressSchema, brickCapacityMin } from "../command-line/options.ts";
 import { requireFree } from "./free-address-io.ts";
-import { beginJoining, endJoining, giveRoom } from "./joining-io.ts";
+import { beginJoining, endJoining, giveSpace } from "./joining-io.ts";
 import { rememberCluster } from "./known-clusters-io.ts";
 import { syncFolder } from "./sync-folder-io.ts";
 import { addressFault, type BrickAddresses, toldAddresses } from "./told-addresses.ts";
@@ -162,7 +162,7 @@ export async function establishIdentity(
   let isWritten = false;
   try {
     const { identity, secret } = options.join === null ? begin(options) : await joinOne(options);
-    giveRoom(folder);
+    giveSpace(folder);
     // Secret first, then identity: a folder with an identity always has its secret.
     if (!isGiven) {
       rmSync(secretPath, { force: true });

@@ -38,7 +38,7 @@ export function beginJoining(folder: string): { uuid: string; hasAsked: boolean 
 }
 
 /** Frees the reserved space but keeps the uuid until the identity is durable. */
-export function giveRoom(folder: string): void {
+export function giveSpace(folder: string): void {
   truncateSync(join(folder, joiningFileName), uuidLineBytes);
 }
 

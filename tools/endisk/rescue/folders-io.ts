@@ -3,13 +3,13 @@ import { join, resolve } from "node:path";
 import { logFolder } from "../../../brick/log/segment-files.ts";
 import type { StoreIdentity } from "../../../brick/store/store-open.ts";
 import { superblockPaths } from "../../../brick/store/superblock.ts";
-import { masterKeyFileName, parseMasterKey } from "../server/master-key-io.ts";
-import { keepStopped, pidFileIn } from "../server/pid-file-io.ts";
-import { storeFolderName } from "../server/start-space-io.ts";
 import { brickNumbersUnder } from "../client/find-cluster-io.ts";
 import { BrickStartError } from "../command-line/brick-options.ts";
 import { CommandError, exitCode } from "../command-line/exit-codes.ts";
 import { identityFileName, readIdentity } from "../data-folder/brick-identity-io.ts";
+import { masterKeyFileName, parseMasterKey } from "../server/master-key-io.ts";
+import { keepStopped, pidFileIn } from "../server/pid-file-io.ts";
+import { storeFolderName } from "../server/start-space-io.ts";
 import { RealStoppedFiles } from "./stopped-files-io.ts";
 
 /** The folder of one brick, as a rescue finds it. */

@@ -1,12 +1,12 @@
 import { resolve } from "node:path";
+import { targetNameOf } from "../../../brick/logical-unit/target-name.ts";
 import { progressOf, progressText } from "../../../brick/metrics/progress.ts";
 import type { StoppedVolume } from "../../../brick/rescue/stopped-volume.ts";
 import { openAuthority } from "../../../iscsi/login/open-authority.ts";
 import { startPortal } from "../../../iscsi/portal.ts";
-import { targetNameOf } from "../../../brick/logical-unit/target-name.ts";
-import { masterKeyOf } from "../server/master-key-io.ts";
 import { exitCode } from "../command-line/exit-codes.ts";
 import { sayLine } from "../command-line/output-io.ts";
+import { masterKeyOf } from "../server/master-key-io.ts";
 import { writeImage } from "./image-file-io.ts";
 import { ReadOnlyVolume, targetPort } from "./read-only-volume.ts";
 import { RescueSession, requireNewFile } from "./rescue-session-io.ts";

@@ -10,6 +10,7 @@ import {
   type SealedSecret,
 } from "../../../brick/cluster/initiator-records.ts";
 import { canonicalName } from "../../../brick/logical-unit/iscsi-name.ts";
+import { targetNameOf, volumeNameOf } from "../../../brick/logical-unit/target-name.ts";
 import type { BrickNumber } from "../../../brick/sizes.ts";
 import { openSecret, type SecretOwner } from "../../../control/api/secret-seal.ts";
 import {
@@ -23,7 +24,6 @@ import {
 } from "../../../control/state/access.ts";
 import { isOrphaned } from "../../../control/state/deletion-commands.ts";
 import type { Authority, ChapAccount, Proof, TargetView } from "../../../iscsi/login/authority.ts";
-import { targetNameOf, volumeNameOf } from "../../../brick/logical-unit/target-name.ts";
 
 interface AuthorityDeps {
   readonly self: BrickNumber;

@@ -1,22 +1,28 @@
 import { randomBytes } from "node:crypto";
 import { join } from "node:path";
+import { WorkerProcess } from "../../../brick/backup/worker/worker-process-io.ts";
 import { WrongMasterKeyError } from "../../../brick/crypt/keyring.ts";
 import { openRealHost } from "../../../brick/machine/host-io.ts";
 import { memoryParts } from "../../../brick/memory/memory-budget.ts";
 import { LatencyHistogram } from "../../../brick/metrics/latency-histogram.ts";
 import { parseAddress } from "../../../brick/rpc/address.ts";
 import { openNetwork, type RealNetwork } from "../../../brick/rpc/network-io.ts";
+import { NodeBackend } from "../../../control/api/admin/admin-backend.ts";
 import type { ApiFront } from "../../../control/api/api-front-io.ts";
 import { startApiServer } from "../../../control/api/api-server-io.ts";
 import { bootstrapDefault } from "../../../control/control.ts";
+import { watchQuorum } from "../../../control/health/quorum.ts";
 import { ExpelledError } from "../../../control/membership/expulsion.ts";
+import { serveActivity } from "../../../control/node/activity.ts";
+import { BrickNode } from "../../../control/node/brick-node.ts";
+import { TrafficMeter, tickMs } from "../../../control/node/traffic.ts";
+import { hostsReturnMs } from "../../../control/node/volume-users.ts";
 import { isLoopback } from "../../../control/state/access.ts";
 import { type Portal, startPortal } from "../../../iscsi/portal.ts";
 import {
   type ConnectionLimits,
   connectionLimitsFor,
 } from "../../../iscsi/session/connection-limits.ts";
-import { WorkerProcess } from "../../../brick/backup/worker/worker-process-io.ts";
 import {
   type BrickOptions,
   BrickStartError,
@@ -30,30 +36,24 @@ import {
   markBegun,
 } from "../data-folder/brick-identity-io.ts";
 import { toldAddresses } from "../data-folder/told-addresses.ts";
-import { brickMetrics } from "./metrics/brick-metrics.ts";
-import { CommandCounters } from "./metrics/command-counters.ts";
-import { metricsText } from "./metrics/metrics.ts";
-import { serveActivity } from "../../../control/node/activity.ts";
-import { BrickNode } from "../../../control/node/brick-node.ts";
-import { LateNetwork } from "./late-network.ts";
-import { TrafficMeter, tickMs } from "../../../control/node/traffic.ts";
-import { hostsReturnMs } from "../../../control/node/volume-users.ts";
 import { settleCompiler } from "../runtime/compiler-settings.ts";
 import { ownMachine } from "../runtime/machine-io.ts";
 import { replaceProcess } from "../runtime/memory-exec-io.ts";
 import { settleCollector } from "../runtime/memory-settings.ts";
 import { openFilesMax } from "../runtime/open-files-io.ts";
-import { NodeBackend } from "../../../control/api/admin/admin-backend.ts";
 import { ClusterAuthority } from "./authority.ts";
 import { certificateOf, httpFront } from "./http-front.ts";
 import { LateListener } from "./late-listener-io.ts";
+import { LateNetwork } from "./late-network.ts";
 import { masterKeyOf } from "./master-key-io.ts";
+import { brickMetrics } from "./metrics/brick-metrics.ts";
+import { CommandCounters } from "./metrics/command-counters.ts";
+import { metricsText } from "./metrics/metrics.ts";
 import { searchPeers } from "./peer-search-io.ts";
-import { watchQuorum } from "../../../control/health/quorum.ts";
-import { storeFolderName, withStartRoom } from "./start-space-io.ts";
+import { storeFolderName, withStartSpace } from "./start-space-io.ts";
 
 /** What repositories have already, so that it is not sent again. It can be deleted at any time. */
-const archiveCacheName = "archives";
+const backupCacheName = "archives";
 
 /** Builds one brick from its real parts. */
 export async function startBrick(options: BrickOptions): Promise<RunningBrick> {
@@ -65,7 +65,7 @@ export async function startBrick(options: BrickOptions): Promise<RunningBrick> {
   // A wrong file is refused before the brick joins, which would use up its token.
   if (masterKeyFile !== null) masterKeyOf(dataFolder, storeFolder, masterKeyFile);
   const establish = () => establishIdentity(options);
-  const established = await withStartRoom(dataFolder, log, establish);
+  const established = await withStartSpace(dataFolder, log, establish);
   let { identity } = established;
   const { secret } = established;
   const { clusterId, number: self, uuid } = identity;
@@ -78,7 +78,7 @@ export async function startBrick(options: BrickOptions): Promise<RunningBrick> {
     throw new BrickStartError("invalid", `${lost}: mount it, or replace the brick by a new one`);
   }
   const findMaster = () => masterKeyOf(dataFolder, storeFolder, masterKeyFile);
-  const master = await withStartRoom(dataFolder, log, findMaster);
+  const master = await withStartSpace(dataFolder, log, findMaster);
   let wire: RealNetwork | null = null;
   let peers: LateListener<RealNetwork> | null = null;
   let authority: ClusterAuthority | null = null;
@@ -108,7 +108,7 @@ export async function startBrick(options: BrickOptions): Promise<RunningBrick> {
     seeds: new Map(identity.peers.map((peer) => [peer.number, peer.peerAddress])),
     ...(identity.origin === "init" && { bootstrap: bootstrapDefault }),
     onState: (state) => authority?.onState(state),
-    archiveWorker: new WorkerProcess(join(dataFolder, archiveCacheName), log),
+    backupWorker: new WorkerProcess(join(dataFolder, backupCacheName), log),
     hooks: {
       answered: (kind, elapsedMs, volume, doneBytes) => {
         latencies.get(kind)!.observe(elapsedMs);

@@ -1,16 +1,16 @@
 import { randomBytes, type X509Certificate } from "node:crypto";
 import { hostname } from "node:os";
+import { buildVersion } from "../../../brick/build-version.ts";
 import type { CertificateRecord } from "../../../brick/cluster/accounts.ts";
 import { parseAddress } from "../../../brick/rpc/address.ts";
+import { NodeBackend } from "../../../control/api/admin/admin-backend.ts";
+import { refused } from "../../../control/api/admin/faults.ts";
+import type { AccountStore } from "../../../control/api/admin/route.ts";
 import type { ApiFrontOptions } from "../../../control/api/api-front-io.ts";
 import { readCertificate } from "../../../control/api/certificate.ts";
-import type { AccountStore } from "../../../control/api/admin/route.ts";
 import { openCertificateKey } from "../../../control/api/secret-seal.ts";
 import type { Certificate } from "../../../control/api/tls-front-io.ts";
 import type { BrickNode } from "../../../control/node/brick-node.ts";
-import { buildVersion } from "../../../brick/build-version.ts";
-import { NodeBackend } from "../../../control/api/admin/admin-backend.ts";
-import { refused } from "../../../control/api/admin/faults.ts";
 
 /**
  * The HTTP API and the dashboard of a brick. Their code is loaded with the first request, because

@@ -1,7 +1,7 @@
 import { closeSync, fsyncSync, ftruncateSync, openSync, statfsSync, statSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { roomAboveFloorShare } from "../../../brick/log/segment-preparation.ts";
+import { spaceAboveFloorShare } from "../../../brick/log/segment-preparation.ts";
 import { sizeText } from "../../../brick/metrics/size-text.ts";
 import { MiB } from "../../../brick/sizes.ts";
 import { startRetryMs, startupReservePath } from "../../../brick/store/space/startup-reserve.ts";
@@ -17,24 +17,28 @@ const smallFileBytes = 64 * 1024;
 const newBrickBytes = 24 * MiB;
 
 /** Free space that new bricks on one file system need so that they do not start full. */
-export function newBricksRoomBytes(bricks: number): number {
-  return diskFloorBytesDefault * (1 + roomAboveFloorShare) + bricks * newBrickBytes;
+export function newBricksSpaceBytes(bricks: number): number {
+  return diskFloorBytesDefault * (1 + spaceAboveFloorShare) + bricks * newBrickBytes;
 }
 
 /** Throws if the file system has too little space. `folder` need not exist yet. */
-export function requireRoom(folder: string, bricks: number, freeBytes = freeBytesOf(folder)): void {
-  if (freeBytes < newBricksRoomBytes(bricks)) throw noRoom(folder, bricks, freeBytes);
+export function requireSpace(
+  folder: string,
+  bricks: number,
+  freeBytes = freeBytesOf(folder),
+): void {
+  if (freeBytes < newBricksSpaceBytes(bricks)) throw noSpace(folder, bricks, freeBytes);
 }
 
-function noRoom(folder: string, bricks: number, freeBytes: number): BrickStartError {
+function noSpace(folder: string, bricks: number, freeBytes: number): BrickStartError {
   const [what, verb] = bricks === 1 ? ["a new brick", "needs"] : [`${bricks} new bricks`, "need"];
-  const needed = `${what} ${verb} ${sizeText(newBricksRoomBytes(bricks))}`;
-  const there = `its file system has room for ${sizeText(freeBytes)}`;
-  const quota = freeBytes < newBricksRoomBytes(bricks) ? "" : ", but takes no more files or bytes";
+  const needed = `${what} ${verb} ${sizeText(newBricksSpaceBytes(bricks))}`;
+  const there = `its file system has space for ${sizeText(freeBytes)}`;
+  const quota = freeBytes < newBricksSpaceBytes(bricks) ? "" : ", but takes no more files or bytes";
   const where = resolve(folder);
   return new BrickStartError(
-    "no_room",
-    `cannot make ${what} in ${where}: ${there}${quota}, ${needed}; make room and try again`,
+    "no_space",
+    `cannot make ${what} in ${where}: ${there}${quota}, ${needed}; make space and try again`,
   );
 }
 
@@ -53,7 +57,7 @@ function freeBytesOf(folder: string): number {
  * part of the startup reserve; when that is used up, retries until there is space. A new brick has
  * no reserve and no data to protect, so it fails with what it needs.
  */
-export async function withStartRoom<T>(
+export async function withStartSpace<T>(
   dataFolder: string,
   log: (line: string) => void,
   action: () => T | Promise<T>,
@@ -66,7 +70,7 @@ export async function withStartRoom<T>(
       if (code !== "ENOSPC" && code !== "EDQUOT") throw error;
     }
     const freeBytes = freeBytesOf(dataFolder);
-    if (readIdentity(dataFolder) === null) throw noRoom(dataFolder, 1, freeBytes);
+    if (readIdentity(dataFolder) === null) throw noSpace(dataFolder, 1, freeBytes);
     if (giveUpSome(join(dataFolder, storeFolderName, startupReservePath))) continue;
     const facts = `${sizeText(freeBytes)} free, ${sizeText(smallFileBytes)} needed`;
     const again = `trying again every ${startRetryMs / 1000} s`;

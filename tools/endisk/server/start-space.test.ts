@@ -7,7 +7,7 @@ import { MiB } from "../../../brick/sizes.ts";
 import { writePrivateFile } from "../../../control/api/api-secret-io.ts";
 import { BrickStartError } from "../command-line/brick-options.ts";
 import { type BrickIdentity, writeIdentity } from "../data-folder/brick-identity-io.ts";
-import { requireRoom, withStartRoom } from "./start-space-io.ts";
+import { requireSpace, withStartSpace } from "./start-space-io.ts";
 
 /** A new brick on a full file system says so, ends, and leaves nothing behind. */
 
@@ -28,7 +28,7 @@ const identity: BrickIdentity = {
 };
 
 async function inFolder(action: (folder: string) => void | Promise<void>): Promise<void> {
-  const folder = mkdtempSync(join(tmpdir(), "end-room-"));
+  const folder = mkdtempSync(join(tmpdir(), "end-space-"));
   try {
     await action(folder);
   } finally {
@@ -38,7 +38,7 @@ async function inFolder(action: (folder: string) => void | Promise<void>): Promi
 
 function isSaid(what: RegExp): (error: unknown) => boolean {
   return (error) =>
-    error instanceof BrickStartError && error.code === "no_room" && what.test(error.message);
+    error instanceof BrickStartError && error.code === "no_space" && what.test(error.message);
 }
 
 function noSpace(): never {
@@ -49,14 +49,14 @@ test("new bricks without enough space are refused before anything is created", a
   await inFolder((folder) => {
     const data = join(folder, "cluster", "data");
     const one = isSaid(
-      /cannot make a new brick in .*data: .* room for 12MiB, a new brick needs 104MiB/,
+      /cannot make a new brick in .*data: .* space for 12MiB, a new brick needs 104MiB/,
     );
-    assert.throws(() => requireRoom(data, 1, 12 * MiB), one);
+    assert.throws(() => requireSpace(data, 1, 12 * MiB), one);
     const three = isSaid(/cannot make 3 new bricks in .* 151MiB, 3 new bricks need 152MiB/);
-    assert.throws(() => requireRoom(data, 3, 152 * MiB - 1), three);
-    requireRoom(data, 3, 152 * MiB);
+    assert.throws(() => requireSpace(data, 3, 152 * MiB - 1), three);
+    requireSpace(data, 3, 152 * MiB);
     // A missing folder counts as part of the file system that it will be in.
-    requireRoom(data, 1);
+    requireSpace(data, 1);
     assert.deepEqual(readdirSync(folder), []);
   });
 });
@@ -66,7 +66,7 @@ test("a new brick that cannot write its files ends, even if space seems free", a
     const data = join(folder, "brick-1");
     const said = isSaid(/cannot make a new brick in .*brick-1: .* takes no more files or bytes/);
     await assert.rejects(
-      withStartRoom(data, () => {}, noSpace),
+      withStartSpace(data, () => {}, noSpace),
       said,
     );
   });
@@ -77,7 +77,7 @@ test("an existing brick waits for space", async () => {
     writeIdentity(folder, identity);
     const said: string[] = [];
     let tries = 0;
-    const done = await withStartRoom(
+    const done = await withStartSpace(
       folder,
       (line) => said.push(line),
       () => {

@@ -1,8 +1,8 @@
 import { spawn } from "node:child_process";
-import type { PidFile } from "../server/pid-file-io.ts";
 import { exitCode } from "../command-line/exit-codes.ts";
 import { ignoresHangup, outliveReaders, sayLine } from "../command-line/output-io.ts";
 import { saveCompiledCode } from "../runtime/compiled-code-io.js";
+import type { PidFile } from "../server/pid-file-io.ts";
 import { Supervisor } from "./supervisor-io.ts";
 import type { TakeFault, ToStarter, ToSupervisor } from "./up-messages.ts";
 

@@ -107,7 +107,7 @@ export class Initiator {
     return this.#lost !== null;
   }
 
-  /** Sends a command as soon as the target's window has room. */
+  /** Sends a command as soon as the target's window has space. */
   command(cdb: Buffer, transfer: { readBytes?: number; write?: Buffer }): Promise<CommandResult> {
     return new Promise((resolve, reject) => {
       if (this.#lost !== null) {

@@ -2,12 +2,12 @@ import { Prng } from "../../../host/prng.ts";
 import { FakeTime } from "../../../volume/testing/fake-time.ts";
 import type { ObjectRange } from "../backup-store.ts";
 import type { CodeName } from "../fragment.ts";
-import { type FoundHead, type RoomAccess, RoomLink, type StoredHead } from "../server-link.ts";
-import { RoomsStore } from "../servers-store.ts";
+import { type FoundHead, type ServerAccess, ServerLink, type StoredHead } from "../server-link.ts";
+import { ServersStore } from "../servers-store.ts";
 import { clockOf } from "./fake-clock.ts";
 import { MemoryStore } from "./memory-store.ts";
 
-class MemoryRoom extends MemoryStore implements RoomAccess {
+class MemoryServer extends MemoryStore implements ServerAccess {
   async getWithHead(
     name: string,
     range: ObjectRange,
@@ -26,38 +26,47 @@ class MemoryRoom extends MemoryStore implements RoomAccess {
   }
 }
 
-/** A repository in rooms that are all in memory, in simulated time. */
-export class MemoryRooms {
+/** A repository in backup servers that are all in memory, in simulated time. */
+export class MemoryServers {
   readonly time = new FakeTime();
   readonly clock = clockOf(this.time);
-  readonly rooms: readonly MemoryRoom[];
-  readonly store: RoomsStore;
+  readonly servers: readonly MemoryServer[];
+  readonly store: ServersStore;
 
   readonly #code: CodeName;
   readonly #prng: Prng;
 
-  constructor(code: CodeName, roomCount = code.dataCount + code.parityCount, seed = 1) {
+  constructor(code: CodeName, serverCount = code.dataCount + code.parityCount, seed = 1) {
     const prng = new Prng(seed);
     this.#code = code;
     this.#prng = prng;
-    this.rooms = Array.from({ length: roomCount }, () => new MemoryRoom(this.clock, prng.fork()));
+    this.servers = Array.from(
+      { length: serverCount },
+      () => new MemoryServer(this.clock, prng.fork()),
+    );
     this.store = this.open();
   }
 
-  /** The same rooms, or the first of them, as another machine uses them. */
-  open(roomCount = this.rooms.length): RoomsStore {
-    const links = this.rooms.slice(0, roomCount).map((room, index) => {
-      const about = { name: `room ${index + 1}`, sizeBytes: 1000 };
-      return new RoomLink(`id ${index + 1}`, about, room, this.clock);
+  /** The same backup servers, or the first of them, as another machine uses them. */
+  open(serverCount = this.servers.length): ServersStore {
+    const links = this.servers.slice(0, serverCount).map((server, index) => {
+      const about = { name: `backup server ${index + 1}`, sizeBytes: 1000 };
+      return new ServerLink(`id ${index + 1}`, about, server, this.clock);
     });
     const random = (bytes: number) => this.#prng.fill(Buffer.alloc(bytes));
-    return new RoomsStore({ name: "friends", links, code: this.#code, clock: this.clock, random });
+    return new ServersStore({
+      name: "friends",
+      links,
+      code: this.#code,
+      clock: this.clock,
+      random,
+    });
   }
 
-  /** These rooms do not answer, and all others do. */
-  async setAway(away: readonly MemoryRoom[]): Promise<void> {
-    for (const room of this.rooms) room.faults.isAway = away.includes(room);
-    // Rooms that have not answered are asked again after a while.
+  /** These backup servers do not answer, and all others do. */
+  async setAway(away: readonly MemoryServer[]): Promise<void> {
+    for (const server of this.servers) server.faults.isAway = away.includes(server);
+    // Backup servers that have not answered are asked again after a while.
     await this.sleep(700_000);
   }
 
@@ -66,8 +75,8 @@ export class MemoryRooms {
     return this.time.until(end, forMs);
   }
 
-  /** How many rooms have something of the object. */
+  /** How many backup servers have something of the object. */
   holdersOf(name: string): number {
-    return this.rooms.filter(({ objects }) => objects.has(name)).length;
+    return this.servers.filter(({ objects }) => objects.has(name)).length;
   }
 }

@@ -2,7 +2,7 @@ import type { Clock } from "../../../host/host.ts";
 import { pauseFor } from "../../../host/pause.ts";
 import { Prng } from "../../../host/prng.ts";
 import {
-  type ArchiveStore,
+  type BackupStore,
   type FoundObject,
   type ObjectRange,
   type StoredObject,
@@ -33,7 +33,7 @@ export interface MemoryStoreFaults {
 }
 
 /** A repository's store in memory, for tests and simulations. */
-export class MemoryStore implements ArchiveStore {
+export class MemoryStore implements BackupStore {
   readonly address = "memory:";
   readonly faults: MemoryStoreFaults = {
     delayMs: 0,

@@ -4,13 +4,16 @@ import type { AddressInfo, Socket } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { GiB } from "../../../sizes.ts";
-import { Room } from "../../server/backup-server.ts";
-import { createRoomServer } from "../../server/backup-server-io.ts";
+import { BackupServer } from "../../server/backup-server.ts";
+import { createHttpsServer } from "../../server/backup-server-io.ts";
 import { FolderStore } from "../folder-store-io.ts";
 
-/** A room on this machine, over plain HTTP: the small S3 server that always examines the client. */
+/**
+ * A backup server on this machine, over plain HTTP: the small S3 server that always examines the
+ * client.
+ */
 
-export interface RoomRig {
+export interface ServerRig {
   readonly folder: string;
   /** As in "http://127.0.0.1:41234". */
   readonly origin: string;
@@ -21,16 +24,16 @@ export interface RoomRig {
   close(): Promise<void>;
 }
 
-export async function startRoom(sizeBytes = GiB): Promise<RoomRig> {
-  const folder = mkdtempSync(join(tmpdir(), "endisk-room-"));
+export async function startServer(sizeBytes = GiB): Promise<ServerRig> {
+  const folder = mkdtempSync(join(tmpdir(), "endisk-server-"));
   const clock = { aheadMs: 0 };
   const nowMs = () => Date.now() + clock.aheadMs;
   const files = new FolderStore(folder, { markerName: "room.json", nowMs });
   await files.put("room.json", [Buffer.from("{}")]);
   const credentials = { accessKeyId: "friend", secretAccessKey: "secret" };
-  const room = await Room.open("lab2", files, sizeBytes);
+  const backupServer = await BackupServer.open("lab2", files, sizeBytes);
   const log = (line: string) => process.stderr.write(`${line}\n`);
-  const server = createRoomServer({ room, credentials, certificate: null, nowMs, log });
+  const server = createHttpsServer({ backupServer, credentials, certificate: null, nowMs, log });
   server.listen(0, "127.0.0.1");
   await once(server, "listening");
   const sockets: Socket[] = [];

@@ -1,12 +1,12 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { Prng } from "../../../host/prng.ts";
-import { type ArchiveStore, StoreError, type StoreFault } from "../backup-store.ts";
+import { type BackupStore, StoreError, type StoreFault } from "../backup-store.ts";
 
-/** One test suite for all stores: what the archives may rely on. */
+/** One test suite for all stores: what the backups may rely on. */
 
 export interface StoreRig {
-  readonly store: ArchiveStore;
+  readonly store: BackupStore;
   /** The time by which the store judges locks. */
   nowMs(): number;
   sleep(forMs: number): Promise<void>;
@@ -35,7 +35,7 @@ export function examineStore(
   open: () => Promise<StoreRig>,
 ): void {
   const folder = traits.folder ?? "test";
-  const examine = (what: string, body: (store: ArchiveStore, rig: StoreRig) => Promise<void>) =>
+  const examine = (what: string, body: (store: BackupStore, rig: StoreRig) => Promise<void>) =>
     test(what, async () => {
       const rig = await open();
       try {
@@ -184,15 +184,15 @@ export function examineStore(
 }
 
 async function textOf(
-  store: ArchiveStore,
+  store: BackupStore,
   name: string,
-  range?: Parameters<ArchiveStore["get"]>[1],
+  range?: Parameters<BackupStore["get"]>[1],
 ): Promise<readonly [string, number] | null> {
   const found = await store.get(name, range);
   return found === null ? null : [found.bytes.toString(), found.sizeBytes];
 }
 
-export async function namesIn(store: ArchiveStore, prefix: string): Promise<string[]> {
+export async function namesIn(store: BackupStore, prefix: string): Promise<string[]> {
   const names: string[] = [];
   for await (const { name } of store.list(prefix)) names.push(name);
   return names;

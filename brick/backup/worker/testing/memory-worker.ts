@@ -1,29 +1,29 @@
-import { grainState, type SnapshotSource } from "../../backup-data.ts";
-import { scoreOfSource } from "../../source-digest.ts";
-import { StoreError, type StoreFault } from "../../store/backup-store.ts";
-import type { RepositoryAccess } from "../../store/repository-access.ts";
 import { chunkKey } from "../../../chunk/key.ts";
 import { grainsPerShardRun } from "../../../cluster/cluster-state.ts";
 import { keptBy } from "../../../cluster/keep-rule.ts";
 import { progressOf } from "../../../metrics/progress.ts";
 import { grainBytes } from "../../../sizes.ts";
+import { grainState, type SnapshotSource } from "../../backup-data.ts";
+import { digestOfSource } from "../../source-digest.ts";
+import { StoreError, type StoreFault } from "../../store/backup-store.ts";
+import type { RepositoryAccess } from "../../store/repository-access.ts";
 import type {
-  ArchiveRun,
-  ArchiveRunDone,
-  ArchiveWorker,
-  FoundArchive,
-  KeptArchives,
-  VolumeToArchive,
+  BackupRun,
+  BackupRunDone,
+  BackupWorker,
+  FoundBackup,
+  KeptBackups,
+  VolumeToBackUp,
 } from "../backup-worker.ts";
 
-/** Archived grains that are not zeros, by their number. */
+/** Backed up grains that are not zeros, by their number. */
 type Content = ReadonlyMap<number, Buffer>;
-type StoredArchive = FoundArchive & { readonly content: Content };
+type StoredBackup = FoundBackup & { readonly content: Content };
 
 /** Repositories that outlive every brick, and may be out of reach. */
 export class MemoryRepositories {
   /** By address. A repository that was not made is not here. */
-  readonly archives = new Map<string, StoredArchive[]>();
+  readonly backups = new Map<string, StoredBackup[]>();
   readonly identities = new Map<string, string>();
   /** Every call fails with this; null: all is well. */
   fault: StoreFault | null = null;
@@ -31,9 +31,9 @@ export class MemoryRepositories {
   runs = 0;
   grainsRead = 0;
 
-  of({ address, identity }: RepositoryAccess): StoredArchive[] {
+  of({ address, identity }: RepositoryAccess): StoredBackup[] {
     if (this.fault !== null) throw new StoreError(this.fault, `the store is ${this.fault}`);
-    const found = this.archives.get(address);
+    const found = this.backups.get(address);
     if (found === undefined) throw new StoreError("wrong", `there is no repository at ${address}`);
     if (this.identities.get(address) !== identity) throw new StoreError("wrong", "a wrong key");
     return found;
@@ -43,7 +43,7 @@ export class MemoryRepositories {
 export const memoryIdentity = `AGE-SECRET-KEY-1${"M".repeat(58)}`;
 
 /** A worker for simulated bricks. `pause` takes time between two steps of a run or a restore. */
-export class MemoryWorker implements ArchiveWorker {
+export class MemoryWorker implements BackupWorker {
   readonly #repositories: MemoryRepositories;
   readonly #pause: () => Promise<void>;
 
@@ -53,12 +53,12 @@ export class MemoryWorker implements ArchiveWorker {
   }
 
   async make(access: RepositoryAccess, encrypt: boolean): Promise<RepositoryAccess> {
-    const { archives, identities, fault } = this.#repositories;
+    const { backups, identities, fault } = this.#repositories;
     if (fault !== null) throw new StoreError(fault, `the store is ${fault}`);
-    const isUsed = (archives.get(access.address) ?? []).length > 0;
+    const isUsed = (backups.get(access.address) ?? []).length > 0;
     const identity = isUsed || !encrypt ? access.identity : memoryIdentity;
     if (!isUsed) {
-      archives.set(access.address, []);
+      backups.set(access.address, []);
       identities.set(access.address, identity);
     }
     const made = { ...access, identity };
@@ -71,30 +71,30 @@ export class MemoryWorker implements ArchiveWorker {
     return [{ what: "write and read back", ok: true, result: "at once" }];
   }
 
-  async list(access: RepositoryAccess): Promise<FoundArchive[]> {
+  async list(access: RepositoryAccess): Promise<FoundBackup[]> {
     const found = this.#repositories.of(access).map(({ content: _content, ...about }) => about);
     return found.sort((a, b) => b.takenMs - a.takenMs);
   }
 
-  async remove(access: RepositoryAccess, archive: string): Promise<void> {
+  async remove(access: RepositoryAccess, backup: string): Promise<void> {
     const found = this.#repositories.of(access);
-    const at = found.findIndex((one) => one.archive === archive);
+    const at = found.findIndex((one) => one.backup === backup);
     if (at >= 0 && found[at]!.lockedUntilMs > 0) throw new StoreError("locked", "it is locked");
     if (at >= 0) found.splice(at, 1);
   }
 
-  async lock(access: RepositoryAccess, archive: string, untilMs: number): Promise<void> {
-    const found = this.#repositories.of(access).find((one) => one.archive === archive)!;
+  async lock(access: RepositoryAccess, backup: string, untilMs: number): Promise<void> {
+    const found = this.#repositories.of(access).find((one) => one.backup === backup)!;
     found.lockedUntilMs = Math.max(found.lockedUntilMs, untilMs);
   }
 
-  async expire(access: RepositoryAccess, { uuids, keep, used }: KeptArchives): Promise<void> {
+  async expire(access: RepositoryAccess, { uuids, keep, used }: KeptBackups): Promise<void> {
     for (const uuid of uuids) {
       const [newest, ...others] = (await this.list(access)).filter((one) => one.uuid === uuid);
       const kept = keptBy(keep, newest === undefined ? [] : [newest, ...others]);
       for (const one of others) {
-        const isNeeded = kept.includes(one) || used.includes(one.archive);
-        if (one.lockedUntilMs === 0 && !isNeeded) await this.remove(access, one.archive);
+        const isNeeded = kept.includes(one) || used.includes(one.backup);
+        if (one.lockedUntilMs === 0 && !isNeeded) await this.remove(access, one.backup);
       }
     }
   }
@@ -110,9 +110,9 @@ export class MemoryWorker implements ArchiveWorker {
     return { readBytes: Math.round(bytes * share), damaged: [] };
   }
 
-  async run(access: RepositoryAccess, run: ArchiveRun): Promise<ArchiveRunDone> {
+  async run(access: RepositoryAccess, run: BackupRun): Promise<BackupRunDone> {
     this.#repositories.runs += 1;
-    const archives: { uuid: string; score: string }[] = [];
+    const backups: { uuid: string; digest: string }[] = [];
     let sentBytes = 0;
     for (const volume of run.volumes) {
       const content = await this.#read(access, run, volume);
@@ -124,26 +124,26 @@ export class MemoryWorker implements ArchiveWorker {
       run.signal.throwIfAborted();
       const sorted = [...content].sort(([a], [b]) => a - b);
       const parts = sorted.flatMap(([grain, bytes]) => [Buffer.from(`${grain} `), bytes]);
-      const score = chunkKey([Buffer.from(`${source.sizeBytes} `), ...parts]).toString("hex");
+      const digest = chunkKey([Buffer.from(`${source.sizeBytes} `), ...parts]).toString("hex");
       const { id, takenMs } = run.snapshot;
-      const about = { score, volume: name, sizeBytes: source.sizeBytes, takenMs, uuid };
+      const about = { digest, volume: name, sizeBytes: source.sizeBytes, takenMs, uuid };
       const stored = this.#repositories.of(access);
-      const archive = `${id} ${uuid}`;
-      const isThere = stored.some((one) => one.archive === archive);
+      const backup = `${id} ${uuid}`;
+      const isThere = stored.some((one) => one.backup === backup);
       const { clusterId } = run;
-      if (!isThere) stored.push({ ...about, archive, clusterId, lockedUntilMs: 0, content });
-      archives.push({ uuid, score });
+      if (!isThere) stored.push({ ...about, backup, clusterId, lockedUntilMs: 0, content });
+      backups.push({ uuid, digest });
     }
-    return { archives, sentBytes };
+    return { backups, sentBytes };
   }
 
   async #read(
     access: RepositoryAccess,
-    { signal }: ArchiveRun,
-    { uuid, base, source }: VolumeToArchive,
+    { signal }: BackupRun,
+    { uuid, base, source }: VolumeToBackUp,
   ): Promise<Content> {
     const stored = this.#repositories.of(access);
-    const old = stored.findLast((one) => one.uuid === uuid && one.score === base)?.content;
+    const old = stored.findLast((one) => one.uuid === uuid && one.digest === base)?.content;
     const content = new Map<number, Buffer>();
     const grainCount = source.sizeBytes / grainBytes;
     for (let first = 0; first < grainCount; first += grainsPerShardRun) {
@@ -164,13 +164,13 @@ export class MemoryWorker implements ArchiveWorker {
     return content;
   }
 
-  async score(source: SnapshotSource): Promise<string> {
-    return (await scoreOfSource(source)).toString("hex");
+  async digest(source: SnapshotSource): Promise<string> {
+    return (await digestOfSource(source)).toString("hex");
   }
 
-  async open(access: RepositoryAccess, archive: string) {
-    const found = this.#repositories.of(access).find((one) => one.archive === archive);
-    if (found === undefined) throw new StoreError("wrong", `there is no archive ${archive}`);
+  async open(access: RepositoryAccess, backup: string) {
+    const found = this.#repositories.of(access).find((one) => one.backup === backup);
+    if (found === undefined) throw new StoreError("wrong", `there is no backup ${backup}`);
     return {
       sizeBytes: found.sizeBytes,
       read: async (firstGrain: number, count: number) => {

@@ -14,7 +14,7 @@ const lifetimes: readonly (readonly [days: string, text: string])[] = [
 
 export function AddApiToken({ onClose }: { onClose: () => void }) {
   const [name, setName] = useState("");
-  const [role, setRole] = useState<Role>("look");
+  const [role, setRole] = useState<Role>("viewer");
   const [days, setDays] = useState("365");
   const [token, setToken] = useState<string | null>(null);
   const { isBusy, refusal, carryOut } = useChange();

@@ -16,7 +16,7 @@ interface LoginLinks {
 /** Makes a link, with which the new user chooses a name and a password. */
 export function AddUser({ isFirst, onClose }: { isFirst: boolean; onClose: () => void }) {
   // From then on everybody must log in, so somebody must be able to change things.
-  const [role, setRole] = useState<Role>(isFirst ? "change" : "look");
+  const [role, setRole] = useState<Role>(isFirst ? "admin" : "viewer");
   const [made, setMade] = useState<LoginLinks | null>(null);
   const { isBusy, refusal, carryOut } = useChange();
   const onSubmit = async (event: SubmitEvent) => {

@@ -4,8 +4,8 @@ import { html } from "../parts/html.ts";
 export type Role = Session["role"];
 
 const roles: readonly (readonly [Role, string, string])[] = [
-  ["look", "May look", "Sees everything but secrets."],
-  ["change", "May change", "Can do all that you can do here."],
+  ["viewer", "Viewer", "Sees everything but secrets."],
+  ["admin", "Admin", "Can do all that you can do here."],
 ];
 
 export const roleText = (role: Role) => roles.find(([name]) => name === role)![1];

@@ -7,7 +7,7 @@ import { whenThere } from "../parts/empty.ts";
 import { html } from "../parts/html.ts";
 import { icon } from "../parts/icon.ts";
 import { Menu } from "../parts/menu.ts";
-import { momentText } from "../text/date-time.ts";
+import { dateTimeText } from "../text/date-time.ts";
 import { AddUser } from "./add-user.ts";
 import { roleText } from "./role-choice.ts";
 
@@ -28,7 +28,7 @@ export function Users({ users, onChange }: UsersProps) {
   const row = ({ name, role, createdAt }: User) => {
     const items = [{ text: "Remove", isDanger: true, act: () => remove(name) }];
     return html`<tr key=${name}><th scope="row">${name}</th><td>${roleText(role)}</td>
-      <td>${momentText(new Date(createdAt), now)}</td>
+      <td>${dateTimeText(new Date(createdAt), now)}</td>
       <td>${mayChange && html`<${Menu} isSmall label=${`More for ${name}`} items=${items} />`}</td></tr>`;
   };
   return html`<section class="panel">

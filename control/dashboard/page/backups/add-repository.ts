@@ -8,7 +8,7 @@ import { emptyStore, StoreFields, type StoreInput, storeIn } from "./store-field
 
 export interface NewRepository {
   readonly repository: Repository;
-  readonly card: string;
+  readonly recoveryFile: string;
 }
 
 interface AddRepositoryProps {
@@ -19,7 +19,7 @@ interface AddRepositoryProps {
 const kinds: readonly (readonly [StoreInput["kind"], title: string, text: string])[] = [
   ["s3", "S3 store", "A bucket, at Amazon or any other service that speaks S3."],
   ["folder", "Folder", "A mounted share, or a disk that you carry away."],
-  ["rooms", "Friends", "Room on the machines of people you know."],
+  ["servers", "Friends", "Backup server on the machines of people you know."],
 ];
 
 export function AddRepository({ onAdded, onClose }: AddRepositoryProps) {
@@ -30,7 +30,7 @@ export function AddRepository({ onAdded, onClose }: AddRepositoryProps) {
   const [key, setKey] = useState("");
   const { isBusy, refusal, carryOut } = useChange();
   const id = useId();
-  const isOfFriends = store.kind === "rooms";
+  const isOfFriends = store.kind === "servers";
   const encrypt = wantsKey || isOfFriends;
   const onSubmit = async (event: SubmitEvent) => {
     event.preventDefault();
@@ -56,7 +56,7 @@ export function AddRepository({ onAdded, onClose }: AddRepositoryProps) {
         <span><b>Encrypt</b><small>Those who store the backups cannot read them. You get a key to keep.</small></span></label>
       <label class="check"><input type="checkbox" checked=${isThere} onChange=${() => setThere(!isThere)} />
         <span>It exists already, with backups in it</span></label>
-      ${isThere && encrypt && text("Recovery key, from its card", key, setKey, "AGE-SECRET-KEY-1…")}
+      ${isThere && encrypt && text("Recovery key, from its recovery file", key, setKey, "AGE-SECRET-KEY-1…")}
       ${refusalNotice(refusal)}
       <div class="actions">
         <button type="button" class="button" onClick=${onClose}>Cancel</button>

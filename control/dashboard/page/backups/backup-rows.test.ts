@@ -1,49 +1,49 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { ArchiveScheduleView, Backup } from "../../../api/resources/backup-resources.ts";
+import type { BackupScheduleView, BackupStatus } from "../../../api/resources/backup-resources.ts";
 import { backupHeadline, backupRows } from "./backup-rows.ts";
 
 const now = new Date("2026-12-24T12:00:00Z");
 const hoursAgo = (hours: number) => new Date(now.getTime() - hours * 3_600_000).toISOString();
 
-const backupOf = (volume: string, more: Partial<Backup>): Backup => ({
+const backupStatusOf = (volume: string, more: Partial<BackupStatus>): BackupStatus => ({
   volume,
   repository: "offsite",
   ...more,
 });
-const daily: ArchiveScheduleView = {
+const daily: BackupScheduleView = {
   volumes: ["db", "web"],
   repository: "offsite",
   everySeconds: 86_400,
   keep: { daily: 7 },
 };
 
-const oldOnes = (backups: Backup[]) =>
-  backupRows(["db", "media"], backups, [daily], now)
+const oldOnes = (backupStatuses: BackupStatus[]) =>
+  backupRows(["db", "media"], backupStatuses, [daily], now)
     .filter(({ isOld }) => isOld)
     .map(({ volume }) => volume);
 
 test("a scheduled backup is old after twice its period, another one after a week", () => {
-  assert.deepEqual(oldOnes([backupOf("db", { lastGoodAt: hoursAgo(47) })]), []);
-  assert.deepEqual(oldOnes([backupOf("db", { lastGoodAt: hoursAgo(49) })]), ["db"]);
-  assert.deepEqual(oldOnes([backupOf("media", { lastGoodAt: hoursAgo(160) })]), []);
-  assert.deepEqual(oldOnes([backupOf("media", { lastGoodAt: hoursAgo(170) })]), ["media"]);
+  assert.deepEqual(oldOnes([backupStatusOf("db", { lastGoodAt: hoursAgo(47) })]), []);
+  assert.deepEqual(oldOnes([backupStatusOf("db", { lastGoodAt: hoursAgo(49) })]), ["db"]);
+  assert.deepEqual(oldOnes([backupStatusOf("media", { lastGoodAt: hoursAgo(160) })]), []);
+  assert.deepEqual(oldOnes([backupStatusOf("media", { lastGoodAt: hoursAgo(170) })]), ["media"]);
 });
 
 test("a volume without any good backup counts as old, except during its first one", () => {
   const run = { doneBytes: 1, totalBytes: 2, bytesPerSecond: 1 };
-  assert.deepEqual(oldOnes([backupOf("db", {})]), ["db"]);
-  assert.deepEqual(oldOnes([backupOf("db", { run })]), []);
+  assert.deepEqual(oldOnes([backupStatusOf("db", {})]), ["db"]);
+  assert.deepEqual(oldOnes([backupStatusOf("db", { run })]), []);
 });
 
 test("the headline names the worst, and says that all is well only if it is", () => {
-  const titleOf = (backups: Backup[]) =>
-    backupHeadline(backupRows(["db", "media"], backups, [daily], now)).title;
+  const titleOf = (backupStatuses: BackupStatus[]) =>
+    backupHeadline(backupRows(["db", "media"], backupStatuses, [daily], now)).title;
   const fresh = { lastGoodAt: hoursAgo(1) };
-  const media = backupOf("media", fresh);
-  assert.equal(titleOf([backupOf("db", fresh), media]), "Every volume has a fresh backup");
+  const media = backupStatusOf("media", fresh);
+  assert.equal(titleOf([backupStatusOf("db", fresh), media]), "Every volume has a fresh backup");
   assert.equal(titleOf([media]), "1 volume has no backup");
-  const old = backupOf("db", { lastGoodAt: hoursAgo(60) });
+  const old = backupStatusOf("db", { lastGoodAt: hoursAgo(60) });
   assert.equal(titleOf([old]), "The last backup of 1 volume is old");
   const failing = { ...media, fault: "access denied" };
   assert.equal(titleOf([old, failing]), "The backup of 1 volume cannot go on");

@@ -1,4 +1,4 @@
-import type { ArchiveScheduleView, Backup } from "../../../api/resources/backup-resources.ts";
+import type { BackupScheduleView, BackupStatus } from "../../../api/resources/backup-resources.ts";
 import { counted, firstOf } from "../text/words.ts";
 
 /** How well each volume is backed up, and what to say of all together. */
@@ -6,7 +6,7 @@ import { counted, firstOf } from "../text/words.ts";
 export interface BackupRow {
   readonly volume: string;
   /** Null: it was never backed up. */
-  readonly backup: Backup | null;
+  readonly backupStatus: BackupStatus | null;
   readonly isOld: boolean;
 }
 
@@ -16,28 +16,28 @@ const unscheduledSeconds = 7 * 24 * 3600;
 /** A row for each volume and repository, in the order of the volumes. */
 export function backupRows(
   volumes: readonly string[],
-  backups: readonly Backup[],
-  schedules: readonly ArchiveScheduleView[],
+  backupStatuses: readonly BackupStatus[],
+  schedules: readonly BackupScheduleView[],
   now: Date,
 ): BackupRow[] {
-  const backupsOf = Map.groupBy(backups, ({ volume }) => volume);
+  const backupStatusesOf = Map.groupBy(backupStatuses, ({ volume }) => volume);
   const scheduleOf = new Map(
     schedules.flatMap((one) => one.volumes.map((volume) => [`${volume} ${one.repository}`, one])),
   );
   return volumes.flatMap((volume): BackupRow[] => {
-    const own = backupsOf.get(volume);
-    if (own === undefined) return [{ volume, backup: null, isOld: false }];
-    return own.map((backup) => {
-      const schedule = scheduleOf.get(`${volume} ${backup.repository}`);
-      return { volume, backup, isOld: isOld(backup, schedule, now) };
+    const own = backupStatusesOf.get(volume);
+    if (own === undefined) return [{ volume, backupStatus: null, isOld: false }];
+    return own.map((backupStatus) => {
+      const schedule = scheduleOf.get(`${volume} ${backupStatus.repository}`);
+      return { volume, backupStatus, isOld: isOld(backupStatus, schedule, now) };
     });
   });
 }
 
 /** The next backup may take as long as there is between two of them. */
 function isOld(
-  { lastGoodAt, run }: Backup,
-  schedule: ArchiveScheduleView | undefined,
+  { lastGoodAt, run }: BackupStatus,
+  schedule: BackupScheduleView | undefined,
   now: Date,
 ): boolean {
   if (lastGoodAt === undefined) return run === undefined;
@@ -56,16 +56,16 @@ export interface Headline {
 /** The worst thing first. */
 export function backupHeadline(rows: readonly BackupRow[]): Headline {
   const namesOf = (some: readonly BackupRow[]) => [...new Set(some.map(({ volume }) => volume))];
-  const stuck = rows.filter(({ backup }) => backup?.fault !== undefined);
+  const stuck = rows.filter(({ backupStatus }) => backupStatus?.fault !== undefined);
   const failing = namesOf(stuck);
   const old = namesOf(rows.filter(({ isOld: tooOld }) => tooOld));
-  const never = namesOf(rows.filter(({ backup }) => backup === null));
+  const never = namesOf(rows.filter(({ backupStatus }) => backupStatus === null));
   if (failing.length > 0) {
     const title = `The backup of ${counted(failing.length, "volume")} cannot go on`;
     return {
       tone: "warning",
       title,
-      text: `${firstOf(failing, namesMax)}: ${stuck[0]!.backup!.fault}.`,
+      text: `${firstOf(failing, namesMax)}: ${stuck[0]!.backupStatus!.fault}.`,
     };
   }
   if (old.length > 0) {

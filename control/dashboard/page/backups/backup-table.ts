@@ -4,7 +4,7 @@ import { gauge } from "../parts/gauge.ts";
 import { html } from "../parts/html.ts";
 import { Menu, type MenuItem } from "../parts/menu.ts";
 import { tag, withCode } from "../parts/notice.ts";
-import { momentText, spanText } from "../text/date-time.ts";
+import { dateTimeText, spanText } from "../text/date-time.ts";
 import { partText } from "../text/size.ts";
 import { sentence } from "../text/words.ts";
 import type { BackupRow } from "./backup-rows.ts";
@@ -49,7 +49,7 @@ function lastGood({ backup, isOld }: BackupRow, now: Date) {
   if (lastGoodAt === undefined) {
     return isOld ? tag("warning", "None yet", "warning") : tag("plain", "None yet");
   }
-  const text = momentText(new Date(lastGoodAt), now);
+  const text = dateTimeText(new Date(lastGoodAt), now);
   return isOld ? tag("warning", text, "warning") : text;
 }
 

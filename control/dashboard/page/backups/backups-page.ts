@@ -1,7 +1,7 @@
 import { useRef, useState } from "preact/hooks";
 import type {
-  ArchiveScheduleView,
-  Backup,
+  BackupScheduleView,
+  BackupStatus,
   Repository,
 } from "../../../api/resources/backup-resources.ts";
 import { change } from "../cluster/ask.ts";
@@ -17,7 +17,7 @@ import { AddRepository, type NewRepository } from "./add-repository.ts";
 import { type BackupRow, backupHeadline, backupRows } from "./backup-rows.ts";
 import { type BackupVerb, backupTable } from "./backup-table.ts";
 import { BeginBackup } from "./begin-backup.ts";
-import { RecoveryCard } from "./recovery-file.ts";
+import { RecoveryFile } from "./recovery-file.ts";
 import { type RepositoryVerb, repositoriesPanel } from "./repositories-panel.ts";
 import { RestoreBackup } from "./restore-backup.ts";
 import { ScheduleBackups } from "./schedule-backups.ts";
@@ -39,40 +39,41 @@ export function BackupsPage() {
   const { live, now, mayChange } = usePage();
   const [asked, ask] = useState<Asked>(null);
   const [changes, setChanges] = useState(0);
-  /** New cards, which this page alone still knows. */
-  const [cards, setCards] = useState<Readonly<Record<string, string>>>({});
+  /** New recovery files, which this page alone still knows. */
+  const [recoveryFiles, setCards] = useState<Readonly<Record<string, string>>>({});
   const isMaking = useRef(false);
   const everyMs = isMaking.current ? watchEveryMs : lookEveryMs;
   const version = `${changes} ${Math.floor(now.getTime() / everyMs)}`;
   const repositories = useList<Repository>("/v1/repositories", version);
-  const backups = useList<Backup>("/v1/backups", version);
-  const schedules = useList<ArchiveScheduleView>("/v1/archive-schedules", version);
-  isMaking.current = backups?.ok === true && backups.value.some(({ run }) => run !== undefined);
+  const backupStatuses = useList<BackupStatus>("/v1/backup-status", version);
+  const schedules = useList<BackupScheduleView>("/v1/backup-schedules", version);
+  isMaking.current =
+    backupStatuses?.ok === true && backupStatuses.value.some(({ run }) => run !== undefined);
   useTitle("Backups");
   const onClose = () => {
     ask(null);
     setChanges(changes + 1);
   };
-  const onAdded = ({ repository, card }: NewRepository) => {
-    setCards({ ...cards, [repository.name]: card });
+  const onAdded = ({ repository, recoveryFile }: NewRepository) => {
+    setCards({ ...recoveryFiles, [repository.name]: recoveryFile });
     setChanges(changes + 1);
     ask({ verb: "confirm", repository });
   };
   const head = (more?: unknown) =>
     html`<header class="title"><div><h1>Backups</h1>
       <p>Copies outside this cluster, for the day when it is lost.</p></div>${more}</header>`;
-  if (repositories === null || backups === null || schedules === null) {
+  if (repositories === null || backupStatuses === null || schedules === null) {
     return html`<div class="page">${head()}${loadingRows()}</div>`;
   }
-  for (const answer of [repositories, backups, schedules]) {
+  for (const answer of [repositories, backupStatuses, schedules]) {
     if (!answer.ok) return html`<div class="page">${head()}${refusalNotice(answer.refusal)}</div>`;
   }
   const known = repositories.ok ? repositories.value : [];
   const planned = schedules.ok ? schedules.value : [];
   const names = Object.keys(live.volumes).sort();
-  const rows = backupRows(names, backups.ok ? backups.value : [], planned, now);
+  const rows = backupRows(names, backupStatuses.ok ? backupStatuses.value : [], planned, now);
   const dialogs = html`<${Dialogs} asked=${asked} names=${names} known=${known} planned=${planned}
-    cards=${cards} onAdded=${onAdded} onClose=${onClose} />`;
+    recovery files=${recoveryFiles} onAdded=${onAdded} onClose=${onClose} />`;
   if (known.length === 0) {
     const add = html`<button class="button main" onClick=${() => ask("add")}>${icon("plus")}Add repository</button>`;
     return html`<div class="page">${head()}${emptyPanel(
@@ -103,13 +104,13 @@ interface DialogsProps {
   readonly asked: Asked;
   readonly names: readonly string[];
   readonly known: readonly Repository[];
-  readonly planned: readonly ArchiveScheduleView[];
-  readonly cards: Readonly<Record<string, string>>;
+  readonly planned: readonly BackupScheduleView[];
+  readonly recoveryFiles: Readonly<Record<string, string>>;
   readonly onAdded: (made: NewRepository) => void;
   readonly onClose: () => void;
 }
 
-function Dialogs({ asked, names, known, planned, cards, onAdded, onClose }: DialogsProps) {
+function Dialogs({ asked, names, known, planned, recoveryFiles, onAdded, onClose }: DialogsProps) {
   if (asked === null) return null;
   if (asked === "add") return html`<${AddRepository} onAdded=${onAdded} onClose=${onClose} />`;
   const choice = { volumes: names, repositories: known, onClose };
@@ -121,7 +122,7 @@ function Dialogs({ asked, names, known, planned, cards, onAdded, onClose }: Dial
     const { name } = repository;
     switch (verb) {
       case "confirm":
-        return html`<${RecoveryCard} repository=${repository} card=${cards[name] ?? null}
+        return html`<${RecoveryFile} repository=${repository} recovery file=${recoveryFiles[name] ?? null}
           onDone=${onClose} onClose=${onClose} />`;
       case "restore":
         return html`<${RestoreBackup} repository=${name} volume=${null} onClose=${onClose} />`;
@@ -131,17 +132,17 @@ function Dialogs({ asked, names, known, planned, cards, onAdded, onClose }: Dial
         return html`<${ForgetRepository} repository=${repository} onClose=${onClose} />`;
     }
   }
-  const { volume, backup } = asked.row;
+  const { volume, backupStatus } = asked.row;
   switch (asked.verb) {
     case "begin":
-      return html`<${BeginBackup} volume=${volume} repositories=${known} usual=${backup?.repository}
+      return html`<${BeginBackup} volume=${volume} repositories=${known} usual=${backupStatus?.repository}
         onClose=${onClose} />`;
     case "schedule": {
       const schedule = planned.find(({ volumes }) => volumes.includes(volume)) ?? null;
       return html`<${ScheduleBackups} ...${choice} first=${[volume]} schedule=${schedule} />`;
     }
     case "restore":
-      return html`<${RestoreBackup} repository=${backup!.repository} volume=${volume} onClose=${onClose} />`;
+      return html`<${RestoreBackup} repository=${backupStatus!.repository} volume=${volume} onClose=${onClose} />`;
   }
 }
 
@@ -160,6 +161,6 @@ function ForgetRepository({ repository, onClose }: ForgetRepositoryProps) {
   return html`<${Confirm} title=${`Forget ${name}?`} verb="Forget" mustType=${name} onDone=${onDone} onClose=${onClose}
     act=${() => change(`/v1/repositories/${encodeURIComponent(name)}/forget`)}>
     <p>Nothing is backed up there any more. The backups stay in <code>${address}</code>, and can be used again
-      with the recovery card.</p>
+      with the recovery file.</p>
   <//>`;
 }

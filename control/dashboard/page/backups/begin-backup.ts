@@ -22,7 +22,7 @@ export function BeginBackup({ volume, repositories, usual, onClose }: BeginBacku
     onClose();
   };
   return html`<${Confirm} title=${`Back up ${volume} now`} verb="Back up" isDanger=${false}
-    act=${() => change("/v1/archives", { volumes: [volume], repository })} onDone=${onDone} onClose=${onClose}>
+    act=${() => change("/v1/backups", { volumes: [volume], repository })} onDone=${onDone} onClose=${onClose}>
     <${RepositoryChoice} repositories=${repositories} chosen=${repository} choose=${choose} />
     <p class="soft">It keeps the volume as it is now. Hosts go on working, and only what is new is sent.</p>
   <//>`;

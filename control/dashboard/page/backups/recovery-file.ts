@@ -6,18 +6,21 @@ import { Dialog, useChange } from "../parts/dialog.ts";
 import { html, typed } from "../parts/html.ts";
 import { notice, refusalNotice } from "../parts/notice.ts";
 
-interface RecoveryCardProps {
+interface RecoveryFileProps {
   readonly repository: Repository;
   /** Null: it was shown before, and nobody can see it again. */
-  readonly card: string | null;
+  readonly recoveryFile: string | null;
   readonly onDone: () => void;
   readonly onClose: () => void;
 }
 
-/** Shows a new repository's card, then asks for its key, so that it was surely written down. */
-export function RecoveryCard({ repository, card, onDone, onClose }: RecoveryCardProps) {
+/**
+ * Shows a new repository's recovery file, then asks for its key, so that it was surely written
+ * down.
+ */
+export function RecoveryFile({ repository, recoveryFile, onDone, onClose }: RecoveryFileProps) {
   const { name, confirmed, encrypted } = repository;
-  const [isShown, show] = useState(card !== null);
+  const [isShown, show] = useState(recoveryFile !== null);
   const [key, setKey] = useState("");
   const { isBusy, refusal, carryOut } = useChange();
   const id = useId();
@@ -27,14 +30,14 @@ export function RecoveryCard({ repository, card, onDone, onClose }: RecoveryCard
     if ((await carryOut(change(path, { key }))) !== null) onDone();
   };
   if (isShown) {
-    return html`<${Dialog} title=${`Recovery card of ${name}`} onClose=${onClose}>
+    return html`<${Dialog} title=${`Recovery file of ${name}`} onClose=${onClose}>
       <div class="stack">
         ${notice(
           "warning",
-          html`<b>This card is shown only now.</b> Print it, or save it where it outlives this cluster.
+          html`<b>This recovery file is shown only now.</b> Print it, or save it where it outlives this cluster.
             ${encrypted && " Once the cluster is lost, nobody can read the backups without it."}`,
         )}
-        <${CodeBlock} text=${card} label="Recovery card" />
+        <${CodeBlock} text=${recoveryFile} label="Recovery file" />
         <div class="actions"><button class="button main" onClick=${() => (confirmed ? onDone() : show(false))}>
           I have kept it</button></div>
       </div>
@@ -42,13 +45,13 @@ export function RecoveryCard({ repository, card, onDone, onClose }: RecoveryCard
   }
   return html`<${Dialog} title=${`Recovery key of ${name}`} onClose=${onClose}>
     <form class="stack" onSubmit=${onSubmit}>
-      <div><label for=${id}>Type the recovery key from the card you kept</label>
+      <div><label for=${id}>Type the recovery key from the recovery file you kept</label>
         <input id=${id} class="field code" autocomplete="off" spellcheck=${false} required value=${key}
           placeholder="AGE-SECRET-KEY-1…" onInput=${(event: Event) => setKey(typed(event))} />
         <p class="hint">So you know that you can read your backups without this cluster.</p></div>
       ${refusalNotice(refusal)}
       <div class="actions">
-        ${card !== null && html`<button type="button" class="button" onClick=${() => show(true)}>Show the card again</button>`}
+        ${recoveryFile !== null && html`<button type="button" class="button" onClick=${() => show(true)}>Show the recovery file again</button>`}
         <button class="button main" disabled=${isBusy}>Check the key</button>
       </div>
     </form>

@@ -1,5 +1,5 @@
 import { useId, useState } from "preact/hooks";
-import type { Archive } from "../../../api/resources/backup-resources.ts";
+import type { Backup } from "../../../api/resources/backup-resources.ts";
 import { change } from "../cluster/ask.ts";
 import { useList } from "../cluster/list.ts";
 import { usePage } from "../frame/page-context.ts";
@@ -19,12 +19,12 @@ interface RestoreBackupProps {
 
 export function RestoreBackup({ repository, volume, onClose }: RestoreBackupProps) {
   const query = new URLSearchParams({ repository, ...(volume !== null && { volume }) });
-  const archives = useList<Archive>(`/v1/archives?${query}`, "");
-  if (archives?.ok && archives.value.length > 0) {
-    return html`<${Choose} archives=${archives.value} repository=${repository} onClose=${onClose} />`;
+  const backups = useList<Backup>(`/v1/backups?${query}`, "");
+  if (backups?.ok && backups.value.length > 0) {
+    return html`<${Choose} backups=${backups.value} repository=${repository} onClose=${onClose} />`;
   }
   return html`<${Dialog} title=${`Restore from ${repository}`} onClose=${onClose}>
-    ${whenThere(archives, () => html`<p class="soft">There are no backups in it yet.</p>`)}
+    ${whenThere(backups, () => html`<p class="soft">There are no backups in it yet.</p>`)}
     <div class="actions"><button class="button" onClick=${onClose}>Close</button></div>
   <//>`;
 }
@@ -32,26 +32,26 @@ export function RestoreBackup({ repository, volume, onClose }: RestoreBackupProp
 interface ChooseProps {
   readonly repository: string;
   /** Newest first. */
-  readonly archives: readonly Archive[];
+  readonly backups: readonly Backup[];
   readonly onClose: () => void;
 }
 
 /** A backup becomes a new volume, so nothing that exists is touched. */
-function Choose({ repository, archives, onClose }: ChooseProps) {
+function Choose({ repository, backups, onClose }: ChooseProps) {
   const { now, go, say } = usePage();
-  const [chosen, choose] = useState(archives[0]!);
+  const [chosen, choose] = useState(backups[0]!);
   const [name, setName] = useState<string | null>(null);
   const id = useId();
-  const names = [...new Set(archives.map(({ volume }) => volume))].sort();
+  const names = [...new Set(backups.map(({ volume }) => volume))].sort();
   const as = name ?? `${chosen.volume}-restored`;
-  const act = () => change(`/v1/archives/${chosen.score}/restore`, { repository, as });
+  const act = () => change(`/v1/backups/${chosen.digest}/restore`, { repository, as });
   const onDone = () => {
     say(`${as} can be used already; its data follow`);
     go(volumePath(as));
   };
-  const own = archives.filter(({ volume }) => volume === chosen.volume);
+  const own = backups.filter(({ volume }) => volume === chosen.volume);
   const onVolume = (event: Event) =>
-    choose(archives.find(({ volume }) => volume === typed(event)) ?? chosen);
+    choose(backups.find(({ volume }) => volume === typed(event)) ?? chosen);
   return html`<${Confirm} title=${`Restore from ${repository}`} verb="Restore" isDanger=${false}
     act=${act} onDone=${onDone} onClose=${onClose}>
     <div class="two">

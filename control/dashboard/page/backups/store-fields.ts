@@ -4,13 +4,13 @@ import { html, typed } from "../parts/html.ts";
 
 /** Where a new repository is to lie, as somebody types it. */
 export interface StoreInput {
-  readonly kind: "s3" | "folder" | "rooms";
+  readonly kind: "s3" | "folder" | "servers";
   /** Bucket and folder in it, or a folder. */
   readonly address: string;
   readonly endpoint: string;
   readonly region: string;
   readonly accessKeyId: string;
-  /** For rooms: the invitations. */
+  /** For backup servers: the access tokens. */
   readonly secretAccessKey: string;
   /** 0: all bricks have the folder. */
   readonly brick: number;
@@ -30,7 +30,7 @@ export const emptyStore: StoreInput = {
 export function storeIn({ kind, brick, ...s3 }: StoreInput, name: string): object {
   const { address, secretAccessKey } = s3;
   if (kind === "s3") return { ...s3, address: `s3://${address}` };
-  return kind === "folder" ? { address, brick } : { address: `rooms:${name}`, secretAccessKey };
+  return kind === "folder" ? { address, brick } : { address: `servers:${name}`, secretAccessKey };
 }
 
 type Texts = Exclude<keyof StoreInput, "kind" | "brick">;
@@ -55,11 +55,11 @@ export function StoreFields({ input, onInput }: StoreFieldsProps) {
       ${field("secretAccessKey", "Secret access key", { required: true, type: "password" })}
       ${field("region", "Region", { placeholder: "if the service wants one" })}</div>`;
   }
-  if (input.kind === "rooms") {
-    return html`<div><label for=${id}>Invitations, one a line</label>
+  if (input.kind === "servers") {
+    return html`<div><label for=${id}>Access tokens, one a line</label>
       <textarea id=${id} class="field code" rows="4" spellcheck=${false} required
         onInput=${(event: Event) => onInput({ ...input, secretAccessKey: typed(event) })}></textarea>
-      <p class="hint">Each friend runs <code>endisk room open</code>, which prints one.</p></div>`;
+      <p class="hint">Each friend runs <code>endisk backup-server open</code>, which prints one.</p></div>`;
   }
   const onBrick = (event: Event) => onInput({ ...input, brick: Number(typed(event)) });
   return html`<div class="two">

@@ -44,7 +44,7 @@ export function Frame({ live, session, place, go, onSignOut, say, children }: Fr
   const menu = html`<${Menu} label="Settings" picture="person" items=${items} />`;
   const brand = html`<a class="brand" href="/">${logo()}
     <span><b>END</b><small>${location.hostname}</small></span></a>`;
-  const mayChange = session.role === "change";
+  const mayChange = session.role === "admin";
   return html`
     <a class="skip" href="#main">Skip to content</a>
     <div class="shell">

@@ -7,14 +7,14 @@ import { bigNumber, trafficLines } from "../parts/traffic.ts";
 import { partText, size } from "../text/size.ts";
 import { counted } from "../text/words.ts";
 
-/** The room that is left, and what all hosts do together. */
+/** The space that is left, and what all hosts do together. */
 export function Numbers({ overview, at }: { overview: Overview; at: string }) {
   const { space, traffic } = overview;
   const lines = useHistory("/v1/history", traffic, at);
-  const room = size(space.roomBytes);
+  const writable = size(space.writableBytes);
   return html`<section class="panel numbers" aria-label="Space and traffic">
     <div>
-      ${bigNumber("Room for", room.value, `${room.unit} more data`)}
+      ${bigNumber("Space for", writable.value, `${writable.unit} more data`)}
       ${gauge(space.usedBytes, space.capacityBytes, "large")}
       <p class="faint">${partText(space.freeBytes, space.capacityBytes)} free, at ${counted(space.copies, "copy").replace("copys", "copies")}</p>
     </div>

@@ -62,7 +62,7 @@ export function ChangeRules({ volume, schedule, journal, onClose }: ChangeRulesP
       <p class="hint">How many to keep of each. Those that you take yourself stay until you delete them.</p>
       ${volumes.length > 1 && html`<p class="hint">This holds for ${listed(volumes)}, which are in one snapshot together.</p>`}
     </fieldset>
-    <div><label for=${id}>Any moment in between</label>
+    <div><label for=${id}>Any recovery point in between</label>
       <select id=${id} class="field" onChange=${(event: Event) => setHours(Number(typed(event)))}>
         ${choices.map(([count, text]) => html`<option value=${count} selected=${count === hours}>${text}</option>`)}
       </select>

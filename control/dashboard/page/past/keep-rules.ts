@@ -29,5 +29,5 @@ export function pastText(schedule: Schedule | null, journal: Journal | null): st
   const snapshots = schedule === null ? "No snapshots by themselves" : keepText(schedule.keep);
   return journal === null
     ? snapshots
-    : `${snapshots}; any moment of ${spanText(journal.windowSeconds)}`;
+    : `${snapshots}; any recovery point of ${spanText(journal.windowSeconds)}`;
 }

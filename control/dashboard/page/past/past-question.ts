@@ -8,26 +8,27 @@ import { html, typed } from "../parts/html.ts";
 import { notice } from "../parts/notice.ts";
 import { exactText } from "../text/date-time.ts";
 import { counted, listed } from "../text/words.ts";
-import { choiceOf, type Moment } from "./recovery-points.ts";
+import { choiceOf, type RecoveryPoint } from "./recovery-points.ts";
 
-/** What can be done with a moment of the past, after a question. */
+/** What can be done with a recovery point of the past, after a question. */
 export type PastVerb = "rollback" | "clone" | "lock" | "delete";
 
 export interface PastQuestionProps {
   readonly volume: Volume;
-  readonly moment: Moment;
+  readonly recoveryPoint: RecoveryPoint;
   readonly onClose: () => void;
 }
 
 const pathOf = ({ name }: Volume) => `/v1/volumes/${encodeURIComponent(name)}`;
 
-export function RollBack({ volume, moment, onClose }: PastQuestionProps) {
+export function RollBack({ volume, recoveryPoint, onClose }: PastQuestionProps) {
   const { now, say } = usePage();
   const [isForced, setForced] = useState(false);
   const { name, connected } = volume;
   const hosts = new Set(connected.map(({ host }) => host)).size;
-  const text = exactText(new Date(moment.ms), now);
-  const act = () => change(`${pathOf(volume)}/rollback`, { ...choiceOf(moment), force: isForced });
+  const text = exactText(new Date(recoveryPoint.ms), now);
+  const act = () =>
+    change(`${pathOf(volume)}/rollback`, { ...choiceOf(recoveryPoint), force: isForced });
   const onDone = () => {
     say(`${name} is as it was: ${text}`);
     onClose();
@@ -45,18 +46,18 @@ export function RollBack({ volume, moment, onClose }: PastQuestionProps) {
   <//>`;
 }
 
-export function OpenCopy({ volume, moment, onClose }: PastQuestionProps) {
+export function OpenCopy({ volume, recoveryPoint, onClose }: PastQuestionProps) {
   const { now, go, say } = usePage();
   const [name, setName] = useState(`${volume.name}-copy`);
   const id = useId();
-  const act = () => change(`${pathOf(volume)}/clone`, { as: name, ...choiceOf(moment) });
+  const act = () => change(`${pathOf(volume)}/clone`, { as: name, ...choiceOf(recoveryPoint) });
   const onDone = () => {
     say(`${name} is ready`);
     go(volumePath(name));
   };
   return html`<${Confirm} title=${`Open a copy of ${volume.name}`} verb="Open a copy" isDanger=${false}
     act=${act} onDone=${onDone} onClose=${onClose}>
-    <p>A new volume, as ${volume.name} was then: <b>${exactText(new Date(moment.ms), now)}</b>. It is ready
+    <p>A new volume, as ${volume.name} was then: <b>${exactText(new Date(recoveryPoint.ms), now)}</b>. It is ready
       at once, and takes space only as it is changed.</p>
     <div><label for=${id}>Name</label>
       <input id=${id} class="field" autocomplete="off" spellcheck=${false} required value=${name}
@@ -64,9 +65,9 @@ export function OpenCopy({ volume, moment, onClose }: PastQuestionProps) {
   <//>`;
 }
 
-export function LockSnapshot({ volume, moment, onClose }: PastQuestionProps) {
+export function LockSnapshot({ volume, recoveryPoint, onClose }: PastQuestionProps) {
   const { now, say } = usePage();
-  const { name } = moment.snapshot!;
+  const { name } = recoveryPoint.snapshot!;
   const [until, setUntil] = useState("");
   const id = useId();
   const tomorrow = new Date(now.getTime() + 24 * 3_600_000).toISOString().slice(0, 10);
@@ -89,9 +90,9 @@ export function LockSnapshot({ volume, moment, onClose }: PastQuestionProps) {
   <//>`;
 }
 
-export function DeleteSnapshot({ volume, moment, onClose }: PastQuestionProps) {
+export function DeleteSnapshot({ volume, recoveryPoint, onClose }: PastQuestionProps) {
   const { say } = usePage();
-  const { name, volumes } = moment.snapshot!;
+  const { name, volumes } = recoveryPoint.snapshot!;
   const act = () =>
     change(`/v1/snapshots/${encodeURIComponent(name)}/delete`, { volume: volume.name });
   const onDone = () => {

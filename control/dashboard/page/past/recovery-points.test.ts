@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Journal, Snapshot } from "../../../api/resources/snapshot-resources.ts";
-import { choiceOf, momentBeside, momentNear, type Past } from "./recovery-points.ts";
+import { choiceOf, type Past, recoveryPointBeside, recoveryPointNear } from "./recovery-points.ts";
 
 const minuteMs = 60_000;
 const start = Date.UTC(2026, 11, 24);
@@ -13,24 +13,24 @@ const snapshots = [600, 100].map(
 const journal = { oldestAt: timeAt(500) } as Journal;
 const past: Past = { snapshots, journal };
 
-const found = (moment: ReturnType<typeof momentNear>) =>
-  moment && [(moment.ms - start) / minuteMs, moment.snapshot?.name ?? null];
+const found = (recoveryPoint: ReturnType<typeof recoveryPointNear>) =>
+  recoveryPoint && [(recoveryPoint.ms - start) / minuteMs, recoveryPoint.snapshot?.name ?? null];
 
 test("outside the journal a time leads to the nearest snapshot, inside to itself", () => {
-  assert.deepEqual(found(momentNear(past, start + 550 * minuteMs)), [550, null]);
-  assert.deepEqual(found(momentNear(past, start)), [100, "s100"]);
-  assert.deepEqual(found(momentNear(past, start + 450 * minuteMs)), [500, null]);
-  assert.deepEqual(found(momentNear({ snapshots, journal: null }, start + 550 * minuteMs)), [
+  assert.deepEqual(found(recoveryPointNear(past, start + 550 * minuteMs)), [550, null]);
+  assert.deepEqual(found(recoveryPointNear(past, start)), [100, "s100"]);
+  assert.deepEqual(found(recoveryPointNear(past, start + 450 * minuteMs)), [500, null]);
+  assert.deepEqual(found(recoveryPointNear({ snapshots, journal: null }, start + 550 * minuteMs)), [
     600,
     "s600",
   ]);
-  assert.equal(momentNear({ snapshots: [], journal: null }, start), null);
+  assert.equal(recoveryPointNear({ snapshots: [], journal: null }, start), null);
 });
 
 test("keys go from snapshot to snapshot, and by ten minutes inside the journal", () => {
   const now = start + 700 * minuteMs;
   const beside = (minutes: number, direction: -1 | 1) =>
-    found(momentBeside(past, start + minutes * minuteMs, direction, now));
+    found(recoveryPointBeside(past, start + minutes * minuteMs, direction, now));
   assert.deepEqual(beside(100, 1), [500, null]);
   assert.deepEqual(beside(500, 1), [510, null]);
   assert.deepEqual(beside(595, 1), [600, "s600"]);
@@ -40,7 +40,7 @@ test("keys go from snapshot to snapshot, and by ten minutes inside the journal",
   assert.equal(beside(695, 1), null);
 });
 
-test("a snapshot is asked for by its name, a moment by its time", () => {
-  assert.deepEqual(choiceOf(momentNear(past, start)!), { snapshot: "s100" });
+test("a snapshot is asked for by its name, a recovery point by its time", () => {
+  assert.deepEqual(choiceOf(recoveryPointNear(past, start)!), { snapshot: "s100" });
   assert.deepEqual(choiceOf({ ms: start, snapshot: null }), { at: "2026-12-24T00:00:00.000Z" });
 });

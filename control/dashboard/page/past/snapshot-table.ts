@@ -2,25 +2,25 @@ import type { Snapshot } from "../../../api/resources/snapshot-resources.ts";
 import { html } from "../parts/html.ts";
 import { icon } from "../parts/icon.ts";
 import { Menu, type MenuItem } from "../parts/menu.ts";
-import { dayText, momentText } from "../text/date-time.ts";
+import { dateTimeText, dayText } from "../text/date-time.ts";
 import { sizeText } from "../text/size.ts";
-import type { Moment } from "./recovery-points.ts";
 import type { PastVerb } from "./past-question.ts";
+import type { RecoveryPoint } from "./recovery-points.ts";
 
 export function snapshotTable(
   snapshots: readonly Snapshot[],
   now: Date,
   /** Null: the user may only look. */
-  ask: ((verb: PastVerb, moment: Moment) => void) | null,
+  ask: ((verb: PastVerb, recoveryPoint: RecoveryPoint) => void) | null,
 ) {
   const row = (snapshot: Snapshot) => {
     const { id, name, takenAt, volumes, scheduled, lockedUntil, onlyBytes } = snapshot;
     const isLocked = lockedUntil !== undefined && Date.parse(lockedUntil) > now.getTime();
-    const moment = { ms: Date.parse(takenAt), snapshot };
+    const recoveryPoint = { ms: Date.parse(takenAt), snapshot };
     const item = (text: string, verb: PastVerb, isDanger = false): MenuItem => ({
       text,
       isDanger,
-      act: () => ask!(verb, moment),
+      act: () => ask!(verb, recoveryPoint),
     });
     const items = [
       item("Open a copy", "clone"),
@@ -29,7 +29,7 @@ export function snapshotTable(
       ...(isLocked ? [] : [item("Delete", "delete", true)]),
     ];
     return html`<tr key=${id}>
-      <td>${momentText(new Date(takenAt), now)}</td>
+      <td>${dateTimeText(new Date(takenAt), now)}</td>
       <th scope="row" class=${scheduled ? "plain" : ""}>${scheduled ? "Scheduled" : name}${isLocked && icon("lock")}
         ${isLocked && html`<small>Locked until ${dayText(new Date(lockedUntil), now)}</small>`}
         ${volumes.length > 1 && html`<small>With ${volumes.length - 1} more</small>`}</th>

@@ -3,15 +3,15 @@ import type { Volume } from "../../../api/resources/cluster-resources.ts";
 import { usePage } from "../frame/page-context.ts";
 import { html, typed } from "../parts/html.ts";
 import { dayText, exactText, spanText } from "../text/date-time.ts";
+import type { PastVerb } from "./past-question.ts";
 import {
   journalStart,
-  type Moment,
-  momentBeside,
-  momentNear,
   newestSnapshot,
   type Past,
+  type RecoveryPoint,
+  recoveryPointBeside,
+  recoveryPointNear,
 } from "./recovery-points.ts";
-import type { PastVerb } from "./past-question.ts";
 
 const dayMs = 24 * 3_600_000;
 const spans = [
@@ -26,29 +26,30 @@ const labelsMax = 7;
 interface TimeTravelProps {
   readonly volume: Volume;
   readonly past: Past;
-  readonly ask: (verb: PastVerb, moment: Moment) => void;
+  readonly ask: (verb: PastVerb, recoveryPoint: RecoveryPoint) => void;
 }
 
 /** A slider through everything that a volume can go back to. */
 export function TimeTravel({ volume, past, ask }: TimeTravelProps) {
   const { now, mayChange } = usePage();
   const [span, setSpan] = useState<number>(spans[1].ms);
-  const [chosen, choose] = useState<Moment | null>(null);
+  const [chosen, choose] = useState<RecoveryPoint | null>(null);
   const end = now.getTime();
-  const moment = chosen ?? newestSnapshot(past) ?? momentNear(past, end - 10 * unitMs);
-  if (moment === null) return null;
+  const recoveryPoint =
+    chosen ?? newestSnapshot(past) ?? recoveryPointNear(past, end - 10 * unitMs);
+  if (recoveryPoint === null) return null;
   const placeOf = (ms: number) => `${Math.min(100, Math.max(0, 100 * (1 - (end - ms) / span)))}%`;
-  const text = exactText(new Date(moment.ms), now);
+  const text = exactText(new Date(recoveryPoint.ms), now);
   const onKeyDown = (event: KeyboardEvent) => {
     const isBack = event.key === "ArrowLeft" || event.key === "ArrowDown";
     if (!isBack && event.key !== "ArrowRight" && event.key !== "ArrowUp") return;
     event.preventDefault();
-    choose(momentBeside(past, moment.ms, isBack ? -1 : 1, end) ?? moment);
+    choose(recoveryPointBeside(past, recoveryPoint.ms, isBack ? -1 : 1, end) ?? recoveryPoint);
   };
   const onInput = (event: Event) =>
-    choose(momentNear(past, end - span + Number(typed(event)) * unitMs));
+    choose(recoveryPointNear(past, end - span + Number(typed(event)) * unitMs));
   const onTyped = (ms: number) => {
-    const found = momentNear(past, Math.min(end, ms)) ?? moment;
+    const found = recoveryPointNear(past, Math.min(end, ms)) ?? recoveryPoint;
     choose(found);
     setSpan((spans.find(({ ms }) => end - found.ms < ms) ?? spans.at(-1)!).ms);
   };
@@ -62,7 +63,7 @@ export function TimeTravel({ volume, past, ask }: TimeTravelProps) {
           html`<button aria-pressed=${ms === span} onClick=${() => setSpan(ms)}>${name}</button>`,
       )}</div></header>
     <div class="timeline">
-      ${start !== null && html`<i class="any" style=${{ left: placeOf(start) }}><small>Any moment</small></i>`}
+      ${start !== null && html`<i class="any" style=${{ left: placeOf(start) }}><small>Any recovery point</small></i>`}
       ${shown.map(({ id, takenAt, scheduled }) => {
         const style = { left: placeOf(Date.parse(takenAt)) };
         return html`<i key=${id} class=${scheduled ? "snapshot" : "snapshot taken"} style=${style}></i>`;
@@ -71,17 +72,17 @@ export function TimeTravel({ volume, past, ask }: TimeTravelProps) {
         (ms) =>
           html`<small class="day" style=${{ left: placeOf(ms) }}>${dayText(new Date(ms), now)}</small>`,
       )}
-      <input type="range" aria-label="Moment" aria-valuetext=${text} min="0" max=${span / unitMs}
-        value=${(moment.ms - end + span) / unitMs} onInput=${onInput} onKeyDown=${onKeyDown} />
-      <i class="chosen" style=${{ left: placeOf(moment.ms) }}></i>
+      <input type="range" aria-label="Recovery point" aria-valuetext=${text} min="0" max=${span / unitMs}
+        value=${(recoveryPoint.ms - end + span) / unitMs} onInput=${onInput} onKeyDown=${onKeyDown} />
+      <i class="chosen" style=${{ left: placeOf(recoveryPoint.ms) }}></i>
     </div>
-    <footer class="moment">
-      <span aria-live="polite"><b>${text}</b> <small>${originOf(moment)}, ${spanText((end - moment.ms) / 1000)} ago</small></span>
+    <footer class="recovery-point">
+      <span aria-live="polite"><b>${text}</b> <small>${originOf(recoveryPoint)}, ${spanText((end - recoveryPoint.ms) / 1000)} ago</small></span>
       ${
         mayChange &&
         html`<span class="actions">
-          <button class="button danger" onClick=${() => ask("rollback", moment)}>Roll back ${volume.name}</button>
-          <button class="button" onClick=${() => ask("clone", moment)}>Open a copy</button></span>`
+          <button class="button danger" onClick=${() => ask("rollback", recoveryPoint)}>Roll back ${volume.name}</button>
+          <button class="button" onClick=${() => ask("clone", recoveryPoint)}>Open a copy</button></span>`
       }
     </footer>
   </section>`;
@@ -100,12 +101,12 @@ function ExactTime({ onTyped }: { onTyped: (ms: number) => void }) {
     <button class="button small">Go to</button></form>`;
 }
 
-function originOf({ snapshot }: Moment): string {
+function originOf({ snapshot }: RecoveryPoint): string {
   if (snapshot === null) return "From the journal";
   return snapshot.scheduled ? "Scheduled snapshot" : `Snapshot ${snapshot.name}`;
 }
 
-/** Midnights between two times, as many as there is room for. */
+/** Midnights between two times, as many as there is space for. */
 function daysIn(startMs: number, endMs: number): number[] {
   const first = new Date(startMs).setHours(24, 0, 0, 0);
   const count = Math.ceil((endMs - first) / dayMs);

@@ -9,7 +9,6 @@ import { icon } from "../parts/icon.ts";
 import { refusalNotice } from "../parts/notice.ts";
 import { ChangeRules } from "./change-rules.ts";
 import { pastText } from "./keep-rules.ts";
-import type { Moment } from "./recovery-points.ts";
 import {
   DeleteSnapshot,
   LockSnapshot,
@@ -18,6 +17,7 @@ import {
   type PastVerb,
   RollBack,
 } from "./past-question.ts";
+import type { RecoveryPoint } from "./recovery-points.ts";
 import { snapshotTable } from "./snapshot-table.ts";
 import { TakeSnapshot } from "./take-snapshot.ts";
 import { TimeTravel } from "./time-travel.ts";
@@ -31,7 +31,11 @@ const questions: Readonly<Record<PastVerb, (props: PastQuestionProps) => unknown
 
 const rowsAtOnce = 12;
 
-type Asked = { readonly verb: PastVerb; readonly moment: Moment } | "snapshot" | "rules" | null;
+type Asked =
+  | { readonly verb: PastVerb; readonly recoveryPoint: RecoveryPoint }
+  | "snapshot"
+  | "rules"
+  | null;
 
 interface VolumePastProps {
   readonly volume: Volume;
@@ -61,7 +65,7 @@ export function VolumePast({ volume, children }: VolumePastProps) {
     ask(null);
     setChanges(changes + 1);
   };
-  const onAsk = (verb: PastVerb, moment: Moment) => ask({ verb, moment });
+  const onAsk = (verb: PastVerb, recoveryPoint: RecoveryPoint) => ask({ verb, recoveryPoint });
   const list = snapshots.ok ? snapshots.value : [];
   return html`
     <${TimeTravel} volume=${volume} past=${{ snapshots: list, journal }} ask=${onAsk} />
@@ -86,6 +90,6 @@ export function VolumePast({ volume, children }: VolumePastProps) {
     ${
       asked !== null &&
       typeof asked === "object" &&
-      html`<${questions[asked.verb]} volume=${volume} moment=${asked.moment} onClose=${onClose} />`
+      html`<${questions[asked.verb]} volume=${volume} recovery point=${asked.recoveryPoint} onClose=${onClose} />`
     }`;
 }

@@ -38,7 +38,7 @@ export function wholeDayText(at: Date, now: Date): string {
 }
 
 /** "7 min ago" for what is fresh, "Yesterday, 17:20" for what is not. */
-export function momentText(at: Date, now: Date): string {
+export function dateTimeText(at: Date, now: Date): string {
   const ago = now.getTime() - at.getTime();
   if (ago < minuteMs) return "Just now";
   if (ago < hourMs) return `${Math.floor(ago / minuteMs)} min ago`;

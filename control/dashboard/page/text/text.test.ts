@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { dayText, momentText, spanText } from "./date-time.ts";
+import { dateTimeText, dayText, spanText } from "./date-time.ts";
 import { megabytes, milliseconds, partText, sizeText } from "./size.ts";
 import { counted, firstOf, listed, sentence } from "./words.ts";
 
@@ -38,7 +38,7 @@ test("rates and response times keep their unit", () => {
 
 test("fresh times are ages, older ones are days", () => {
   const now = new Date(2026, 11, 24, 10, 47);
-  const text = (...at: [number, number, number]) => momentText(new Date(2026, 11, ...at), now);
+  const text = (...at: [number, number, number]) => dateTimeText(new Date(2026, 11, ...at), now);
   assert.equal(text(24, 10, 47), "Just now");
   assert.equal(text(24, 10, 40), "7 min ago");
   assert.equal(text(24, 8, 5), "Today, 08:05");

@@ -6,7 +6,7 @@ import { usePage } from "../frame/page-context.ts";
 import { Confirm } from "../parts/dialog.ts";
 import { html, typed } from "../parts/html.ts";
 import { Menu } from "../parts/menu.ts";
-import { momentText, spanText } from "../text/date-time.ts";
+import { dateTimeText, spanText } from "../text/date-time.ts";
 import { sizeText } from "../text/size.ts";
 
 /** Volumes that were deleted and can be brought back. */
@@ -32,7 +32,7 @@ export function DeletedVolumes() {
     return html`<tr key=${uuid}>
       <th scope="row">${name}</th>
       <td>${sizeText(usedBytes)}</td>
-      <td>${momentText(new Date(deletedAt), now)}</td>
+      <td>${dateTimeText(new Date(deletedAt), now)}</td>
       <td>${spanText((Date.parse(restorableUntil) - now.getTime()) / 1000)}</td>
       <td>${mayChange && html`<${Menu} isSmall label=${`More for ${name}`} items=${items} />`}</td>
     </tr>`;

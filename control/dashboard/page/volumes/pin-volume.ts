@@ -11,17 +11,17 @@ interface VolumeDialogProps {
 }
 
 /** Asks which brick is to keep a full copy of the volume. */
-export function HomeVolume({ volume, onClose }: VolumeDialogProps) {
+export function PinVolume({ volume, onClose }: VolumeDialogProps) {
   const { live, say } = usePage();
-  const { name, home } = volume;
+  const { name, pin } = volume;
   const id = useId();
-  const [chosen, choose] = useState(home?.brick ?? 0);
+  const [chosen, choose] = useState(pin?.brick ?? 0);
   const bricks = Object.values(live.bricks)
-    .filter(({ number, status, spare }) => (status === "up" && !spare) || number === home?.brick)
+    .filter(({ number, status, spare }) => (status === "up" && !spare) || number === pin?.brick)
     .sort((one, other) => one.number - other.number);
   const act = () => {
     const wanted = chosen === 0 ? {} : { brick: chosen };
-    return change(`/v1/volumes/${encodeURIComponent(name)}/home`, wanted);
+    return change(`/v1/volumes/${encodeURIComponent(name)}/pin`, wanted);
   };
   const onDone = () => {
     say(
@@ -44,8 +44,8 @@ export function HomeVolume({ volume, onClose }: VolumeDialogProps) {
 }
 
 /** "Brick 3", "Brick 3, 24 % so far". */
-export function homeWords(home: NonNullable<Volume["home"]>): string {
-  const { brick, complete, doneBytes = 0, totalBytes = 0 } = home;
+export function pinWords(pin: NonNullable<Volume["pin"]>): string {
+  const { brick, complete, doneBytes = 0, totalBytes = 0 } = pin;
   if (complete) return `Brick ${brick}`;
   if (totalBytes === 0) return `Brick ${brick}, being checked`;
   return `Brick ${brick}, ${Math.floor((doneBytes / totalBytes) * 100)} % so far`;

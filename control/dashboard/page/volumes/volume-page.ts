@@ -12,7 +12,7 @@ import { spanText } from "../text/date-time.ts";
 import { partText, sizeText } from "../text/size.ts";
 import { counted, sentence } from "../text/words.ts";
 import { DeleteVolume } from "./delete-volume.ts";
-import { HomeVolume, homeWords } from "./pin-volume.ts";
+import { PinVolume, pinWords } from "./pin-volume.ts";
 import { ProtectVolume } from "./protect-volume.ts";
 import { protectionOf } from "./protection.ts";
 import { RenameVolume } from "./rename-volume.ts";
@@ -23,7 +23,7 @@ import { VolumeTraffic } from "./volume-traffic.ts";
 
 export function VolumePage({ name }: { name: string }) {
   const { live, mayChange } = usePage();
-  const [asked, ask] = useState<"rename" | "resize" | "protect" | "home" | "delete" | null>(null);
+  const [asked, ask] = useState<"rename" | "resize" | "protect" | "pin" | "delete" | null>(null);
   const found = useVolume(name);
   useTitle(name);
   const crumb = html`<a class="crumb" href="/volumes">${icon("left")}Volumes</a>`;
@@ -37,7 +37,7 @@ export function VolumePage({ name }: { name: string }) {
     { text: "Rename", act: () => ask("rename") },
     { text: "Change size", act: () => ask("resize") },
     { text: "Change protection", act: () => ask("protect") },
-    { text: "Keep a full copy", act: () => ask("home") },
+    { text: "Keep a full copy", act: () => ask("pin") },
     { text: "Delete", isDanger: true, act: () => ask("delete") },
   ];
   return html`<div class="page">
@@ -57,7 +57,7 @@ export function VolumePage({ name }: { name: string }) {
     ${asked === "rename" && html`<${RenameVolume} volume=${volume} onClose=${close} />`}
     ${asked === "resize" && html`<${ResizeVolume} volume=${volume} onClose=${close} />`}
     ${asked === "protect" && html`<${ProtectVolume} volume=${volume} onClose=${close} />`}
-    ${asked === "home" && html`<${HomeVolume} volume=${volume} onClose=${close} />`}
+    ${asked === "pin" && html`<${PinVolume} volume=${volume} onClose=${close} />`}
     ${asked === "delete" && html`<${DeleteVolume} volume=${volume} onClose=${close} />`}
   </div>`;
 }
@@ -89,9 +89,9 @@ function about(volume: Volume, failuresMax: number) {
   const { usedBytes, usedKnown, sizeBytes, freeBytes, copiesMade, servedBy, target } = volume;
   const facts = [
     ["Written", usedKnown ? partText(usedBytes, sizeBytes) : "Being counted"],
-    ...(usedKnown ? [["Room for", `${sizeText(freeBytes)} more`]] : []),
+    ...(usedKnown ? [["Space for", `${sizeText(freeBytes)} more`]] : []),
     ["Keeps running if", protectionOf(copiesMade, failuresMax)],
-    ...(volume.home === undefined ? [] : [["Full copy", homeWords(volume.home)]]),
+    ...(volume.pin === undefined ? [] : [["Full copy", pinWords(volume.pin)]]),
     ["Served by", servedBy === undefined ? "No brick until a host connects" : `Brick ${servedBy}`],
     ["iSCSI target", target],
   ];

@@ -6,8 +6,8 @@ import { repairPlacement } from "../../../../brick/cluster/placement.ts";
 import { messageType } from "../../../../brick/rpc/message-types.ts";
 import { type BrickNumber, grainBytes, KiB, MiB } from "../../../../brick/sizes.ts";
 import type { VolumeDone } from "../../../../brick/volume/volume.ts";
-import { decodeRaftMessage, encodeRaftMessage } from "../../../../control/raft/raft-messages.ts";
 import type { BrickNode } from "../../../../control/node/brick-node.ts";
+import { decodeRaftMessage, encodeRaftMessage } from "../../../../control/raft/raft-messages.ts";
 import { SimCluster, type SimClusterOptions, volumeName } from "../../sim-cluster.ts";
 
 const smallBytes = 4 * KiB;

@@ -3,8 +3,8 @@ import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import { LatencyHistogram } from "../../../../brick/metrics/latency-histogram.ts";
 import { StageTimes } from "../../../../brick/metrics/stage-times.ts";
-import { type Severity, severities } from "../../../../control/state/events.ts";
 import { type ProblemCode, problemSeverity } from "../../../../control/health/problem-codes.ts";
+import { type Severity, severities } from "../../../../control/state/events.ts";
 import { metricsText } from "./metrics.ts";
 
 /** Checks docs/alerts.yml against the metrics that a brick exports. */

@@ -2,9 +2,9 @@ import { type ClusterState, isLed } from "../../../../brick/cluster/cluster-stat
 import { shardLosses } from "../../../../brick/cluster/losses.ts";
 import type { LatencyHistogram } from "../../../../brick/metrics/latency-histogram.ts";
 import type { RealNetwork } from "../../../../brick/rpc/network-io.ts";
-import { liveMembers, replicasNow } from "../../../../control/state/shard-commands.ts";
-import { backupsOf, oldBackups } from "../../../../control/health/backup-status.ts";
+import { backupStatusesOf, oldBackups } from "../../../../control/health/backup-status.ts";
 import type { BrickNode } from "../../../../control/node/brick-node.ts";
+import { liveMembers, replicasNow } from "../../../../control/state/shard-commands.ts";
 import type { CommandCounters } from "./command-counters.ts";
 import type { BackupFigures, MetricName, MetricSources } from "./metrics.ts";
 
@@ -32,11 +32,11 @@ export function clusterGauges(state: ClusterState) {
   };
 }
 
-function backupFigures({ control, archives }: BrickNode): BackupFigures[] {
+function backupFigures({ control, backups }: BrickNode): BackupFigures[] {
   const state = control.state();
-  return backupsOf(state, new Map()).map(({ volume, repository, lastGoodMs }) => {
+  return backupStatusesOf(state, new Map()).map(({ volume, repository, lastGoodMs }) => {
     const [{ uuid }, { id }] = [state.volumes[volume]!, state.repositories[repository]!];
-    const sentBytes = archives.sentBytes.get(`${uuid} ${id}`) ?? 0;
+    const sentBytes = backups.sentBytes.get(`${uuid} ${id}`) ?? 0;
     return { volume, repository, lastGoodMs, sentBytes };
   });
 }
@@ -62,7 +62,7 @@ export function brickMetrics(parts: {
       return {
         endisk_repair_bytes_total: repair.counters.repairBytes,
         endisk_rebalance_bytes_total: repair.counters.rebalanceBytes,
-        endisk_home_bytes_total: node.homes.copiedBytes,
+        endisk_pin_bytes_total: node.pins.copiedBytes,
         endisk_heal_bytes_total: heal.counters.healBytes,
         endisk_healed_chunks_total: heal.counters.healedChunks,
         endisk_settle_bytes_total: counters.settleBytes,
@@ -136,7 +136,7 @@ export function brickMetrics(parts: {
         endisk_boot: store.superblock.boot,
       };
     },
-    backups: () => backupFigures(node),
+    backupStatuses: () => backupFigures(node),
     commands: () => commands,
     latencies: new Map([...latencies, ["flush", store.flushLatency]]),
     stages: store.stages,

@@ -53,7 +53,7 @@ test("each volume has the age of its last good backup in each repository", async
     commands: () => [],
     latencies: new Map(),
     stages: noStages,
-    backups: () => [
+    backupStatuses: () => [
       { ...backup, volume: "disk0", lastGoodMs: 1_790_000_000_500 },
       { ...backup, volume: "disk1", lastGoodMs: 0 },
     ],

@@ -14,7 +14,7 @@ export const metricTable = {
     "Chunk bytes copied to make copies that were lost or never made",
   ],
   endisk_rebalance_bytes_total: ["counter", "Chunk bytes moved to empty or fill bricks"],
-  endisk_home_bytes_total: ["counter", "Chunk bytes copied to the homes of volumes"],
+  endisk_pin_bytes_total: ["counter", "Chunk bytes copied to the pinned bricks of volumes"],
   endisk_settle_bytes_total: [
     "counter",
     "Chunk bytes copied for writes in flight when a brick died",
@@ -141,7 +141,7 @@ export interface CommandCount {
 export interface BackupFigures {
   volume: string;
   repository: string;
-  /** When the newest snapshot that was archived as a whole was taken; 0: there is none. */
+  /** When the newest snapshot that was backed up as a whole was taken; 0: there is none. */
   lastGoodMs: number;
   /** Bytes that this brick has sent for it. */
   sentBytes: number;
@@ -156,7 +156,7 @@ export interface MetricSources {
   latencies: ReadonlyMap<string, LatencyHistogram>;
   stages: StageTimes;
   /** Absent: there are none. */
-  backups?(): BackupFigures[];
+  backupStatuses?(): BackupFigures[];
 }
 
 interface Sample {
@@ -194,7 +194,7 @@ export function metricsText(brick: number, sources: MetricSources): () => Promis
       value: count,
     })),
   );
-  registerBackups(registry, () => sources.backups?.() ?? []);
+  registerBackups(registry, () => sources.backupStatuses?.() ?? []);
   const latencyName = "endisk_latency_seconds";
   register(registry, latencyName, "histogram", "Time until the answer, by kind", () =>
     [...sources.latencies].flatMap(([kind, histogram]) =>
@@ -213,10 +213,10 @@ export function metricsText(brick: number, sources: MetricSources): () => Promis
   };
 }
 
-function registerBackups(registry: Registry, backups: () => BackupFigures[]): void {
+function registerBackups(registry: Registry, backupStatuses: () => BackupFigures[]): void {
   const lastGood = "When the last good backup was taken, in seconds since 1970";
   register(registry, "endisk_backup_last_good_seconds", "gauge", lastGood, () =>
-    backups()
+    backupStatuses()
       .filter(({ lastGoodMs }) => lastGoodMs > 0)
       .map(({ volume, repository, lastGoodMs }) => {
         return { labels: { volume, repository }, value: lastGoodMs / 1000 };
@@ -224,7 +224,7 @@ function registerBackups(registry: Registry, backups: () => BackupFigures[]): vo
   );
   const sent = "Bytes sent to repositories by this brick";
   register(registry, "endisk_backup_sent_bytes_total", "counter", sent, () =>
-    backups().map(({ volume, repository, sentBytes }) => {
+    backupStatuses().map(({ volume, repository, sentBytes }) => {
       return { labels: { volume, repository }, value: sentBytes };
     }),
   );

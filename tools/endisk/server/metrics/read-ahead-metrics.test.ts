@@ -7,7 +7,7 @@ import { brickMetrics } from "./brick-metrics.ts";
 import { CommandCounters } from "./command-counters.ts";
 
 const answerMsMax = 60_000;
-const roomBytes = 3 * grainBytes;
+const writableBytes = 3 * grainBytes;
 const readBytes = 2 * grainBytes;
 
 test("read-ahead stays within its memory budget and is exported as a metric", async () => {
@@ -17,7 +17,7 @@ test("read-ahead stays within its memory budget and is exported as a metric", as
     shardCount: 1,
     volumeBytes: 64 * MiB,
     copies: 2,
-    memory: { chunkCacheBytes: 0, readAheadBytes: roomBytes },
+    memory: { chunkCacheBytes: 0, readAheadBytes: writableBytes },
   });
   const { world } = cluster;
   await cluster.create();
@@ -43,12 +43,12 @@ test("read-ahead stays within its memory budget and is exported as a metric", as
     assert.ok(result.ok);
     assert.ok(Buffer.concat(result.buffers).equals(data.subarray(at, at + readBytes)));
     result.release?.();
-    assert.ok(ahead().held <= roomBytes, `${ahead().held}`);
+    assert.ok(ahead().held <= writableBytes, `${ahead().held}`);
   }
   const reading = ahead();
   assert.ok(reading.used >= data.length / 4, `${reading.used}`);
-  assert.equal(reading.held, roomBytes);
+  assert.equal(reading.held, writableBytes);
   assert.deepEqual(reading, { ...reading, asked: reading.used + reading.held, dropped: 0 });
   node.volumes.close();
-  assert.deepEqual(ahead(), { ...reading, dropped: roomBytes, held: 0 });
+  assert.deepEqual(ahead(), { ...reading, dropped: writableBytes, held: 0 });
 });

@@ -1,9 +1,9 @@
 import { setPriority } from "node:os";
-import type { SnapshotSource } from "../backup-data.ts";
-import type { RepositoryAccess } from "../store/repository-access.ts";
 import { grainsPerShardRun } from "../../cluster/cluster-state.ts";
 import { grainBytes } from "../../sizes.ts";
-import type { KeptArchives, VolumeToArchive } from "./backup-worker.ts";
+import type { SnapshotSource } from "../backup-data.ts";
+import type { RepositoryAccess } from "../store/repository-access.ts";
+import type { KeptBackups, VolumeToBackUp } from "./backup-worker.ts";
 import { realWorker } from "./real-worker-io.ts";
 import { type LinkMessage, WorkerLink } from "./worker-link.ts";
 import type { RunOrder } from "./worker-process-io.ts";
@@ -24,7 +24,7 @@ for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) process.on(signal, () => {
 
 async function serve(name: string, args: unknown[]): Promise<unknown> {
   if (name === "stop") return stops.get(args[0] as number)?.abort();
-  if (name === "score") return worker.score(sourceFrom(args[0] as number, "", args[1] as number));
+  if (name === "digest") return worker.digest(sourceFrom(args[0] as number, "", args[1] as number));
   const [access, ...rest] = args as [RepositoryAccess, ...unknown[]];
   switch (name) {
     case "make":
@@ -38,7 +38,7 @@ async function serve(name: string, args: unknown[]): Promise<unknown> {
     case "lock":
       return worker.lock(access, rest[0] as string, rest[1] as number);
     case "expire":
-      return worker.expire(access, rest[0] as KeptArchives);
+      return worker.expire(access, rest[0] as KeptBackups);
     case "prune":
       return worker.prune(access);
     case "verify":
@@ -85,7 +85,7 @@ function sourceFrom(number: number, uuid: string, sizeBytes: number): SnapshotSo
 async function run(access: RepositoryAccess, number: number, order: RunOrder) {
   const stop = new AbortController();
   stops.set(number, stop);
-  const volumes = order.volumes.map(({ sizeBytes, ...volume }): VolumeToArchive => {
+  const volumes = order.volumes.map(({ sizeBytes, ...volume }): VolumeToBackUp => {
     return { ...volume, source: sourceFrom(number, volume.uuid, sizeBytes) };
   });
   try {

@@ -1,7 +1,7 @@
 import { durationText } from "../../../brick/metrics/duration-text.ts";
 import type { ProblemSummary } from "../../../control/api/api.ts";
-import { counted } from "../../../control/state/counted-text.ts";
 import { isHealthy } from "../../../control/health/problems.ts";
+import { counted } from "../../../control/state/counted-text.ts";
 
 /** The first section of `endisk status`. */
 export function healthText(problems: readonly ProblemSummary[], wallMs: number): string {
