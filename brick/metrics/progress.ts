@@ -23,10 +23,14 @@ export function progressOf(doneBytes: number, leftBytes: number, bytesPerSecond:
   return { doneBytes, totalBytes, bytesPerSecond, leftMs };
 }
 
+/** Progress as the API reports it: unknown values are absent. */
+type Reported = { [Field in keyof Progress]?: number | undefined };
+
 /** "1.2GiB of 5GiB (24 %), 60MiB/s, about 1 min left". */
-export function progressText(progress: Progress): string {
-  const { doneBytes, totalBytes, bytesPerSecond, leftMs } = progress;
+export function progressText(progress: Reported): string {
+  const { doneBytes = 0, totalBytes = 0, bytesPerSecond = 0 } = progress;
   if (totalBytes === 0) return "still counting how much there is to copy";
+  const { leftMs } = progressOf(doneBytes, totalBytes - doneBytes, bytesPerSecond);
   const parts = [`${sizeText(doneBytes)} of ${sizeText(totalBytes)} (${percentDone(progress)} %)`];
   if (doneBytes < totalBytes && bytesPerSecond > 0) parts.push(`${sizeText(bytesPerSecond)}/s`);
   if (leftMs > 0) parts.push(`about ${durationText(Math.max(1000, leftMs))} left`);
@@ -34,6 +38,6 @@ export function progressText(progress: Progress): string {
 }
 
 /** Rounded down, so that 100 means done. */
-export function percentDone({ doneBytes, totalBytes }: Progress): number {
+export function percentDone({ doneBytes = 0, totalBytes = 0 }: Reported): number {
   return totalBytes === 0 ? 0 : Math.floor((Math.min(doneBytes, totalBytes) / totalBytes) * 100);
 }

@@ -3,24 +3,26 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 import { z } from "zod";
 import { address, failureDomain, reachableAddress } from "../state/values.ts";
 import { wrongValuesText } from "../state/wrong-values.ts";
-import { type AdminReply, invalid, type JoinDetails } from "./api.ts";
+import { type AdminReply, faultReply, type JoinDetails, type JoinGrant } from "./api.ts";
 import { type ApiFront, type ApiFrontOptions, listenApiFront } from "./api-front-io.ts";
-import type { AdminBackend } from "./backend.ts";
 import { requestBytesMax } from "./call-limits.ts";
 import { joinProof, proofEquals, sealGrant } from "./join-token.ts";
-import { callBackend } from "./member-calls.ts";
-import { byHeader, proofHeader } from "./member-key.ts";
 import { readBody } from "./read-body-io.ts";
-import { isMember } from "./tls-front-io.ts";
 
-/** The calls of the command line, and those of bricks that join. */
+/** Opens the API port, and admits new bricks there. All other requests are passed on. */
 
-/** Most calls in flight at once, over all callers; more are refused. */
-export const callsMax = 64;
+/** Most join requests in flight at once; more are refused. */
+const joinsMax = 64;
+
+export interface Joining {
+  /** The hash of that join token, if it is still valid. */
+  tokenHash(tokenId: string): Promise<AdminReply<string>>;
+  /** Commits the new brick and uses up the token, in one step. */
+  join(tokenId: string, details: JoinDetails): Promise<AdminReply<Omit<JoinGrant, "secret">>>;
+}
 
 interface ApiServerOptions extends Omit<ApiFrontOptions, "tls" | "http"> {
-  /** Carries out calls in somebody's name, which goes to the event log. */
-  backendFor(by: string): AdminBackend;
+  joining: Joining;
   /** The cluster's secret: 32 bytes. */
   secret: Buffer;
   /** What browsers are shown; absent: they can use only plain HTTP. */
@@ -29,30 +31,24 @@ interface ApiServerOptions extends Omit<ApiFrontOptions, "tls" | "http"> {
   http?: ApiFrontOptions["http"];
 }
 
-/** Everything on the api port: calls, the HTTP API, /metrics and /health. */
+/** Everything on the API port: /join, the HTTP API, /metrics and /health. */
 export function startApiServer(options: ApiServerOptions): Promise<ApiFront> {
   const { secret, certificate = () => null, http = noHttp } = options;
-  const calls = new Calls(options);
+  const joins = new Joins(options);
   return listenApiFront({
     ...options,
     tls: { clusterSecret: secret, certificate },
     http: (request, reply) => {
-      const { url = "" } = request;
-      if (request.method !== "POST") http(request, reply);
-      else if (url === "/join") calls.serve(request, reply, () => calls.join(request));
-      else if (url.startsWith(memberPath)) {
-        calls.serve(request, reply, () => calls.member(request, url.slice(memberPath.length)));
-      } else http(request, reply);
+      if (request.method === "POST" && request.url === "/join") joins.serve(request, reply);
+      else http(request, reply);
     },
   });
 }
 
-export const memberPath = "/member/";
-
-/** What a caller without the secret or a token learns. */
+/** What a caller without a valid token learns. */
 const refused = { ok: false, fault: { code: "refused", message: "" } } as const;
 
-class Calls {
+class Joins {
   readonly #options: ApiServerOptions;
   #inFlight = 0;
 
@@ -60,17 +56,13 @@ class Calls {
     this.#options = options;
   }
 
-  serve(
-    request: IncomingMessage,
-    reply: ServerResponse,
-    act: () => Promise<AdminReply<unknown>>,
-  ): void {
-    if (this.#inFlight >= callsMax) {
+  serve(request: IncomingMessage, reply: ServerResponse): void {
+    if (this.#inFlight >= joinsMax) {
       reply.writeHead(503).end();
       return;
     }
     this.#inFlight += 1;
-    act()
+    this.#join(request)
       .catch((error: unknown): AdminReply<never> => {
         const why = error instanceof Error ? error.stack : String(error);
         this.#options.log(`api: ${request.url} failed: ${why}`);
@@ -91,23 +83,14 @@ class Calls {
       });
   }
 
-  async member(request: IncomingMessage, name: string): Promise<AdminReply<unknown>> {
-    const { secret, backendFor } = this.#options;
-    const { headers, socket } = request;
-    if (!isMember(socket, secret, String(headers[proofHeader] ?? ""))) return refused;
-    const asked = jsonIn(await readBody(request, requestBytesMax));
-    const by = decodeURIComponent(String(headers[byHeader] ?? ""));
-    return callBackend(backendFor(by), name, asked, randomBytes);
-  }
-
   /** A caller that does not know the token learns nothing about the rest of its request. */
-  async join(request: IncomingMessage): Promise<AdminReply<string>> {
+  async #join(request: IncomingMessage): Promise<AdminReply<string>> {
     const asked = joinRequest.safeParse(jsonIn(await readBody(request, requestBytesMax)));
     if (!asked.success) return refused;
     const { tokenId, details: text, proof } = asked.data;
     const nonce = Buffer.from(asked.data.nonce, "hex");
-    const backend = this.#options.backendFor("");
-    const hash = await backend.tokenHash(tokenId);
+    const { joining } = this.#options;
+    const hash = await joining.tokenHash(tokenId);
     // That no leader is known is no secret, and the caller may try again.
     if (!hash.ok) return hash.fault.code === "unavailable" ? hash : refused;
     const expected = joinProof(hash.value, tokenId, nonce, text);
@@ -115,9 +98,9 @@ class Calls {
     const details = joinDetails.safeParse(jsonIn(text));
     if (!details.success) {
       const message = wrongValuesText(details.error, jsonIn(text), new Set());
-      return { ok: false, fault: invalid(message) };
+      return faultReply("invalid", message);
     }
-    const joined = await backend.join(tokenId, details.data);
+    const joined = await joining.join(tokenId, details.data);
     if (!joined.ok) return joined;
     const grant = { ...joined.value, secret: this.#options.secret.toString("hex") };
     const sealed = sealGrant(

@@ -6,9 +6,6 @@ import {
   hkdfSync,
   timingSafeEqual,
 } from "node:crypto";
-import { tokenValidMsMax } from "../state/values.ts";
-import { type AdminReply, invalid } from "./api.ts";
-import type { AdminBackend } from "./backend.ts";
 
 /**
  * How a new brick proves that it may join, and gets the cluster's secret: by a one-time token that
@@ -37,22 +34,6 @@ export function parseJoinToken(text: string): JoinToken | null {
 
 export function tokenHash(secret: Buffer): string {
   return createHash("sha256").update("endisk join token 1").update(secret).digest("hex");
-}
-
-/** Makes a token with which one brick can join. The cluster keeps only its hash. */
-export async function makeJoinToken(
-  backend: Pick<AdminBackend, "tokenAdd">,
-  validMs: number,
-  random: (bytes: number) => Buffer,
-): Promise<AdminReply<{ token: string; validMs: number }>> {
-  if (validMs < 1000 || validMs > tokenValidMsMax) {
-    return { ok: false, fault: invalid("a token may be valid for 1 second to 7 days") };
-  }
-  const id = random(8);
-  const secret = random(32);
-  const added = await backend.tokenAdd(id.toString("hex"), tokenHash(secret), validMs);
-  if (!added.ok) return added;
-  return { ok: true, value: { token: joinTokenText(id, secret), validMs } };
 }
 
 /** The proof that the brick that sends these details has the token. */

@@ -8,7 +8,7 @@ import { z } from "zod";
 /** The end of the year 9999: later times have no text of the usual form. */
 const wallMsMax = Date.UTC(10_000, 0) - 1;
 
-/** Milliseconds since 1970, as the command line sends them. */
+/** Milliseconds since 1970. */
 export const wallTime = z.int().min(0).max(wallMsMax, "must be before the year 10000");
 
 export interface GivenTime {

@@ -1,5 +1,5 @@
 import { z } from "zod";
-import type { AdminFaultCode } from "../api/api.ts";
+import { type AdminFaultCode, statusOfFault } from "../api/api.ts";
 import { clientId } from "../state/values.ts";
 import type { SealedRepository } from "./repository-keys.ts";
 
@@ -76,10 +76,7 @@ export type WorkRequest = z.infer<typeof workRequest>;
  */
 export const answerHeadBytes = 8;
 
-const faultCodes = [
-  ...(["invalid", "unavailable", "not_found", "exists", "conflict"] as const),
-  ...(["no_space", "refused", "failed"] as const),
-] satisfies AdminFaultCode[];
+const faultCodes = Object.keys(statusOfFault) as AdminFaultCode[];
 
 /** The whole answer. */
 export const workOutcome = z.discriminatedUnion("ok", [

@@ -10,8 +10,9 @@ import {
 } from "../../brick/cluster/cluster-state.ts";
 import { workerBrickOf } from "../../brick/cluster/worker-brick.ts";
 import { type Progress, progressOf } from "../../brick/metrics/progress.ts";
-import type { JobSummary } from "../api/api.ts";
-import type { BackupStatusSummary } from "../api/backup-api.ts";
+import type { BackupStatus } from "../api/resources/backup-resources.ts";
+import type { Job } from "../api/resources/cluster-resources.ts";
+import { knownTime, progressView } from "../api/resources/fields.ts";
 import type { BrickStats } from "../node/brick-stats.ts";
 import { volumesText } from "../state/event-rules-snapshots.ts";
 import type { HealthInput } from "./facts.ts";
@@ -33,34 +34,32 @@ function byPair<Item extends Pair>(items: readonly Item[]): Map<string, Item> {
 }
 
 /** How each volume in use is backed up to each repository that has to do with it. */
-export function backupStatusesOf(state: ClusterState, stats: Stats): BackupStatusSummary[] {
+export function backupStatusesOf(state: ClusterState, stats: Stats): BackupStatus[] {
   const ofEachVolume = <Group extends { uuids: readonly string[] }>(group: Group) =>
     group.uuids.map((uuid) => ({ ...group, uuid }));
   const runs = byPair(Object.values(state.backupRuns).flatMap(ofEachVolume));
   const newest = byPair(state.backedUp);
   const scheduled = byPair(state.backupSchedules.flatMap(ofEachVolume));
   const pairs = new Map<string, Pair>([...scheduled, ...runs, ...newest]);
-  const backupStatuses = [...pairs].flatMap(
-    ([pair, { uuid, repository }]): BackupStatusSummary[] => {
-      const volume = volumeByUuid(state, uuid);
-      if (volume === undefined) return [];
-      const last = newest.get(pair);
-      const run = runs.get(pair);
-      const stuck = run === undefined ? null : obstacleOf(state, run);
-      return [
-        {
-          volume: volume.name,
-          repository: repositoryById(state, repository)!.name,
-          lastGoodMs: last?.takenMs ?? 0,
-          digest: last?.digest ?? "",
-          progress: run === undefined ? null : (progressIn(stats, run, [uuid])[0] ?? notCounted),
-          fault: stuck?.why ?? "",
-          faultSinceMs: stuck?.sinceMs ?? 0,
-        },
-      ];
-    },
-  );
-  const order = ({ volume, repository }: BackupStatusSummary) => `${volume} ${repository}`;
+  const backupStatuses = [...pairs].flatMap(([pair, { uuid, repository }]): BackupStatus[] => {
+    const volume = volumeByUuid(state, uuid);
+    if (volume === undefined) return [];
+    const last = newest.get(pair);
+    const run = runs.get(pair);
+    const stuck = run === undefined ? null : obstacleOf(state, run);
+    return [
+      {
+        volume: volume.name,
+        repository: repositoryById(state, repository)!.name,
+        lastGoodAt: last && knownTime(last.takenMs),
+        digest: last?.digest,
+        run: run && progressView(progressIn(stats, run, [uuid])[0] ?? notCounted, ""),
+        fault: stuck?.why,
+        faultSince: knownTime(stuck?.sinceMs ?? 0),
+      },
+    ];
+  });
+  const order = ({ volume, repository }: BackupStatus) => `${volume} ${repository}`;
   return backupStatuses.sort((a, b) => (order(a) < order(b) ? -1 : 1));
 }
 
@@ -89,7 +88,7 @@ export function oldBackups(state: ClusterState, wallMs: number): OldBackup[] {
 }
 
 /** Runs that go on now, or wait. */
-export function backupJobs({ state, stats }: HealthInput): JobSummary[] {
+export function backupJobs({ state, stats }: HealthInput): Job[] {
   return Object.values(state.backupRuns).map((run) => {
     const repository = repositoryById(state, run.repository)!;
     const { uuids } = run;
@@ -98,10 +97,9 @@ export function backupJobs({ state, stats }: HealthInput): JobSummary[] {
     const which = uuids.length === 1 ? "" : `, number ${begun.length || 1} of ${uuids.length}`;
     return {
       kind: "backup",
-      brick: 0,
+      state: "running",
       what: `backing up ${volumesText(state, uuids)} to ${repository.name}${which}`,
-      progress: begun.at(-1) ?? notCounted,
-      waitsFor: obstacleOf(state, run)?.why ?? "",
+      ...progressView(begun.at(-1) ?? notCounted, obstacleOf(state, run)?.why ?? ""),
     };
   });
 }

@@ -1,5 +1,5 @@
 import type { ClusterState } from "../../brick/cluster/cluster-state.ts";
-import type { ProblemSummary } from "../api/api.ts";
+import type { Problem } from "../api/resources/cluster-resources.ts";
 import type { BrickStats } from "../node/brick-stats.ts";
 import type { EventKind } from "../state/event-kinds.ts";
 import type { EventLog } from "../state/events.ts";
@@ -18,11 +18,11 @@ export interface HealthInput {
   readonly transferAfterMs: number;
 }
 
-export type Problem = ProblemSummary;
-
 /** A problem before it is joined with the others that have the same cause. */
-export interface Finding extends Omit<Problem, "code" | "severity" | "effects"> {
+export interface Finding extends Omit<Problem, "code" | "severity" | "since" | "effects"> {
   readonly code: ProblemCode;
+  /** Wall clock at which it began; 0 if that is not known. */
+  readonly sinceMs: number;
   /** Causes that this problem stands for, as "brick 3"; others may follow from it. */
   readonly isCause?: readonly string[];
   /** Causes from which it may follow. It is told with the first of these that is found. */

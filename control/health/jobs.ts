@@ -7,7 +7,8 @@ import {
 } from "../../brick/cluster/cluster-state.ts";
 import { sanitizeWhole } from "../../brick/logical-unit/sanitize.ts";
 import { type Progress, progressOf } from "../../brick/metrics/progress.ts";
-import type { JobSummary } from "../api/api.ts";
+import { type Job, job as jobSchema } from "../api/resources/cluster-resources.ts";
+import { progressView } from "../api/resources/fields.ts";
 import type { BrickStats } from "../node/brick-stats.ts";
 import { bricksText } from "../state/counted-text.ts";
 import { shareBytesOf } from "../state/growth.ts";
@@ -17,8 +18,8 @@ import { type HealthInput, notedAt } from "./facts.ts";
 import { pinnedCopyOf } from "./pinned-copy.ts";
 import { isCounted } from "./safety.ts";
 
-/** The long jobs of a cluster, by brick. */
-export function jobsOf(facts: HealthInput): JobSummary[] {
+/** The jobs that are running or stalled. */
+export function jobsOf(facts: HealthInput): Job[] {
   const bricks = Object.values(facts.state.bricks);
   const jobs = bricks.flatMap((brick) => {
     if (brick.moving) return [moveJob(facts, brick)];
@@ -30,44 +31,56 @@ export function jobsOf(facts: HealthInput): JobSummary[] {
     ...backupJobs(facts),
     ...restores(facts),
   ];
-  return [...jobs, ...missingCopies(facts), ...ofVolumes];
+  const started = startedJobs(facts.stats).filter(({ state }) => state === "running");
+  return [...jobs, ...missingCopies(facts), ...ofVolumes, ...started];
+}
+
+/** The jobs that callers have started, including those that ended recently. */
+export function startedJobs(stats: HealthInput["stats"]): Job[] {
+  const reported = [...stats.values()].flatMap(({ jobs }) => jobs);
+  return reported.flatMap((job) => jobSchema.safeParse(job).data ?? []);
+}
+
+/** `waitsFor` is empty unless the job is stalled. */
+function running(job: Omit<Job, "state">, progress: Progress, waitsFor: string): Job {
+  return { ...job, state: "running", ...progressView(progress, waitsFor) };
 }
 
 /** Pinned bricks of volumes that lack something. */
-function pinJobs(facts: HealthInput): JobSummary[] {
+function pinJobs(facts: HealthInput): Job[] {
   return Object.values(facts.state.volumes).flatMap((volume) => {
     const pin = pinnedCopyOf(facts, volume);
-    if (pin === null || pin.progress.doneBytes === pin.progress.totalBytes) return [];
-    const { brick, progress, waitsFor } = pin;
+    if (pin === undefined || pin.doneBytes === pin.totalBytes) return [];
+    const { brick, complete: _complete, ...progress } = pin;
     const what = `copying to brick ${brick} what it lacks of volume ${volume.name}`;
-    return [{ kind: "pin", brick: 0, what, progress, waitsFor }];
+    return [{ kind: "pin", state: "running", what, volume: volume.name, ...progress }];
   });
 }
 
-function missingCopies(facts: HealthInput): JobSummary[] {
+function missingCopies(facts: HealthInput): Job[] {
   const progress = copyProgress(facts, 0);
   const widened = widenedVolumes(facts.state);
   if (widened.length > 0) return [protectJob(facts, widened, progress)];
   if (progress.totalBytes === progress.doneBytes) return [];
   const what = "making copies that could not be made while bricks were away";
-  return [{ kind: "repair", brick: 0, what, progress, waitsFor: "" }];
+  return [running({ kind: "repair", what }, progress, "")];
 }
 
 function protectJob(
   facts: HealthInput,
   [first, ...others]: readonly VolumeRecord[],
   progress: Progress,
-): JobSummary {
+): Job {
   const { name, copies, copiesMade } = first!;
   const what =
     others.length === 0
       ? `making ${copies} copies of volume ${name}, which had ${copiesMade}`
       : `making more copies of ${others.length + 1} volumes`;
-  return { kind: "protect", brick: 0, what, progress, waitsFor: copiesWaitFor(facts) };
+  return running({ kind: "replicate", what }, progress, copiesWaitFor(facts));
 }
 
-/** Volumes that initiators have sanitized. */
-function erasures(facts: HealthInput): JobSummary[] {
+/** Volumes that hosts have sanitized. */
+function erasures(facts: HealthInput): Job[] {
   const { state, wallMs } = facts;
   return Object.values(state.volumes).flatMap(({ uuid, name, sizeBytes }) => {
     const sanitize = state.units[uuid]?.sanitize;
@@ -76,20 +89,17 @@ function erasures(facts: HealthInput): JobSummary[] {
     const sinceMs = notedAt(facts, "sanitize_begun", `volume ${name}`);
     const bytesPerSecond = sinceMs === 0 ? 0 : (doneBytes / Math.max(1, wallMs - sinceMs)) * 1000;
     return [
-      {
-        kind: "erase",
-        brick: 0,
-        volume: name,
-        what: `erasing volume ${name}`,
-        progress: progressOf(doneBytes, sizeBytes - doneBytes, bytesPerSecond),
-        waitsFor: sanitize.retiredKey === undefined ? "" : oldKeyWaitsFor(state),
-      },
+      running(
+        { kind: "erase", volume: name, what: `erasing volume ${name}` },
+        progressOf(doneBytes, sizeBytes - doneBytes, bytesPerSecond),
+        sanitize.retiredKey === undefined ? "" : oldKeyWaitsFor(state),
+      ),
     ];
   });
 }
 
 /** Volumes that are made from backups. */
-function restores(facts: HealthInput): JobSummary[] {
+function restores(facts: HealthInput): Job[] {
   return Object.values(facts.state.volumes).flatMap(({ name, restore }) => {
     if (restore === undefined) return [];
     const { doneBytes, sizeBytes, fault } = restore;
@@ -97,14 +107,11 @@ function restores(facts: HealthInput): JobSummary[] {
     const isMoving = sinceMs > 0 && fault === "";
     const bytesPerSecond = isMoving ? (doneBytes / Math.max(1, facts.wallMs - sinceMs)) * 1000 : 0;
     return [
-      {
-        kind: "restore",
-        brick: 0,
-        volume: name,
-        what: `restoring volume ${name} from its backup`,
-        progress: progressOf(doneBytes, sizeBytes - doneBytes, bytesPerSecond),
-        waitsFor: fault,
-      },
+      running(
+        { kind: "restore", volume: name, what: `restoring volume ${name} from its backup` },
+        progressOf(doneBytes, sizeBytes - doneBytes, bytesPerSecond),
+        fault,
+      ),
     ];
   });
 }
@@ -118,17 +125,13 @@ function oldKeyWaitsFor({ bricks }: ClusterState): string {
   return `${bricksText(away.map(({ number }) => number))} must be up to destroy the old key`;
 }
 
-function moveJob(facts: HealthInput, { number, status }: BrickRecord): JobSummary {
+function moveJob(facts: HealthInput, { number, status }: BrickRecord): Job {
   const isDrain = status === "draining";
-  return {
-    kind: isDrain ? "drain" : "repair",
-    brick: number,
-    what: isDrain
-      ? `moving the data of brick ${number} to other bricks`
-      : `making the copies that brick ${number} had again on other bricks`,
-    progress: copyProgress(facts, number),
-    waitsFor: copiesWaitFor(facts),
-  };
+  const what = isDrain
+    ? `moving the data of brick ${number} to other bricks`
+    : `making the copies that brick ${number} had again on other bricks`;
+  const job = { kind: isDrain ? "drain" : "repair", brick: number, what } as const;
+  return running(job, copyProgress(facts, number), copiesWaitFor(facts));
 }
 
 /** Why copies that are due cannot be made now; "": they can. */
@@ -178,7 +181,7 @@ export function isFilling(brick: BrickRecord): boolean {
   return brick.growing && isReachable(brick);
 }
 
-function fillJob(facts: HealthInput, brick: BrickRecord): JobSummary {
+function fillJob(facts: HealthInput, brick: BrickRecord): Job {
   const { state, stats } = facts;
   const filling = Object.values(state.bricks).filter(isFilling);
   const leftOf = (one: BrickRecord) => Math.max(0, shareBytesOf(state, one) - one.usedBytes);
@@ -186,20 +189,17 @@ function fillJob(facts: HealthInput, brick: BrickRecord): JobSummary {
   const bytesPerSecond = sumOf(stats, ({ fillBytesPerSecond }) => fillBytesPerSecond);
   const leftBytes = leftOf(brick);
   const rate = shareOf(bytesPerSecond, leftBytes, allLeftBytes);
-  return {
-    kind: "fill",
-    brick: brick.number,
-    what: `moving data to brick ${brick.number}, until it has its share`,
-    progress: progressOf(brick.usedBytes, Math.round(leftBytes), rate),
-    waitsFor: rate > 0 ? "" : fillWaitsFor(facts),
-  };
+  const what = `moving data to brick ${brick.number}, until it has its share`;
+  const progress = progressOf(brick.usedBytes, Math.round(leftBytes), rate);
+  const job = { kind: "rebalance", brick: brick.number, what } as const;
+  return running(job, progress, rate > 0 ? "" : fillWaitsFor(facts));
 }
 
 function fillWaitsFor({ state, stats }: HealthInput): string {
   if (state.rebalance === "off") return "`endisk rebalance idle` lets data move again";
   if (sumOf(stats, ({ repairPending }) => repairPending) > 0) return "missing copies come first";
   if (state.rebalance === "on") return "";
-  return "initiators must be quiet for this; `endisk rebalance on` does not wait for that";
+  return "hosts must be quiet for this; `endisk rebalance on` does not wait for that";
 }
 
 /** Jobs that go on at the same time end at the same time. */

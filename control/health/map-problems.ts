@@ -58,7 +58,7 @@ function unavailable(facts: HealthInput): Finding[] {
       {
         code: "shards_unavailable",
         what: `${of(shards.length, facts)} unavailable, so some reads and writes wait: no complete replica is running`,
-        doing: `initiators get BUSY and retry; ${outlook}`,
+        doing: `hosts get BUSY and retry; ${outlook}`,
         advice,
         // The problem of a damaged disk promises a repair, and would hide this advice.
         because: [

@@ -6,19 +6,17 @@ import {
 } from "../../brick/cluster/cluster-state.ts";
 import { progressOf } from "../../brick/metrics/progress.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
-import type { PinSummary } from "../api/api.ts";
+import type { Volume } from "../api/resources/cluster-resources.ts";
+import { progressView } from "../api/resources/fields.ts";
 import type { BrickStats } from "../node/brick-stats.ts";
 import type { HealthInput } from "./facts.ts";
 
-/**
- * How complete the copy is that the volume's pinned brick keeps; null: the volume has no pinned
- * brick.
- */
+/** The progress of a volume's pinned copy; undefined if it has none. */
 export function pinnedCopyOf(
   { state, stats }: Pick<HealthInput, "state" | "stats">,
   { uuid, pin, family }: VolumeRecord,
-): PinSummary | null {
-  if (pin === undefined) return null;
+): Volume["pin"] {
+  if (pin === undefined) return undefined;
   const all = pinReportsIn(stats);
   const told = all.byVolume.get(uuid) ?? [];
   const isInAll = (pick: (one: (typeof told)[number]) => readonly number[]) => {
@@ -31,7 +29,7 @@ export function pinnedCopyOf(
   const progress = isInAll((one) => one.counted)
     ? progressOf(doneBytes, leftBytes, speedOf(all, leftBytes))
     : progressOf(0, 0, 0);
-  return { brick: pin, complete, progress, waitsFor: complete ? "" : waitsFor(state, pin) };
+  return { brick: pin, complete, ...progressView(progress, complete ? "" : waitsFor(state, pin)) };
 }
 
 /** What all bricks report about pinned bricks. */

@@ -3,12 +3,13 @@ import { generateKeyPairSync } from "node:crypto";
 import { test } from "node:test";
 import { noPressure } from "../../brick/cluster/space-pressure.ts";
 import { healthText } from "../../tools/endisk/command-line/health-text.ts";
+import type { Problem } from "../api/resources/cluster-resources.ts";
 import { selfSignedCertificate } from "../api/self-signed.ts";
 import { emptyEventLog, withEvents } from "../state/events.ts";
 import { uuid } from "../state/testing/test-cluster.ts";
 import { clockDifferenceMsMax } from "./brick-problems.ts";
 import { certificateWarnMs } from "./certificate-problems.ts";
-import type { HealthInput, Problem } from "./facts.ts";
+import type { HealthInput } from "./facts.ts";
 import { gcStuckAfterMs } from "./map-problems.ts";
 import { isHealthy, problemsOf } from "./problems.ts";
 import {

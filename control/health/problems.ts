@@ -1,11 +1,13 @@
 import { withMachineNames } from "../../brick/cluster/machines.ts";
+import type { Problem } from "../api/resources/cluster-resources.ts";
+import { knownTime } from "../api/resources/fields.ts";
 import { severities } from "../state/events.ts";
 import { absenceProblems } from "./absence-problems.ts";
 import { backupProblems } from "./backup-problems.ts";
 import { brickProblems } from "./brick-problems.ts";
 import { certificateProblems } from "./certificate-problems.ts";
 import { domainProblems } from "./domain-problems.ts";
-import type { Finding, HealthInput, Problem } from "./facts.ts";
+import type { Finding, HealthInput } from "./facts.ts";
 import { linkProblems } from "./link-problems.ts";
 import { doubtProblems, lossProblems } from "./loss-problems.ts";
 import { mapProblems } from "./map-problems.ts";
@@ -59,12 +61,14 @@ export function problemsOf(facts: HealthInput): Problem[] {
 function joinedByCause(findings: readonly Finding[]): Problem[] {
   const causes = new Map<string, Problem>();
   const problems: Problem[] = [];
-  for (const { isCause = [], because = [], ...finding } of findings) {
+  for (const { isCause = [], because = [], sinceMs, ...finding } of findings) {
     const { code, what } = finding;
     const severity = problemSeverity[code];
     const cause = because.find((name) => causes.has(name));
     const problem =
-      cause === undefined ? { ...finding, severity, effects: [] } : causes.get(cause)!;
+      cause === undefined
+        ? { ...finding, severity, since: knownTime(sinceMs), effects: [] }
+        : causes.get(cause)!;
     if (cause === undefined) problems.push(problem);
     else {
       problem.effects.push({ code, what });

@@ -7,10 +7,11 @@ import { isSteady } from "../../brick/cluster/epochs.ts";
 import { areTogether } from "../../brick/cluster/failure-domain.ts";
 import { isAuditDue, isGone, isRefilling, shardLosses } from "../../brick/cluster/losses.ts";
 import { mayHoldChunks } from "../../brick/cluster/placement.ts";
+import type { Problem } from "../api/resources/cluster-resources.ts";
 import type { BrickStats } from "../node/brick-stats.ts";
 import { bricksText } from "../state/counted-text.ts";
 import { isDamaged } from "../state/shard-commands.ts";
-import { causesOf, type Finding, type HealthInput, type Problem } from "./facts.ts";
+import { causesOf, type Finding, type HealthInput } from "./facts.ts";
 import type { ProblemCode } from "./problem-codes.ts";
 
 /**
@@ -74,7 +75,7 @@ export function unreachableProblems(facts: HealthInput): Finding[] {
       subject: "cluster",
       what: `some data ${isKnown ? "has" : "may have"} no copy on a running brick, so reads of it wait`,
       sinceMs: 0,
-      doing: "initiators are told to try again; nothing is lost if the bricks return",
+      doing: "hosts are told to try again; nothing is lost if the bricks return",
       advice: `start ${bricksText(away)} again`,
       because: causesOf(away),
     },

@@ -46,6 +46,7 @@ import { openRaft } from "../raft/raft-driver.ts";
 import { snapshotNotTaken } from "../snapshots.ts";
 import { askStats, serveStats } from "./brick-stats.ts";
 import { serveForceQuorum } from "./force-quorum.ts";
+import { StartedJobs } from "./started-jobs.ts";
 import { serveVolumeUsers } from "./volume-users.ts";
 
 /** Memory budget of the process, its division, and the present use. */
@@ -193,6 +194,7 @@ export class BrickNode {
   readonly keys: KeyService;
   readonly backups: Backups;
   readonly levels: FeatureLevels;
+  readonly jobs: StartedJobs;
   /** Initiator ports that use a volume at this brick's portal; null while unknown. */
   usersOf: (uuid: string) => readonly string[] | null = () => null;
 
@@ -422,6 +424,7 @@ export class BrickNode {
     this.keys = parts.keys;
     this.backups = parts.backups;
     this.levels = parts.levels;
+    this.jobs = new StartedJobs(parts.host.clock);
   }
 
   get number(): BrickNumber {

@@ -17,6 +17,7 @@ import type { Heal } from "../../brick/upkeep/repair/heal.ts";
 import type { Repair } from "../../brick/upkeep/repair/repair.ts";
 import type { Backups } from "../backup/backups.ts";
 import type { Control } from "../control.ts";
+import { type StartedJobs, startedJobsMax } from "./started-jobs.ts";
 
 /** At most this many volumes with missing keys are named. */
 const keysNamedMax = 8;
@@ -102,6 +103,8 @@ const statsSchema = z.object({
   /** How many shards these are, and the branches of which `mapped` is only a guess yet. */
   mappedShards: count,
   mappedGuesses: z.array(count),
+  /** Jobs that callers started here. The API checks their form. */
+  jobs: z.array(z.unknown()).max(startedJobsMax),
   /** How far the backup runs are that this brick carries out, by repository id and volume. */
   backups: z.array(
     z.object({
@@ -136,6 +139,7 @@ const statsTimeoutMs = 1500;
 
 /** Parts of the brick that supply the numbers. */
 interface StatsSources {
+  readonly jobs: StartedJobs;
   readonly number: BrickNumber;
   readonly host: Host;
   readonly calls: Calls;
@@ -205,6 +209,7 @@ export function brickStats(node: StatsSources): BrickStats {
     mapped: [...node.gc.dataBytes()],
     mappedShards: [...node.map.replicas()].filter(({ role }) => role.is === "primary").length,
     mappedGuesses: node.gc.guessedBranches(),
+    jobs: node.jobs.list(),
     backups: [...node.backups.reports],
     past: pastStats(node.gc.pastSpace()),
   };

@@ -6,7 +6,7 @@ import type { Calls } from "../../brick/rpc/calls.ts";
 import { messageType } from "../../brick/rpc/message-types.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 import type { AdminFaultCode, AdminReply } from "../api/api.ts";
-import { timeOf } from "../api/resources/time-text.ts";
+import { timeOf } from "../api/resources/fields.ts";
 import type { Control } from "../control.ts";
 import { members } from "../raft/configuration.ts";
 import { bricksText, listText } from "../state/counted-text.ts";

@@ -34,6 +34,15 @@ export const snapshotName = z
     "is not a snapshot name: 1 to 63 letters, digits, '.', '_', ':' and '-', beginning and ending with a letter or digit",
   );
 
+/** Enough digits that a person would not hit a backup by chance. */
+const digestDigitsMin = 6;
+export const digestStart = z
+  .string()
+  .regex(
+    new RegExp(`^[0-9a-f]{${digestDigitsMin},64}$`),
+    `is not the digest of a backup: write at least its first ${digestDigitsMin} digits, as in 60c5cc2c`,
+  );
+
 /** The secret half of an age key, as a recovery file has it. It is hidden in every message. */
 export const recoveryKey = z
   .string()

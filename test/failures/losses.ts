@@ -40,7 +40,7 @@ export const lossScenarios: readonly Scenario[] = [
       const [lost, portal, leaving] = stage.bricks;
       return stage.round([portal!], async () => {
         await stage.progress(1_500);
-        await stage.cluster.callApi((client) => client.brickDrain(leaving!));
+        await stage.cluster.callApi("POST /v1/bricks/{number}/drain", { number: leaving! });
         await stage.progress();
         await lose(stage, lost!);
         await stage.replaceBrick(lost!, portal!);
@@ -65,7 +65,10 @@ async function lose(stage: Stage, brick: number): Promise<void> {
 /** Removes the brick as soon as the cluster allows it. */
 async function remove(stage: Stage, brick: number, isLost: boolean): Promise<void> {
   await stage.cluster.waitFor(`brick ${brick} removed`, 60_000, async () => {
-    const reply = stage.cluster.callApi((client) => client.brickRemove(brick, isLost, false));
+    const reply = stage.cluster.callApi("POST /v1/bricks/{number}/remove", {
+      number: brick,
+      lost: isLost,
+    });
     return reply.then(
       () => true,
       () => false,

@@ -82,7 +82,7 @@ export class Stage {
 
   /** The brick that serves the volume; the first one if none does. */
   async gateway(): Promise<number> {
-    const volume = await this.cluster.callApi((client) => client.volumeShow("disk0"));
+    const volume = await this.cluster.callApi("GET /v1/volumes/{name}", { name: "disk0" });
     return volume.attachedBrick || 1;
   }
 
@@ -131,7 +131,7 @@ export class Stage {
   async waitRepaired(): Promise<void> {
     await this.cluster.waitFullyReplicated(hangMsMax);
     await this.cluster.waitFor("repair done", hangMsMax, async () => {
-      const { bricks, shards } = await this.cluster.callApi((client) => client.status());
+      const { bricks, shards } = await this.cluster.callApi("GET /v1/status");
       const voters = bricks.filter((brick) => brick.voter && brick.status === "up").length;
       if (voters < votersWanted(this.bricks.length) || shards.whole < shards.total) return false;
       for (const number of this.bricks) {

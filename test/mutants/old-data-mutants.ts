@@ -68,7 +68,7 @@ const identities = inFile("test/sim/repeated-creates.test.ts", [
   },
   {
     name: "a repeated create answers with another volume than was asked for",
-    file: "control/api/admin/admin-backend.ts",
+    file: "control/api/admin/admin.ts",
     text: "if (differences.length === 0) return there;",
     instead: "return there;",
     scenario: "a repeated create succeeds only if it asks for the same volume",
@@ -189,7 +189,7 @@ export const oldDataMutants: readonly Mutant[] = [
   ...olderCopies,
   {
     name: "a repeated create of a repository ignores that encryption was asked for",
-    file: "control/api/backups/backup-admin.ts",
+    file: "control/api/backups/repositories.ts",
     text: "asked.encrypt && !known.isEncrypted",
     instead: "false",
     caughtBy: ["test/sim/backups.test.ts"],

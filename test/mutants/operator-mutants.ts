@@ -72,7 +72,7 @@ export const operatorMutants: readonly Mutant[] = [
     },
     {
       name: "operator: a snapshot's printed id is no valid input",
-      file: "control/api/snapshots/snapshot-admin.ts",
+      file: "control/api/snapshots/snapshots.ts",
       text: "name === given || id === given;",
       instead: "name === given;",
       scenario: "the times and ids in a list of snapshots lead back to these snapshots",

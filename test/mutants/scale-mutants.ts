@@ -24,7 +24,7 @@ export const scaleMutants: readonly Mutant[] = [
   ...inFile("test/sim/listings.test.ts", [
     {
       name: "scale: a list of snapshots goes through all volumes for each",
-      file: "control/api/snapshots/snapshot-admin.ts",
+      file: "control/api/snapshots/snapshots.ts",
       text: "      volumeByUuid(state, uuid)?.name ?? `",
       instead: "      Object.values(state.volumes).find((one) => one.uuid === uuid)?.name ?? `",
       scenario: "the work of every listing grows only in step with volumes, snapshots and backups",

@@ -58,7 +58,7 @@ export const statusMutants: readonly Mutant[] = [
     },
     {
       name: "loss: a brick is removed without a look at its chunks",
-      file: "control/api/admin/admin-backend.ts",
+      file: "control/api/admin/admin.ts",
       text: "lost && !acceptLoss ? await lossRefusal(this.#node, number) : null",
       instead: "null",
       scenario: "the brick with the only good copy is removed only with --accept-loss",

@@ -58,7 +58,7 @@ export const verbMutants: readonly Mutant[] = [
   ...inFile("test/sim/jobs.test.ts", [
     {
       name: "a brick is removed before its copies are elsewhere",
-      file: "control/api/admin/admin-backend.ts",
+      file: "control/api/admin/admin.ts",
       text: "return led === state.shards.length && stats.every((one) => one.repairPending === 0);",
       instead: "return led <= state.shards.length;",
       scenario: "a drained brick that had to take data again is not removed before that has moved",

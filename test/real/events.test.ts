@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { type ChildProcess, spawn } from "node:child_process";
 import { after, before, test } from "node:test";
 import { fileURLToPath } from "node:url";
-import type { EventSummary, ProblemSummary } from "../../control/api/api.ts";
+import type { Event, Problem } from "../../control/api/resources/cluster-resources.ts";
 import { RealCluster } from "../../tools/harness/real-cluster-io.ts";
 import { runTool } from "../../tools/harness/run-tool-io.ts";
 
@@ -15,11 +15,11 @@ const waitMsMax = 60_000;
 before(() => cluster.start());
 after(() => cluster.dispose());
 
-async function problem(code: string): Promise<ProblemSummary | undefined> {
+async function problem(code: string): Promise<Problem | undefined> {
   return (await cluster.status()).problems.find((problem) => problem.code === code);
 }
 
-async function events(since = 0): Promise<EventSummary[]> {
+async function events(since = 0): Promise<Event[]> {
   return JSON.parse(await cluster.endisk("events", "--since", String(since), "--json"));
 }
 
@@ -49,7 +49,7 @@ test("a brick is killed: status names it, and all is well again once it is back"
   const started = await events();
   assert.equal(started[0]?.kind, "cluster_begun");
   assert.ok(started.every(({ internal }) => !internal));
-  const all: EventSummary[] = JSON.parse(await cluster.endisk("events", "--all", "--json"));
+  const all: Event[] = JSON.parse(await cluster.endisk("events", "--all", "--json"));
   assert.equal(all[0]?.kind, "leader_elected");
   assert.ok(started.some(({ kind, subject }) => kind === "brick_joined" && subject === "brick 3"));
   assert.ok(started.some(({ kind }) => kind === "volume_created"));

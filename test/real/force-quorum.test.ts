@@ -32,7 +32,7 @@ test("one survivor of two bricks goes on, and a new brick joins it", async () =>
   await cluster.startBrick(3, 2);
   await cluster.waitHealthy(3);
   await cluster.waitFor("two copies again", 120_000, async () => {
-    const { problems } = await cluster.callApi((client) => client.status());
+    const { problems } = await cluster.callApi("GET /v1/status");
     const codes = problems.filter(({ severity }) => severity !== "info").map(({ code }) => code);
     return codes.includes("split_brain") && !codes.includes("brick_removed");
   });

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { after, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
-import type { ClusterStatus } from "../../control/api/api.ts";
+import type { Status } from "../../control/api/resources/cluster-resources.ts";
 import { ownMachine } from "../../tools/endisk/runtime/machine-io.ts";
 import { RealCluster } from "../../tools/harness/real-cluster-io.ts";
 import { runTool } from "../../tools/harness/run-tool-io.ts";
@@ -9,7 +9,7 @@ import { runTool } from "../../tools/harness/run-tool-io.ts";
 const cluster = new RealCluster({ restart: false, capacity: "256MiB", volumes: ["disk0:64MiB"] });
 after(() => cluster.dispose());
 
-async function until(holds: (status: ClusterStatus) => boolean): Promise<void> {
+async function until(holds: (status: Status) => boolean): Promise<void> {
   for (let attempt = 0; attempt < 240; attempt += 1) {
     if (holds(await cluster.status())) return;
     await sleep(250);

@@ -50,7 +50,7 @@ test("the pinned brick's folder alone gives the volume back, also after the pinn
   cluster.kill(4);
   await cluster.waitGone(4);
   await fill(2, 2, 4);
-  const show = () => cluster.callApi((client) => client.volumeShow("disk0"));
+  const show = () => cluster.callApi("GET /v1/volumes/{name}", { name: "disk0" });
   assert.equal((await show()).pin?.complete, false);
   cluster.restartBrick(4);
   await cluster.waitFor("a full copy", 120_000, async () => (await show()).pin?.complete === true);

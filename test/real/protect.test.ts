@@ -21,7 +21,7 @@ test("a volume in use gets a third copy, although the brick that serves it is ki
   load.start();
   assert.ok(await load.progress(500, 60_000));
   await cluster.endisk("volume", "set", "disk0", "--copies", "3");
-  const show = () => cluster.callApi((client) => client.volumeShow("disk0"));
+  const show = () => cluster.callApi("GET /v1/volumes/{name}", { name: "disk0" });
   const { attachedBrick, copies, copiesMade } = await show();
   assert.deepEqual([copies, copiesMade], [3, 2]);
   cluster.kill(attachedBrick);

@@ -89,7 +89,7 @@ test("a start does without a brick that was removed, and says that its folder ca
   await cluster.waitFor("brick 3 removed", 60_000, async () => {
     const reply = await cluster.callApi(async (client) => ({
       ok: true,
-      value: await client.brickRemove(3, false, false),
+      value: await client("POST /v1/bricks/{number}/remove", { number: 3 }),
     }));
     return reply.ok;
   });

@@ -5,7 +5,6 @@ import { Prng } from "../../brick/host/prng.ts";
 import { targetNameOf } from "../../brick/logical-unit/target-name.ts";
 import { MiB } from "../../brick/sizes.ts";
 import { VolumeTask } from "../../brick/volume/volume.ts";
-import { NodeBackend } from "../../control/api/admin/admin-backend.ts";
 import { callBackend } from "../../control/api/member-calls.ts";
 import type { BrickNode } from "../../control/node/brick-node.ts";
 import { anyCommand, exampleVolume } from "../../control/state/testing/any-command.ts";
@@ -16,6 +15,7 @@ import { scsiStatus } from "../../iscsi/scsi/sense.ts";
 import { someCommand } from "../fuzz/cdb-source.ts";
 import { SimCluster, volumeName } from "./sim-cluster.ts";
 import { anyCall } from "./testing/any-request.ts";
+import { apiAt } from "./testing/sim-api.ts";
 
 /** Seeds that failed stay here. REQUEST_SEEDS=1000 tries 1000 more. */
 const seeds = [1, 2, 1_882_098_932, 686_374_247, Math.floor(Math.random() * 2 ** 31)];
@@ -53,8 +53,8 @@ class Asked {
   async call(): Promise<void> {
     const { method, request, text } = anyCall(this.#prng);
     const random = (bytes: number) => this.#prng.fill(Buffer.alloc(bytes));
-    const backend = new NodeBackend(this.#anyNode(), random);
-    const reply = await this.#answer(callBackend(backend, method, request, random));
+    const api = apiAt(this.#anyNode());
+    const reply = await this.#answer(callBackend(api, method, request, random));
     if (!reply.ok) this.#mustExplain(text, reply.fault);
   }
 

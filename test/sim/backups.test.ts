@@ -10,11 +10,11 @@ import type { ClusterState } from "../../brick/cluster/cluster-state.ts";
 import { workerBrickOf } from "../../brick/cluster/worker-brick.ts";
 import { Prng } from "../../brick/host/prng.ts";
 import { grainBytes, MiB } from "../../brick/sizes.ts";
-import { NodeBackend } from "../../control/api/admin/admin-backend.ts";
 import type { AdminReply } from "../../control/api/api.ts";
-import type { AdminBackend } from "../../control/api/backend.ts";
+import type { Api } from "../../control/api/client/api-call.ts";
 import { Ballast } from "./ballast.ts";
 import { SimCluster, volumeName } from "./sim-cluster.ts";
+import { apiAt } from "./testing/sim-api.ts";
 
 /** Backups of simulated clusters, in repositories that are kept in memory. */
 
@@ -50,14 +50,12 @@ class BackupCluster extends SimCluster {
     return this.repositories.backups.get(address) ?? [];
   }
 
-  asked<Value>(
-    ask: (backend: AdminBackend) => Promise<AdminReply<Value>>,
-  ): Promise<AdminReply<Value>> {
+  asked<Value>(ask: (api: Api) => Promise<AdminReply<Value>>): Promise<AdminReply<Value>> {
     const random = (bytes: number) => this.#prng.fill(Buffer.alloc(bytes));
-    return this.world.complete(ask(new NodeBackend(this.anyNode()!, random)), 120 * second);
+    return this.world.complete(ask(apiAt(this.anyNode()!)), 120 * second);
   }
 
-  async ask<Value>(ask: (backend: AdminBackend) => Promise<AdminReply<Value>>): Promise<Value> {
+  async ask<Value>(ask: (api: Api) => Promise<AdminReply<Value>>): Promise<Value> {
     const told = await this.asked(ask);
     assert.ok(told.ok, JSON.stringify(told));
     return told.value;
@@ -66,7 +64,7 @@ class BackupCluster extends SimCluster {
   addRepository(name = "offsite") {
     const s3 = { endpoint: "", region: "", accessKeyId: "me", secretAccessKey: "secret" };
     const repository = { name, address, ...s3, encrypt: true, identity: "", rateBytes: 0 };
-    return this.ask(({ backups }) => backups.repositoryCreate({ ...repository, brick: 0 }));
+    return this.ask((api) => api("POST /v1/repositories", { ...repository }));
   }
 
   async write(byte: number, grain = 0): Promise<void> {
@@ -96,8 +94,8 @@ test("a volume is backed up as it was when the command was answered", async () =
   assert.match(recoveryFile, new RegExp(memoryIdentity));
   assert.deepEqual([repository.encrypted, repository.confirmed], [true, false]);
   await cluster.write(7);
-  const { backupStatuses } = await cluster.ask(({ backups }) =>
-    backups.backupCreate([volumeName], "offsite"),
+  const { backupStatuses } = await cluster.ask((api) =>
+    api("POST /v1/backups", { volumes: [volumeName], repository: "offsite" }),
   );
   assert.equal(backupStatuses.length, 1);
   assert.ok(backupStatuses[0]!.progress !== null || backupStatuses[0]!.lastGoodMs > 0);
@@ -119,10 +117,12 @@ test("a backup that was given up stays a problem until the next one succeeds", a
   const key = chunkKey(Buffer.alloc(grainBytes, 7));
   for (const { store } of cluster.nodes.values()) store.chunks.drop(key);
   const failedAfterRun = async () => {
-    await cluster.ask(({ backups }) => backups.backupCreate([volumeName], "offsite"));
+    await cluster.ask((api) =>
+      api("POST /v1/backups", { volumes: [volumeName], repository: "offsite" }),
+    );
     await cluster.world.runFor(30 * second);
     assert.deepEqual(cluster.state.backupRuns, {});
-    const { problems } = await cluster.ask((backend) => backend.status());
+    const { problems } = await cluster.ask((api) => api("GET /v1/status"));
     const all = problems.flatMap((problem) => [problem, ...problem.effects]);
     return all.find(({ code }) => code === "backup_failed")?.what;
   };
@@ -138,7 +138,9 @@ test("the next backup reads only what was written since", async () => {
   await cluster.addRepository();
   for (const grain of [0, 1, 2, 3]) await cluster.write(1, grain);
   const backup = async (count: number) => {
-    await cluster.ask(({ backups }) => backups.backupCreate([volumeName], "offsite"));
+    await cluster.ask((api) =>
+      api("POST /v1/backups", { volumes: [volumeName], repository: "offsite" }),
+    );
     await cluster.world.runUntil(() => cluster.backups.length === count, 60 * second);
     await cluster.world.runUntil(
       () => Object.keys(cluster.state.backupRuns).length === 0,
@@ -164,7 +166,9 @@ test("the snapshot of a finished backup gives way to hosts, and the next one is 
   for (const count of [1, 2]) {
     const all = { first: 0, count: volume.blockCount };
     assert.equal(await world.complete(volume.fill(all), hour), volume.blockCount);
-    await cluster.ask(({ backups }) => backups.backupCreate([volumeName], "offsite"));
+    await cluster.ask((api) =>
+      api("POST /v1/backups", { volumes: [volumeName], repository: "offsite" }),
+    );
     await world.runUntil(() => cluster.backups.length === count, hour);
     await world.runFor(5 * second);
   }
@@ -180,7 +184,7 @@ for (const seed of [3, 4, 5]) {
     await cluster.addRepository();
     const rule = { everyMs: hour, keep };
     await cluster.write(1);
-    await cluster.ask(({ backups }) => backups.backupSchedule([volumeName], "offsite", rule));
+    await cluster.ask((api) => backups.backupSchedule([volumeName], "offsite", rule));
     const prng = new Prng(seed);
     cluster.stepMsMax = 4 * second;
     const periods = 5;
@@ -215,13 +219,19 @@ test("a volume is made of a backup, and has its data", async () => {
   await cluster.create();
   await cluster.addRepository();
   for (const grain of [0, 5, 1500]) await cluster.write(9, grain);
-  await cluster.ask(({ backups }) => backups.backupCreate([volumeName], "offsite"));
+  await cluster.ask((api) =>
+    api("POST /v1/backups", { volumes: [volumeName], repository: "offsite" }),
+  );
   await cluster.world.runUntil(() => cluster.state.backedUp.length === 1, 60 * second);
   await cluster.write(3);
   const { digest } = cluster.backups[0]!;
   cluster.stepMsMax = 2 * second;
-  await cluster.ask(({ backups }) => backups.backupRestore("offsite", digest, "old"));
-  const early = await cluster.asked(({ backups }) => backups.backupDelete("offsite", digest));
+  await cluster.ask((api) =>
+    api("POST /v1/backups/{digest}/restore", { repository: "offsite", digest, as: "old" }),
+  );
+  const early = await cluster.asked((api) =>
+    api("POST /v1/backups/{digest}/delete", { repository: "offsite", digest }),
+  );
   assert.match(early.ok ? "" : early.fault.message, /volume old is being restored from it/);
   cluster.stepMsMax = 20;
   await cluster.world.runUntil(() => cluster.volumeAt(2, "old") !== undefined, 10 * second);
@@ -246,13 +256,15 @@ test("a store that refuses is told of once, and the run goes on when it allows",
   await cluster.addRepository();
   cluster.repositories.fault = "denied";
   await cluster.write(1);
-  await cluster.ask(({ backups }) => backups.backupCreate([volumeName], "offsite"));
+  await cluster.ask((api) =>
+    api("POST /v1/backups", { volumes: [volumeName], repository: "offsite" }),
+  );
   const faultOf = () => Object.values(cluster.state.backupRuns)[0]?.fault;
   const told = /^brick \d says: the store is denied$/;
   await cluster.world.runUntil(() => told.test(faultOf() ?? ""), 60 * second);
-  const { backupStatuses } = await cluster.ask(({ backups }) => backups.backupStatuses());
+  const { backupStatuses } = await cluster.ask((api) => api("GET /v1/backup-status"));
   assert.match(backupStatuses[0]!.fault, told);
-  const { problems } = await cluster.ask((backend) => backend.status());
+  const { problems } = await cluster.ask((api) => api("GET /v1/status"));
   assert.ok(problems.some(({ code }) => code === "backup_stuck"));
   await cluster.world.runFor(60 * second);
   cluster.repositories.fault = null;
@@ -271,9 +283,7 @@ test("a folder that is not there is told of with the brick that looked", async (
   cluster.repositories.fault = "wrong";
   const s3 = { endpoint: "", region: "", accessKeyId: "", secretAccessKey: "" };
   const asked = { name: "usb", address, ...s3, encrypt: false, identity: "", rateBytes: 0 };
-  const told = await cluster.asked(({ backups }) =>
-    backups.repositoryCreate({ ...asked, brick: 0 }),
-  );
+  const told = await cluster.asked((api) => api("POST /v1/repositories", { ...asked }));
   assert.match(told.ok ? "" : told.fault.message, /^brick \d says: .*; if .* give --brick$/);
 });
 
@@ -291,7 +301,7 @@ test("a repository gets new credentials only with its recovery key", async () =>
     brick: 0,
   };
   const ask = (identity: string) =>
-    cluster.asked(({ backups }) => backups.repositoryCreate({ ...again, identity }));
+    cluster.asked((api) => api("POST /v1/repositories", { ...again, identity }));
   for (const wrong of ["", "AGE-SECRET-KEY-1OTHER"]) {
     const told = await ask(wrong);
     assert.equal(told.ok ? null : told.fault.code, "exists");
@@ -309,9 +319,9 @@ test("a repeated create does not answer with an unencrypted repository", async (
   await cluster.create();
   const s3 = { endpoint: "", region: "", accessKeyId: "", secretAccessKey: "" };
   const asked = { name: "usb", address, ...s3, identity: "", rateBytes: 0, brick: 0 };
-  await cluster.ask(({ backups }) => backups.repositoryCreate({ ...asked, encrypt: false }));
-  const told = await cluster.asked(({ backups }) =>
-    backups.repositoryCreate({ ...asked, encrypt: true }),
+  await cluster.ask((api) => api("POST /v1/repositories", { ...asked, encrypt: false }));
+  const told = await cluster.asked((api) =>
+    api("POST /v1/repositories", { ...asked, encrypt: true }),
   );
   assert.match(told.ok ? "" : told.fault.message, /already, and it is not encrypted/);
 });
@@ -327,8 +337,11 @@ test("long work is done whichever brick dies, and long answers arrive whole", as
   }
   const worker = cluster.worker();
   const asked = cluster.bricks.find((brick) => brick !== worker)!;
-  const { backups } = new NodeBackend(cluster.nodes.get(asked)!, (bytes) => Buffer.alloc(bytes));
-  const listed = await cluster.world.complete(backups.backupList("offsite", ""), 60 * second);
+  const api = apiAt(cluster.nodes.get(asked)!);
+  const listed = await cluster.world.complete(
+    api("GET /v1/backups", { repository: "offsite" }),
+    60 * second,
+  );
   assert.ok(listed.ok && listed.value.backups.length === 8000);
   cluster.stepMsMax = 8 * second;
   const verified = backups.repositoryVerify("offsite", 1);
@@ -346,30 +359,36 @@ test("operators list, lock and delete backups, and only the right key confirms",
     const told = await cluster.asked(ask);
     return told.ok ? null : told.fault.code;
   };
-  const confirm = (key: string) => (backend: AdminBackend) =>
-    backend.backups.repositoryConfirm("offsite", key);
+  const confirm = (key: string) => (api: Api) =>
+    api("POST /v1/repositories/{name}/confirm", { name: "offsite", key });
   assert.equal(await faultOf(confirm("AGE-SECRET-KEY-1OTHER")), "refused");
   assert.equal((await cluster.ask(confirm(memoryIdentity))).confirmed, true);
-  await cluster.ask(({ backups }) => backups.backupCreate([volumeName], "offsite"));
+  await cluster.ask((api) =>
+    api("POST /v1/backups", { volumes: [volumeName], repository: "offsite" }),
+  );
   await cluster.world.runUntil(() => cluster.state.backedUp.length === 1, 60 * second);
-  const list = () => cluster.ask(({ backups }) => backups.backupList("offsite", volumeName));
+  const list = () =>
+    cluster.ask((api) => api("GET /v1/backups", { repository: "offsite", volume: volumeName }));
   const start = (await list()).backups[0]!.digest.slice(0, 8);
   const untilMs = cluster.anyNode()!.host.clock.wallMs() + hour;
-  await cluster.ask(({ backups }) => backups.backupLock("offsite", start, untilMs));
+  await cluster.ask((api) => backups.backupLock("offsite", start, untilMs));
   const shorter = untilMs - 60 * second;
-  const remove = ({ backups }: AdminBackend) => backups.backupDelete("offsite", start);
-  assert.equal(
-    await faultOf(({ backups }) => backups.backupLock("offsite", start, shorter)),
-    "conflict",
-  );
+  const remove = (api: Api) =>
+    api("POST /v1/backups/{digest}/delete", { repository: "offsite", digest: start });
+  assert.equal(await faultOf((api) => backups.backupLock("offsite", start, shorter)), "conflict");
   assert.equal(await faultOf(remove), "conflict");
   cluster.backups[0]!.lockedUntilMs = 0;
   await cluster.ask(remove);
   assert.deepEqual((await list()).backups, []);
   assert.equal(await faultOf(remove), "not_found");
-  const { checks } = await cluster.ask(({ backups }) => backups.repositoryTest("offsite"));
+  const { checks } = await cluster.ask((api) =>
+    api("POST /v1/repositories/{name}/test", { name: "offsite" }),
+  );
   assert.equal(checks.length, 1);
-  await cluster.ask(({ backups }) => backups.repositoryForget("offsite"));
+  await cluster.ask((api) => api("POST /v1/repositories/{name}/forget", { name: "offsite" }));
   assert.deepEqual(cluster.state.snapshots, []);
-  assert.equal(await faultOf(({ backups }) => backups.repositoryTest("offsite")), "not_found");
+  assert.equal(
+    await faultOf((api) => api("POST /v1/repositories/{name}/test", { name: "offsite" })),
+    "not_found",
+  );
 });

@@ -4,9 +4,9 @@ import { Prng } from "../../brick/host/prng.ts";
 import { proposeRewrite } from "../../brick/map/replica/upkeep-changes.ts";
 import { messageType } from "../../brick/rpc/message-types.ts";
 import { grainBytes, KiB, MiB } from "../../brick/sizes.ts";
-import { NodeBackend } from "../../control/api/admin/admin-backend.ts";
 import { missingOnPin, shortOfCopies } from "./copies.ts";
 import { SimCluster, type SimClusterOptions, volumeName } from "./sim-cluster.ts";
+import { apiAt } from "./testing/sim-api.ts";
 
 const pieceBytes = 4 * KiB;
 const piecesPerGrain = grainBytes / pieceBytes;
@@ -207,8 +207,12 @@ test("a grain is defragmented under a snapshot, and nothing is stored twice", as
   await scene.age(2);
   const old = scene.record(0).extents;
   const random = (bytes: number) => Buffer.alloc(bytes, 7);
-  const { snapshots } = new NodeBackend(cluster.anyNode()!, random);
-  const taken = snapshots.create("7".repeat(32), "before", [volumeName]);
+  const api = apiAt(cluster.anyNode()!);
+  const taken = api("POST /v1/snapshots", {
+    id: "7".repeat(32),
+    name: "before",
+    volumes: [volumeName],
+  });
   assert.ok((await cluster.world.complete(taken, answerMsMax)).ok);
   // From here on, 15 of 16 chunks of grain 0 are in its past and in its present.
   await scene.write(0, 7);
@@ -221,13 +225,13 @@ test("a grain is defragmented under a snapshot, and nothing is stored twice", as
     stored.reduce((sum, bytes) => sum + bytes),
     2 * (2 * grainBytes + pieceBytes),
   );
-  const listed = await cluster.world.complete(snapshots.list(""), answerMsMax);
+  const listed = await cluster.world.complete(api("GET /v1/snapshots"), answerMsMax);
   assert.ok(listed.ok);
   assert.deepEqual(
     listed.value.snapshots.map(({ onlyBytes }) => onlyBytes),
     [pieceBytes],
   );
-  const deleted = snapshots.delete({ name: "before", volume: "" });
+  const deleted = api("POST /v1/snapshots/{name}/delete", { name: "before" });
   assert.ok((await cluster.world.complete(deleted, answerMsMax)).ok);
   await cluster.world.runFor(5000);
   await scene.write(0, 8);

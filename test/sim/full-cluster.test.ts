@@ -18,7 +18,7 @@ async function fullCluster(): Promise<SpaceScene> {
 }
 
 async function problemOf(space: SpaceScene, code: string) {
-  const { problems } = await space.ask((backend) => backend.status());
+  const { problems } = await space.ask((api) => api("GET /v1/status"));
   return problems.find((problem) => problem.code === code);
 }
 
@@ -47,14 +47,14 @@ test("a full cluster is trimmed under a snapshot, which status names as holding 
   await space.snapshot("nightly");
   const trimmedCount = await trim(space);
   for (let second = 0; second < 10; second += 1) {
-    const { freeBytes } = await space.ask((backend) => backend.status());
+    const { freeBytes } = await space.ask((api) => api("GET /v1/status"));
     assert.ok(freeBytes < (trimmedCount * blockBytes) / 4, `${freeBytes} bytes seem free`);
     await space.scene.run(1000);
   }
   await space.scene.run(110_000);
   const problem = await problemOf(space, "space_exhausted");
   assert.match(JSON.stringify(problem), /snapshots hold data of disk0 \(nightly: \d/);
-  await space.ask(({ snapshots }) => snapshots.delete({ name: "nightly", volume: "" }));
+  await space.ask((api) => snapshots.delete({ name: "nightly", volume: "" }));
   await space.fill(trimmedCount / 2);
   await space.check();
 });
@@ -73,7 +73,7 @@ test("under a snapshot they take space for good, and are refused in the end", as
   const count = await space.complete(volume.fill({ first: 0, count: space.filledCount }));
   assert.ok(count < space.filledCount / 20);
   assert.equal(volume.outcomes.get("no_space"), 1);
-  await space.ask(({ snapshots }) => snapshots.delete({ name: "kept", volume: "" }));
+  await space.ask((api) => snapshots.delete({ name: "kept", volume: "" }));
   await space.overwrite(space.filledCount / 50, 16);
   await space.check();
 });
@@ -105,7 +105,7 @@ test("a write is not refused in the moment in which the last deleted volume goes
     assert.ok((await space.complete(scene.cluster.volumeAt(1, "old")!.write(at * MiB, [data]))).ok);
   }
   await space.overfill();
-  await space.ask((backend) => backend.volumeDelete("old", false, false));
+  await space.ask((api) => api("POST /v1/volumes/{name}/delete", { name: "old" }));
   await scene.until(() => Object.keys(scene.state.deleted).length === 0);
   assert.equal(isSpaceExhausted(scene.state, 2), false);
   await space.fill(space.blocksFor(0.1));
@@ -115,7 +115,7 @@ test("it is refused soon afterwards if that volume was too small", async () => {
   const space = await fullCluster();
   const { scene } = space;
   await scene.cluster.addVolume("old", "2".repeat(32));
-  await space.ask((backend) => backend.volumeDelete("old", false, false));
+  await space.ask((api) => api("POST /v1/volumes/{name}/delete", { name: "old" }));
   await scene.until(() => Object.keys(scene.state.deleted).length === 0);
   await scene.until(() => isSpaceExhausted(scene.state, 2), 30_000);
 });
@@ -126,27 +126,27 @@ test("after a rollback, a volume that is trimmed shows no used space", async () 
   const all = { first: 0, count: 1024 };
   await space.fill(all.count);
   await space.snapshot("kept");
-  await space.ask(({ snapshots }) =>
-    snapshots.rollback(volumeName, { snapshot: "kept", atMs: 0 }, true),
-  );
+  await space.ask((api) => snapshots.rollback(volumeName, { snapshot: "kept", atMs: 0 }, true));
   await scene.run(10_000);
-  const { snapshots: taken } = await space.ask(({ snapshots }) => snapshots.list(""));
+  const { snapshots: taken } = await space.ask((api) => snapshots.list(""));
   assert.deepEqual(
     taken.map(({ onlyBytes }) => onlyBytes),
     [0, 0],
   );
   assert.equal(await space.complete(volume.unmap(all)), "good");
-  for (const { name } of taken)
-    await space.ask(({ snapshots }) => snapshots.delete({ name, volume: "" }));
+  for (const { name } of taken) await space.ask((api) => snapshots.delete({ name, volume: "" }));
   await scene.run(130_000);
-  assert.equal((await space.ask((backend) => backend.volumeShow(volumeName))).usedBytes, 0);
+  assert.equal(
+    (await space.ask((api) => api("GET /v1/volumes/{name}", { name: volumeName }))).usedBytes,
+    0,
+  );
 });
 
 test("a hundred empty deleted volumes do not hold a write up for long", async () => {
   const space = await SpaceScene.begin();
   for (let at = 100; at < 200; at += 1) {
     await space.scene.cluster.addVolume(`v${at}`, String(at).repeat(11).slice(0, 32));
-    await space.ask((backend) => backend.volumeDelete(`v${at}`, false, false));
+    await space.ask((api) => api("POST /v1/volumes/{name}/delete", { name: `v${at}` }));
   }
   const begunMs = space.scene.cluster.world.clock.nowMs;
   await space.overfill();
@@ -180,7 +180,7 @@ test("garbage that bricks forget in a power cut costs no deleted volume and no j
   await scene.cluster.addVolume("logged", "1e".repeat(16));
   const logged = new Ballast(scene.cluster, "logged", blockBytes);
   const rule = { windowMs: 3_600_000, everyMs: 1000 };
-  await space.ask(({ snapshots }) => snapshots.journal("logged", rule));
+  await space.ask((api) => snapshots.journal("logged", rule));
   for (let moment = 0; moment < 3; moment += 1) {
     await space.complete(logged.write({ first: 0, count: 1 }));
     await scene.run(2000);

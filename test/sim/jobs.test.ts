@@ -1,10 +1,12 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { BrickNumber } from "../../brick/sizes.ts";
-import { NodeBackend } from "../../control/api/admin/admin-backend.ts";
-import type { AdminReply, ClusterStatus } from "../../control/api/api.ts";
+import type { AdminReply } from "../../control/api/api.ts";
+import type { Api } from "../../control/api/client/api-call.ts";
+import type { Status } from "../../control/api/resources/cluster-resources.ts";
 import { slowCopies, volumeName } from "./sim-cluster.ts";
 import { RepairScene } from "./testing/repair-scene.ts";
+import { apiAt } from "./testing/sim-api.ts";
 
 /** What an operator sees of long jobs, and does about them. */
 
@@ -18,12 +20,12 @@ async function begin(seed: number): Promise<RepairScene> {
   return scene;
 }
 
-function operator({ cluster }: RepairScene): NodeBackend {
-  return new NodeBackend(cluster.anyNode()!);
+function operator({ cluster }: RepairScene): Api {
+  return apiAt(cluster.anyNode()!);
 }
 
-async function statusOf(scene: RepairScene): Promise<ClusterStatus> {
-  const reply = await scene.cluster.world.complete(operator(scene).status());
+async function statusOf(scene: RepairScene): Promise<Status> {
+  const reply = await scene.cluster.world.complete(operator(scene)("GET /v1/status"));
   assert.ok(reply.ok);
   return reply.value;
 }
@@ -56,7 +58,10 @@ test("a drain shows its progress, and ends with the advice to remove the brick",
   const leaving = scene.nonVoter();
   const { world } = cluster;
   assert.deepEqual((await statusOf(scene)).jobs, []);
-  assert.ok((await world.complete(operator(scene).brickDrain(leaving, false))).ok);
+  assert.ok(
+    (await world.complete(operator(scene)("POST /v1/bricks/{number}/drain", { number: leaving })))
+      .ok,
+  );
   await watchJob(scene, leaving, "drain");
   await world.runUntil(() => !scene.state.bricks[leaving]!.moving, 600_000);
   const { jobs, problems } = await statusOf(scene);
@@ -65,7 +70,10 @@ test("a drain shows its progress, and ends with the advice to remove the brick",
     problems.map(({ advice }) => advice),
     [`\`endisk brick remove ${leaving}\``],
   );
-  assert.ok((await world.complete(operator(scene).brickRemove(leaving, false, false))).ok);
+  assert.ok(
+    (await world.complete(operator(scene)("POST /v1/bricks/{number}/remove", { number: leaving })))
+      .ok,
+  );
 });
 
 test("a removed brick stays in sight until the copies that it had are made again", async () => {
@@ -74,11 +82,17 @@ test("a removed brick stays in sight until the copies that it had are made again
   const lost = scene.nonVoter();
   await scene.crashForGood(lost);
   cluster.gone.set(lost, 0);
-  assert.ok((await cluster.world.complete(operator(scene).brickRemove(lost, true, false))).ok);
+  assert.ok(
+    (
+      await cluster.world.complete(
+        operator(scene)("POST /v1/bricks/{number}/remove", { number: lost, lost: true }),
+      )
+    ).ok,
+  );
   await watchJob(scene, lost, "repair");
   const status = await statusOf(scene);
   assert.equal(status.bricks.find(({ number }) => number === lost)!.status, "removed");
-  const copiesIn = ({ volumes: [one] }: ClusterStatus) => [one!.copiesMade, one!.copies];
+  const copiesIn = ({ volumes: [one] }: Status) => [one!.copiesMade, one!.copies];
   assert.deepEqual(copiesIn(status), [1, 2]);
   assert.deepEqual(
     status.problems.map(({ code }) => code),
@@ -98,9 +112,17 @@ test("a drain that is cancelled half way loses nothing, and the brick is as good
   const { cluster } = scene;
   const { world } = cluster;
   const [first, other] = cluster.bricks as [BrickNumber, BrickNumber];
-  assert.ok((await world.complete(operator(scene).brickDrain(first, false))).ok);
+  assert.ok(
+    (await world.complete(operator(scene)("POST /v1/bricks/{number}/drain", { number: first }))).ok,
+  );
   await watchJob(scene, first, "drain");
-  assert.ok((await world.complete(operator(scene).brickDrain(first, true))).ok);
+  assert.ok(
+    (
+      await world.complete(
+        operator(scene)("POST /v1/bricks/{number}/drain", { number: first, cancel: true }),
+      )
+    ).ok,
+  );
   await cluster.settled();
   await world.runUntil(() => scene.isEmptied() && scene.isInOrder(), 300_000);
   const { jobs, problems } = await statusOf(scene);
@@ -115,7 +137,9 @@ test("a drained brick that had to take data again is not removed before that has
   await scene.begin();
   const { cluster } = scene;
   const { world } = cluster;
-  assert.ok((await world.complete(operator(scene).brickDrain(3, false))).ok);
+  assert.ok(
+    (await world.complete(operator(scene)("POST /v1/bricks/{number}/drain", { number: 3 }))).ok,
+  );
   const voters = () => Object.values(scene.state.bricks).filter(({ voter }) => voter);
   await world.runUntil(() => voters().length === 1 && !scene.state.bricks[3]!.moving, 600_000);
   // Only two bricks are up, so copies go to the drained one, too.
@@ -124,30 +148,44 @@ test("a drained brick that had to take data again is not removed before that has
   await scene.fill(3 - away, grains);
   cluster.start(away);
   await cluster.settled();
-  const early = await world.complete(operator(scene).brickRemove(3, false, false));
+  const early = await world.complete(
+    operator(scene)("POST /v1/bricks/{number}/remove", { number: 3 }),
+  );
   assert.equal(!early.ok && early.fault.code, "conflict", JSON.stringify(early));
   await world.runUntil(() => scene.isEmptied() && scene.isInOrder(), 600_000);
-  assert.ok((await world.complete(operator(scene).brickRemove(3, false, false))).ok);
+  assert.ok(
+    (await world.complete(operator(scene)("POST /v1/bricks/{number}/remove", { number: 3 }))).ok,
+  );
 });
 
 test("a request that is repeated is no error, and answers the present state", async () => {
   const scene = await begin(25);
   const { world } = scene.cluster;
   const sizeBytes = scene.state.volumes[volumeName]!.sizeBytes;
-  const twice = async <Value>(ask: (api: NodeBackend) => Promise<AdminReply<Value>>) => {
+  const twice = async <Value>(ask: (api: Api) => Promise<AdminReply<Value>>) => {
     await world.complete(ask(operator(scene)));
     const reply = await world.complete(ask(operator(scene)));
     assert.ok(reply.ok, JSON.stringify(reply));
     return reply.value;
   };
-  const wide = await twice((api) => api.volumeProtect(volumeName, 3));
+  const wide = await twice((api) =>
+    api("POST /v1/volumes/{name}/set", { name: volumeName, copies: 3 }),
+  );
   assert.deepEqual([wide.copies, wide.copiesMade], [3, 2], "the third copies are being made");
-  const { pin } = await twice((api) => api.volumePin(volumeName, 4));
+  const { pin } = await twice((api) =>
+    api("POST /v1/volumes/{name}/pin", { name: volumeName, brick: 4 }),
+  );
   assert.deepEqual([pin!.brick, pin!.complete], [4, false]);
-  assert.equal((await twice((api) => api.volumePin(volumeName, null))).pin, null);
-  await twice((api) => api.volumeResize(volumeName, sizeBytes, false, false));
-  await twice((api) => api.snapshots.schedule([volumeName], { daily: 3 }));
-  await twice((api) => api.rebalance("on"));
+  assert.equal(
+    (await twice((api) => api("POST /v1/volumes/{name}/pin", { name: volumeName }))).pin,
+    null,
+  );
+  await twice((api) => api("POST /v1/volumes/{name}/resize", { name: volumeName, sizeBytes }));
+  await twice((api) => api("POST /v1/schedules", { volumes: [volumeName], keep: { daily: 3 } }));
+  await twice((api) => api("POST /v1/rebalance", { mode: "on" }));
   const leaving = scene.nonVoter();
-  assert.equal((await twice((api) => api.brickDrain(leaving, false))).status, "draining");
+  assert.equal(
+    (await twice((api) => api("POST /v1/bricks/{number}/drain", { number: leaving }))).status,
+    "draining",
+  );
 });

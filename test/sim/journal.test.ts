@@ -2,11 +2,11 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Prng } from "../../brick/host/prng.ts";
 import { MiB, sectorBytes } from "../../brick/sizes.ts";
-import { NodeBackend } from "../../control/api/admin/admin-backend.ts";
 import type { AdminReply } from "../../control/api/api.ts";
-import type { SnapshotBackend } from "../../control/api/snapshot-api.ts";
+import type { Api } from "../../control/api/client/api-call.ts";
 import { pastPointAt } from "../../control/state/past-points.ts";
 import { SimCluster, volumeName } from "./sim-cluster.ts";
+import { apiAt } from "./testing/sim-api.ts";
 
 const everyMs = 1000;
 /** Times are kept in whole seconds, and a recovery point takes a little itself. */
@@ -30,9 +30,9 @@ class JournalScene {
   /** Number n is at n - 1. */
   readonly written: Written[] = [];
 
-  async ask<Value>(act: (api: SnapshotBackend) => Promise<AdminReply<Value>>): Promise<Value> {
+  async ask<Value>(act: (api: Api) => Promise<AdminReply<Value>>): Promise<Value> {
     const node = this.cluster.anyNode()!;
-    const { snapshots } = new NodeBackend(node, (bytes) => this.#prng.fill(Buffer.alloc(bytes)));
+    const api = apiAt(node, { prng: this.#prng });
     const reply = await this.cluster.world.complete(act(snapshots));
     assert.ok(reply.ok, JSON.stringify(reply));
     return reply.value;
@@ -74,7 +74,9 @@ class JournalScene {
   /** Checks that a clone has what the volume held at that time of the wall clock. */
   async checkAt(atMs: number, name: string): Promise<void> {
     const from = { snapshot: "", atMs };
-    const { takenMs } = await this.ask((api) => api.clone(volumeName, name, from, true));
+    const { takenMs } = await this.ask((api) =>
+      api("POST /v1/volumes/{name}/clone", { name: volumeName, as: name, ...from, readOnly: true }),
+    );
     assert.ok(takenMs <= atMs && atMs - takenMs <= everyMs + slackMs, `${atMs - takenMs} ms`);
     const number = await this.read(name);
     const [last, next] = [this.written[number - 1], this.written[number]];
@@ -99,12 +101,16 @@ test("a volume goes back to any recovery point, also after a rollback and the lo
   await scene.checkAt(late, "second");
   const before = scene.written.length;
   const to = { snapshot: "", atMs: early };
-  const { undo } = await scene.ask((api) => api.rollback(volumeName, to, true));
+  const { undo } = await scene.ask((api) =>
+    api("POST /v1/volumes/{name}/rollback", { name: volumeName, ...to, force: true }),
+  );
   const number = await scene.read(volumeName);
   assert.ok(number < before && scene.written[number - 1]!.startedMs <= early);
   await scene.write(3000);
   await scene.checkAt(late, "third");
-  await scene.ask((api) => api.rollback(volumeName, { snapshot: undo, atMs: 0 }, true));
+  await scene.ask((api) =>
+    api("POST /v1/volumes/{name}/rollback", { name: volumeName, snapshot: undo, force: true }),
+  );
   assert.equal(await scene.read(volumeName), before, "the rollback is undone");
   const { uuid } = cluster.anyNode()!.control.state().volumes[volumeName]!;
   assert.notEqual(pastPointAt(cluster.anyNode()!.control.state(), uuid, early), null);

@@ -60,12 +60,14 @@ async function lose(scene: ClusterScene, brick: BrickNumber): Promise<void> {
 }
 
 async function refusalToRemove(scene: ClusterScene, at: BrickNumber, brick: BrickNumber) {
-  const reply = await call(scene, at, (backend) => backend.brickRemove(brick, true, false));
+  const reply = await call(scene, at, (api) =>
+    api("POST /v1/bricks/{number}/remove", { number: brick, lost: true }),
+  );
   return reply.ok ? "removed" : reply.fault.message;
 }
 
 const snapshot = (scene: ClusterScene, digit: number, name: string) =>
-  must(scene, 1, ({ snapshots }) => snapshots.create(String(digit).repeat(32), name, [volumeName]));
+  must(scene, 1, (api) => snapshots.create(String(digit).repeat(32), name, [volumeName]));
 
 async function untilSaid(scene: ClusterScene, what: string): Promise<void> {
   await scene.run(7000);
@@ -105,7 +107,7 @@ test("lost data are named at every brick and after restarts, until nobody reads 
   await untilSaid(scene, `volume disk0 has lost 60KiB for good, at bytes 69632 to 131071; ${past}`);
   await scene.unmap(1, 1);
   await untilSaid(scene, past);
-  await must(scene, 1, ({ snapshots }) => snapshots.delete({ name: "after", volume: "" }));
+  await must(scene, 1, (api) => snapshots.delete({ name: "after", volume: "" }));
   await untilProblems(scene, 1, [], 10_000);
   assert.equal((await statusAt(scene, 1)).dataIsSafe, true);
   assert.equal(eventTexts(scene, "data_lost").length, 1);
@@ -130,10 +132,10 @@ test("a clone lacks what its origin has lost, until it has data of its own there
   const holders = await writeGrain(scene, 1, "precious");
   const from = { snapshot: "", atMs: 0 };
   await snapshot(scene, 1, "base");
-  await must(scene, 1, ({ snapshots }) =>
+  await must(scene, 1, (api) =>
     snapshots.clone(volumeName, "clone", { ...from, snapshot: "base" }, false),
   );
-  await must(scene, 1, ({ snapshots }) => snapshots.delete({ name: "base", volume: "" }));
+  await must(scene, 1, (api) => snapshots.delete({ name: "base", volume: "" }));
   await writeGrain(scene, 1, "overwritten");
   await rot(scene, "precious", holders);
   await untilProblems(scene, 1, ["data_lost"]);
@@ -188,7 +190,9 @@ test("the brick with the only good copy is removed only with --accept-loss", asy
   assert.equal((await statusAt(scene, kept!)).dataIsSafe, false);
   assert.match(await refusalToRemove(scene, kept!, lost!), /only good copy .*--accept-loss$/);
 
-  await must(scene, kept!, (backend) => backend.brickRemove(lost!, true, true));
+  await must(scene, kept!, (api) =>
+    api("POST /v1/bricks/{number}/remove", { number: lost!, lost: true, acceptLoss: true }),
+  );
   assert.equal((await statusAt(scene, kept!)).dataIsSafe, false);
   const [, removal] = await untilProblems(scene, kept!, ["data_lost", "brick_removed"]);
   assert.match(removal!.doing, /it cannot be completed: some data has no copy left$/);
@@ -196,7 +200,7 @@ test("the brick with the only good copy is removed only with --accept-loss", asy
   // The snapshot's record stays in the map until garbage is collected; repair must not wait.
   await snapshot(scene, 1, "late");
   await scene.unmap(kept!, 1);
-  await must(scene, 1, ({ snapshots }) => snapshots.delete({ name: "late", volume: "" }));
+  await must(scene, 1, (api) => snapshots.delete({ name: "late", volume: "" }));
   await untilProblems(scene, kept!, []);
 });
 
@@ -213,7 +217,9 @@ test("data with a single copy are unreachable with their brick, and lost without
   assert.match(await refusalToRemove(scene, other!, holder!), /it has the only copy of some data/);
 
   await scene.cluster.addVolume("whole", "2".repeat(32));
-  await must(scene, other!, (backend) => backend.brickRemove(holder!, true, true));
+  await must(scene, other!, (api) =>
+    api("POST /v1/bricks/{number}/remove", { number: holder!, lost: true, acceptLoss: true }),
+  );
   const [problem] = await untilProblems(scene, other!, ["data_lost", "brick_removed"]);
   const { volumes } = await statusAt(scene, other!);
   assert.deepEqual(
@@ -252,7 +258,9 @@ test("a lost shard names its volumes, and begins again only when they are destro
   const { scene, members, other } = await withoutShard();
   for (const brick of members) {
     scene.cluster.gone.set(brick, 0);
-    await must(scene, other, (backend) => backend.brickRemove(brick, true, true));
+    await must(scene, other, (api) =>
+      api("POST /v1/bricks/{number}/remove", { number: brick, lost: true, acceptLoss: true }),
+    );
   }
   await scene.run(20_000);
   const [problem] = await problemsAt(scene, other);

@@ -116,7 +116,9 @@ test("with plenty of space, hidden bytes are counted as reclaimable and left alo
     await space.complete(space.volume.write({ first: 16 * grain, count: 8 }));
   }
   await space.scene.run(700_000);
-  const { hiddenBytes, reclaimableBytes, usedBytes } = await space.ask((api) => api.status());
+  const { hiddenBytes, reclaimableBytes, usedBytes } = await space.ask((api) =>
+    api("GET /v1/status"),
+  );
   const writtenBytes = 2 * space.filledCount * blockBytes;
   assert.ok(Math.abs(hiddenBytes - writtenBytes / 2) < MiB, `${hiddenBytes} hidden`);
   assert.ok(reclaimableBytes >= hiddenBytes);

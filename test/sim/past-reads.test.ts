@@ -5,9 +5,9 @@ import { Prng } from "../../brick/host/prng.ts";
 import { grainBytes, MiB, sectorBytes } from "../../brick/sizes.ts";
 import { ChunkReader } from "../../brick/volume/chunks/chunk-reader.ts";
 import type { SnapshotReader } from "../../brick/volume/past/snapshot-reader.ts";
-import { NodeBackend } from "../../control/api/admin/admin-backend.ts";
 import { keepDoing, patiently, pause, type Scene } from "./scene.ts";
 import { SimCluster, volumeName } from "./sim-cluster.ts";
+import { apiAt } from "./testing/sim-api.ts";
 
 /** Snapshots are read at every brick, while hosts write, bricks restart and primaries move. */
 
@@ -168,7 +168,7 @@ test("a backup program brings its copy up to date by the changes between two sna
   const cluster = await create(4);
   const { world } = cluster;
   const all = await takeRounds(cluster, new Prng(4));
-  const { snapshots } = new NodeBackend(cluster.nodes.get(2)!, (bytes) => Buffer.alloc(bytes));
+  const api = apiAt(cluster.nodes.get(2)!);
   const copy = new Map<number, Buffer>();
   for (const [since, { round, held }] of [
     ["", all[0]!],

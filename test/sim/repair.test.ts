@@ -2,9 +2,9 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { decodeMapReply, encodeMapRehint } from "../../brick/map/messages/map-messages.ts";
 import { messageType } from "../../brick/rpc/message-types.ts";
-import { NodeBackend } from "../../control/api/admin/admin-backend.ts";
 import { volumeName } from "./sim-cluster.ts";
 import { RepairScene } from "./testing/repair-scene.ts";
+import { apiAt } from "./testing/sim-api.ts";
 
 test("a reboot gives repair nothing to do", async () => {
   const scene = new RepairScene(1);
@@ -46,8 +46,12 @@ test("after a brick is lost, what only a snapshot still holds has its copies aga
   const scene = new RepairScene(6);
   await scene.begin();
   const { cluster } = scene;
-  const { snapshots } = new NodeBackend(cluster.nodes.get(1)!, (bytes) => Buffer.alloc(bytes, 1));
-  const taking = snapshots.create("5a".repeat(16), "monday", [volumeName]);
+  const api = apiAt(cluster.nodes.get(1)!);
+  const taking = api("POST /v1/snapshots", {
+    id: "5a".repeat(16),
+    name: "monday",
+    volumes: [volumeName],
+  });
   assert.ok((await cluster.world.complete(taking)).ok);
   await scene.write(1);
   const dead = scene.nonVoter();

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { NodeBackend } from "../../control/api/admin/admin-backend.ts";
 import type { AdminReply } from "../../control/api/api.ts";
 import { ClusterScene } from "./rules/testing/cluster-scene.ts";
+import { apiAt } from "./testing/sim-api.ts";
 
 /** Calls that create something under an id of the caller's choice. */
 
@@ -12,7 +12,7 @@ const id = (last: number) => last.toString(16).padStart(32, "0");
 async function begin() {
   const scene = await ClusterScene.begin();
   const { world } = scene.cluster;
-  const api = new NodeBackend(scene.node(1), (bytes) => world.prng.fill(Buffer.alloc(bytes)));
+  const api = apiAt(scene.node(1), { prng: world.prng });
   const done = async <T>(call: Promise<AdminReply<T>>) => {
     const reply = await world.complete(call);
     assert.ok(reply.ok, JSON.stringify(reply));
@@ -30,25 +30,25 @@ async function begin() {
 test("no two volumes have the same WWN, whatever uuids the caller chooses", async () => {
   const { scene, api, done } = await begin();
   const create = (name: string, last: number) =>
-    done(api.volumeCreate(name, sizeBytes, 2, false, id(last)));
+    done(api("POST /v1/volumes", { name, sizeBytes, copies: 2, uuid: id(last) }));
   const made = [await create("a", 1), await create("b", 2)];
-  await done(api.snapshots.create(id(3), "now", ["a"]));
+  await done(api("POST /v1/snapshots", { id: id(3), name: "now", volumes: ["a"] }));
   made.push(
-    (await done(api.snapshots.clone("a", "c", { snapshot: "now", atMs: 0 }, false))).volume,
+    (await done(api("POST /v1/volumes/{name}/clone", { name: "a", as: "c", snapshot: "now" }))).volume,
   );
   await scene.cluster.submit({ type: "deleteVolume", uuid: id(2), keepMs: 0, sessions: [] });
   made.push(await create("b", 2));
   assert.equal(new Set(made.map(({ wwn }) => wwn)).size, 4);
-  const back = await done(api.snapshots.rollback("a", { snapshot: "now", atMs: 0 }, true));
+  const back = await done(api("POST /v1/volumes/{name}/rollback", { name: "a", snapshot: "now", force: true }));
   assert.equal(back.volume.wwn, made[0]!.wwn);
 });
 
 test("a repeated create succeeds only if it asks for the same volume", async () => {
   const { api, done, refusal } = await begin();
-  const first = await done(api.volumeCreate("a", sizeBytes, 2, false, id(1)));
-  assert.equal((await done(api.volumeCreate("a", sizeBytes, 2, false, id(1)))).wwn, first.wwn);
+  const first = await done(api("POST /v1/volumes", { name: "a", sizeBytes, copies: 2, uuid: id(1) }));
+  assert.equal((await done(api("POST /v1/volumes", { name: "a", sizeBytes, copies: 2, uuid: id(1) }))).wwn, first.wwn);
   const other = (...values: Parameters<typeof api.volumeCreate>) =>
-    refusal(api.volumeCreate(...values));
+    refusal(api("POST /v1/volumes", { name: ...values }));
   assert.match(
     await other("a", 2 * sizeBytes, 2, false, id(1)),
     /sizeBytes is 16777216, not 33554432/,
@@ -61,20 +61,20 @@ test("a repeated create succeeds only if it asks for the same volume", async () 
 
 test("the uuid of a destroyed volume is refused while a host still looks for it", async () => {
   const { scene, api, done, refusal } = await begin();
-  await done(api.volumeCreate("a", sizeBytes, 2, false, id(1)));
+  await done(api("POST /v1/volumes", { name: "a", sizeBytes, copies: 2, uuid: id(1) }));
   const sessions = ["iqn.2026-11.test:host,i,0x800000000001"];
   await scene.cluster.submit({ type: "deleteVolume", uuid: id(1), keepMs: 0, sessions });
-  assert.match(await refusal(api.volumeCreate("a", sizeBytes, 2, false, id(1))), /still looks for/);
+  assert.match(await refusal(api("POST /v1/volumes", { name: "a", sizeBytes, copies: 2, uuid: id(1) })), /still looks for/);
 });
 
 test("a repeated snapshot succeeds only if it names the same volumes", async () => {
   const { api, done, refusal } = await begin();
-  await done(api.volumeCreate("a", sizeBytes, 2, false));
+  await done(api("POST /v1/volumes", { name: "a", sizeBytes, copies: 2 }));
   for (const volumes of [
     ["a", "disk0"],
     ["disk0", "a"],
   ]) {
-    await done(api.snapshots.create(id(1), "both", volumes));
+    await done(api("POST /v1/snapshots", { id: id(1), name: "both", volumes }));
   }
-  assert.match(await refusal(api.snapshots.create(id(1), "both", ["a"])), /is another snapshot/);
+  assert.match(await refusal(api("POST /v1/snapshots", { id: id(1), name: "both", volumes: ["a"] })), /is another snapshot/);
 });

@@ -4,11 +4,11 @@ import { Prng } from "../../brick/host/prng.ts";
 import { grainBytes, MiB } from "../../brick/sizes.ts";
 import type { SnapshotReader } from "../../brick/volume/past/snapshot-reader.ts";
 import type { VolumeDone, VolumeRead } from "../../brick/volume/volume.ts";
-import { NodeBackend } from "../../control/api/admin/admin-backend.ts";
 import { StoppedBricks } from "../../tools/endisk/rescue/stopped-bricks.ts";
 import { keepDoing, patiently, pause, type Scene } from "./scene.ts";
 import { SimCluster, volumeName } from "./sim-cluster.ts";
 import { RestoreLoad } from "./testing/restore-load.ts";
+import { apiAt } from "./testing/sim-api.ts";
 import { stoppedFiles } from "./testing/stopped-files.ts";
 import { backupRecord, TestBackup } from "./testing/test-backup.ts";
 
@@ -117,7 +117,7 @@ test("what a host has written or unmapped needs no backup, and nothing of it com
   };
   await expectOwn();
   assert.equal(await scene.read(at(1021), 4096), "unavailable");
-  const status = await cluster.world.complete(new NodeBackend(cluster.nodes.get(1)!).status());
+  const status = await cluster.world.complete(apiAt(cluster.nodes.get(1)!)("GET /v1/status"));
   const [job] = status.ok ? status.value.jobs : [];
   assert.deepEqual([job?.kind, job?.waitsFor], ["restore", "the repository does not answer"]);
 
@@ -184,11 +184,14 @@ for (const encrypt of [false, true]) {
     await scene.done(scene.at(1).copyFrom(source, 8 * MiB, lengthBytes));
     expectSame(await scene.read(8 * MiB, lengthBytes), wanted);
 
-    const { snapshots } = new NodeBackend(cluster.nodes.get(1)!);
-    const taken = await world.complete(snapshots.create("5a".repeat(16), "monday", [name]));
+    const api = apiAt(cluster.nodes.get(1)!);
+    const taken = await world.complete(
+      api("POST /v1/snapshots", { id: "5a".repeat(16), name: "monday", volumes: [name] }),
+    );
     assert.ok(taken.ok);
     const monday = { snapshot: "monday", atMs: 0 };
-    const clone = () => world.complete(snapshots.clone(name, "copy", monday, false));
+    const clone = () =>
+      world.complete(api("POST /v1/volumes/{name}/clone", { name, as: "copy", ...monday }));
     const early = await clone();
     assert.match(early.ok ? "" : early.fault.message, /volume restored is still being restored/);
     const readPast = () => world.complete(scene.past("monday").read([1000]));
@@ -257,12 +260,17 @@ for (const seed of [1, 2]) {
     backup.isAway = true;
     const show = async (volume: string) => scene.read(first * grainBytes, lengthBytes, volume);
     expectSame(await show(name), load.content);
-    const { snapshots } = new NodeBackend(cluster.nodes.get(2)!);
+    const api = apiAt(cluster.nodes.get(2)!);
     const grains = Array.from({ length: lengthBytes / grainBytes }, (_, at) => first + at);
     for (const { name: snapshot, content: then } of load.snapshots) {
       const read = await world.complete(scene.past(snapshot).read(grains));
       expectSame(Buffer.concat(read), then);
-      const cloned = snapshots.clone(name, snapshot, { snapshot, atMs: 0 }, true);
+      const cloned = api("POST /v1/volumes/{name}/clone", {
+        name,
+        as: snapshot,
+        snapshot,
+        readOnly: true,
+      });
       assert.ok((await world.complete(cloned)).ok);
       expectSame(await show(snapshot), then);
     }

@@ -6,13 +6,14 @@ import { keepText } from "../../brick/cluster/keep-rule.ts";
 import { durationText, exactDurationText } from "../../brick/metrics/duration-text.ts";
 import { exactSizeText, sizeText } from "../../brick/metrics/size-text.ts";
 import { MiB, volumeBytesMax } from "../../brick/sizes.ts";
-import type { VolumeSummary } from "../../control/api/api.ts";
 import { timeField } from "../../control/api/read-time.ts";
-import { timeOf } from "../../control/api/resources/time-text.ts";
+import type { Volume } from "../../control/api/resources/cluster-resources.ts";
+import { timeOf } from "../../control/api/resources/fields.ts";
 import type { SnapshotSummary } from "../../control/api/snapshot-api.ts";
 import { sizeText as sizeInDashboard } from "../../control/dashboard/page/text/size.ts";
 import { nameAt } from "../../control/planning/schedule-planner.ts";
 import { backupPrefix, scheduledPrefix, snapshotName } from "../../control/state/values.ts";
+import { exactTimeText, timeText } from "../../tools/endisk/command-line/health-text.ts";
 import {
   rateSchema,
   sizeSchema,
@@ -25,7 +26,6 @@ import {
   pastTimeSchema,
 } from "../../tools/endisk/command-line/time-options.ts";
 import { endiskCommands } from "../../tools/endisk/command-tree.ts";
-import { exactTimeText, timeText } from "../../tools/endisk/command-line/health-text.ts";
 import { codeFiles, readFolder } from "../testing/source-files.ts";
 import { SimCluster, volumeName } from "./sim-cluster.ts";
 import { Operator } from "./verbs/operator.ts";
@@ -150,7 +150,7 @@ test("the times and ids in a list of snapshots lead back to these snapshots", as
   const operator = new Operator(cluster, { asked: 1, gateway: 1, absent: 0 });
   const order = <Value>(verb: string, fields: object) =>
     cluster.world.complete(operator.order<Value>(verb, fields));
-  const { uuid } = await order<VolumeSummary>("VolumeShow", { name: volumeName });
+  const { uuid } = await order<Volume>("VolumeShow", { name: volumeName });
   const take = (name: string) =>
     order<SnapshotSummary>("SnapshotCreate", { id: operator.id(), name, volumes: [uuid] });
   const [one, two] = [await take("one"), await take("two")];

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { MiB } from "../../brick/sizes.ts";
-import { NodeBackend } from "../../control/api/admin/admin-backend.ts";
 import { SimCluster } from "./sim-cluster.ts";
+import { apiAt } from "./testing/sim-api.ts";
 
 test("a shrunk volume keeps its remaining data, and grows again with zeros", async () => {
   const cluster = new SimCluster({
@@ -15,9 +15,11 @@ test("a shrunk volume keeps its remaining data, and grows again with zeros", asy
   await cluster.create();
   await cluster.settled();
   const { world } = cluster;
-  const backend = new NodeBackend(cluster.anyNode()!);
+  const api = apiAt(cluster.anyNode()!);
   const resize = (sizeBytes: number, shrink: boolean, force = false) =>
-    world.complete(backend.volumeResize("disk0", sizeBytes, shrink, force));
+    world.complete(
+      api("POST /v1/volumes/{name}/resize", { name: "disk0", sizeBytes, shrink, force }),
+    );
   const ends = [32 * MiB - 4096, 32 * MiB, 64 * MiB - 4096];
   for (const offset of ends) {
     const data = [Buffer.alloc(4096, 7)];
@@ -52,9 +54,11 @@ test("a volume in use shrinks only by force, and keeps all its data until then",
   await cluster.create();
   await cluster.settled();
   const { world } = cluster;
-  const backend = new NodeBackend(cluster.nodes.get(1)!);
+  const api = apiAt(cluster.nodes.get(1)!);
   const resize = (sizeBytes: number, force: boolean) =>
-    world.complete(backend.volumeResize("disk0", sizeBytes, true, force));
+    world.complete(
+      api("POST /v1/volumes/{name}/resize", { name: "disk0", sizeBytes, shrink: true, force }),
+    );
   const lastByte = async () => {
     const read = await world.complete(cluster.volumeAt(2)!.read(64 * MiB - 4096, 4096));
     assert.ok(read.ok);

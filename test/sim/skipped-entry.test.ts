@@ -2,10 +2,11 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { messageType } from "../../brick/rpc/message-types.ts";
 import { MiB } from "../../brick/sizes.ts";
-import { NodeBackend } from "../../control/api/admin/admin-backend.ts";
+import type { Api } from "../../control/api/client/api-call.ts";
 import { RaftNode } from "../../control/raft/raft-driver.ts";
 import { type Command, encodeEnvelope } from "../../control/state/commands.ts";
 import { SimCluster } from "./sim-cluster.ts";
+import { apiAt } from "./testing/sim-api.ts";
 
 /** Invalid entries, which a leader today would refuse to propose. */
 const volume = {
@@ -73,7 +74,7 @@ test("bricks start with unreadable commands in the Raft log, and report them", a
     const { events } = await world.complete(eventsAt(node));
     assert.equal(events.filter(({ kind }) => kind === "command_skipped").length, 3);
   }
-  const status = await world.complete(new NodeBackend(cluster.anyNode()!).status());
+  const status = await world.complete(apiAt(cluster.anyNode()!)("GET /v1/status"));
   const problems = status.ok ? status.value.problems : [];
   assert.deepEqual(
     problems.map(({ code }) => code),
@@ -82,8 +83,8 @@ test("bricks start with unreadable commands in the Raft log, and report them", a
   assert.match(problems[0]!.what, /drainBrick: number is 0: bricks are numbered from 1 to 65535/);
 });
 
-async function eventsAt(node: ConstructorParameters<typeof NodeBackend>[0]) {
-  const reply = await new NodeBackend(node).events(0);
+async function eventsAt(node: ConstructorParameters<typeof Api>[0]) {
+  const reply = await apiAt(node)("GET /v1/events");
   assert.ok(reply.ok);
   return reply.value;
 }

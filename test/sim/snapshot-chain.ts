@@ -2,11 +2,11 @@ import type { Prng } from "../../brick/host/prng.ts";
 import { MiB, sectorBytes, sectorsPerGrain } from "../../brick/sizes.ts";
 import { SnapshotFault } from "../../brick/volume/past/snapshot-fault.ts";
 import type { Volume } from "../../brick/volume/volume.ts";
-import { NodeBackend } from "../../control/api/admin/admin-backend.ts";
 import type { AdminReply } from "../../control/api/api.ts";
-import type { SnapshotBackend } from "../../control/api/snapshot-api.ts";
-import { type Link, linkData, numberIn, Moments, type Span } from "./moments.ts";
+import type { Api } from "../../control/api/client/api-call.ts";
+import { type Link, linkData, Moments, numberIn, type Span } from "./moments.ts";
 import { choosePlace, patiently, type Scene } from "./scene.ts";
+import { apiAt } from "./testing/sim-api.ts";
 
 interface Taken extends Span {
   readonly name: string;
@@ -145,7 +145,7 @@ export class SnapshotChain {
       await this.#take(prng);
     } else if (prng.chance(0.3)) {
       this.#taken.splice(this.#taken.indexOf(taken), 1);
-      await this.#ask(prng, (api) => api.delete({ name: taken.name, volume: "" }));
+      await this.#ask(prng, (api) => api("POST /v1/snapshots/{name}/delete", { name: taken.name }));
     } else await this.#check(prng, taken);
   }
 
@@ -159,7 +159,7 @@ export class SnapshotChain {
 
   async #create(prng: Prng, name: string, volumes: readonly string[]): Promise<boolean> {
     const id = prng.fill(Buffer.alloc(16)).toString("hex");
-    const reply = await this.#ask(prng, (api) => api.create(id, name, volumes));
+    const reply = await this.#ask(prng, (api) => api("POST /v1/snapshots", { id, name, volumes }));
     return reply?.ok === true;
   }
 
@@ -169,13 +169,17 @@ export class SnapshotChain {
     for (const volume of this.#volumes) {
       const clone = this.#newName("clone");
       const from = { snapshot: taken.name, atMs: 0 };
-      const made = await this.#ask(prng, (api) => api.clone(volume, clone, from, false));
+      const made = await this.#ask(prng, (api) =>
+        api("POST /v1/volumes/{name}/clone", { name: volume, as: clone, ...from }),
+      );
       if (made?.ok !== true) return;
       this.counts.clones += 1;
       const read = await this.#readAll(prng, clone, volume);
       if (read !== null && prng.chance(0.4)) await this.#goBack(prng, clone, volume, read);
       // With its snapshots it can only be deleted so that it could be restored.
-      await this.#call(prng, (backend) => backend.volumeDelete(clone, true, false));
+      await this.#call(prng, (api) =>
+        api("POST /v1/volumes/{name}/delete", { name: clone, force: true }),
+      );
       if (read === null) return;
       for (const [link, number] of read) found.set(link, number);
     }
@@ -238,11 +242,15 @@ export class SnapshotChain {
     const startedMs = this.#nowMs;
     const backMsMax = Math.min(travelMsMax, startedMs - this.#journalFromMs);
     const from = { snapshot: "", atMs: Math.floor(wallMs - prng.unit() * backMsMax) };
-    const made = await this.#ask(prng, (api) => api.clone(volume, clone, from, true));
+    const made = await this.#ask(prng, (api) =>
+      api("POST /v1/volumes/{name}/clone", { name: volume, as: clone, ...from, readOnly: true }),
+    );
     if (made?.ok !== true) return;
     const takenAtMs = startedMs - (wallMs - made.value.takenMs);
     const found = await this.#readAll(prng, clone, volume);
-    await this.#call(prng, (backend) => backend.volumeDelete(clone, true, true));
+    await this.#call(prng, (api) =>
+      api("POST /v1/volumes/{name}/delete", { name: clone, force: true, now: true }),
+    );
     if (found === null) return;
     this.counts.recoveryPoints += 1;
     const askedAt = this.#recoveryPoints.tickAt(takenAtMs - this.#clockSlackMs);
@@ -270,7 +278,9 @@ export class SnapshotChain {
     );
     if (written === null) return;
     const to = (snapshot: string) =>
-      this.#ask(prng, (api) => api.rollback(clone, { snapshot, atMs: 0 }, true));
+      this.#ask(prng, (api) =>
+        api("POST /v1/volumes/{name}/rollback", { name: clone, snapshot, force: true }),
+      );
     const back = await to(name);
     if (back?.ok !== true) return;
     const then = await this.#readAll(prng, clone, source);
@@ -325,20 +335,20 @@ export class SnapshotChain {
 
   #ask<Value>(
     prng: Prng,
-    act: (api: SnapshotBackend) => Promise<AdminReply<Value>>,
+    act: (api: Api) => Promise<AdminReply<Value>>,
   ): Promise<AdminReply<Value> | null> {
-    return this.#call(prng, ({ snapshots }) => act(snapshots));
+    return this.#call(prng, (api) => act(snapshots));
   }
 
   async #call<Value>(
     prng: Prng,
-    act: (backend: NodeBackend) => Promise<AdminReply<Value>>,
+    act: (api: Api) => Promise<AdminReply<Value>>,
   ): Promise<AdminReply<Value> | null> {
     const { nodes } = this.#scene.cluster;
     if (nodes.size === 0) return null;
     const node = nodes.get(prng.pick([...nodes.keys()]))!;
-    const backend = new NodeBackend(node, (bytes) => prng.fill(Buffer.alloc(bytes)));
-    return patiently(this.#scene, node.number, act(backend));
+    const api = apiAt(node, { prng });
+    return patiently(this.#scene, node.number, act(api));
   }
 
   #newName(kind: string): string {

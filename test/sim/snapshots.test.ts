@@ -3,11 +3,11 @@ import { test } from "node:test";
 import { Prng } from "../../brick/host/prng.ts";
 import { MiB } from "../../brick/sizes.ts";
 import { VolumeCut } from "../../brick/volume/gateway/volume-cut.ts";
-import { NodeBackend } from "../../control/api/admin/admin-backend.ts";
 import type { AdminReply } from "../../control/api/api.ts";
 import { keepDoing, pause, type Scene } from "./scene.ts";
 import { SimCluster, volumeName } from "./sim-cluster.ts";
 import { SnapshotChain } from "./snapshot-chain.ts";
+import { apiAt } from "./testing/sim-api.ts";
 
 const volumeBytes = 128 * MiB;
 const runMs = 10_000;
@@ -59,8 +59,8 @@ test("a volume that went back shows its past at every portal, and can go forth a
   await cluster.create();
   const { world } = cluster;
   const prng = new Prng(3);
-  const backend = new NodeBackend(cluster.nodes.get(1)!, (bytes) => prng.fill(Buffer.alloc(bytes)));
-  const { snapshots } = backend;
+  const api = apiAt(cluster.nodes.get(1)!, { prng });
+  const { snapshots } = api;
   const ask = async <Value>(asked: Promise<AdminReply<Value>>): Promise<Value> => {
     const told = await world.complete(asked);
     assert.ok(told.ok, JSON.stringify(told));
@@ -80,10 +80,12 @@ test("a volume that went back shows its past at every portal, and can go forth a
     return found;
   };
   await write(1);
-  await ask(snapshots.create("5a".repeat(16), "monday", [volumeName]));
+  await ask(
+    api("POST /v1/snapshots", { id: "5a".repeat(16), name: "monday", volumes: [volumeName] }),
+  );
   await write(2);
   const to = (snapshot: string) =>
-    ask(snapshots.rollback(volumeName, { snapshot, atMs: 0 }, false));
+    ask(api("POST /v1/volumes/{name}/rollback", { name: volumeName, snapshot }));
   const { undo } = await to("monday");
   assert.deepEqual(await shown(), [1, 1, 1]);
   await to(undo);

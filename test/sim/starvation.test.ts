@@ -48,7 +48,7 @@ test("a starved brick that has no quorum names the cause", async () => {
   starve(scene, 1);
   scene.crash(2, 3);
   await scene.run(20_000);
-  const reply = await call(scene, 1, (backend) => backend.status());
+  const reply = await call(scene, 1, (api) => api("GET /v1/status"));
   assert.match(reply.ok ? "" : reply.fault.message, /Brick 1 gets too little processor time/);
 });
 
@@ -62,6 +62,6 @@ test("a snapshot on starved bricks takes longer, and succeeds", async () => {
     await scene.run(100);
   }
   const id = "5".repeat(32);
-  await must(scene, scene.raftLeader, ({ snapshots }) => snapshots.create(id, "s1", [volumeName]));
+  await must(scene, scene.raftLeader, (api) => snapshots.create(id, "s1", [volumeName]));
   assert.equal(scene.state.snapshots.length, 1);
 });

@@ -4,12 +4,12 @@ import { isComplete } from "../../brick/map/replica/replica.ts";
 import { hasChunk } from "../../brick/map/table/grain.ts";
 import { linkReportMsMax } from "../../brick/rpc/relay.ts";
 import { sectorBytes } from "../../brick/sizes.ts";
-import { NodeBackend } from "../../control/api/admin/admin-backend.ts";
-import { healthOf } from "../../control/api/http/health-view.ts";
+import { healthOf } from "../../control/api/admin/health-view.ts";
 import type { BrickNode } from "../../control/node/brick-node.ts";
 import { BrickStopped } from "./host/sim-clock.ts";
 import { choosePlace, type Place, patiently, pause, type Scene } from "./scene.ts";
 import type { SimCluster } from "./sim-cluster.ts";
+import { apiAt } from "./testing/sim-api.ts";
 
 /**
  * Checks that status tells the truth. The simulator can see what no brick can: which stores really
@@ -111,7 +111,7 @@ export class StatusWatch {
     if (nodes.size === 0) return;
     const node = this.#prng.pick([...nodes.values()]);
     const askedMs = world.clock.nowMs;
-    const reply = await patiently(this.#scene, node.number, new NodeBackend(node).status());
+    const reply = await patiently(this.#scene, node.number, apiAt(node)("GET /v1/status"));
     if (!reply?.ok || this.#isOver) return;
     this.counts.answers += 1;
     const lost = reply.value.problems.find(({ code }) => code === "data_lost");

@@ -10,9 +10,10 @@ import { addCertificate } from "./commands/certificate.ts";
 import { addCompletion } from "./commands/completion.ts";
 import { addEvents } from "./commands/events.ts";
 import { addForceQuorum } from "./commands/force-quorum.ts";
-import { addDiscovery, addInitiator } from "./commands/host.ts";
+import { addDiscovery, addHost } from "./commands/host.ts";
 import { addInit } from "./commands/init.ts";
-import { addToken } from "./commands/join-token.ts";
+import { addJob } from "./commands/job.ts";
+import { addJoinToken } from "./commands/join-token.ts";
 import { addLogin } from "./commands/login.ts";
 import { addRebalance } from "./commands/rebalance.ts";
 import { addRepository } from "./commands/repository.ts";
@@ -42,15 +43,16 @@ export function endiskCommands(): Command {
   addUp(endisk);
   addInit(endisk);
   addBrick(endisk);
-  addToken(endisk);
+  addJoinToken(endisk);
   addRebalance(endisk);
   endisk.commandsGroup("See how it is:");
   addStatus(endisk);
   addEvents(endisk);
+  addJob(endisk);
   endisk.commandsGroup("Manage volumes and who may use them:");
   addVolume(endisk);
   addSnapshot(endisk);
-  addInitiator(endisk);
+  addHost(endisk);
   addDiscovery(endisk);
   endisk.commandsGroup("Back volumes up outside the cluster:");
   addRepository(endisk);
@@ -79,7 +81,7 @@ function refuseMisplacedOptions({ parent }: Command): void {
     (option) => parent.getOptionValueSource(option.attributeName()) === "cli",
   );
   if (misplaced === undefined) return;
-  throw new UsageError(`write ${misplaced.long} behind the subcommand, not before it`);
+  throw new UsageError(`write ${misplaced.long} after the subcommand, not before it`);
 }
 
 function overrideExit(command: Command): void {

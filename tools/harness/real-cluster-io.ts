@@ -6,9 +6,10 @@ import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
-import type { AdminReply, ClusterStatus } from "../../control/api/api.ts";
 import { writePrivateFile } from "../../control/api/api-secret-io.ts";
-import { ApiClient } from "../../control/api/client/api-client-io.ts";
+import type { FieldsOf, ReplyOf, RouteName } from "../../control/api/client/api-call.ts";
+import { apiClient } from "../../control/api/client/api-client-io.ts";
+import type { Status } from "../../control/api/resources/cluster-resources.ts";
 import { findCluster } from "../endisk/client/find-cluster-io.ts";
 import { pidFileHolder, readPid } from "../endisk/server/pid-file-io.ts";
 import { endProcess } from "./end-process-io.ts";
@@ -241,14 +242,16 @@ export class RealCluster {
     return result.output;
   }
 
-  async status(): Promise<ClusterStatus> {
+  async status(): Promise<Status> {
     return JSON.parse(await this.endisk("status", "--json"));
   }
 
   /** Calls the API from this process; throws if the reply is a fault. */
-  async callApi<T>(call: (client: ApiClient) => Promise<AdminReply<T>>): Promise<T> {
-    const cluster = findCluster({ data: this.data });
-    const reply = await call(new ApiClient({ ...cluster }));
+  async callApi<Name extends RouteName>(
+    route: Name,
+    ...fields: FieldsOf<Name>
+  ): Promise<ReplyOf<Name>> {
+    const reply = await apiClient(findCluster({ data: this.data }))(route, ...fields);
     if (!reply.ok) throw new Error(`${reply.fault.code}: ${reply.fault.message}`);
     return reply.value;
   }
@@ -257,7 +260,7 @@ export class RealCluster {
   async waitFullyReplicated(waitMsMax = 60_000): Promise<void> {
     await this.waitFor("all shards whole", waitMsMax, async () => {
       try {
-        const { shards } = await this.callApi((client) => client.status());
+        const { shards } = await this.callApi("GET /v1/status");
         return shards.whole === shards.total;
       } catch {
         return false;

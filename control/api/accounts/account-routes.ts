@@ -1,18 +1,17 @@
 import { z } from "zod";
 import { hasEnded, own, roles } from "../../../brick/cluster/accounts.ts";
+import { isReachable } from "../../../brick/cluster/cluster-state.ts";
+import { parseAddress } from "../../../brick/rpc/address.ts";
+import { isLoopback } from "../../state/access.ts";
 import { apiTokenName, userName } from "../../state/account-schema.ts";
+import type { Command } from "../../state/commands.ts";
+import type { Admin } from "../admin/admin.ts";
 import { pageInput, pageOf } from "../admin/lists.ts";
-import { type RouteContext, type RouteReply, route } from "../admin/route.ts";
-import type { AdminFault, AdminReply } from "../api.ts";
-import {
-  apiToken,
-  type Certificate,
-  listOf,
-  session,
-  user,
-} from "../resources/cluster-resources.ts";
-import { timeOf } from "../resources/time-text.ts";
-import { certificateView, makeCertificate } from "./certificates.ts";
+import { Refusal } from "../admin/refusal.ts";
+import { route } from "../admin/route.ts";
+import { apiToken, session, user } from "../resources/cluster-resources.ts";
+import { knownTime, listOf, timeOf } from "../resources/fields.ts";
+import { brickHosts, currentCertificate, makeCertificate } from "./certificates.ts";
 import {
   hashPassword,
   isNobodysPassword,
@@ -28,7 +27,7 @@ const dayMs = 24 * 3_600_000;
 const apiTokenDaysMax = 3650;
 
 const role = z.enum(roles).meta({
-  description: "look: see everything but secrets; change: all that the command line can do",
+  description: "viewer: sees everything but secrets; admin: all that the command line can do",
 });
 const newPassword = z
   .string()
@@ -37,134 +36,101 @@ const newPassword = z
 /** A password that is checked may be anything; long ones would only cost time. */
 const password = z.string().max(passwordCharactersMax);
 
-const sessionRoutes = [
-  route({
-    method: "GET",
-    path: "/v1/session",
+const sessionRoutes = {
+  "GET /v1/session": route({
     summary: "Who you are, and what you may do",
     role: "viewer",
-    commands: [],
     input: z.object({}),
     reply: session,
-    act: async ({ caller }) => ({
-      ok: true,
-      value: {
-        ...(caller!.session !== null && { user: caller!.session.user }),
-        role: caller!.role,
-      },
-    }),
+    act: async ({ requester: { caller } }) => ({ user: caller!.session?.user, role: caller!.role }),
   }),
-  route({
-    method: "POST",
-    path: "/v1/session",
+  "POST /v1/session": route({
     summary: "Sign in with a password; the reply sets a cookie",
     role: null,
-    commands: [],
     input: z.object({ name: z.string().max(64), password }),
     reply: session,
-    act: async (context, { name, password: given }) =>
-      (await wrongPassword(context, name, given)) ?? beginSession(context, name),
+    act: async (admin, { name, password }) => {
+      await checkPassword(admin, name, password);
+      return beginSession(admin, name, (hash, nowMs) => ({
+        type: "addSession",
+        hash,
+        user: name,
+        nowMs,
+      }));
+    },
   }),
-  route({
-    method: "POST",
-    path: "/v1/session/first",
+  "POST /v1/session/first": route({
     summary: "Choose a name and a password with the code of a login link, and sign in",
     role: null,
-    commands: [],
     input: z.object({ code: z.string().max(100), name: userName, password: newPassword }),
     reply: session,
-    act: async (context, asked) => {
-      const { accounts, random, wallMs, cookie } = context;
-      const hash = secretHash(asked.code);
-      const link = own(accounts.now().links, hash);
+    act: async (admin, { code, name, password }) => {
+      const hash = secretHash(code);
+      const link = own(admin.accounts.links, hash);
       // Strangers must not make this brick hash passwords, or submit commands.
-      if (link === undefined || hasEnded(link, wallMs())) return refusedLink;
-      const made = await hashPassword(asked.password, random);
-      const secret = makeSecretText(random);
-      const used = await accounts.submit(
-        {
-          type: "useLoginLink",
-          hash,
-          user: asked.name,
-          password: made,
-          session: secretHash(secret),
-          nowMs: wallMs(),
-        },
-        `${asked.name} from ${context.from}`,
-      );
-      if (!used.ok) return used;
-      cookie.set(secret);
-      return { ok: true, value: { user: asked.name, role: link.role } };
+      if (link === undefined || hasEnded(link, admin.wallMs())) {
+        const message =
+          "this link was used already, or has expired; `endisk login` prints a new one";
+        throw new Refusal("forbidden", message);
+      }
+      const user = { user: name, password: await hashPassword(password, admin.deps.random) };
+      return beginSession(admin, name, (session, nowMs) => ({
+        type: "useLoginLink",
+        hash,
+        ...user,
+        session,
+        nowMs,
+      }));
     },
   }),
-  route({
-    method: "POST",
-    path: "/v1/session/password",
+  "POST /v1/session/password": route({
     summary: "Change your password; your other sessions end",
     role: "viewer",
-    commands: [],
     input: z.object({ password, newPassword }),
     reply: z.object({}),
-    act: async (context, asked) => {
-      const signedIn = context.caller!.session;
-      if (signedIn === null) return conflict("only a user who has signed in has a password");
-      const refusal = await wrongPassword(context, signedIn.user, asked.password);
-      if (refusal !== null) return refusal;
-      const made = await hashPassword(asked.newPassword, context.random);
-      return done(context, {
-        type: "setPassword",
-        user: signedIn.user,
-        password: made,
-        session: signedIn.hash,
-      });
+    act: async (admin, input) => {
+      const { user, hash } = sessionOf(admin, "only a user who has signed in has a password");
+      await checkPassword(admin, user, input.password);
+      const password = await hashPassword(input.newPassword, admin.deps.random);
+      return admin.change({ type: "setPassword", user, password, session: hash });
     },
   }),
-  route({
-    method: "POST",
-    path: "/v1/session/end",
+  "POST /v1/session/end": route({
     summary: "Sign out, at every brick",
     role: "viewer",
-    commands: [],
     input: z.object({}),
     reply: z.object({}),
-    act: async (context) => {
-      const signedIn = context.caller!.session;
-      if (signedIn === null) return conflict("you have not signed in");
-      context.cookie.clear();
-      return done(context, { type: "endSession", hash: signedIn.hash });
+    act: (admin) => {
+      const { hash } = sessionOf(admin, "you have not signed in");
+      admin.requester.cookie.clear();
+      return admin.change({ type: "endSession", hash });
     },
   }),
-];
+};
 
-const userRoutes = [
-  route({
-    method: "GET",
-    path: "/v1/users",
+const userRoutes = {
+  "GET /v1/users": route({
     summary: "List the users of the dashboard and of this API",
     role: "viewer",
     commands: ["user list"],
     input: z.object(pageInput),
     reply: listOf(user),
     act: async ({ accounts }, input) => {
-      const users = Object.entries(accounts.now().users)
-        .map(([name, record]) => ({ name, role: record.role, createdAt: timeOf(record.madeMs) }))
-        .sort((one, other) => (one.name < other.name ? -1 : 1));
-      return { ok: true, value: pageOf(users, ({ name }) => name, input) };
+      const users = Object.entries(accounts.users).map(([name, { role, madeMs }]) => {
+        return { name, role, createdAt: timeOf(madeMs) };
+      });
+      return pageOf(users, ({ name }) => name, input);
     },
   }),
-  route({
-    method: "POST",
-    path: "/v1/users/{name}/remove",
+  "POST /v1/users/{name}/remove": route({
     summary: "Remove a user, whose sessions end",
     role: "admin",
     commands: ["user remove"],
     input: z.object({ name: userName }),
     reply: z.object({}),
-    act: (context, { name }) => done(context, { type: "removeUser", user: name }),
+    act: (admin, { name }) => admin.change({ type: "removeUser", user: name }),
   }),
-  route({
-    method: "POST",
-    path: "/v1/login-links",
+  "POST /v1/login-links": route({
     summary: "Make a link with which one person can choose a name and a password",
     role: "admin",
     commands: ["login"],
@@ -173,60 +139,45 @@ const userRoutes = [
       links: z
         .array(z.string())
         .meta({ description: "one for each brick that runs; the code is shown only here" }),
-      minutes: z.int().meta({ description: "until they end" }),
+      minutes: z.int().meta({ description: "until they expire" }),
       fingerprint: z.string().optional().meta({
         description: "of a certificate that browsers warn of: compare it with the one they show",
       }),
     }),
-    act: async (context, asked) => {
-      const { random, wallMs, watch, accounts } = context;
-      const code = makeSecretText(random);
-      const nowMs = wallMs();
-      const made = await done(context, {
-        type: "addLoginLink",
-        hash: secretHash(code),
-        role: asked.role,
-        endsMs: nowMs + linkMinutes * 60_000,
-        nowMs,
-      });
-      if (!made.ok) return made;
-      const links = watch.addresses().map((address) => `${address}/login#${code}`);
-      const value = { links, minutes: linkMinutes };
-      if (watch.hosts().length === 0) return { ok: true, value };
-      const known = certificateView(accounts.certificate());
-      const shown: AdminReply<Certificate> =
-        known === null ? await makeCertificate(context, watch.hosts()) : { ok: true, value: known };
-      if (!shown.ok) return shown;
-      const { selfSigned, fingerprint } = shown.value;
-      return { ok: true, value: { ...value, ...(selfSigned && { fingerprint }) } };
+    act: async (admin, { role }) => {
+      const code = makeSecretText(admin.deps.random);
+      const nowMs = admin.wallMs();
+      const endsMs = nowMs + linkMinutes * 60_000;
+      await admin.change({ type: "addLoginLink", hash: secretHash(code), role, endsMs, nowMs });
+      const links = Object.values(admin.state.bricks)
+        .filter(isReachable)
+        .map(({ apiAddress }) => {
+          const scheme = isLoopback(parseAddress(apiAddress).host) ? "http" : "https";
+          return `${scheme}://${apiAddress}/login#${code}`;
+        });
+      if (brickHosts(admin).length === 0) return { links, minutes: linkMinutes };
+      const { selfSigned, fingerprint } =
+        currentCertificate(admin) ?? (await makeCertificate(admin, []));
+      return { links, minutes: linkMinutes, fingerprint: selfSigned ? fingerprint : undefined };
     },
   }),
-];
+};
 
-const apiTokenRoutes = [
-  route({
-    method: "GET",
-    path: "/v1/api-tokens",
+const apiTokenRoutes = {
+  "GET /v1/api-tokens": route({
     summary: "List the tokens with which programs use this API",
     role: "viewer",
     commands: ["api-token list"],
     input: z.object(pageInput),
     reply: listOf(apiToken),
     act: async ({ accounts }, input) => {
-      const tokens = Object.values(accounts.now().tokens)
-        .map(({ name, role: may, madeMs, endsMs }) => ({
-          name,
-          role: may,
-          createdAt: timeOf(madeMs),
-          ...(endsMs !== 0 && { validUntil: timeOf(endsMs) }),
-        }))
-        .sort((one, other) => (one.name < other.name ? -1 : 1));
-      return { ok: true, value: pageOf(tokens, ({ name }) => name, input) };
+      const tokens = Object.values(accounts.tokens).map(({ name, role, madeMs, endsMs }) => {
+        return { name, role, createdAt: timeOf(madeMs), validUntil: knownTime(endsMs) };
+      });
+      return pageOf(tokens, ({ name }) => name, input);
     },
   }),
-  route({
-    method: "POST",
-    path: "/v1/api-tokens",
+  "POST /v1/api-tokens": route({
     summary: "Make a token for a program",
     role: "admin",
     commands: ["api-token add"],
@@ -238,103 +189,74 @@ const apiTokenRoutes = [
         .min(1, "must be at least 1")
         .max(apiTokenDaysMax, `must be at most ${apiTokenDaysMax}`)
         .optional()
-        .meta({ description: "until it ends; absent: it does not" }),
+        .meta({ description: "until it expires; absent: it never does" }),
     }),
     reply: apiToken.extend({
       token: z.string().meta({ description: "it is shown only here" }),
     }),
-    act: async (context, { name, role: may, days }) => {
-      const token = makeSecretText(context.random);
-      const nowMs = context.wallMs();
+    act: async (admin, { name, role, days }) => {
+      const token = makeSecretText(admin.deps.random);
+      const nowMs = admin.wallMs();
       const endsMs = days === undefined ? 0 : nowMs + days * dayMs;
-      const hash = secretHash(token);
-      const made = await done(context, {
+      await admin.change({
         type: "addApiToken",
-        hash,
+        hash: secretHash(token),
         name,
-        role: may,
+        role,
         endsMs,
         nowMs,
       });
-      if (!made.ok) return made;
-      const validUntil = endsMs === 0 ? {} : { validUntil: timeOf(endsMs) };
-      return {
-        ok: true,
-        value: { name, role: may, createdAt: timeOf(nowMs), ...validUntil, token },
-      };
+      return { name, role, createdAt: timeOf(nowMs), validUntil: knownTime(endsMs), token };
     },
   }),
-  route({
-    method: "POST",
-    path: "/v1/api-tokens/{name}/remove",
-    summary: "Remove a token, which ends its use at once",
+  "POST /v1/api-tokens/{name}/remove": route({
+    summary: "Revoke a token at once",
     role: "admin",
     commands: ["api-token remove"],
     input: z.object({ name: apiTokenName }),
     reply: z.object({}),
-    act: (context, { name }) => done(context, { type: "removeApiToken", name }),
+    act: (admin, { name }) => admin.change({ type: "removeApiToken", name }),
   }),
-];
+};
 
-export const accountRoutes = [...sessionRoutes, ...userRoutes, ...apiTokenRoutes];
+export const accountRoutes = { ...sessionRoutes, ...userRoutes, ...apiTokenRoutes };
 
-type AccountCommand = Parameters<RouteContext["accounts"]["submit"]>[0];
-
-async function done(
-  { accounts, caller }: RouteContext,
-  command: AccountCommand,
-): Promise<AdminReply<Record<string, never>>> {
-  const reply = await accounts.submit(command, caller!.by);
-  return reply.ok ? { ok: true, value: {} } : reply;
+function sessionOf({ requester }: Admin, refusal: string) {
+  const { session } = requester.caller!;
+  if (session === null) throw new Refusal("conflict", refusal);
+  return session;
 }
 
-async function beginSession(context: RouteContext, name: string) {
-  const { accounts, random, wallMs, cookie, from } = context;
-  const secret = makeSecretText(random);
-  const hash = secretHash(secret);
-  const command = { type: "addSession", hash, user: name, nowMs: wallMs() } as const;
-  const begun = await accounts.submit(command, `${name} from ${from}`);
-  if (!begun.ok) return begun;
+/** `commandOf` returns the command that stores the hash of the new session. */
+async function beginSession(
+  admin: Admin,
+  user: string,
+  commandOf: (sessionHash: string, nowMs: number) => Command,
+) {
+  const { cookie, from } = admin.requester;
+  const secret = makeSecretText(admin.deps.random);
+  await admin.change(commandOf(secretHash(secret), admin.wallMs()), `${user} from ${from}`);
   cookie.set(secret);
-  const { role: may } = accounts.now().users[name]!;
-  return { ok: true, value: { user: name, role: may } } as const;
+  return { user, role: own(admin.accounts.users, user)?.role ?? "viewer" };
 }
 
-/** Refuses a wrong password, and one that comes too soon after others; null: it is right. */
-async function wrongPassword(
-  { accounts, attempts, from, wallMs, log }: RouteContext,
-  name: string,
-  given: string,
-): Promise<RouteReply<never> | null> {
-  const waitMs = attempts.waitMs(name, from, wallMs());
+/** Refuses a wrong password, and any password that comes too soon after wrong ones. */
+async function checkPassword(admin: Admin, name: string, given: string): Promise<void> {
+  const { attempts } = admin.deps;
+  const { from } = admin.requester;
+  const waitMs = attempts.waitMs(name, from, admin.wallMs());
   if (waitMs > 0) {
     const seconds = Math.ceil(waitMs / 1000);
-    const message = `too many wrong passwords: try again in ${seconds} s`;
-    return { ok: false, fault: { code: "too_many", message } };
+    throw new Refusal("too_many", `too many wrong passwords: try again in ${seconds} s`);
   }
-  attempts.begin(name, from, wallMs());
-  const record = own(accounts.now().users, name);
-  const isRight = await (record === undefined
-    ? isNobodysPassword(given)
-    : isPassword(given, record.password));
-  if (!isRight) {
-    if (attempts.waitMs(name, from, wallMs()) > 0) {
-      log(`api: ${from} tries passwords for user ${JSON.stringify(name)}, and is slowed down`);
-    }
-    return { ok: false, fault: { code: "sign_in", message: "wrong user or password" } };
+  attempts.begin(name, from, admin.wallMs());
+  const record = own(admin.accounts.users, name);
+  if (await (record ? isPassword(given, record.password) : isNobodysPassword(given))) {
+    return attempts.succeeded(name, from);
   }
-  attempts.succeeded(name, from);
-  return null;
-}
-
-const refusedLink = {
-  ok: false,
-  fault: {
-    code: "forbidden",
-    message: "this link was used already, or is too old; `endisk login` prints a new one",
-  },
-} as const;
-
-function conflict(message: string): { ok: false; fault: AdminFault } {
-  return { ok: false, fault: { code: "conflict", message } };
+  if (attempts.waitMs(name, from, admin.wallMs()) > 0) {
+    const user = JSON.stringify(name);
+    admin.node.host.log(`api: ${from} tries passwords for user ${user}, and is slowed down`);
+  }
+  throw new Refusal("sign_in", "wrong user or password");
 }

@@ -1,9 +1,10 @@
 import { z } from "zod";
 import { certificateCharactersMax } from "../../state/account-schema.ts";
+import { Refusal } from "../admin/refusal.ts";
 import { route } from "../admin/route.ts";
 import { certificate } from "../resources/cluster-resources.ts";
 import {
-  certificateView,
+  currentCertificate,
   makeCertificate,
   useCertificate,
   wrongCertificate,
@@ -15,26 +16,24 @@ const hostName = z.string().refine((name) => {
   return /^[\w-]{1,63}(?:\.[\w-]{1,63})*$/.test(name) || z.ipv6().safeParse(name).success;
 }, "is not a host name or an address");
 
-export const certificateRoutes = [
-  route({
-    method: "GET",
-    path: "/v1/certificate",
+export const certificateRoutes = {
+  "GET /v1/certificate": route({
     summary: "Show the certificate that every brick shows to browsers",
     role: "viewer",
     commands: ["certificate show"],
     input: z.object({}),
     reply: certificate,
-    act: async ({ accounts }) => {
-      const shown = certificateView(accounts.certificate());
-      if (shown !== null) return { ok: true, value: shown };
-      const message = "there is no certificate: `endisk certificate make` makes one";
-      return { ok: false, fault: { code: "not_found", message } };
+    act: async (admin) => {
+      const shown = currentCertificate(admin);
+      if (shown !== null) return shown;
+      throw new Refusal(
+        "not_found",
+        "there is no certificate: `endisk certificate make` makes one",
+      );
     },
   }),
-  route({
-    method: "POST",
-    path: "/v1/certificate/make",
-    summary: "Make a certificate that vouches for itself; browsers warn of it",
+  "POST /v1/certificate/make": route({
+    summary: "Make a self-signed certificate; browsers warn of it",
     role: "admin",
     commands: ["certificate make"],
     input: z.object({
@@ -45,12 +44,9 @@ export const certificateRoutes = [
         .meta({ description: "names of the bricks, besides the addresses that they have" }),
     }),
     reply: certificate,
-    act: (context, { names }) =>
-      makeCertificate(context, [...new Set([...context.watch.hosts(), ...names])]),
+    act: (admin, { names }) => makeCertificate(admin, names),
   }),
-  route({
-    method: "POST",
-    path: "/v1/certificate",
+  "POST /v1/certificate": route({
     summary: "Use a certificate of your own, for all bricks",
     role: "admin",
     commands: ["certificate set"],
@@ -59,10 +55,10 @@ export const certificateRoutes = [
       key: pem.meta({ description: "PEM text of its private key, without a password" }),
     }),
     reply: certificate,
-    act: async (context, given) => {
-      const wrong = wrongCertificate(given.chain, given.key, context.wallMs());
-      if (wrong === null) return useCertificate(context, given);
-      return { ok: false, fault: { code: "invalid", message: wrong } };
+    act: (admin, given) => {
+      const wrong = wrongCertificate(given.chain, given.key, admin.wallMs());
+      if (wrong !== null) throw new Refusal("invalid", wrong);
+      return useCertificate(admin, given);
     },
   }),
-];
+};

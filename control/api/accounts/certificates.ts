@@ -1,9 +1,10 @@
 import { createPrivateKey, generateKeyPairSync } from "node:crypto";
-import type { RouteContext } from "../admin/route.ts";
-import type { AdminReply } from "../api.ts";
+import { parseAddress } from "../../../brick/rpc/address.ts";
+import { isLoopback } from "../../state/access.ts";
+import type { Admin } from "../admin/admin.ts";
 import { readCertificate } from "../certificate.ts";
 import type { Certificate } from "../resources/cluster-resources.ts";
-import { timeOf } from "../resources/time-text.ts";
+import { timeOf } from "../resources/fields.ts";
 import { sealCertificateKey, sealIvBytes } from "../secret-seal.ts";
 import { selfSignedCertificate } from "../self-signed.ts";
 
@@ -13,7 +14,19 @@ const dayMs = 24 * 3_600_000;
 /** Safari takes no certificate that is valid for more than 825 days. */
 const validDays = 820;
 
-/** What people want to know of it; null: there is none that can be read. */
+export function currentCertificate({ node }: Admin): Certificate | null {
+  return certificateView(node.control.loggedState().certificate?.chain ?? null);
+}
+
+/** The names and addresses of the bricks' machines, except loopback. */
+export function brickHosts({ state }: Admin): string[] {
+  return Object.values(state.bricks)
+    .filter(({ status }) => status !== "removed")
+    .map(({ apiAddress }) => parseAddress(apiAddress).host)
+    .filter((host) => !isLoopback(host));
+}
+
+/** Null if there is no certificate, or it cannot be parsed. */
 export function certificateView(chain: string | null): Certificate | null {
   const certificate = chain === null ? null : readCertificate(chain);
   if (certificate === null) return null;
@@ -27,33 +40,32 @@ export function certificateView(chain: string | null): Certificate | null {
   };
 }
 
-/** Makes one for these names, and has every brick show it. */
-export function makeCertificate(
-  context: RouteContext,
-  names: readonly string[],
-): Promise<AdminReply<Certificate>> {
+/** Makes a certificate for the bricks' addresses and further names, and has every brick use it. */
+export function makeCertificate(admin: Admin, more: readonly string[]): Promise<Certificate> {
+  const names = [...new Set([...brickHosts(admin), ...more])];
   const keys = generateKeyPairSync("ec", { namedCurve: "P-256" });
-  const nowMs = context.wallMs();
+  const nowMs = admin.wallMs();
   const chain = selfSignedCertificate({
     keys,
     names: names.length > 0 ? names : ["localhost"],
-    serial: context.random(16),
+    serial: admin.deps.random(16),
     // Clocks of browsers may be behind.
     fromMs: nowMs - dayMs,
     untilMs: nowMs + validDays * dayMs,
   });
   const key = keys.privateKey.export({ type: "pkcs8", format: "pem" }).toString();
-  return useCertificate(context, { chain, key });
+  return useCertificate(admin, { chain, key });
 }
 
 /** Has every brick show this certificate from now on. */
 export async function useCertificate(
-  { accounts, caller, clusterSecret, random }: RouteContext,
+  admin: Admin,
   { chain, key }: { chain: string; key: string },
-): Promise<AdminReply<Certificate>> {
+): Promise<Certificate> {
+  const { clusterSecret, random } = admin.deps;
   const sealedKey = sealCertificateKey(clusterSecret, { chain, key }, random(sealIvBytes));
-  const set = await accounts.submit({ type: "setCertificate", chain, sealedKey }, caller!.by);
-  return set.ok ? { ok: true, value: certificateView(chain)! } : set;
+  await admin.change({ type: "setCertificate", chain, sealedKey });
+  return certificateView(chain)!;
 }
 
 /** Why browsers could not use it; null: they can. */
@@ -68,5 +80,5 @@ export function wrongCertificate(chain: string, key: string, nowMs: number): str
     return "key: this is no private key in PEM text without a password";
   }
   const endsMs = certificate.validToDate.getTime();
-  return endsMs > nowMs ? null : `chain: this certificate ended at ${timeOf(endsMs)}`;
+  return endsMs > nowMs ? null : `chain: this certificate expired at ${timeOf(endsMs)}`;
 }

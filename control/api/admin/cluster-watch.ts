@@ -1,5 +1,4 @@
 import { isReachable } from "../../../brick/cluster/cluster-state.ts";
-import { parseAddress } from "../../../brick/rpc/address.ts";
 import { problemSeverity } from "../../health/problem-codes.ts";
 import { noQuorumText } from "../../health/quorum.ts";
 import {
@@ -11,115 +10,86 @@ import {
 import type { BrickNode } from "../../node/brick-node.ts";
 import { askAllStats } from "../../node/brick-stats.ts";
 import { type Sums, slotCount, slotMs, tickMs } from "../../node/traffic.ts";
-import { isLoopback } from "../../state/access.ts";
-import type { AdminReply, ProblemSummary } from "../api.ts";
-import type { History, Traffic } from "../resources/cluster-resources.ts";
-import { timeOf } from "../resources/time-text.ts";
 import {
-  type AllStats,
-  clusterStatus,
-  eventSummaries,
-  initiatorSummaries,
-} from "./cluster-status.ts";
-import { noQuorum } from "./faults.ts";
-import type { Activity, ClusterView, ClusterWatch, Connected } from "./route.ts";
+  type History,
+  type Live,
+  overview,
+  type Problem,
+  type Traffic,
+  type Volume,
+} from "../resources/cluster-resources.ts";
+import { timeOf } from "../resources/fields.ts";
+import { clusterStatus } from "./cluster-status.ts";
+import type { Activity } from "./views.ts";
 
-/** Reports of the bricks are asked for again after this time, however many people look. */
-const gatherAgainMs = 1000;
+/** The bricks are polled at most this often, however many dashboards are open. */
+const cacheMs = 1000;
 
-interface Gathered {
-  readonly stats: AllStats;
-  /** Why the cluster has no leader; null: it has one. */
-  readonly unled: ProblemSummary | null;
-  readonly activity: Activity;
-}
-
-/** Shows the whole cluster as one brick sees it. */
-export class NodeWatch implements ClusterWatch {
+/** Cached views of the whole cluster for the dashboard. They work without a quorum, too. */
+export class ClusterWatch {
   readonly #node: BrickNode;
-  #gathered: { readonly askedMs: number; readonly reports: Promise<Gathered> } | null = null;
 
   constructor(node: BrickNode) {
     this.#node = node;
   }
 
-  async look(): Promise<AdminReply<ClusterView>> {
-    if (!(await this.#node.control.refresh())) return noQuorum(this.#node);
-    return { ok: true, value: await this.lookHere() };
-  }
+  readonly activity = this.#cached(async () => {
+    const answers = this.#reachable().map(async (number) => {
+      return [number, await askActivity(this.#node.calls, number)] as const;
+    });
+    return activityOf(await Promise.all(answers));
+  });
 
-  async lookHere(): Promise<ClusterView> {
-    const { stats, activity, unled } = await this.#gather();
-    const { control } = this.#node;
-    const status = clusterStatus(this.#node, stats);
+  readonly #reports = this.#cached(async () => {
+    const node = this.#node;
+    const asked = askAllStats(node.calls, node.control.state());
+    const [stats, activity] = await Promise.all([asked, this.activity()]);
+    return { node, stats, activity, noLeader: await noLeaderProblem(node) };
+  });
+
+  async live(): Promise<Live> {
+    const reports = await this.#reports();
+    const status = clusterStatus(reports, reports.noLeader);
+    const fields = Object.entries(status).filter(([field]) => field in overview.shape);
     return {
-      status:
-        unled === null
-          ? status
-          : { ...status, dataIsSafe: false, problems: [unled, ...status.problems] },
-      initiators: initiatorSummaries(control.state()),
-      events: eventSummaries(control.events(), 0),
-      activity,
+      at: timeOf(this.#node.host.clock.wallMs()),
+      overview: Object.fromEntries(fields) as Live["overview"],
+      bricks: Object.fromEntries(status.bricks.map((brick) => [brick.number, brick])),
+      volumes: Object.fromEntries(status.volumes.map((volume) => [volume.name, volume])),
     };
   }
 
-  addresses(): string[] {
-    return Object.values(this.#node.control.state().bricks)
-      .filter((brick) => isReachable(brick))
-      .map(({ apiAddress }) => {
-        const scheme = isLoopback(parseAddress(apiAddress).host) ? "http" : "https";
-        return `${scheme}://${apiAddress}`;
-      });
-  }
-
-  hosts(): string[] {
-    const bricks = Object.values(this.#node.control.state().bricks);
-    const hosts = bricks
-      .filter(({ status }) => status !== "removed")
-      .map(({ apiAddress }) => parseAddress(apiAddress).host)
-      .filter((host) => !isLoopback(host));
-    return [...new Set(hosts)];
-  }
-
+  /** The last 15 minutes of a volume's traffic, or that of all volumes if `uuid` is null. */
   async history(uuid: string | null): Promise<History> {
-    const { calls, control } = this.#node;
-    const bricks = Object.values(control.state().bricks).filter(isReachable);
-    const answers = await Promise.all(bricks.map(({ number }) => askHistory(calls, number, uuid)));
+    const { calls } = this.#node;
+    const answers = await Promise.all(this.#reachable().map((at) => askHistory(calls, at, uuid)));
     return historyOf(answers.filter((answer) => answer !== null));
   }
 
-  #gather(): Promise<Gathered> {
-    const nowMs = this.#node.host.clock.nowMs();
-    if (this.#gathered === null || nowMs - this.#gathered.askedMs >= gatherAgainMs) {
-      this.#gathered = { askedMs: nowMs, reports: gather(this.#node) };
-    }
-    return this.#gathered.reports;
+  #reachable(): number[] {
+    const bricks = Object.values(this.#node.control.state().bricks);
+    return bricks.filter(isReachable).map(({ number }) => number);
+  }
+
+  #cached<Value>(gather: () => Promise<Value>): () => Promise<Value> {
+    let last: { askedMs: number; value: Promise<Value> } | null = null;
+    return () => {
+      const askedMs = this.#node.host.clock.nowMs();
+      if (last === null || askedMs - last.askedMs >= cacheMs) last = { askedMs, value: gather() };
+      return last.value;
+    };
   }
 }
 
-async function gather(node: BrickNode): Promise<Gathered> {
-  const { calls, control } = node;
-  const state = control.state();
-  const numbers = Object.values(state.bricks)
-    .filter(isReachable)
-    .map(({ number }) => number);
-  const [stats, ...answers] = await Promise.all([
-    askAllStats(calls, state),
-    ...numbers.map(async (number) => [number, await askActivity(calls, number)] as const),
-  ]);
-  return { stats, activity: activityOf(answers), unled: await unledProblem(node) };
-}
-
-/** Without a lease this brick may be cut off, and what it knows may be old. */
-async function unledProblem(node: BrickNode): Promise<ProblemSummary | null> {
-  if (node.control.leaseValid(node.host.clock.nowMs())) return null;
+/** Without a lease this brick may be cut off, and what it knows may be stale. */
+async function noLeaderProblem(node: BrickNode): Promise<Problem | undefined> {
+  if (node.control.leaseValid(node.host.clock.nowMs())) return undefined;
   return {
     code: "no_leader",
     severity: problemSeverity.no_leader,
     subject: "cluster",
     what: `brick ${node.number} hears of no leader, so it serves nothing`,
-    sinceMs: 0,
-    doing: "no data is lost; service resumes by itself once enough bricks reach each other",
+    doing: "no data is lost; service resumes once enough bricks reach each other",
     advice: await noQuorumText(node),
     effects: [],
   };
@@ -128,7 +98,7 @@ async function unledProblem(node: BrickNode): Promise<ProblemSummary | null> {
 /** A volume may have been served by two bricks in the last seconds, and then has both sums. */
 function activityOf(answers: readonly (readonly [number, BrickActivity | null])[]): Activity {
   const sums = new Map<string, Sums>();
-  const connected = new Map<string, Connected[]>();
+  const connected = new Map<string, Volume["connected"]>();
   for (const [brick, answer] of answers) {
     for (const [volume, more] of answer?.traffic ?? []) {
       const known = sums.get(volume);
@@ -137,7 +107,7 @@ function activityOf(answers: readonly (readonly [number, BrickActivity | null])[
     for (const { name: host, alias, volumes } of answer?.hosts ?? []) {
       for (const volume of volumes) {
         const hosts = connected.get(volume) ?? [];
-        hosts.push({ host, alias, brick });
+        hosts.push({ host, alias: alias || undefined, brick });
         connected.set(volume, hosts);
       }
     }

@@ -1,257 +1,208 @@
 import { z } from "zod";
+import { backupStatusesOf } from "../../health/backup-status.ts";
 import { backupEveryMs, repositoryName } from "../../state/backup-schema.ts";
-import { keepRule, snapshotVolumesMax } from "../../state/snapshot-schema.ts";
-import { recoveryKey, volumeName } from "../../state/values.ts";
-import { pageInput, pageOf } from "../admin/lists.ts";
+import { keepRule } from "../../state/snapshot-schema.ts";
+import { digestStart, recoveryKey, volumeName } from "../../state/values.ts";
+import { newestFirst, pageInput, pageOf } from "../admin/lists.ts";
 import { route } from "../admin/route.ts";
-import type { AdminReply } from "../api.ts";
-import type { BackupSchedule, BackupSummary, RepositorySummary } from "../backup-api.ts";
-import { digestStart, newRepository } from "../backup-calls.ts";
-import { volumeOf } from "../http/views.ts";
+import { jobIdField, startJob } from "../admin/start-job.ts";
+import { byName } from "../admin/views.ts";
 import { timeField } from "../read-time.ts";
 import {
   backup,
-  backupOf,
   backupSchedule,
-  backupScheduleOf,
   backupStatus,
-  backupStatusOf,
   repository,
-  repositoryOf,
   storeCheck,
 } from "../resources/backup-resources.ts";
-import { listOf, volume } from "../resources/cluster-resources.ts";
+import { job, volume } from "../resources/cluster-resources.ts";
+import { about, listOf } from "../resources/fields.ts";
+import { idField, volumesField } from "../snapshots/snapshot-routes.ts";
+import { uuidField } from "../volumes/volume-routes.ts";
+import {
+  backupScheduleViews,
+  backupView,
+  deleteBackup,
+  listBackups,
+  lockBackup,
+  restoreBackup,
+  startBackup,
+} from "./backups.ts";
+import {
+  confirmRepository,
+  createRepository,
+  freshRepository,
+  newRepository,
+  repositoryView,
+  work,
+} from "./repositories.ts";
+
+/** A job's result travels in the brick's report, so it must stay small. */
+const damagedShownMax = 100;
 
 const named = z.object({ name: repositoryName });
-const volumes = z.array(volumeName).min(1).max(snapshotVolumesMax);
-const bytes = z.int().min(0);
-const given = newRepository.shape;
 const chosen = z.object({
-  digest: digestStart.meta({ description: "its first digits are enough if no other begins so" }),
+  digest: about(digestStart, "its first digits are enough if no other digest begins with them"),
   repository: repositoryName,
 });
 
-const repositoryRoutes = [
-  route({
-    method: "GET",
-    path: "/v1/repositories",
+export const repositoryRoutes = {
+  "GET /v1/repositories": route({
     summary: "List the repositories, which keep backups outside the cluster",
     role: "viewer",
     commands: ["repository list"],
     input: z.object({}),
     reply: listOf(repository),
-    act: async ({ backend }) => {
-      const found = await backend.backups.repositoryList();
-      if (!found.ok) return found;
-      return { ok: true, value: { items: found.value.repositories.map(repositoryOf) } };
+    act: async (admin) => {
+      const { repositories } = await admin.fresh();
+      return { items: Object.values(repositories).sort(byName).map(repositoryView) };
     },
   }),
-  route({
-    method: "POST",
-    path: "/v1/repositories",
-    summary: "Add a repository; the answer has its recovery file, which is shown only this once",
+  "POST /v1/repositories": route({
+    summary: "Add a repository; only this reply has its recovery file",
     role: "admin",
     commands: ["repository create"],
-    input: z.object({
-      name: given.name,
-      address: given.address.meta({ description: "a folder, or s3://BUCKET/PREFIX" }),
-      endpoint: given.endpoint.default("").meta({ description: "S3 only; absent: Amazon's own" }),
-      region: given.region.default("").meta({ description: "S3 only" }),
-      accessKeyId: given.accessKeyId.default("").meta({ description: "S3 only" }),
-      secretAccessKey: given.secretAccessKey.default("").meta({ description: "S3 only" }),
-      encrypt: given.encrypt.default(true),
-      key: recoveryKey
-        .optional()
-        .meta({ description: "the key on its recovery file, if it exists there already" }),
-      bytesPerSecondMax: given.rateBytes.default(0).meta({ description: "0: no limit" }),
-      brick: given.brick.default(0).meta({ description: "the only brick that can reach it" }),
-    }),
+    input: newRepository,
     reply: z.object({
       repository,
-      recoveryFile: z.string().meta({ description: "all that is needed to get the data back" }),
+      recoveryFile: about(z.string(), "all that is needed to get the data back"),
     }),
-    act: async ({ backend }, { key = "", bytesPerSecondMax, ...same }) => {
-      const asked = { ...same, identity: key, rateBytes: bytesPerSecondMax };
-      const made = await backend.backups.repositoryCreate(asked);
-      if (!made.ok) return made;
-      const { repository: summary, recoveryFile } = made.value;
-      return { ok: true, value: { repository: repositoryOf(summary), recoveryFile } };
-    },
+    act: createRepository,
   }),
-  route({
-    method: "POST",
-    path: "/v1/repositories/{name}/confirm",
-    summary: "Show that somebody has written down the recovery key",
+  "POST /v1/repositories/{name}/confirm": route({
+    summary: "Confirm that the recovery key has been saved",
     role: "admin",
     commands: ["repository confirm"],
     input: named.extend({ key: recoveryKey }),
     reply: repository,
-    act: async ({ backend }, { name, key }) =>
-      shownRepository(await backend.backups.repositoryConfirm(name, key)),
+    act: (admin, { name, key }) => confirmRepository(admin, name, key),
   }),
-  route({
-    method: "POST",
-    path: "/v1/repositories/{name}/test",
-    summary: "Try what the store of a repository really does",
+  "POST /v1/repositories/{name}/test": route({
+    summary: "Test how the store of a repository behaves",
     role: "admin",
     commands: ["repository test"],
     input: named,
     reply: listOf(storeCheck),
-    act: async ({ backend }, { name }) => {
-      const tried = await backend.backups.repositoryTest(name);
-      return tried.ok ? { ok: true, value: { items: tried.value.checks } } : tried;
-    },
+    act: async (admin, { name }) => ({
+      items: await work(admin, await freshRepository(admin, name), { name: "test" }),
+    }),
   }),
-  route({
-    method: "POST",
-    path: "/v1/repositories/{name}/forget",
+  "POST /v1/repositories/{name}/forget": route({
     summary: "Make the cluster forget a repository; everything in it stays",
     role: "admin",
     commands: ["repository forget"],
     input: named,
     reply: repository,
-    act: async ({ backend }, { name }) =>
-      shownRepository(await backend.backups.repositoryForget(name)),
+    act: async (admin, { name }) => {
+      const found = await freshRepository(admin, name);
+      await admin.submit({ type: "forgetRepository", id: found.id });
+      return repositoryView(found);
+    },
   }),
-  route({
-    method: "POST",
-    path: "/v1/repositories/{name}/prune",
-    summary: "Free the space that no backup uses any more; this may take hours",
+  "POST /v1/repositories/{name}/prune": route({
+    summary: "Start a job that frees the space which no backup uses any more",
     role: "admin",
     commands: ["repository prune"],
-    input: named,
-    reply: z.object({
-      freedBytes: bytes,
-      laterBytes: bytes.meta({ description: "what another prune can free a day from now" }),
-    }),
-    act: ({ backend }, { name }) => backend.backups.repositoryPrune(name),
+    input: named.extend({ id: jobIdField }),
+    reply: job,
+    act: async (admin, { name, id }) => {
+      const found = await freshRepository(admin, name);
+      const what = `pruning repository ${name}`;
+      const prune = () => work(admin, found, { name: "prune" });
+      return startJob(admin, { id, kind: "prune", what }, prune);
+    },
   }),
-  route({
-    method: "POST",
-    path: "/v1/repositories/{name}/verify",
-    summary: "Read a part of a repository, and name damaged backups; this may take hours",
+  "POST /v1/repositories/{name}/verify": route({
+    summary: "Start a job that reads a repository, and names the backups that are damaged",
     role: "admin",
     commands: ["repository verify"],
     input: named.extend({
-      share: z.number().gt(0).max(1).default(1).meta({ description: "how much of it, as in 0.05" }),
+      share: about(z.number().gt(0).max(1).default(1), "how much of it to read, as in 0.05"),
+      id: jobIdField,
     }),
-    reply: z.object({ readBytes: bytes, damaged: z.array(backup) }),
-    act: async ({ backend }, { name, share }) => {
-      const read = await backend.backups.repositoryVerify(name, share);
-      if (!read.ok) return read;
-      const { readBytes, damaged } = read.value;
-      return { ok: true, value: { readBytes, damaged: damaged.map(backupOf) } };
+    reply: job,
+    act: async (admin, { name, share, id }) => {
+      const found = await freshRepository(admin, name);
+      const what = `verifying repository ${name}`;
+      return startJob(admin, { id, kind: "verify", what }, async () => {
+        const { readBytes, damaged } = await work(admin, found, { name: "verify", share });
+        const damagedCount = damaged.length;
+        // Status reports the damage until a later verify finds none. The result stands either way.
+        await admin.node.control.submit({ type: "noteRepository", id: found.id, damagedCount });
+        const shown = damaged.slice(0, damagedShownMax).map((backup) => backupView(name, backup));
+        return { readBytes, damagedCount, damaged: shown };
+      });
     },
   }),
-];
+};
 
-export const backupRoutes = [
-  ...repositoryRoutes,
-  route({
-    method: "GET",
-    path: "/v1/backup-status",
-    summary: "How old the newest backup of each volume is, and which are being made",
+export const backupRoutes = {
+  "GET /v1/backup-status": route({
+    summary: "Show how old the newest backup of each volume is, and which backups are running",
     role: "viewer",
     commands: ["backup status"],
     input: z.object({}),
     reply: listOf(backupStatus),
-    act: async ({ backend }) => {
-      const found = await backend.backups.backupStatuses();
-      return found.ok
-        ? { ok: true, value: { items: found.value.backupStatuses.map(backupStatusOf) } }
-        : found;
-    },
+    act: async (admin) => ({ items: backupStatusesOf(await admin.fresh(), await admin.stats()) }),
   }),
-  route({
-    method: "GET",
-    path: "/v1/backups",
+  "GET /v1/backups": route({
     summary: "List the backups in a repository, newest first",
     role: "viewer",
     commands: ["backup list"],
     input: z.object({ ...pageInput, repository: repositoryName, volume: volumeName.optional() }),
     reply: listOf(backup),
-    act: async ({ backend }, input) => {
-      const found = await backend.backups.backupList(input.repository, input.volume ?? "");
-      if (!found.ok) return found;
-      // The key ascends while the times descend.
-      const keyOf = ({ takenMs, digest, volume: of }: BackupSummary) =>
-        `${String(Number.MAX_SAFE_INTEGER - takenMs).padStart(16, "0")}-${digest}-${of}`;
-      const sorted = found.value.backups.toSorted((a, b) => (keyOf(a) < keyOf(b) ? -1 : 1));
-      const { items, next } = pageOf(sorted, keyOf, input);
-      const shown = items.map(backupOf);
-      return { ok: true, value: { items: shown, ...(next !== undefined && { next }) } };
+    act: async (admin, input) => {
+      const found = await listBackups(admin, input.repository, input.volume);
+      const page = pageOf(found, ({ takenMs, backup }) => newestFirst(takenMs, backup), input);
+      return { ...page, items: page.items.map((backup) => backupView(input.repository, backup)) };
     },
   }),
-  route({
-    method: "POST",
-    path: "/v1/backups",
-    summary: "Begin to back up volumes as they are now, all at the same point in time",
+  "POST /v1/backups": route({
+    summary: "Start a crash-consistent backup of volumes as they are now",
     role: "admin",
     commands: ["backup create"],
-    input: z.object({ volumes, repository: repositoryName }),
+    input: z.object({ volumes: volumesField, repository: repositoryName, id: idField }),
     reply: listOf(backupStatus),
-    act: async ({ backend }, asked) => {
-      const begun = await backend.backups.backupCreate(asked.volumes, asked.repository);
-      return begun.ok
-        ? { ok: true, value: { items: begun.value.backupStatuses.map(backupStatusOf) } }
-        : begun;
-    },
+    act: async (admin, input) => ({ items: await startBackup(admin, input) }),
   }),
-  route({
-    method: "POST",
-    path: "/v1/backups/{digest}/restore",
-    summary: "Make a new volume of a backup; it can be used at once, while its data follow",
+  "POST /v1/backups/{digest}/restore": route({
+    summary: "Make a new volume from a backup; it can be used at once, while its data follow",
     role: "admin",
     commands: ["backup restore"],
-    input: chosen.extend({ as: volumeName.meta({ description: "the name of the new volume" }) }),
+    input: chosen.extend({ as: about(volumeName, "the name of the new volume"), uuid: uuidField }),
     reply: volume,
-    act: async ({ backend, watch }, { repository: name, digest, as }) => {
-      const made = await backend.backups.backupRestore(name, digest, as);
-      if (!made.ok) return made;
-      const { activity } = await watch.lookHere();
-      return { ok: true, value: volumeOf(made.value, activity) };
-    },
+    act: restoreBackup,
   }),
-  route({
-    method: "POST",
-    path: "/v1/backups/{digest}/lock",
-    summary: "Keep a backup from being deleted until a certain time; never shortened",
+  "POST /v1/backups/{digest}/lock": route({
+    summary: "Protect a backup from deletion until a given time; a lock is never shortened",
     role: "admin",
     commands: ["backup lock"],
     input: chosen.extend({ until: timeField }),
     reply: backup,
-    act: async ({ backend }, { repository: name, digest, until }) =>
-      shownBackup(await backend.backups.backupLock(name, digest, until.ms)),
+    act: (admin, input) => lockBackup(admin, input, input.until.ms),
   }),
-  route({
-    method: "POST",
-    path: "/v1/backups/{digest}/delete",
+  "POST /v1/backups/{digest}/delete": route({
     summary: "Delete a backup; the others stay whole",
     role: "admin",
     commands: ["backup delete"],
     input: chosen,
     reply: backup,
-    act: async ({ backend }, { repository: name, digest }) =>
-      shownBackup(await backend.backups.backupDelete(name, digest)),
+    act: deleteBackup,
   }),
-  route({
-    method: "GET",
-    path: "/v1/backup-schedules",
-    summary: "List the schedules of backups",
+  "GET /v1/backup-schedules": route({
+    summary: "List the backup schedules",
     role: "viewer",
     commands: ["backup status"],
     input: z.object({}),
     reply: listOf(backupSchedule),
-    act: async ({ backend }) => listedSchedules(await backend.backups.backupStatuses()),
+    act: async (admin) => ({ items: backupScheduleViews(await admin.fresh()) }),
   }),
-  route({
-    method: "POST",
-    path: "/v1/backup-schedules",
-    summary: "Backup volumes by themselves, and delete old backups",
+  "POST /v1/backup-schedules": route({
+    summary: "Back up volumes on a schedule, and expire old backups",
     role: "admin",
     commands: ["backup schedule"],
     input: z.object({
-      volumes,
+      volumes: volumesField,
       repository: repositoryName,
       everySeconds: z
         .int()
@@ -259,25 +210,16 @@ export const backupRoutes = [
           message: "must be from 300, five minutes, to 2678400, 31 days",
         })
         .default(86_400),
-      keep: keepRule.optional().meta({ description: "absent: the schedule ends" }),
+      keep: about(keepRule.optional(), "the retention; absent: remove the schedule"),
     }),
     reply: listOf(backupSchedule),
-    act: async ({ backend }, { volumes: names, repository: name, everySeconds, keep }) => {
+    act: async (admin, { volumes, repository: name, everySeconds, keep }) => {
+      const { id } = await freshRepository(admin, name);
+      const uuids = volumes.map((volume) => admin.volume(volume).uuid);
       const rule = keep === undefined ? null : { everyMs: 1000 * everySeconds, keep };
-      return listedSchedules(await backend.backups.backupSchedule(names, name, rule));
+      await admin.submit({ type: "setBackupSchedule", uuids, repository: id, rule });
+      const all = backupScheduleViews(await admin.fresh());
+      return { items: all.filter((schedule) => schedule.repository === name) };
     },
   }),
-];
-
-function shownRepository(reply: AdminReply<RepositorySummary>) {
-  return reply.ok ? ({ ok: true, value: repositoryOf(reply.value) } as const) : reply;
-}
-
-function shownBackup(reply: AdminReply<BackupSummary>) {
-  return reply.ok ? ({ ok: true, value: backupOf(reply.value) } as const) : reply;
-}
-
-function listedSchedules(reply: AdminReply<{ schedules: BackupSchedule[] }>) {
-  if (!reply.ok) return reply;
-  return { ok: true, value: { items: reply.value.schedules.map(backupScheduleOf) } } as const;
-}
+};

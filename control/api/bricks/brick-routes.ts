@@ -1,134 +1,124 @@
 import { z } from "zod";
+import { brickOf } from "../../../brick/cluster/cluster-state.ts";
+import { jobsOf } from "../../health/jobs.ts";
+import { forceQuorum } from "../../node/force-quorum.ts";
 import { bricksMax } from "../../state/brick-commands.ts";
 import { tokenValidMsMax } from "../../state/values.ts";
+import type { Admin } from "../admin/admin.ts";
+import { brickViews, healthInput } from "../admin/cluster-status.ts";
 import { pageInput, pageOf } from "../admin/lists.ts";
-import { answerFrom, route } from "../admin/route.ts";
-import { type AdminReply, type BrickSummary, tokenValidMsDefault } from "../api.ts";
-import { nothing } from "../cluster/cluster-routes.ts";
-import { brickOf, bricksOf } from "../http/views.ts";
-import { makeJoinToken } from "../join-token.ts";
-import { brick, listOf } from "../resources/cluster-resources.ts";
+import { Refusal, unwrap } from "../admin/refusal.ts";
+import { route } from "../admin/route.ts";
+import { brickView } from "../admin/views.ts";
+import { joinTokenText, tokenHash } from "../join-token.ts";
+import { type Brick, brick } from "../resources/cluster-resources.ts";
+import { about, listOf, brickNumber as number } from "../resources/fields.ts";
+import { removeBrick } from "./brick-removal.ts";
 
-const number = z.coerce
-  .number()
-  .int()
-  .min(1, "must be at least 1")
-  .max(65_535, "must be at most 65535");
+const flag = (description: string) => about(z.boolean().default(false), description);
 
-export const brickRoutes = [
-  route({
-    method: "GET",
-    path: "/v1/bricks",
+export const brickRoutes = {
+  "GET /v1/bricks": route({
     summary: "List the bricks",
     role: "viewer",
     commands: ["brick list"],
     input: z.object(pageInput),
     reply: listOf(brick),
-    act: (context, input) =>
-      answerFrom(context, ({ status }) => pageOf(bricksOf(status), (one) => one.number, input)),
+    act: async (admin, input) => {
+      await admin.fresh();
+      const reports = { node: admin.node, stats: await admin.stats() };
+      const bricks = brickViews(reports, jobsOf(healthInput(reports)));
+      return pageOf(bricks, ({ number }) => number, input);
+    },
   }),
-  route({
-    method: "GET",
-    path: "/v1/bricks/{number}",
+  "GET /v1/bricks/{number}": route({
     summary: "Show a brick",
     role: "viewer",
     commands: ["brick show"],
     input: z.object({ number }),
     reply: brick,
-    act: async ({ backend }, asked) => {
-      const reply = await backend.brickShow(asked.number);
-      return reply.ok ? { ok: true, value: brickOf(reply.value.brick) } : reply;
-    },
+    act: (admin, { number }) => showBrick(admin, number),
   }),
-  route({
-    method: "POST",
-    path: "/v1/bricks/{number}/drain",
+  "POST /v1/bricks/{number}/drain": route({
     summary: "Move all data off a brick, so that it can be removed",
     role: "admin",
     commands: ["brick drain"],
-    input: z.object({
-      number,
-      cancel: z
-        .boolean()
-        .default(false)
-        .meta({ description: "stop this: the brick stays, and takes data again" }),
-    }),
+    input: z.object({ number, cancel: flag("stop the drain: the brick takes data again") }),
     reply: brick,
-    act: async ({ backend }, asked) => shown(await backend.brickDrain(asked.number, asked.cancel)),
+    act: async (admin, { number, cancel }) => {
+      await admin.submit({ type: "drainBrick", number, drain: !cancel });
+      return showBrick(admin, number);
+    },
   }),
-  route({
-    method: "POST",
-    path: "/v1/bricks/{number}/use",
+  "POST /v1/bricks/{number}/use": route({
     summary: "Let a spare brick take data now",
     role: "admin",
     commands: ["brick use"],
     input: z.object({ number }),
     reply: brick,
-    act: async ({ backend }, asked) => shown(await backend.brickUse(asked.number)),
+    act: async (admin, { number }) => {
+      await admin.submit({ type: "useSpare", number });
+      return showBrick(admin, number);
+    },
   }),
-  route({
-    method: "POST",
-    path: "/v1/bricks/{number}/remove",
+  "POST /v1/bricks/{number}/remove": route({
     summary: "Remove a brick that is drained or lost for good",
     role: "admin",
     commands: ["brick remove"],
     input: z.object({
       number,
-      lost: z
-        .boolean()
-        .default(false)
-        .meta({ description: "it will not come back: restore its copies from other bricks" }),
-      acceptLoss: z
-        .boolean()
-        .default(false)
-        .meta({ description: "with lost: even if no other brick has some of its data" }),
+      lost: flag("it will not come back: rebuild its copies from other bricks"),
+      acceptLoss: flag("with lost: even if no other brick has some of its data"),
     }),
     reply: brick,
-    act: async ({ backend }, { number: asked, lost, acceptLoss }) =>
-      shown(await backend.brickRemove(asked, lost, acceptLoss)),
+    act: async (admin, input) => {
+      await removeBrick(admin, input);
+      return showBrick(admin, input.number);
+    },
   }),
-  route({
-    method: "POST",
-    path: "/v1/force-quorum",
+  "POST /v1/force-quorum": route({
     summary: "Let the bricks that still run go on, after most voters were lost for good",
     role: "admin",
     commands: ["force-quorum"],
     input: z.object({
-      lost: z
-        .array(z.int().min(1).max(65_535))
-        .min(1)
-        .max(bricksMax)
-        .meta({ description: "all bricks that do not run: they will never come back" }),
-      acceptLoss: z
-        .boolean()
-        .default(false)
-        .meta({ description: "without it, the refusal says what would be at risk" }),
+      lost: about(z.array(number).min(1).max(bricksMax), "all bricks that will never come back"),
+      acceptLoss: flag("without it, the refusal says what would be at risk"),
     }),
-    reply: z.object({}),
-    act: async ({ backend }, { lost, acceptLoss }) =>
-      nothing(await backend.forceQuorum(lost, acceptLoss)),
-  }),
-  route({
-    method: "POST",
-    path: "/v1/join-tokens",
-    summary: "Make a token with which one new brick can join; it is shown only here",
-    role: "admin",
-    commands: ["token"],
-    input: z.object({
-      minutes: z
-        .int()
-        .min(1)
-        .max(tokenValidMsMax / 60_000)
-        .default(tokenValidMsDefault / 60_000),
-    }),
-    reply: z.object({ token: z.string(), minutes: z.int() }),
-    act: async ({ backend, random }, { minutes }) => {
-      const made = await makeJoinToken(backend, minutes * 60_000, random);
-      return made.ok ? { ok: true, value: { token: made.value.token, minutes } } : made;
+    reply: z.object({ lost: z.array(number) }),
+    act: async ({ node }, input) => {
+      const lost = [...new Set(input.lost)];
+      unwrap(await forceQuorum(node, { ...input, lost }));
+      return { lost };
     },
   }),
-];
+  "POST /v1/join-tokens": route({
+    summary: "Make a token with which one new brick can join; only this reply has it",
+    role: "admin",
+    commands: ["join-token"],
+    input: z.object({
+      minutes: about(
+        z
+          .int()
+          .min(1)
+          .max(tokenValidMsMax / 60_000)
+          .default(60),
+        "until it expires",
+      ),
+    }),
+    reply: z.object({ token: z.string(), minutes: z.int() }),
+    act: async (admin, { minutes }) => {
+      const [id, secret] = [admin.deps.random(8), admin.deps.random(32)];
+      const token = { id: id.toString("hex"), hash: tokenHash(secret), lifeMs: minutes * 60_000 };
+      await admin.submit({ type: "addJoinToken", ...token });
+      return { token: joinTokenText(id, secret), minutes };
+    },
+  }),
+};
 
-function shown(reply: AdminReply<BrickSummary>) {
-  return reply.ok ? ({ ok: true, value: brickOf(reply.value) } as const) : reply;
+async function showBrick(admin: Admin, number: number): Promise<Brick> {
+  const brick = brickOf(await admin.fresh(), number);
+  if (brick === undefined) throw new Refusal("not_found", `there is no brick ${number}`);
+  const { node } = admin;
+  const stats = await admin.stats();
+  return brickView(node, brick, stats.get(number), jobsOf(healthInput({ node, stats })));
 }

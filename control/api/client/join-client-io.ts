@@ -1,7 +1,7 @@
 import { randomBytes } from "node:crypto";
 import type { IncomingMessage } from "node:http";
 import { parseAddress } from "../../../brick/rpc/address.ts";
-import type { AdminReply, JoinDetails, JoinGrant } from "../api.ts";
+import { type AdminReply, faultReply, type JoinDetails, type JoinGrant } from "../api.ts";
 import type { JoinRequest } from "../api-server-io.ts";
 import { requestBytesMax } from "../call-limits.ts";
 import { type JoinToken, joinProof, openGrant } from "../join-token.ts";
@@ -25,15 +25,16 @@ export async function joinCluster(
     reply = JSON.parse(await post(address, request));
   } catch (error) {
     const message = unreachedText([{ address, why: whyUnreached(String(error)) }]);
-    return { ok: false, fault: { code: "unavailable", message } };
+    return faultReply("unavailable", message);
   }
   if (!reply.ok) {
     if (reply.fault.code !== "refused") return reply;
     const why = "it is spent, old or another's";
-    return refused(`the brick at ${address} does not take this token: ${why}`);
+    return faultReply("refused", `the brick at ${address} does not take this token: ${why}`);
   }
   const grant = openGrant(token.hash, nonce, Buffer.from(reply.value, "hex"));
-  if (grant === null) return refused(`what answers at ${address} does not know the token`);
+  if (grant === null)
+    return faultReply("refused", `what answers at ${address} does not know the token`);
   const { secret, ...granted } = JSON.parse(grant.toString("utf8"));
   return { ok: true, value: { ...granted, secret: Buffer.from(secret, "hex") } };
 }
@@ -49,8 +50,4 @@ async function post(address: string, joining: JoinRequest): Promise<string> {
   asked.end(JSON.stringify(joining));
   const reply = await promise;
   return String(await readBody(reply, requestBytesMax));
-}
-
-function refused(message: string): { ok: false; fault: { code: "refused"; message: string } } {
-  return { ok: false, fault: { code: "refused", message } };
 }

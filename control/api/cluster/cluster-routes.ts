@@ -1,78 +1,111 @@
 import { z } from "zod";
-import { rebalanceModes } from "../../../brick/cluster/cluster-state.ts";
+import { isReachable, rebalanceModes } from "../../../brick/cluster/cluster-state.ts";
+import { jobsOf, startedJobs } from "../../health/jobs.ts";
+import { bricksText } from "../../state/counted-text.ts";
+import { clientId } from "../../state/values.ts";
+import { clusterStatus, healthInput } from "../admin/cluster-status.ts";
 import { pageInput, pageOf } from "../admin/lists.ts";
-import { answerFrom, route } from "../admin/route.ts";
-import type { AdminReply } from "../api.ts";
-import { eventOf, liveOf, overviewOf } from "../http/views.ts";
-import { event, history, listOf, live, overview } from "../resources/cluster-resources.ts";
+import { Refusal } from "../admin/refusal.ts";
+import { route } from "../admin/route.ts";
+import { eventViews } from "../admin/views.ts";
+import { event, history, job, live, overview, status } from "../resources/cluster-resources.ts";
+import { about, listOf } from "../resources/fields.ts";
 
-export const clusterRoutes = [
-  route({
-    method: "GET",
-    path: "/v1/overview",
-    summary: "How the cluster is: health, space, traffic, long jobs, newest events",
+const rebalancing = z.object({ mode: z.enum(rebalanceModes) });
+
+export const clusterRoutes = {
+  "GET /v1/status": route({
+    summary: "Show everything about the cluster, as it is now; this needs a quorum",
     role: "viewer",
     commands: ["status"],
     input: z.object({}),
-    reply: overview,
-    // It answers even while the cluster has no leader, which is when people look.
-    act: async ({ watch, brick, build }) => {
-      const view = await watch.lookHere();
-      return { ok: true, value: overviewOf(view, { brick, build }) };
+    reply: status,
+    act: async (admin) => {
+      await admin.fresh();
+      return clusterStatus(await admin.reports());
     },
   }),
-  route({
-    method: "GET",
-    path: "/v1/live",
-    summary:
-      "The cluster as it is now, and every 2 s what has changed, as a JSON merge patch (RFC 7396)",
+  "GET /v1/overview": route({
+    summary: "Show health, space, traffic and jobs; up to a second old, and even without a quorum",
     role: "viewer",
-    commands: [],
+    input: z.object({}),
+    reply: overview,
+    act: async ({ deps }) => (await deps.watch.live()).overview,
+  }),
+  "GET /v1/live": route({
+    summary: "Stream the cluster as it is, then every 2 s a JSON merge patch (RFC 7396) of it",
+    role: "viewer",
     input: z.object({}),
     reply: live,
     isStream: true,
-    act: async ({ watch, ...from }) => ({ ok: true, value: liveOf(await watch.lookHere(), from) }),
+    act: ({ deps }) => deps.watch.live(),
   }),
-  route({
-    method: "GET",
-    path: "/v1/history",
-    summary: "Traffic of all volumes in the last 15 minutes",
+  "GET /v1/history": route({
+    summary: "Show the traffic of all volumes in the last 15 minutes",
     role: "viewer",
-    commands: [],
     input: z.object({}),
     reply: history,
-    act: async ({ watch }) => ({ ok: true, value: await watch.history(null) }),
+    act: ({ deps }) => deps.watch.history(null),
   }),
-  route({
-    method: "GET",
-    path: "/v1/events",
-    summary: "What has happened in the cluster, oldest first",
+  "GET /v1/events": route({
+    summary: "List what has happened in the cluster, oldest first; `after` is a sequence number",
     role: "viewer",
     commands: ["events"],
     input: z.object({
       ...pageInput,
-      internal: z.stringbool().default(false).meta({ description: "show internal events, too" }),
+      internal: about(z.boolean().default(false), "show internal events, too"),
     }),
     reply: listOf(event),
-    act: (context, input) =>
-      answerFrom(context, ({ events }) => {
-        const shown = events.map(eventOf).filter(({ internal }) => input.internal || !internal);
-        return pageOf(shown, ({ sequence }) => sequence, input);
-      }),
+    act: async (admin, input) => {
+      await admin.fresh();
+      const events = eventViews(admin.node.control.events());
+      const shown = events.filter(({ internal }) => input.internal || !internal);
+      return pageOf(shown, ({ sequence }) => sequence, input);
+    },
   }),
-  route({
-    method: "POST",
-    path: "/v1/rebalance",
+  "GET /v1/jobs": route({
+    summary: "List the running jobs, and those with an id that ended in the last hour",
+    role: "viewer",
+    commands: ["job list"],
+    input: z.object({}),
+    reply: listOf(job),
+    act: async (admin) => {
+      await admin.fresh();
+      const input = healthInput({ node: admin.node, stats: await admin.stats() });
+      const ended = startedJobs(input.stats).filter(({ state }) => state !== "running");
+      return { items: [...jobsOf(input), ...ended] };
+    },
+  }),
+  "GET /v1/jobs/{id}": route({
+    summary: "Show a job that a caller started, with its result once it has ended",
+    role: "viewer",
+    commands: ["job show"],
+    input: z.object({ id: clientId }),
+    reply: job,
+    act: async (admin, { id }) => {
+      const { bricks } = await admin.fresh();
+      const stats = await admin.stats();
+      const found = startedJobs(stats).find((job) => job.id === id);
+      if (found !== undefined) return found;
+      const silent = Object.values(bricks)
+        .filter((brick) => isReachable(brick) && !stats.has(brick.number))
+        .map(({ number }) => number);
+      if (silent.length > 0) {
+        throw new Refusal("unavailable", `${bricksText(silent)} did not answer; try again`);
+      }
+      const why = "its result has expired, or the brick that ran it has stopped; start it again";
+      throw new Refusal("not_found", `there is no job ${id}: ${why}`);
+    },
+  }),
+  "POST /v1/rebalance": route({
     summary: "Choose when data moves to new bricks",
     role: "admin",
     commands: ["rebalance"],
-    input: z.object({ mode: z.enum(rebalanceModes) }),
-    reply: z.object({}),
-    act: async ({ backend }, { mode }) => nothing(await backend.rebalance(mode)),
+    input: rebalancing,
+    reply: rebalancing,
+    act: async (admin, { mode }) => {
+      await admin.submit({ type: "setRebalance", mode });
+      return { mode };
+    },
   }),
-];
-
-/** Replies are JSON objects, also if there is nothing to tell. */
-export function nothing(reply: AdminReply<null>): AdminReply<Record<string, never>> {
-  return reply.ok ? { ok: true, value: {} } : reply;
-}
+};

@@ -1,14 +1,17 @@
 import { z } from "zod";
+import { own } from "../../../brick/cluster/accounts.ts";
 import { type ChapRecord, chapAlgorithms } from "../../../brick/cluster/initiator-records.ts";
 import { canonicalName } from "../../../brick/logical-unit/iscsi-name.ts";
 import { initiatorName } from "../../state/access-schema.ts";
 import { chapUser } from "../../state/values.ts";
+import type { Admin } from "../admin/admin.ts";
 import { pageInput, pageOf } from "../admin/lists.ts";
-import { answerFrom, type RouteContext, route } from "../admin/route.ts";
+import { Refusal } from "../admin/refusal.ts";
+import { route } from "../admin/route.ts";
+import { hostViews } from "../admin/views.ts";
 import { makeChapSecret, sealedChap, wrongSecret } from "../chap-secret.ts";
-import { nothing } from "../cluster/cluster-routes.ts";
-import { hostsOf } from "../http/views.ts";
-import { host, listOf } from "../resources/cluster-resources.ts";
+import { type Host, host } from "../resources/cluster-resources.ts";
+import { about, listOf } from "../resources/fields.ts";
 
 /** Upper case is allowed, as on the command line: initiators compare names without it. */
 const name = z.preprocess(
@@ -42,113 +45,98 @@ const madeSecret = z
   .optional()
   .meta({ description: "the secret that was made; it is shown only here" });
 
-export const hostRoutes = [
-  route({
-    method: "GET",
-    path: "/v1/hosts",
-    summary: "List the hosts, and what each may use and uses now",
+export const hostRoutes = {
+  "GET /v1/hosts": route({
+    summary: "List the hosts, with the volumes that each may use and uses now",
     role: "viewer",
-    commands: ["initiator list"],
+    commands: ["host list"],
     input: z.object(pageInput),
     reply: listOf(host),
-    act: (context, input) =>
-      answerFrom(context, ({ status, initiators, activity }) =>
-        pageOf(hostsOf(initiators, status.volumes, activity), (one) => one.name, input),
-      ),
+    act: async (admin, input) => pageOf(await allHosts(admin), ({ name }) => name, input),
   }),
-  route({
-    method: "GET",
-    path: "/v1/hosts/{name}",
+  "GET /v1/hosts/{name}": route({
     summary: "Show a host",
     role: "viewer",
-    commands: ["initiator show"],
+    commands: ["host show"],
     input: z.object({ name }),
     reply: host,
-    act: (context, asked) => hostCalled(context, asked.name),
+    act: (admin, { name }) => showHost(admin, name),
   }),
-  route({
-    method: "POST",
-    path: "/v1/hosts",
-    summary: "Add a host by its iSCSI name, and how it proves itself",
+  "POST /v1/hosts": route({
+    summary: "Add a host by its iSCSI name, with its CHAP credentials",
     role: "admin",
-    commands: ["initiator add"],
+    commands: ["host add"],
     input: z.object({
       name,
-      chap: chap.optional().meta({
-        description: "absent: the host is identified by its name alone, which anyone can claim",
-      }),
-      replace: z
-        .boolean()
-        .default(false)
-        .meta({ description: "it is known already: replace what it had to prove until now" }),
+      chap: about(chap.optional(), "absent: only its name identifies it, which anyone can claim"),
+      replace: about(z.boolean().default(false), "replace the credentials of an existing host"),
     }),
     reply: z.object({ host, secret: madeSecret }),
-    act: async (context, asked) => {
-      const made = asked.chap === undefined ? null : sealed(context, asked.name, asked.chap);
-      const { backend } = context;
-      const added = await backend.initiatorSet(asked.name, made?.record ?? null, asked.replace);
-      if (!added.ok) return added;
-      const found = await hostCalled(context, asked.name);
-      return found.ok ? { ok: true, value: { host: found.value, ...made?.shown } } : found;
+    act: async (admin, { name, chap, replace }) => {
+      const { record = null, secret } = chap === undefined ? {} : sealed(admin, name, chap);
+      const known = own((await admin.fresh()).initiators, name);
+      // A repeated call with the same credentials succeeds.
+      if (known === undefined || credentialsKey(known.chap) !== credentialsKey(record)) {
+        await admin.submit({ type: "setInitiator", name, chap: record, replace });
+      }
+      return { host: await showHost(admin, name), secret };
     },
   }),
-  route({
-    method: "POST",
-    path: "/v1/hosts/{name}/remove",
+  "POST /v1/hosts/{name}/remove": route({
     summary: "Remove a host that has access to no volume",
     role: "admin",
-    commands: ["initiator remove"],
+    commands: ["host remove"],
     input: z.object({ name }),
     reply: z.object({}),
-    act: async ({ backend }, asked) => nothing(await backend.initiatorRemove(asked.name)),
+    act: (admin, { name }) => admin.change({ type: "removeInitiator", name }),
   }),
-  route({
-    method: "POST",
-    path: "/v1/discovery-chap",
+  "POST /v1/discovery-chap": route({
     summary: "Set the credentials that every discovery session needs",
     role: "admin",
     commands: ["discovery chap set"],
     input: chap,
-    reply: z.object({ user: z.string(), secret: madeSecret }),
-    act: async (context, asked) => {
-      const { record, shown } = sealed(context, null, asked);
-      const reply = await context.backend.discoveryChap(record);
-      return reply.ok ? { ok: true, value: { user: record.user, ...shown } } : reply;
+    reply: z.object({ user: z.string(), weakest: z.enum(chapAlgorithms), secret: madeSecret }),
+    act: async (admin, input) => {
+      const { record, secret } = sealed(admin, null, input);
+      await admin.submit({ type: "setDiscoveryChap", chap: record });
+      return { user: record.user, weakest: record.weakest, secret };
     },
   }),
-  route({
-    method: "POST",
-    path: "/v1/discovery-chap/clear",
+  "POST /v1/discovery-chap/clear": route({
     summary: "Let hosts use their own credentials for discovery again",
     role: "admin",
     commands: ["discovery chap clear"],
     input: z.object({}),
     reply: z.object({}),
-    act: async ({ backend }) => nothing(await backend.discoveryChap(null)),
+    act: (admin) => admin.change({ type: "setDiscoveryChap", chap: null }),
   }),
-];
+};
 
-async function hostCalled(context: RouteContext, name: string) {
-  const view = await context.watch.look();
-  if (!view.ok) return view;
-  const { initiators, status, activity } = view.value;
-  const found = hostsOf(initiators, status.volumes, activity).find((one) => one.name === name);
-  if (found !== undefined) return { ok: true, value: found } as const;
-  const fault = { code: "not_found", message: `there is no host ${name}` } as const;
-  return { ok: false, fault } as const;
+async function allHosts(admin: Admin): Promise<Host[]> {
+  return hostViews(await admin.fresh(), await admin.deps.watch.activity());
 }
 
-/** The credentials for the cluster, and what the reply shows of them: a secret that was made. */
-function sealed(
-  { clusterSecret, random }: RouteContext,
-  initiator: string | null,
-  given: z.output<typeof chap>,
-): { record: ChapRecord; shown: { secret?: string } } {
-  const { weakest, mutual } = given;
+async function showHost(admin: Admin, name: string): Promise<Host> {
+  const found = (await allHosts(admin)).find((host) => host.name === name);
+  if (found === undefined) throw new Refusal("not_found", `there is no host ${name}`);
+  return found;
+}
+
+/** Equal for equal credentials, although each sealing of a secret gives other bytes. */
+function credentialsKey(chap: ChapRecord | null): string {
+  const { user, secret, weakest, mutual } = chap ?? {};
+  return [user, secret?.fingerprint, weakest, mutual?.user, mutual?.secret.fingerprint].join(" ");
+}
+
+/** Returns the credentials as the cluster stores them, and the secret if one had to be made. */
+function sealed({ deps }: Admin, initiator: string | null, given: z.output<typeof chap>) {
+  const { clusterSecret, random } = deps;
   const user = given.user ?? initiator ?? "discovery";
-  const own = given.secret === undefined ? makeChapSecret(random) : Buffer.from(given.secret);
-  const back = mutual === undefined ? null : { ...mutual, secret: Buffer.from(mutual.secret) };
-  const credentials = { initiator, user, secret: own, weakest, mutual: back };
+  const secret = given.secret ?? makeChapSecret(random).toString("ascii");
+  const mutual = given.mutual
+    ? { ...given.mutual, secret: Buffer.from(given.mutual.secret) }
+    : null;
+  const credentials = { ...given, initiator, user, secret: Buffer.from(secret), mutual };
   const record = sealedChap(clusterSecret, credentials, random);
-  return { record, shown: given.secret === undefined ? { secret: own.toString("ascii") } : {} };
+  return { record, secret: given.secret === undefined ? secret : undefined };
 }

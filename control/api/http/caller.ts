@@ -1,11 +1,7 @@
-import {
-  type Accounts,
-  type Role,
-  tokenOf,
-  userOfSession,
-} from "../../../brick/cluster/accounts.ts";
+import { type Accounts, tokenOf, userOfSession } from "../../../brick/cluster/accounts.ts";
 import { isLoopback } from "../../state/access.ts";
 import { secretHash } from "../accounts/secrets.ts";
+import type { Caller } from "../admin/admin.ts";
 
 /**
  * Who sends a request, and what they may do.
@@ -19,14 +15,6 @@ import { secretHash } from "../accounts/secrets.ts";
  * While the cluster has no users, the person who runs the brick needs no password in a browser on
  * the same machine. Other people who work on that machine do.
  */
-
-export interface Caller {
-  readonly role: Role;
-  /** For the event log, as "ada from 10.0.0.5". */
-  readonly by: string;
-  /** The user who has signed in, and the session's hash; null: another way. */
-  readonly session: { readonly user: string; readonly hash: string } | null;
-}
 
 /** What is known of a request besides what it asks for. */
 export interface RequestFacts {
@@ -64,7 +52,7 @@ export function callerOf(facts: RequestFacts, deps: CallerDeps): Caller | Caller
     if (record !== null) {
       return { role: record.role, by: `API token ${record.name} ${from}`, session: null };
     }
-    return { code: "sign_in", message: "this API token is wrong, was removed, or has ended" };
+    return { code: "sign_in", message: "this API token is wrong, was removed, or has expired" };
   }
   const foreign = foreignFault(facts, deps.isOurName);
   if (foreign !== null) return foreign;

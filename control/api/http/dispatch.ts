@@ -1,9 +1,11 @@
 import type { z } from "zod";
 import { wrongValuesText } from "../../state/wrong-values.ts";
-import type { Route, RouteContext, RouteFaultCode } from "../admin/route.ts";
-import type { Fault, FaultCode } from "../resources/cluster-resources.ts";
-import { uncertainText } from "../uncertain.ts";
-import type { Caller, CallerFault } from "./caller.ts";
+import type { Admin, Caller } from "../admin/admin.ts";
+import { Refusal, replyOf } from "../admin/refusal.ts";
+import type { Route } from "../admin/route.ts";
+import { type AdminFault, type AdminFaultCode, statusOfFault } from "../api.ts";
+import { isChange, uncertainText } from "../uncertain.ts";
+import type { CallerFault } from "./caller.ts";
 
 /** Finds the route of a request, checks the request against it, and carries it out. */
 
@@ -20,27 +22,16 @@ export interface HttpAnswer {
   readonly body: object;
 }
 
-/** RFC 9110 §15; 507 is of RFC 4918 §11.5. */
-export const statusOfFault = {
-  invalid: 400,
-  sign_in: 401,
-  forbidden: 403,
-  not_found: 404,
-  exists: 409,
-  conflict: 409,
-  too_large: 413,
-  too_many: 429,
-  no_space: 507,
-  unavailable: 503,
-  failed: 500,
-} as const satisfies Record<FaultCode, number>;
+/** Routes by their method and path, as "GET /v1/volumes". */
+export type RouteTable = Readonly<Record<string, Route>>;
 
-export function faultAnswer(code: FaultCode, message: string): HttpAnswer {
-  return { status: statusOfFault[code], body: { error: { code, message } } satisfies Fault };
+export function faultAnswer(code: AdminFaultCode, message: string): HttpAnswer {
+  return answerOf({ code, message });
 }
 
-/** `refused` is the cluster's word for a wrong secret or token. */
-const codeOf = (code: RouteFaultCode): FaultCode => (code === "refused" ? "forbidden" : code);
+function answerOf(error: AdminFault): HttpAnswer {
+  return { status: statusOfFault[error.code], body: { error } };
+}
 
 /** Why the caller may not use the route; null: it may. */
 export function mayCall(
@@ -60,25 +51,25 @@ export function mayCall(
     return faultAnswer("sign_in", message);
   }
   if (role === "viewer" || caller.role === "admin") return null;
-  return faultAnswer("forbidden", "you may look, but not change anything");
+  return faultAnswer("forbidden", "a viewer may not do this: it needs the role admin");
 }
 
 interface Found {
+  readonly name: string;
   readonly route: Route;
   readonly inPath: Readonly<Record<string, string>>;
 }
 
 export function findRoute(
-  routes: readonly Route[],
+  routes: RouteTable,
   { method, path }: Pick<HttpRequest, "method" | "path">,
 ): Found | HttpAnswer {
   const parts = decodedParts(path);
-  const here = routes.flatMap((route) => {
-    const inPath = parts === null ? null : matchPath(route.path, parts);
-    return inPath === null ? [] : [{ route, inPath }];
+  const here = Object.entries(routes).flatMap(([name, route]) => {
+    const inPath = parts === null ? null : matchPath(name.split(" ")[1]!, parts);
+    return inPath === null ? [] : [{ name, route, inPath }];
   });
-  // "/v1/volumes/x" may also fit a longer pattern's braces, so the first row counts.
-  const found = here.find(({ route }) => route.method === method);
+  const found = here.find(({ name }) => name.startsWith(`${method} `));
   if (found !== undefined) return found;
   if (here.length === 0) {
     return faultAnswer(
@@ -86,7 +77,7 @@ export function findRoute(
       `there is no ${path}: GET /v1/openapi.json lists what there is`,
     );
   }
-  const methods = here.map(({ route }) => route.method).join(" or ");
+  const methods = here.map(({ name }) => name.split(" ")[0]).join(" or ");
   return { ...faultAnswer("invalid", `${method} ${path}: use ${methods}`), status: 405 };
 }
 
@@ -110,43 +101,70 @@ function matchPath(pattern: string, parts: readonly string[]): Record<string, st
   return inPath;
 }
 
+/** The caller must have passed `mayCall`. Rejects only with errors that are bugs. */
 export async function carryOut(
-  { route, inPath }: Found,
+  found: Found,
   request: HttpRequest,
-  context: RouteContext,
+  admin: Admin,
 ): Promise<HttpAnswer> {
-  const given = givenFields(route, request);
-  if (typeof given === "string") return faultAnswer("invalid", given);
-  const fields = Object.keys(route.input.shape).filter((field) => !(field in inPath));
+  const { name, route } = found;
+  let hasBegun = false;
+  const reply = await replyOf(async () => {
+    const input = checkedInput(found, request);
+    // A brick without a leader refuses before it changes anything, so the client can fail over.
+    if (isChange(name) && route.role === "admin" && !hasLease(admin)) await admin.fresh();
+    hasBegun = isChange(name);
+    return route.act(admin, input);
+  });
+  if (reply.ok) return { status: 200, body: reply.value as object };
+  const { code, message, askAnother } = reply.fault;
+  // The leader may have been lost between a change and the read of its result.
+  if (hasBegun && askAnother) return faultAnswer(code, uncertainText(message, name));
+  return answerOf(reply.fault);
+}
+
+function hasLease({ node }: Admin): boolean {
+  return node.control.leaseValid(node.host.clock.nowMs());
+}
+
+function checkedInput({ route, inPath }: Found, { method, query, body }: HttpRequest) {
+  const { shape } = route.input;
+  const given = method === "GET" ? parsedTexts(shape, Object.fromEntries(query)) : jsonIn(body);
+  const fields = Object.keys(shape).filter((field) => !(field in inPath));
   const unknown = Object.keys(given).find((field) => !fields.includes(field));
   if (unknown !== undefined) {
     const known = fields.length === 0 ? "it takes none" : `it takes ${fields.join(", ")}`;
-    return faultAnswer("invalid", `unknown field ${JSON.stringify(unknown)}: ${known}`);
+    throw new Refusal("invalid", `unknown field ${JSON.stringify(unknown)}: ${known}`);
   }
-  const whole = { ...given, ...inPath };
+  const whole = { ...given, ...parsedTexts(shape, inPath) };
   const checked = route.input.safeParse(whole);
-  if (!checked.success) return faultAnswer("invalid", wrongInput(checked.error, whole));
-  const reply = await route.act(context, checked.data as never);
-  if (reply.ok) return { status: 200, body: reply.value as object };
-  const { code, message } = reply.fault;
-  // The leader may have been lost between a change and the look at its result.
-  const isUncertain = route.method === "POST" && "askAnother" in reply.fault;
-  return faultAnswer(codeOf(code), isUncertain ? uncertainText(message, route.path) : message);
+  if (checked.success) return checked.data;
+  throw new Refusal("invalid", wrongValuesText(checked.error, whole, hiddenFields));
 }
 
-/** The fields of the query or the body; a text says what is wrong with them. */
-function givenFields(route: Route, { query, body }: HttpRequest): Record<string, unknown> | string {
-  if (route.method === "GET") return Object.fromEntries(query);
+/** Paths and queries have only text. This parses it where the schema wants a number or boolean. */
+function parsedTexts(shape: z.ZodObject["shape"], texts: Readonly<Record<string, string>>) {
+  const parse = (field: string, text: string): unknown => {
+    let def = Object.hasOwn(shape, field) ? shape[field].def : {};
+    while ("innerType" in def) def = def.innerType.def;
+    if (def.type === "number" && /^-?\d+$/.test(text)) return Number(text);
+    return def.type === "boolean" && /^(?:true|false)$/.test(text) ? text === "true" : text;
+  };
+  return Object.fromEntries(Object.entries(texts).map(([key, text]) => [key, parse(key, text)]));
+}
+
+function jsonIn(body: Buffer): object {
   if (body.length === 0) return {};
   try {
     const json: unknown = JSON.parse(body.toString("utf8"));
-    if (typeof json === "object" && json !== null && !Array.isArray(json)) return { ...json };
+    if (typeof json === "object" && json !== null && !Array.isArray(json)) return json;
   } catch {
     // The answer is the same as for JSON that is no object.
   }
-  return 'the body is not a JSON object, as {"name": "disk1"}';
+  throw new Refusal("invalid", 'the body is not a JSON object, as {"name": "disk1"}');
 }
 
+/** Messages never show the values of these fields. */
 const hiddenFields: ReadonlySet<unknown> = new Set([
   "secret",
   "password",
@@ -154,7 +172,3 @@ const hiddenFields: ReadonlySet<unknown> = new Set([
   "key",
   "secretAccessKey",
 ]);
-
-function wrongInput(error: z.ZodError, whole: unknown): string {
-  return wrongValuesText(error, whole, hiddenFields);
-}

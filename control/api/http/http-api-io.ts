@@ -3,15 +3,14 @@ import { promisify } from "node:util";
 import { gzip } from "node:zlib";
 import { pageFile, plainBytes } from "../../dashboard/page-files-io.ts";
 import { isLoopback } from "../../state/access.ts";
-import { Attempts } from "../accounts/attempts.ts";
-import type { RouteContext } from "../admin/route.ts";
-import type { AdminBackend } from "../backend.ts";
+import { Admin, type AdminDeps, type Caller, type Requester } from "../admin/admin.ts";
+import { Attempts } from "../admin/attempts.ts";
+import { ClusterWatch } from "../admin/cluster-watch.ts";
 import { requestBytesMax } from "../call-limits.ts";
 import { byHeader, proofHeader } from "../member-key.ts";
 import { readBody } from "../read-body-io.ts";
 import { isMember } from "../tls-front-io.ts";
 import {
-  type Caller,
   type CallerFault,
   callerOf,
   hostFault,
@@ -23,7 +22,6 @@ import { LiveStream } from "./live-io.ts";
 import { openApi } from "./openapi.ts";
 import { routes } from "./routes.ts";
 import { isFromOwner } from "./socket-owner-io.ts";
-import { liveOf } from "./views.ts";
 
 /** Serves the HTTP API and the dashboard: reads requests, and writes answers. */
 
@@ -43,20 +41,7 @@ const headersOfAll = {
     "connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'",
 } as const;
 
-type Shared =
-  | "watch"
-  | "accounts"
-  | "brick"
-  | "build"
-  | "clusterSecret"
-  | "random"
-  | "wallMs"
-  | "log";
-
-export interface HttpApiOptions extends Pick<RouteContext, Shared> {
-  /** Carries out changes in somebody's name. */
-  backendFor(by: string): AdminBackend;
-  readonly clusterId: string;
+export interface HttpApiOptions extends Pick<AdminDeps, "node" | "clusterSecret" | "random"> {
   /** Whether browsers may call this brick by a name, in lower case. */
   isOurName(name: string): boolean;
 }
@@ -68,7 +53,7 @@ export function httpApi(options: HttpApiOptions): HttpHandler {
   return (request, reply) => {
     server.serve(request, reply).catch((error: unknown) => {
       const why = error instanceof Error ? error.stack : String(error);
-      options.log(`api: ${request.method} ${pathOf(request)} failed: ${why}`);
+      options.node.host.log(`api: ${request.method} ${pathOf(request)} failed: ${why}`);
       if (reply.headersSent) reply.destroy();
       else {
         const message = "this is a fault in END; the log of this brick says more";
@@ -80,25 +65,25 @@ export function httpApi(options: HttpApiOptions): HttpHandler {
 
 class HttpApi {
   readonly #options: HttpApiOptions;
-  readonly #attempts = new Attempts();
+  readonly #deps: AdminDeps;
   readonly #live: LiveStream;
   readonly #noting = new Set<string>();
 
   constructor(options: HttpApiOptions) {
     this.#options = options;
-    const { watch, brick, build, wallMs } = options;
-    const look = async () => liveOf(await watch.lookHere(), { brick, build, wallMs });
-    this.#live = new LiveStream(look, options.log);
+    const watch = new ClusterWatch(options.node);
+    this.#deps = { ...options, watch, attempts: new Attempts() };
+    this.#live = new LiveStream(() => watch.live(), options.node.host.log);
   }
 
   async serve(request: IncomingMessage, reply: ServerResponse): Promise<void> {
     const facts = factsOf(request, this.#options.clusterSecret);
     const path = pathOf(request);
     const isPage = path !== "/v1" && !path.startsWith("/v1/");
-    const { isOurName, accounts } = this.#options;
+    const { isOurName, node } = this.#options;
     const inTheOpen = openFault(facts);
     const refusal = inTheOpen ?? (isPage ? hostFault(facts, isOurName) : null);
-    if (inTheOpen !== null && isPage && accounts.certificate() !== null) {
+    if (inTheOpen !== null && isPage && node.control.loggedState().certificate !== null) {
       // A browser that was given no "https" tries without it first.
       reply.writeHead(307, { location: `https://${request.headers.host}${request.url}` }).end();
     } else if (refusal !== null) {
@@ -126,16 +111,16 @@ class HttpApi {
       return write(request, reply, faultAnswer("too_large", message));
     }
     const known = caller !== null && "role" in caller ? caller : null;
-    const context = this.#contextOf(facts, reply, known);
+    const admin = new Admin(this.#deps, this.#requesterOf(facts, reply, known));
     const asked = { method, path, query: queryOf(request), body };
-    return write(request, reply, await carryOut(found, asked, context));
+    return write(request, reply, await carryOut(found, asked, admin));
   }
 
   #callerOf(facts: RequestFacts): ReturnType<typeof callerOf> {
-    const { accounts, isOurName, wallMs } = this.#options;
+    const { node, isOurName } = this.#options;
     return callerOf(facts, {
-      accounts: accounts.now(),
-      nowMs: wallMs(),
+      accounts: node.control.loggedState().accounts,
+      nowMs: node.host.clock.wallMs(),
       isOurName,
       cookieName: this.#cookieName(facts),
     });
@@ -144,14 +129,15 @@ class HttpApi {
   /** Keeps the session alive, but not by a command of the cluster for each request. */
   #noteUse({ session, by }: Caller): void {
     if (session === null || this.#noting.has(session.hash)) return;
-    const { accounts, wallMs } = this.#options;
-    const nowMs = wallMs();
-    const usedMs = accounts.now().sessions[session.hash]!.usedMs;
+    const { control, host } = this.#options.node;
+    const nowMs = host.clock.wallMs();
+    const usedMs = control.loggedState().accounts.sessions[session.hash]!.usedMs;
     if (nowMs - usedMs < noteSessionAfterMs) return;
     const { hash } = session;
     this.#noting.add(hash);
-    void accounts
+    void control
       .submit({ type: "noteSession", hash, nowMs }, by)
+      .then(() => control.refresh())
       .finally(() => this.#noting.delete(hash));
   }
 
@@ -173,21 +159,18 @@ class HttpApi {
   /** Cookies know no ports, so those of two clusters on one machine need two names. */
   #cookieName({ isEncrypted }: RequestFacts): string {
     // RFC 6265bis §4.1.3.2: browsers take the prefix from nobody but this very host, by HTTPS.
-    return `${isEncrypted ? "__Host-" : ""}endisk-${this.#options.clusterId.slice(0, 8)}`;
+    const { clusterId } = this.#options.node.store.superblock;
+    return `${isEncrypted ? "__Host-" : ""}endisk-${clusterId.slice(0, 8)}`;
   }
 
-  #contextOf(facts: RequestFacts, reply: ServerResponse, caller: Caller | null): RouteContext {
-    const { backendFor, isOurName: _names, clusterId: _id, ...shared } = this.#options;
+  #requesterOf(facts: RequestFacts, reply: ServerResponse, caller: Caller | null): Requester {
     const name = this.#cookieName(facts);
     const attributes = `Path=/; HttpOnly; SameSite=Strict${facts.isEncrypted ? "; Secure" : ""}`;
     const setCookie = (value: string, more = "") =>
       reply.setHeader("set-cookie", `${name}=${value}; ${attributes}${more}`);
     return {
-      ...shared,
-      backend: backendFor(caller?.by ?? ""),
       caller,
       from: plainAddress(facts.remote),
-      attempts: this.#attempts,
       cookie: { set: (secret) => setCookie(secret), clear: () => setCookie("", "; Max-Age=0") },
     };
   }

@@ -8,9 +8,10 @@ export function mergePatchOf(before: unknown, after: unknown): unknown {
     return JSON.stringify(before) === JSON.stringify(after) ? undefined : after;
   }
   const patch: Record<string, unknown> = {};
-  for (const key of Object.keys(before)) if (!(key in after)) patch[key] = null;
-  for (const [key, value] of Object.entries(after)) {
-    const change = key in before ? mergePatchOf(before[key], value) : value;
+  for (const key of new Set([...Object.keys(before), ...Object.keys(after)])) {
+    // JSON leaves out a field that is undefined.
+    const [old, now] = [before, after].map((of) => (Object.hasOwn(of, key) ? of[key] : undefined));
+    const change = old !== undefined && now === undefined ? null : mergePatchOf(old, now);
     if (change !== undefined) patch[key] = change;
   }
   return Object.keys(patch).length === 0 ? undefined : patch;

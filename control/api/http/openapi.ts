@@ -1,11 +1,11 @@
 import { z } from "zod";
 import { capital } from "../../state/counted-text.ts";
-import type { Route } from "../admin/route.ts";
+import { statusOfFault } from "../api.ts";
 import { fault } from "../resources/cluster-resources.ts";
-import { statusOfFault } from "./dispatch.ts";
+import type { RouteTable } from "./dispatch.ts";
 
 /** Describes the HTTP API for programs: OpenAPI 3.1, made from the schemas of the routes. */
-export function openApi(routes: readonly Route[]): object {
+export function openApi(routes: RouteTable): object {
   const components: Record<string, object> = {};
   const schemaOf = (schema: z.ZodType) => withReferences(schema, components);
   const faultReply = {
@@ -13,8 +13,9 @@ export function openApi(routes: readonly Route[]): object {
     content: { "application/json": { schema: schemaOf(fault) } },
   };
   const paths: Record<string, Record<string, object>> = {};
-  for (const route of routes) {
-    const { path, method, summary, reply, role } = route;
+  for (const [name, route] of Object.entries(routes)) {
+    const [method, path] = name.split(" ") as [string, string];
+    const { summary, reply, role, input } = route;
     const content = route.isBytes
       ? { "application/octet-stream": {} }
       : {
@@ -23,8 +24,8 @@ export function openApi(routes: readonly Route[]): object {
     paths[path] ??= {};
     paths[path][method.toLowerCase()] = {
       summary,
-      operationId: operationOf(route),
-      ...fieldsOf(route, schemaOf),
+      operationId: operationOf(method, path),
+      ...fieldsOf(method, path, schemaOf(input)),
       responses: {
         "200": { description: "Done", content },
         default: faultReply,
@@ -39,7 +40,7 @@ export function openApi(routes: readonly Route[]): object {
       title: "END",
       version: "1",
       description:
-        "Everything that the command line `endisk` does. GET looks and POST changes. " +
+        "Everything that the command line `endisk` does. GET reads and POST changes. " +
         `Status codes of refusals: ${JSON.stringify(statusOfFault)}.`,
     },
     paths,
@@ -54,13 +55,13 @@ export function openApi(routes: readonly Route[]): object {
 }
 
 /** "GET /v1/volumes/{name}/history" is getVolumesNameHistory. */
-function operationOf({ method, path }: Route): string {
+function operationOf(method: string, path: string): string {
   const words = path.slice("/v1/".length).split(/[^A-Za-z0-9]+/);
   return `${method.toLowerCase()}${words.map(capital).join("")}`;
 }
 
-function fieldsOf({ method, path, input }: Route, schemaOf: (schema: z.ZodType) => object): object {
-  const { properties = {}, required = [] } = schemaOf(input) as {
+function fieldsOf(method: string, path: string, input: object): object {
+  const { properties = {}, required = [] } = input as {
     properties?: Record<string, object>;
     required?: string[];
   };

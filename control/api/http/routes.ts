@@ -1,23 +1,26 @@
 import { accountRoutes } from "../accounts/account-routes.ts";
 import { certificateRoutes } from "../accounts/certificate-routes.ts";
-import type { Route } from "../admin/route.ts";
-import { backupRoutes } from "../backups/backup-routes.ts";
+import { backupRoutes, repositoryRoutes } from "../backups/backup-routes.ts";
 import { brickRoutes } from "../bricks/brick-routes.ts";
 import { clusterRoutes } from "../cluster/cluster-routes.ts";
 import { hostRoutes } from "../hosts/host-routes.ts";
-import { pastRoutes } from "../snapshots/snapshot-data-routes.ts";
+import { snapshotDataRoutes } from "../snapshots/snapshot-data-routes.ts";
 import { snapshotRoutes } from "../snapshots/snapshot-routes.ts";
 import { volumeRoutes } from "../volumes/volume-routes.ts";
 
-/** All that the HTTP API can do: one row each. */
-export const routes: readonly Route[] = [
+/**
+ * Everything that the API can do, one row each (admin/route.ts). The server, the OpenAPI
+ * description and the types of all clients come from this table.
+ */
+export const routes = {
   ...clusterRoutes,
   ...volumeRoutes,
   ...snapshotRoutes,
-  ...pastRoutes,
+  ...snapshotDataRoutes,
+  ...repositoryRoutes,
   ...backupRoutes,
   ...brickRoutes,
   ...hostRoutes,
   ...accountRoutes,
   ...certificateRoutes,
-];
+};

@@ -1,38 +1,24 @@
 import { z } from "zod";
-import type { Progress } from "../../../brick/metrics/progress.ts";
-import type {
-  BackupSchedule,
-  BackupStatusSummary,
-  BackupSummary,
-  RepositorySummary,
-} from "../backup-api.ts";
-import { keepCounts, keepCountsOf } from "./snapshot-resources.ts";
-import { timeOf } from "./time-text.ts";
-
-/** Repositories and backups as the HTTP API shows them. */
-
-const time = z.iso.datetime();
-const bytes = z.int().min(0);
-const about = <Schema extends z.ZodType>(schema: Schema, description: string) =>
-  schema.meta({ description });
+import { about, brickNumber, bytes, progressFields, time } from "./fields.ts";
+import { keepCounts } from "./snapshot-resources.ts";
 
 export const repository = z
   .object({
     name: z.string(),
-    address: about(z.string(), "a folder, or s3://BUCKET/PREFIX"),
+    address: about(z.string(), "a folder, s3://BUCKET/PREFIX, or servers:NAME"),
     encrypted: z.boolean(),
-    confirmed: about(z.boolean(), "the key on its recovery file was typed in again"),
-    bytesPerSecondMax: about(bytes.optional(), "the most that backing up sends; absent: no limit"),
-    brick: about(z.int().optional(), "the only brick that can reach it; absent: every brick can"),
+    confirmed: about(z.boolean(), "the key in its recovery file was typed in again"),
+    bytesPerSecondMax: about(bytes.optional(), "the bandwidth limit of backups, if there is one"),
+    brick: about(brickNumber.optional(), "the only brick that can reach it, if not all can"),
   })
   .meta({ id: "Repository" });
 export type Repository = z.infer<typeof repository>;
 
 export const storeCheck = z
   .object({
-    what: about(z.string(), "what was tried"),
+    what: about(z.string(), "what was tested"),
     ok: z.boolean(),
-    result: about(z.string(), "how quick it was, or what went wrong and what would help"),
+    result: about(z.string(), "how fast it was, or what went wrong and what would help"),
   })
   .meta({ id: "StoreCheck" });
 export type StoreCheck = z.infer<typeof storeCheck>;
@@ -43,7 +29,7 @@ export const backup = z
     digest: about(z.string(), "64 hex digits, which prove its whole content"),
     volume: about(z.string(), "the name that the volume had then"),
     sizeBytes: bytes,
-    takenAt: about(time, "the moment that it shows"),
+    takenAt: about(time, "when its snapshot was taken"),
     clusterId: about(z.string(), "the cluster that it came from"),
     lockedUntil: about(time.optional(), "nobody can delete it before"),
   })
@@ -52,78 +38,23 @@ export type Backup = z.infer<typeof backup>;
 
 export const backupSchedule = z
   .object({
-    volumes: about(z.array(z.string()), "their backups show the same moment"),
+    volumes: about(z.array(z.string()), "their backups are crash-consistent with each other"),
     repository: z.string(),
     everySeconds: z.int(),
-    keep: about(keepCounts, "how many backups to keep"),
+    keep: about(keepCounts, "retention: how many backups to keep"),
   })
   .meta({ id: "BackupSchedule" });
-export type BackupScheduleView = z.infer<typeof backupSchedule>;
-
-/** How far a run is. */
-const run = z.object({
-  doneBytes: bytes,
-  totalBytes: about(bytes, "as far as it is known; 0: not known yet"),
-  bytesPerSecond: z.number().min(0),
-  leftSeconds: z.number().min(0).optional(),
-});
+export type BackupSchedule = z.infer<typeof backupSchedule>;
 
 export const backupStatus = z
   .object({
     volume: z.string(),
     repository: z.string(),
-    lastGoodAt: about(time.optional(), "the moment that its newest whole backup shows"),
+    lastGoodAt: about(time.optional(), "when the snapshot of its newest backup was taken"),
     digest: about(z.string().optional(), "the digest of that backup"),
-    run: about(run.optional(), "how far the backup is that is being made now"),
-    fault: about(z.string().optional(), "why that cannot go on, and what would help"),
+    run: about(z.object(progressFields).optional(), "the progress of a running backup"),
+    fault: about(z.string().optional(), "why that is stalled, and what would help"),
     faultSince: time.optional(),
   })
-  .meta({ id: "Backup" });
+  .meta({ id: "BackupStatus" });
 export type BackupStatus = z.infer<typeof backupStatus>;
-
-export function repositoryOf(summary: RepositorySummary): Repository {
-  const { name, address, encrypted, confirmed, rateBytes, brick } = summary;
-  return {
-    name,
-    address,
-    encrypted,
-    confirmed,
-    ...(rateBytes > 0 && { bytesPerSecondMax: rateBytes }),
-    ...(brick > 0 && { brick }),
-  };
-}
-
-export function backupOf(summary: BackupSummary): Backup {
-  const { takenMs, lockedUntilMs, ...same } = summary;
-  return {
-    ...same,
-    takenAt: timeOf(takenMs),
-    ...(lockedUntilMs > 0 && { lockedUntil: timeOf(lockedUntilMs) }),
-  };
-}
-
-export function backupScheduleOf(schedule: BackupSchedule): BackupScheduleView {
-  const { volumes, repository: name, everyMs, keep } = schedule;
-  return { volumes, repository: name, everySeconds: everyMs / 1000, keep: keepCountsOf(keep) };
-}
-
-export function backupStatusOf(summary: BackupStatusSummary): BackupStatus {
-  const { volume, repository: name, lastGoodMs, digest, progress, fault, faultSinceMs } = summary;
-  return {
-    volume,
-    repository: name,
-    ...(lastGoodMs > 0 && { lastGoodAt: timeOf(lastGoodMs), digest }),
-    ...(progress !== null && { run: runOf(progress) }),
-    ...(fault !== "" && { fault }),
-    ...(faultSinceMs > 0 && { faultSince: timeOf(faultSinceMs) }),
-  };
-}
-
-function runOf({ doneBytes, totalBytes, bytesPerSecond, leftMs }: Progress): BackupStatus["run"] {
-  return {
-    doneBytes,
-    totalBytes,
-    bytesPerSecond,
-    ...(leftMs > 0 && { leftSeconds: leftMs / 1000 }),
-  };
-}

@@ -4,23 +4,16 @@ import { rebalanceModes } from "../../../brick/cluster/cluster-state.ts";
 import { chapAlgorithms } from "../../../brick/cluster/initiator-records.ts";
 import { severities } from "../../state/events.ts";
 
+import { type AdminFaultCode, statusOfFault } from "../api.ts";
+import { backup } from "./backup-resources.ts";
+import { about, brickNumber, bytes, count, progressFields, rate, time } from "./fields.ts";
+
 /**
- * What the HTTP API answers, one schema for each thing. openapi.ts makes the public description
- * from them, and the dashboard takes its types from here.
- *
- * Names end in their unit. Times are UTC text. What does not exist or is not known is absent, never
- * null, so that a change can be sent as a JSON merge patch (RFC 7396).
+ * The API's replies, one schema for each resource. openapi.ts publishes them, and clients take
+ * their types from here.
  */
 
-const time = z.iso.datetime();
-const bytes = z.int().min(0);
-const count = z.int().min(0);
-const rate = z.number().min(0);
-export const brickNumber = z.int().min(1).max(65_535);
 const lun = z.int().min(0).max(255);
-
-const about = <Schema extends z.ZodType>(schema: Schema, description: string) =>
-  schema.meta({ description });
 
 /** What hosts do with a volume, or with all of them: the mean of the last seconds. */
 export const traffic = z
@@ -46,24 +39,49 @@ export const history = z
   .meta({ id: "History" });
 export type History = z.infer<typeof history>;
 
-/** A long job. */
-export const task = z
+export const refusal = z.object({
+  code: z.enum(Object.keys(statusOfFault) as AdminFaultCode[]),
+  message: about(z.string(), "what was wrong, the value, and what would be right"),
+  askAnother: about(z.literal(true).optional(), "nothing was changed; another brick may do better"),
+});
+
+export const fault = z.object({ error: refusal }).meta({ id: "Fault" });
+
+/** What the jobs that callers start produce. */
+export const jobResult = z.object({
+  freedBytes: about(bytes.optional(), "prune: what it freed"),
+  laterBytes: about(bytes.optional(), "prune: what another one can free a day from now"),
+  readBytes: about(bytes.optional(), "verify: what it read"),
+  damagedCount: about(count.optional(), "verify: how many backups are damaged"),
+  damaged: about(z.array(backup).optional(), "verify: the first 100 of those"),
+  digests: about(
+    z.array(z.object({ volume: z.string(), digest: z.string() })).optional(),
+    "digest: one for each volume of the snapshot",
+  ),
+});
+
+/** Long work. END starts most jobs automatically; those that a caller starts have an id. */
+export const job = z
   .object({
+    id: about(z.string().optional(), "for GET /v1/jobs/{id}; absent if END started it"),
     kind: about(
-      z.enum(["repair", "drain", "fill", "erase", "protect", "pin", "backup", "restore"]),
-      "repair: missing copies are made again; erase: a host has a volume sanitized; protect: a volume gets more copies; pinned brick: a volume's pinned brick gets what it lacks",
+      z.enum([
+        ...(["repair", "drain", "rebalance", "erase", "replicate", "pin"] as const),
+        ...(["backup", "restore", "prune", "verify", "digest"] as const),
+      ]),
+      "repair: missing copies are rebuilt; erase: a host sanitizes a volume; replicate: a volume gets more copies; pin: a pinned copy catches up",
     ),
+    state: z.enum(["running", "done", "failed"]),
     what: about(z.string(), "a sentence for people"),
-    brick: brickNumber.optional(),
-    volume: about(z.string().optional(), "the volume that it is about, if it is one"),
-    doneBytes: bytes.optional(),
-    totalBytes: bytes.optional(),
-    bytesPerSecond: rate.optional(),
-    leftSeconds: rate.optional(),
-    waitsFor: about(z.string().optional(), "why it stands still, and what would help"),
+    brick: about(brickNumber.optional(), "the brick that it concerns"),
+    volume: about(z.string().optional(), "the volume that it concerns"),
+    startedAt: time.optional(),
+    ...progressFields,
+    result: about(jobResult.optional(), "present once it is done"),
+    error: about(refusal.optional(), "why it failed"),
   })
-  .meta({ id: "Task" });
-export type Task = z.infer<typeof task>;
+  .meta({ id: "Job" });
+export type Job = z.infer<typeof job>;
 
 export const problem = z
   .object({
@@ -75,7 +93,7 @@ export const problem = z
     doing: about(z.string(), "what END does about it"),
     advice: about(z.string(), "what the operator should do"),
     effects: about(
-      z.array(z.object({ code: z.string(), what: z.string() })).optional(),
+      z.array(z.object({ code: z.string(), what: z.string() })),
       "what else is wrong because of it",
     ),
   })
@@ -116,13 +134,16 @@ export const overview = z
       writableBytes: about(bytes, "what can still be written, with the usual number of copies"),
       copies: about(count, "the usual number of copies"),
       reclaimableBytes: about(bytes, "garbage; it counts as free, and makes way for new data"),
+      hiddenBytes: about(bytes, "the part of the garbage that lies in partly overwritten chunks"),
+      reserveBytes: about(z.int(), "set aside for garbage collection and repair"),
+      writtenBytes: about(bytes, "written by volumes, before copies and deduplication"),
     }),
     traffic,
-    failuresMax: about(count, "how many bricks may be away at a time before the cluster stops"),
+    failuresMax: about(count, "how many bricks may be down at a time before the cluster stops"),
     counts: z.object({ volumes: count, bricks: count, hosts: count }),
     rebalance: about(z.enum(rebalanceModes), "when data moves to new bricks"),
     discoveryUser: about(z.string().optional(), "CHAP user of every discovery session, if set"),
-    tasks: z.array(task),
+    jobs: z.array(job),
     events: about(z.array(event), "the newest ones that are not internal, newest first"),
   })
   .meta({ id: "Overview" });
@@ -149,14 +170,23 @@ export const volume = z
         .object({
           brick: brickNumber,
           complete: about(z.boolean(), "that brick's disk alone would give everything back"),
-          doneBytes: bytes.optional(),
-          totalBytes: bytes.optional(),
-          waitsFor: about(z.string().optional(), "why it stays incomplete, and what would help"),
+          ...progressFields,
         })
         .optional(),
-      "the brick that keeps a full copy; absent: none does",
+      "its pinned copy: a full copy on one brick",
     ),
     encrypted: z.boolean(),
+    readOnly: z.boolean(),
+    source: about(
+      z
+        .object({
+          volume: z.string().optional(),
+          snapshot: z.string().optional(),
+          backup: about(z.string().optional(), "its digest, until the restore is complete"),
+        })
+        .optional(),
+      "what it was cloned or restored from, as far as that still exists",
+    ),
     servedBy: about(brickNumber.optional(), "absent while no host uses it"),
     access: about(
       z.enum(["everyone", "loopback", "named", "nobody"]),
@@ -188,23 +218,38 @@ export const deletedVolume = z
   .meta({ id: "DeletedVolume" });
 export type DeletedVolume = z.infer<typeof deletedVolume>;
 
+const chunks = z.object({
+  count,
+  bytes: about(bytes, "garbage included"),
+  overheadBytes: about(bytes, "in headers"),
+  dedupHits: about(count, "chunks that were not stored again"),
+  dedupBytes: bytes,
+});
+
 export const brick = z
   .object({
     number: brickNumber,
+    uuid: z.string(),
     status: about(
       z.enum(["joining", "up", "down", "draining", "failed", "removed"]),
       "failed: it counts as lost for good",
     ),
     reachable: z.boolean(),
+    voter: about(z.boolean(), "it counts for the quorum"),
+    leader: z.boolean(),
+    boot: about(count, "how often it has started"),
     full: about(z.boolean(), "it takes no new data"),
     spare: about(z.boolean(), "it stays empty until another brick is lost"),
-    filling: about(z.boolean(), "data moves to it, because it is new"),
+    rebalancing: about(z.boolean(), "data moves to it, because it is new"),
     capacityBytes: bytes,
     usedBytes: bytes,
-    task: about(task.optional(), "how far draining or filling is"),
+    job: about(job.optional(), "the progress of its drain or rebalancing"),
     memoryBytes: about(bytes.optional(), "what its process takes"),
     memoryBytesMax: bytes.optional(),
     build: z.string().optional(),
+    level: about(count.optional(), "the newest feature level that its build supports"),
+    shards: z.object({ led: count, replicas: count, candidates: count }).optional(),
+    chunks: chunks.optional(),
     machine: about(z.string().optional(), "the machine that it runs on"),
     domain: about(z.string().optional(), "its failure domain, if that is not its machine: a rack"),
     portalAddress: about(z.string(), "where hosts log in"),
@@ -229,6 +274,28 @@ export const host = z
   })
   .meta({ id: "Host" });
 export type Host = z.infer<typeof host>;
+
+export const status = overview
+  .extend({
+    version: about(count, "of the cluster state"),
+    leader: brickNumber.optional(),
+    level: about(count, "the feature level that every brick supports, and the cluster uses"),
+    commonTarget: about(z.string(), "the target in which hosts see several volumes as LUNs"),
+    shards: about(
+      z.object({ total: count, whole: count, short: count, unavailable: count }),
+      "parts of the address map: fully replicated, under-replicated, and without a replica",
+    ),
+    gc: about(
+      z.object({ epoch: count, marked: count }),
+      "garbage collection: its epoch, and the last one that every shard has marked",
+    ),
+    chunks,
+    bricks: z.array(brick),
+    volumes: z.array(volume),
+    deletedVolumes: z.array(deletedVolume),
+  })
+  .meta({ id: "Status" });
+export type Status = z.infer<typeof status>;
 
 /** The first data of GET /v1/live; each later one is a JSON merge patch of it. */
 export const live = z
@@ -269,33 +336,3 @@ export const certificate = z
   })
   .meta({ id: "Certificate" });
 export type Certificate = z.infer<typeof certificate>;
-
-export const faultCodes = [
-  "invalid",
-  "sign_in",
-  "forbidden",
-  "not_found",
-  "exists",
-  "conflict",
-  "too_large",
-  "too_many",
-  "no_space",
-  "unavailable",
-  "failed",
-] as const;
-
-export const fault = z
-  .object({
-    error: z.object({
-      code: z.enum(faultCodes),
-      message: about(z.string(), "what was wrong, the value, and what would be right"),
-    }),
-  })
-  .meta({ id: "Fault" });
-export type Fault = z.infer<typeof fault>;
-export type FaultCode = Fault["error"]["code"];
-
-/** A page of a list. `next` goes into ?after= for the next page; absent: this was the last. */
-export function listOf<Item extends z.ZodType>(item: Item) {
-  return z.object({ items: z.array(item), next: z.string().optional() });
-}

@@ -1,14 +1,6 @@
 import { z } from "zod";
 import { schedulePeriods } from "../../../brick/cluster/keep-rule.ts";
-import type { PastSummary, SnapshotSummary } from "../snapshot-api.ts";
-import { timeOf } from "./time-text.ts";
-
-/** Snapshots, schedules and journals as the HTTP API shows them. */
-
-const time = z.iso.datetime();
-const bytes = z.int().min(0);
-const about = <Schema extends z.ZodType>(schema: Schema, description: string) =>
-  schema.meta({ description });
+import { about, bytes, time } from "./fields.ts";
 
 export const snapshot = z
   .object({
@@ -24,7 +16,7 @@ export const snapshot = z
 export type Snapshot = z.infer<typeof snapshot>;
 
 /** How many to keep of each kind of period. */
-export const keepCounts = z.partialRecord(z.enum(schedulePeriods), z.int());
+export const keepCounts = z.partialRecord(z.enum(schedulePeriods), z.int().optional());
 
 export const schedule = z
   .object({
@@ -38,51 +30,12 @@ export type Schedule = z.infer<typeof schedule>;
 export const journal = z
   .object({
     volume: z.string(),
-    windowSeconds: about(z.int(), "how far back it is to reach"),
+    windowSeconds: about(z.int(), "its retention time"),
     everySeconds: about(z.int(), "the least time between two recovery points"),
     recoveryPoints: z.int().min(0),
     oldestAt: time.optional(),
     newestAt: time.optional(),
-    onlyBytes: about(bytes.optional(), "what its end would free, before copies"),
+    onlyBytes: about(bytes.optional(), "what turning it off would free, before copies"),
   })
   .meta({ id: "Journal" });
 export type Journal = z.infer<typeof journal>;
-
-export function snapshotOf(summary: SnapshotSummary): Snapshot {
-  const { id, name, takenMs, volumes, scheduled, lockedUntilMs, onlyBytes } = summary;
-  return {
-    id,
-    name,
-    takenAt: timeOf(takenMs),
-    volumes,
-    scheduled,
-    ...(lockedUntilMs > 0 && { lockedUntil: timeOf(lockedUntilMs) }),
-    ...(onlyBytes >= 0 && { onlyBytes }),
-  };
-}
-
-export function schedulesOf({ schedules }: PastSummary): Schedule[] {
-  return schedules.map(({ volumes, keep, takenMs }) => ({
-    volumes,
-    keep: keepCountsOf(keep),
-    ...(takenMs > 0 && { newestAt: timeOf(takenMs) }),
-  }));
-}
-
-/** "hourly=48,daily=14" as an object. */
-export function keepCountsOf(keep: string): Schedule["keep"] {
-  const counts = keep.split(",").map((part) => part.split("="));
-  return Object.fromEntries(counts.map(([period, count]) => [period, Number(count)]));
-}
-
-export function journalsOf({ journals }: PastSummary): Journal[] {
-  return journals.map((one) => ({
-    volume: one.volume,
-    windowSeconds: one.windowMs / 1000,
-    everySeconds: one.everyMs / 1000,
-    recoveryPoints: one.recoveryPointCount,
-    ...(one.oldestMs > 0 && { oldestAt: timeOf(one.oldestMs) }),
-    ...(one.newestMs > 0 && { newestAt: timeOf(one.newestMs) }),
-    ...(one.onlyBytes >= 0 && { onlyBytes: one.onlyBytes }),
-  }));
-}

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { ClusterState } from "../../../brick/cluster/cluster-state.ts";
 import type { BrickStats } from "../../node/brick-stats.ts";
-import { PastBytes } from "./history-bytes.ts";
+import { HistoryBytes } from "./history-bytes.ts";
 
 /** Two volumes, of which each has two of the four shards. */
 const state = {
@@ -26,7 +26,7 @@ function report(shards: number[], branch: number, ...snapshotBytes: [number, num
 
 test("a snapshot frees what the shards of all its volumes hold for it alone", () => {
   const reports = [report([0, 2], 5, [3, 10], [4, 99]), report([1, 3], 5, [3, 20])];
-  const bytes = new PastBytes(state, [...reports, report([], 1, [3, 400])]);
+  const bytes = new HistoryBytes(state, [...reports, report([], 1, [3, 400])]);
   assert.equal(bytes.ofSnapshot(snapshot(3, ["a", 5])), 30);
   assert.equal(bytes.ofSnapshot(snapshot(3, ["a", 5], ["b", 1])), 430);
   assert.equal(bytes.ofSnapshot(snapshot(5, ["a", 5])), 0);
@@ -35,8 +35,8 @@ test("a snapshot frees what the shards of all its volumes hold for it alone", ()
 });
 
 test("nothing is said before all shards of a volume were counted", () => {
-  const bytes = new PastBytes(state, [report([0, 1], 5, [3, 10])]);
+  const bytes = new HistoryBytes(state, [report([0, 1], 5, [3, 10])]);
   assert.equal(bytes.ofSnapshot(snapshot(3, ["a", 5])), 10);
-  assert.equal(bytes.ofSnapshot(snapshot(3, ["a", 5], ["b", 1])), -1);
-  assert.equal(bytes.ofJournal("b", { lines: [] }), -1);
+  assert.equal(bytes.ofSnapshot(snapshot(3, ["a", 5], ["b", 1])), undefined);
+  assert.equal(bytes.ofJournal("b", { lines: [] }), undefined);
 });

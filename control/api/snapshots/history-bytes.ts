@@ -10,10 +10,10 @@ import type { BrickStats } from "../../node/brick-stats.ts";
 type BranchPast = BrickStats["past"]["branches"][number];
 
 /**
- * Bytes before copies that deletions would free, as the bricks have counted them. -1: a shard of
- * the volume has not been counted since it has its present primary.
+ * Bytes before copies that deletions would free, as the bricks have counted them. Undefined if a
+ * shard of the volume has not been counted since it has its present primary.
  */
-export class PastBytes {
+export class HistoryBytes {
   readonly #state: ClusterState;
   readonly #shards: ReadonlySet<number>;
   readonly #branches: Map<number, BranchPast[]>;
@@ -27,8 +27,8 @@ export class PastBytes {
   }
 
   /** What only this snapshot holds. */
-  ofSnapshot({ volumes }: Pick<SnapshotRecord, "volumes">): number {
-    if (!this.#areCounted(Object.keys(volumes))) return -1;
+  ofSnapshot({ volumes }: Pick<SnapshotRecord, "volumes">): number | undefined {
+    if (!this.#areCounted(Object.keys(volumes))) return undefined;
     let sum = 0;
     for (const { branch, generation } of Object.values(volumes)) {
       for (const { snapshotBytes } of this.#branches.get(branch) ?? []) {
@@ -39,8 +39,8 @@ export class PastBytes {
   }
 
   /** What only the recovery points of this volume's journal hold. */
-  ofJournal(uuid: string, { lines }: Pick<JournalRecord, "lines">): number {
-    if (!this.#areCounted([uuid])) return -1;
+  ofJournal(uuid: string, { lines }: Pick<JournalRecord, "lines">): number | undefined {
+    if (!this.#areCounted([uuid])) return undefined;
     let sum = 0;
     for (const branch of new Set(lines.map((line) => line.branch))) {
       for (const { recoveryPointBytes } of this.#branches.get(branch) ?? [])

@@ -1,5 +1,5 @@
 import { grainState } from "../../../brick/backup/backup-data.ts";
-import { grainsPerShardRun } from "../../../brick/cluster/cluster-state.ts";
+import { grainsPerShardRun, volumeCalled } from "../../../brick/cluster/cluster-state.ts";
 import type { Clock } from "../../../brick/host/host.ts";
 import { grainBytes } from "../../../brick/sizes.ts";
 import {
@@ -7,9 +7,11 @@ import {
   type SnapshotFaultCode,
 } from "../../../brick/volume/past/snapshot-fault.ts";
 import type { SnapshotReader } from "../../../brick/volume/past/snapshot-reader.ts";
-import { faultReply } from "../admin/faults.ts";
-import type { AdminFaultCode, AdminReply } from "../api.ts";
-import type { ChangedRange, ChangedRanges } from "../snapshot-api.ts";
+import { snapshotsOf } from "../../state/snapshot-commands.ts";
+import type { Admin } from "../admin/admin.ts";
+import { Refusal } from "../admin/refusal.ts";
+import type { AdminFaultCode } from "../api.ts";
+import { chosenSnapshot, isCalled, type SnapshotChoice, volumeNames } from "./snapshots.ts";
 
 /** Reads snapshots for programs that back volumes up. */
 
@@ -17,13 +19,40 @@ import type { ChangedRange, ChangedRanges } from "../snapshot-api.ts";
 const rangesMax = 1000;
 const lookMsMax = 1000;
 
+/** Neighbouring grains that have changed alike, in bytes. Without data, they read as zeros now. */
+interface ChangedRange {
+  offset: number;
+  length: number;
+  hasData: boolean;
+}
+
+/** `since` names an older snapshot to compare with. */
+export async function openSnapshot(admin: Admin, choice: SnapshotChoice, since?: string) {
+  const { id, name, volumes } = await chosenSnapshot(admin, choice);
+  const { state } = admin;
+  const uuids = Object.keys(volumes);
+  const wanted = volumeCalled(state, choice.volume ?? "")?.uuid;
+  if (wanted === undefined && uuids.length > 1) {
+    const names = volumeNames(state, uuids).join(", ");
+    throw new Refusal("conflict", `snapshot ${name} has several volumes: name one of ${names}`);
+  }
+  const volume = wanted ?? uuids[0]!;
+  const older = snapshotsOf(state, volume).find((snapshot) => isCalled(snapshot, since ?? ""));
+  if (since !== undefined && older === undefined) {
+    throw new Refusal("not_found", `the volume has no snapshot ${since} to compare with`);
+  }
+  const reader = admin.node.volumes.openSnapshot({ snapshot: id, volume, older: older?.id ?? "" });
+  if (reader === null) throw new Refusal("not_found", `there is no snapshot ${name}`);
+  return reader;
+}
+
 /** `isCompared`: with an older snapshot, so that what has no data any more is told, too. */
 export function changedRanges(
   reader: SnapshotReader,
   fromBytes: number,
   isCompared: boolean,
   clock: Clock,
-): Promise<AdminReply<ChangedRanges>> {
+) {
   return confirmed(reader, async () => {
     const endMs = clock.nowMs() + lookMsMax;
     const endGrain = reader.sizeBytes / grainBytes;
@@ -40,23 +69,26 @@ export function changedRanges(
         grain += 1;
       }
     }
-    const nextBytes = grain < endGrain ? grain * grainBytes : -1;
-    return { volumeBytes: reader.sizeBytes, ranges, nextBytes };
+    const next = grain < endGrain ? grain * grainBytes : undefined;
+    return { volumeBytes: reader.sizeBytes, ranges, next };
   });
 }
 
-function addGrain(ranges: ChangedRange[], offsetBytes: number, hasData: boolean): void {
+function addGrain(ranges: ChangedRange[], offset: number, hasData: boolean): void {
   const last = ranges.at(-1);
-  if (last?.hasData === hasData && last.offsetBytes + last.lengthBytes === offsetBytes) {
-    last.lengthBytes += grainBytes;
-  } else ranges.push({ offsetBytes, lengthBytes: grainBytes, hasData });
+  if (last?.hasData === hasData && last.offset + last.length === offset) last.length += grainBytes;
+  else ranges.push({ offset, length: grainBytes, hasData });
 }
 
 export function readRange(
   reader: SnapshotReader,
   offsetBytes: number,
   lengthBytes: number,
-): Promise<AdminReply<Buffer>> {
+): Promise<Buffer> {
+  if (offsetBytes + lengthBytes > reader.sizeBytes) {
+    const message = `byte ${offsetBytes + lengthBytes} is beyond the end: the volume has ${reader.sizeBytes} bytes in this snapshot`;
+    throw new Refusal("invalid", message);
+  }
   return confirmed(reader, async () => {
     const first = Math.floor(offsetBytes / grainBytes);
     const end = Math.ceil((offsetBytes + lengthBytes) / grainBytes);
@@ -70,14 +102,14 @@ export function readRange(
 async function confirmed<Value>(
   reader: SnapshotReader,
   read: () => Promise<Value>,
-): Promise<AdminReply<Value>> {
+): Promise<Value> {
   try {
     const value = await read();
-    if (await reader.confirm()) return { ok: true, value };
-    return faultReply("not_found", "the snapshot was deleted meanwhile");
+    if (await reader.confirm()) return value;
+    throw new Refusal("not_found", "the snapshot was deleted meanwhile");
   } catch (error) {
     if (!(error instanceof SnapshotFault)) throw error;
-    return faultReply(faultCodes[error.code], `cannot read the snapshot: ${error.message}`);
+    throw new Refusal(faultCodes[error.code], `cannot read the snapshot: ${error.message}`);
   }
 }
 

@@ -7,36 +7,44 @@ import {
   snapshotVolumesMax,
 } from "../../state/snapshot-schema.ts";
 import { clientId, snapshotName, volumeName } from "../../state/values.ts";
-import { pageInput, pageOf } from "../admin/lists.ts";
-import { type RouteContext, route } from "../admin/route.ts";
-import type { AdminReply } from "../api.ts";
-import { volumeOf } from "../http/views.ts";
-import { type GivenTime, timeField } from "../read-time.ts";
-import { listOf, volume } from "../resources/cluster-resources.ts";
+import { newestFirst, pageInput, pageOf } from "../admin/lists.ts";
+import { route } from "../admin/route.ts";
+import { jobIdField, startJob } from "../admin/start-job.ts";
+import { timeField } from "../read-time.ts";
+import { job, volume } from "../resources/cluster-resources.ts";
+import { about, listOf, time } from "../resources/fields.ts";
+import { journal, schedule, snapshot } from "../resources/snapshot-resources.ts";
+import { forceField, uuidField } from "../volumes/volume-routes.ts";
+import { cloneVolume, rollbackVolume } from "./point-in-time.ts";
 import {
-  journal,
-  journalsOf,
-  schedule,
-  schedulesOf,
-  snapshot,
-  snapshotOf,
-} from "../resources/snapshot-resources.ts";
-import { timeOf } from "../resources/time-text.ts";
-import type { FromPast, PastSummary, SnapshotSummary } from "../snapshot-api.ts";
+  chosenSnapshot,
+  digestsOf,
+  journalViews,
+  scheduleViews,
+  showSnapshot,
+  snapshotsIn,
+  snapshotViews,
+  takeSnapshot,
+  uuidsOf,
+} from "./snapshots.ts";
 
-const volumes = z.array(volumeName).min(1).max(snapshotVolumesMax);
-const ofVolume = volumeName
-  .optional()
-  .meta({ description: "needed if several volumes have a snapshot of that name" });
-const past = {
-  snapshot: snapshotName.optional().meta({ description: "the state in this snapshot" }),
-  at: timeField.optional().meta({ description: "or the newest one at that time or before" }),
-};
-const fromPast = z.object({
-  volume,
-  takenAt: z.iso.datetime().meta({ description: "when the volume was like that" }),
-  undo: z.string().optional().meta({ description: "the snapshot that undoes a rollback" }),
+export const volumesField = z
+  .array(volumeName)
+  .min(1, "name at least one volume")
+  .max(snapshotVolumesMax);
+export const idField = about(clientId.optional(), "it makes the call safe to repeat");
+const filter = z.object({ volume: about(volumeName.optional(), "only those of this volume") });
+const choice = z.object({
+  name: snapshotName,
+  volume: about(volumeName.optional(), "needed if several volumes have a snapshot of that name"),
 });
+const point = {
+  name: volumeName,
+  snapshot: about(snapshotName.optional(), "the state in this snapshot"),
+  at: about(timeField.optional(), "or the newest recovery point at that time or before"),
+};
+const takenAt = about(time, "when the volume was like that");
+
 /** Whole seconds within these limits of milliseconds. */
 function secondsWithin({ min, max }: { min: number; max: number }) {
   const [least, most] = [min, max].map((ms) => `${ms / 1000} (${durationText(ms)})`);
@@ -47,194 +55,157 @@ function secondsWithin({ min, max }: { min: number; max: number }) {
     .max(max / 1000, rule);
 }
 
-export const snapshotRoutes = [
-  route({
-    method: "GET",
-    path: "/v1/snapshots",
+export const snapshotRoutes = {
+  "GET /v1/snapshots": route({
     summary: "List snapshots, newest first",
     role: "viewer",
     commands: ["snapshot list"],
-    input: z.object({ ...pageInput, volume: volumeName.optional() }),
+    input: filter.extend(pageInput),
     reply: listOf(snapshot),
-    act: async ({ backend }, input) => {
-      const found = await backend.snapshots.list(input.volume ?? "");
-      if (!found.ok) return found;
-      // The key ascends while the times descend.
-      const keyOf = ({ takenMs, id }: SnapshotSummary) =>
-        `${String(Number.MAX_SAFE_INTEGER - takenMs).padStart(16, "0")}-${id}`;
-      const sorted = found.value.snapshots.toSorted((a, b) => (keyOf(a) < keyOf(b) ? -1 : 1));
-      const { items, next } = pageOf(sorted, keyOf, input);
-      const shown = items.map(snapshotOf);
-      return { ok: true, value: { items: shown, ...(next !== undefined && { next }) } };
+    act: async (admin, input) => {
+      const found = await snapshotsIn(admin, input.volume);
+      const page = pageOf(found, ({ takenMs, id }) => newestFirst(takenMs, id), input);
+      return { ...page, items: await snapshotViews(admin, page.items) };
     },
   }),
-  route({
-    method: "POST",
-    path: "/v1/snapshots",
-    summary: "Take a snapshot of one or more volumes, all at the same point in time",
+  "POST /v1/snapshots": route({
+    summary: "Take a crash-consistent snapshot of one or more volumes",
     role: "admin",
     commands: ["snapshot create"],
-    input: z.object({
-      name: snapshotName,
-      volumes,
-      id: clientId
-        .optional()
-        .meta({ description: "the same id is the same snapshot, so that a call can be repeated" }),
-    }),
+    input: z.object({ name: snapshotName, volumes: volumesField, id: idField }),
     reply: snapshot,
-    act: async ({ backend, random }, { name, volumes, id = random(16).toString("hex") }) =>
-      shownSnapshot(await backend.snapshots.create(id, name, volumes)),
+    act: async (admin, { name, volumes, id = admin.newId() }) => {
+      await takeSnapshot(admin, id, name, await uuidsOf(admin, volumes));
+      return showSnapshot(admin, id);
+    },
   }),
-  route({
-    method: "GET",
-    path: "/v1/snapshots/{name}/digests",
-    summary: "Compute the digests that prove what a snapshot holds; this reads all its data",
+  "GET /v1/snapshots/{name}": route({
+    summary: "Show a snapshot",
     role: "viewer",
     commands: ["snapshot show"],
-    input: z.object({ name: snapshotName, volume: ofVolume }),
-    reply: z.object({ digests: z.array(z.object({ volume: z.string(), digest: z.string() })) }),
-    act: ({ backend }, { name, volume = "" }) => backend.snapshots.digests({ name, volume }),
+    input: choice,
+    reply: snapshot,
+    act: async (admin, input) => showSnapshot(admin, (await chosenSnapshot(admin, input)).id),
   }),
-  route({
-    method: "POST",
-    path: "/v1/snapshots/{name}/delete",
+  "POST /v1/snapshots/{name}/digests": route({
+    summary: "Start a job that reads a snapshot, and computes the digests that its backups have",
+    role: "viewer",
+    commands: ["snapshot show"],
+    input: choice.extend({ id: jobIdField }),
+    reply: job,
+    act: async (admin, { id, ...input }) => {
+      const found = await chosenSnapshot(admin, input);
+      const what = `computing the digests of snapshot ${found.name}`;
+      const work = async () => ({ digests: await digestsOf(admin, found) });
+      return startJob(admin, { id, kind: "digest", what }, work);
+    },
+  }),
+  "POST /v1/snapshots/{name}/delete": route({
     summary: "Delete a snapshot; clones of it stay as they are",
     role: "admin",
     commands: ["snapshot delete"],
-    input: z.object({ name: snapshotName, volume: ofVolume }),
+    input: choice,
     reply: snapshot,
-    act: async ({ backend }, { name, volume = "" }) =>
-      shownSnapshot(await backend.snapshots.delete({ name, volume })),
+    act: async (admin, input) => {
+      const found = await chosenSnapshot(admin, input);
+      const [was] = await snapshotViews(admin, [found]);
+      await admin.submit({ type: "deleteSnapshots", ids: [found.id], why: "asked" });
+      return was!;
+    },
   }),
-  route({
-    method: "POST",
-    path: "/v1/snapshots/{name}/lock",
-    summary: "Keep a snapshot from being deleted until a certain time; never shortened",
+  "POST /v1/snapshots/{name}/lock": route({
+    summary: "Protect a snapshot from deletion until a given time; a lock is never shortened",
     role: "admin",
     commands: ["snapshot lock"],
-    input: z.object({ name: snapshotName, volume: ofVolume, until: timeField }),
+    input: choice.extend({ until: timeField }),
     reply: snapshot,
-    act: async ({ backend }, { name, volume = "", until }) =>
-      shownSnapshot(await backend.snapshots.lock({ name, volume }, until.ms)),
+    act: async (admin, { until, ...input }) => {
+      const { id } = await chosenSnapshot(admin, input);
+      await admin.submit({ type: "lockSnapshot", id, untilMs: until.ms });
+      return showSnapshot(admin, id);
+    },
   }),
-  route({
-    method: "GET",
-    path: "/v1/schedules",
-    summary: "List the schedules of snapshots",
+  "GET /v1/schedules": route({
+    summary: "List the snapshot schedules",
     role: "viewer",
     commands: ["snapshot list"],
-    input: z.object({}),
+    input: filter,
     reply: listOf(schedule),
-    act: async ({ backend }) => listed(await backend.snapshots.list(""), schedulesOf),
+    act: async (admin, { volume }) => ({
+      items: await scheduleViews(admin, volume ? [volume] : []),
+    }),
   }),
-  route({
-    method: "POST",
-    path: "/v1/schedules",
-    summary: "Take snapshots of volumes by themselves, and delete old ones",
+  "POST /v1/schedules": route({
+    summary: "Take snapshots of volumes on a schedule, and expire old ones",
     role: "admin",
     commands: ["snapshot schedule"],
     input: z.object({
-      volumes,
-      keep: keepRule.optional().meta({ description: "absent: the schedule ends" }),
+      volumes: volumesField,
+      keep: about(keepRule.optional(), "the retention; absent: remove the schedule"),
     }),
     reply: listOf(schedule),
-    act: async ({ backend }, { volumes, keep }) =>
-      listed(await backend.snapshots.schedule(volumes, keep ?? null), schedulesOf),
+    act: async (admin, { volumes, keep = null }) => {
+      await admin.submit({ type: "setSchedule", uuids: await uuidsOf(admin, volumes), keep });
+      return { items: await scheduleViews(admin, volumes) };
+    },
   }),
-  route({
-    method: "GET",
-    path: "/v1/journals",
-    summary: "List the journals, whose moments volumes can go back to",
+  "GET /v1/journals": route({
+    summary: "List the journals, which keep recovery points",
     role: "viewer",
     commands: ["snapshot list"],
-    input: z.object({}),
+    input: filter,
     reply: listOf(journal),
-    act: async ({ backend }) => listed(await backend.snapshots.list(""), journalsOf),
+    act: async (admin, { volume }) => ({
+      items: await journalViews(admin, volume ? [volume] : []),
+    }),
   }),
-  route({
-    method: "POST",
-    path: "/v1/volumes/{name}/journal",
-    summary: "Keep moments of a volume, so that it can go back to any of them",
+  "POST /v1/volumes/{name}/journal": route({
+    summary: "Keep recovery points of a volume, for point-in-time recovery",
     role: "admin",
     commands: ["volume journal"],
     input: z.object({
       name: volumeName,
-      windowSeconds: secondsWithin(journalWindowMs)
-        .optional()
-        .meta({ description: "how far back; absent: no journal any more" }),
-      everySeconds: secondsWithin(journalEveryMs)
-        .default(10)
-        .meta({ description: "least time between two moments" }),
+      windowSeconds: about(
+        secondsWithin(journalWindowMs).optional(),
+        "the retention time; absent: turn the journal off",
+      ),
+      everySeconds: about(
+        secondsWithin(journalEveryMs).default(10),
+        "the least time between two recovery points",
+      ),
     }),
     reply: listOf(journal),
-    act: async ({ backend }, { name, windowSeconds, everySeconds }) => {
+    act: async (admin, { name, windowSeconds, everySeconds }) => {
+      const { uuid } = await admin.freshVolume(name);
       const everyMs = 1000 * everySeconds;
       const rule = windowSeconds === undefined ? null : { windowMs: 1000 * windowSeconds, everyMs };
-      return listed(await backend.snapshots.journal(name, rule), journalsOf);
+      await admin.submit({ type: "setJournal", uuid, journal: rule });
+      return { items: await journalViews(admin, [name]) };
     },
   }),
-  route({
-    method: "POST",
-    path: "/v1/volumes/{name}/clone",
+  "POST /v1/volumes/{name}/clone": route({
     summary: "Make a new volume that begins as another one was; no data is copied",
     role: "admin",
     commands: ["volume clone"],
     input: z.object({
-      name: volumeName,
-      as: volumeName.meta({ description: "the name of the new volume" }),
-      ...past,
+      ...point,
+      as: about(volumeName, "the name of the new volume"),
       readOnly: z.boolean().default(false),
+      uuid: uuidField,
     }),
-    reply: fromPast,
-    act: async (context, asked) => {
-      const from = choiceOf(asked);
-      if (from === null) return noChoice;
-      const { snapshots } = context.backend;
-      return shown(context, await snapshots.clone(asked.name, asked.as, from, asked.readOnly));
-    },
+    reply: z.object({ volume, takenAt: takenAt.optional() }),
+    act: cloneVolume,
   }),
-  route({
-    method: "POST",
-    path: "/v1/volumes/{name}/rollback",
-    summary: "Take a volume back to an earlier state; this can be undone",
+  "POST /v1/volumes/{name}/rollback": route({
+    summary: "Roll a volume back to an earlier state; this can be undone",
     role: "admin",
     commands: ["volume rollback"],
-    input: z.object({
-      name: volumeName,
-      ...past,
-      force: z.boolean().default(false).meta({ description: "even while hosts use it" }),
+    input: z.object({ ...point, force: forceField, id: idField }),
+    reply: z.object({
+      volume,
+      takenAt,
+      undo: about(z.string().optional(), "the snapshot that undoes it"),
     }),
-    reply: fromPast,
-    act: async (context, asked) => {
-      const to = choiceOf(asked);
-      if (to === null) return noChoice;
-      return shown(context, await context.backend.snapshots.rollback(asked.name, to, asked.force));
-    },
+    act: rollbackVolume,
   }),
-];
-
-const noChoice = {
-  ok: false,
-  fault: { code: "invalid", message: "give either `snapshot` or `at`, and not both" },
-} as const;
-
-function choiceOf({ snapshot, at }: { snapshot?: string | undefined; at?: GivenTime | undefined }) {
-  if ((snapshot === undefined) === (at === undefined)) return null;
-  return { snapshot: snapshot ?? "", atMs: at?.lastMs ?? 0 };
-}
-
-function shownSnapshot(reply: AdminReply<SnapshotSummary>) {
-  return reply.ok ? ({ ok: true, value: snapshotOf(reply.value) } as const) : reply;
-}
-
-function listed<Item>(reply: AdminReply<PastSummary>, itemsOf: (past: PastSummary) => Item[]) {
-  return reply.ok ? ({ ok: true, value: { items: itemsOf(reply.value) } } as const) : reply;
-}
-
-async function shown({ watch }: RouteContext, reply: AdminReply<FromPast>) {
-  if (!reply.ok) return reply;
-  const { activity } = await watch.lookHere();
-  const { volume, takenMs, undo } = reply.value;
-  const value = { volume: volumeOf(volume, activity), takenAt: timeOf(takenMs) };
-  return { ok: true, value: { ...value, ...(undo !== "" && { undo }) } } as const;
-}
+};

@@ -5,8 +5,7 @@ import type { BrickNode } from "../../node/brick-node.ts";
 import { askVolumeUsers, hostsReturnMs } from "../../node/volume-users.ts";
 import { orphansPerVolumeMax } from "../../state/commands.ts";
 import { bricksText, counted, listText } from "../../state/counted-text.ts";
-import { faultReply } from "../admin/faults.ts";
-import type { AdminReply } from "../api.ts";
+import { Refusal } from "../admin/refusal.ts";
 
 /**
  * Some commands take a volume or its data from the hosts that use it, and are refused while there
@@ -22,7 +21,7 @@ const waitMsMax = 25_000;
 const askAgainMs = 200;
 
 /**
- * Resolves to the initiator ports that use the volume: none, unless `force` is given. Otherwise it
+ * Resolves to the host ports that use the volume: none, unless `force` is given. Otherwise it
  * refuses with `conflict` if hosts use it, and with `unavailable` if a running brick does not tell.
  */
 export async function checkUse(
@@ -30,20 +29,20 @@ export async function checkUse(
   action: "delete" | "shrink" | "roll back" | "rename",
   { uuid, name }: Pick<VolumeRecord, "uuid" | "name">,
   force: boolean,
-): Promise<AdminReply<string[]>> {
+): Promise<string[]> {
   const { clock } = node.host;
   const untilMs = clock.nowMs() + waitMsMax;
   const refusal = `cannot ${action} volume ${name}`;
   for (;;) {
     const { ports, unknown } = await usersOf(node, uuid);
-    if (force || ports.length + unknown.length === 0) return { ok: true, value: ports };
+    if (force || ports.length + unknown.length === 0) return ports;
     if (ports.length > 0) {
       const message = `${refusal}: ${usersText(ports)}; log out there first, or use --force`;
-      return faultReply("conflict", message);
+      throw new Refusal("conflict", message);
     }
     if (clock.nowMs() >= untilMs) {
       const message = `${refusal}: ${bricksText(unknown)} did not say whether it is in use; try again, or use --force`;
-      return faultReply("unavailable", message);
+      throw new Refusal("unavailable", message);
     }
     await pauseFor(clock, askAgainMs);
   }
@@ -73,6 +72,6 @@ async function usersOf(
 }
 
 function usersText(ports: readonly string[]): string {
-  const initiators = [...new Set(ports.map(initiatorNameOf))];
-  return `it is used by ${listText(initiators)} (${counted(ports.length, "session")})`;
+  const hosts = [...new Set(ports.map(initiatorNameOf))];
+  return `it is used by ${listText(hosts)} (${counted(ports.length, "session")})`;
 }

@@ -62,6 +62,7 @@ export const stats: BrickStats = {
   mapped: [[1, 2 ** 20]],
   mappedShards: 2,
   mappedGuesses: [],
+  jobs: [],
   backups: [],
   past: { shards: [], branches: [] },
 };

@@ -4,7 +4,7 @@ import { replicasOf } from "../../../brick/cluster/cluster-state.ts";
 import { messageType } from "../../../brick/rpc/message-types.ts";
 import { type BrickNumber, grainBytes } from "../../../brick/sizes.ts";
 import { clusterStatus } from "../../../control/api/admin/cluster-status.ts";
-import { brickOf } from "../../../control/api/http/views.ts";
+import { brickOf } from "../../../control/api/admin/views.ts";
 import { askStats } from "../../../control/node/brick-stats.ts";
 import { bricksText } from "../../../tools/endisk/commands/status.ts";
 import { shortOfCopies } from "../copies.ts";

@@ -2,11 +2,11 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { inquiryMessage } from "../../../brick/rpc/inquiry-io.ts";
 import { type BrickNumber, grainBytes } from "../../../brick/sizes.ts";
-import { NodeBackend } from "../../../control/api/admin/admin-backend.ts";
 import { noQuorumText } from "../../../control/health/quorum.ts";
 import { encodeReport } from "../../../control/membership/sighting.ts";
 import { shortOfCopies } from "../copies.ts";
 import { copyDisk, type DiskCopy, isKnownToBeOld, startClone } from "../older-copies.ts";
+import { apiAt } from "../testing/sim-api.ts";
 import { ClusterScene } from "./testing/cluster-scene.ts";
 
 /** Bricks that are started from a snapshot of their disk, in their own place or beside it. */
@@ -31,7 +31,7 @@ const setBackOf = (scene: ClusterScene, brick: BrickNumber) =>
 
 async function problems(scene: ClusterScene): Promise<string[]> {
   const status = await scene.cluster.world.complete(
-    new NodeBackend(scene.cluster.anyNode()!).status(),
+    apiAt(scene.cluster.anyNode()!)("GET /v1/status"),
   );
   assert.ok(status.ok);
   return status.value.problems.map(({ code, subject }) => `${code} ${subject}`);

@@ -1,7 +1,6 @@
 import type { ClusterState } from "../../../brick/cluster/cluster-state.ts";
 import { encodeRecoveryPoints } from "../../../brick/cluster/recovery-points.ts";
 import { messageType } from "../../../brick/rpc/message-types.ts";
-import { NodeBackend } from "../../../control/api/admin/admin-backend.ts";
 import { NodeWatch } from "../../../control/api/admin/cluster-watch.ts";
 import type { RouteContext } from "../../../control/api/admin/route.ts";
 import { routes } from "../../../control/api/http/routes.ts";
@@ -12,6 +11,7 @@ import type { BrickNode } from "../../../control/node/brick-node.ts";
 import type { BrickStats } from "../../../control/node/brick-stats.ts";
 import { emptyEventLog } from "../../../control/state/events.ts";
 import { uuid } from "../../../control/state/testing/test-cluster.ts";
+import { apiAt } from "./sim-api.ts";
 
 /** A cluster with many of everything, and all the ways to list it. No brick has to run. */
 
@@ -112,10 +112,10 @@ type Listing = () => Promise<{ readonly ok: boolean }>;
 /** By name: the routes that only look and need no field, and the listings of the command line. */
 export function listings(state: ClusterState): Map<string, Listing> {
   const node = nodeWith(state);
-  const backend = new NodeBackend(node);
+  const api = apiAt(node);
   const accounts = { now: () => state.accounts, certificate: () => null };
   const caller = { role: "viewer", session: null };
-  const parts = { backend, accounts, caller, brick: 1, build: "", wallMs: () => wallMs };
+  const parts = { api, accounts, caller, brick: 1, build: "", wallMs: () => wallMs };
   const found = new Map<string, Listing>();
   for (const { method, path, role, input, act } of routes) {
     const fields = input.safeParse({});
@@ -132,7 +132,7 @@ export function listings(state: ClusterState): Map<string, Listing> {
     "InitiatorList",
   ] as const;
   for (const name of names) {
-    found.set(name, () => memberCalls[name].act(backend, { volume: "" } as never, Buffer.alloc));
+    found.set(name, () => memberCalls[name].act(api, { volume: "" } as never, Buffer.alloc));
   }
   return found;
 }

@@ -6,8 +6,9 @@ import {
   sectorsPerGrain,
 } from "../../../brick/sizes.ts";
 import type { VolumeDone, VolumeRead } from "../../../brick/volume/volume.ts";
-import { NodeBackend } from "../../../control/api/admin/admin-backend.ts";
+import type { Api } from "../../../control/api/client/api-call.ts";
 import { choosePlace, keepDoing, patiently, pause, type Scene } from "../scene.ts";
+import { apiAt } from "./sim-api.ts";
 
 const hosts = 4;
 const againMs = 500;
@@ -116,7 +117,7 @@ export class RestoreLoad {
   async snapshot(name: string, id: string): Promise<void> {
     await this.#betweenCommands(async ({ snapshots }, brick) => {
       const content = Buffer.from(this.content);
-      const taken = snapshots.create(id, name, [this.#name]);
+      const taken = api("POST /v1/snapshots", { id, name, volumes: [this.#name] });
       if ((await patiently(this.#scene, brick, taken))?.ok) this.snapshots.push({ name, content });
     });
   }
@@ -128,7 +129,11 @@ export class RestoreLoad {
     const branch = () => this.#scene.cluster.anyNode()!.control.state().volumes[this.#name]!.branch;
     await this.#betweenCommands(async ({ snapshots }, brick) => {
       const before = branch();
-      const back = snapshots.rollback(this.#name, { snapshot: name, atMs: 0 }, true);
+      const back = api("POST /v1/volumes/{name}/rollback", {
+        name: this.#name,
+        snapshot: name,
+        force: true,
+      });
       const told = await patiently(this.#scene, brick, back);
       // Without an answer it may have taken effect all the same.
       if (told?.ok !== true) await pause(this.#scene, unansweredMs);
@@ -138,14 +143,12 @@ export class RestoreLoad {
     });
   }
 
-  async #betweenCommands(
-    act: (backend: NodeBackend, brick: BrickNumber) => Promise<void>,
-  ): Promise<void> {
+  async #betweenCommands(act: (api: Api, brick: BrickNumber) => Promise<void>): Promise<void> {
     if (this.#isHeld) return;
     this.#isHeld = true;
     while (this.#working > 0) await pause(this.#scene, againMs);
     const [first] = this.#scene.cluster.nodes;
-    if (first !== undefined) await act(new NodeBackend(first[1]), first[0]);
+    if (first !== undefined) await act(apiAt(first[1]), first[0]);
     this.#isHeld = false;
   }
 }

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { Prng } from "../../../brick/host/prng.ts";
 import { MiB } from "../../../brick/sizes.ts";
-import type { NodeBackend } from "../../../control/api/admin/admin-backend.ts";
 import type { AdminReply } from "../../../control/api/api.ts";
+import type { Api } from "../../../control/api/client/api-call.ts";
 import { Ballast, blockBytes } from "../ballast.ts";
 import { ClusterScene } from "../rules/testing/cluster-scene.ts";
 import { type SimClusterOptions, volumeName } from "../sim-cluster.ts";
@@ -36,13 +36,13 @@ export class SpaceScene {
     return this.scene.cluster.world.complete(work, limitMs);
   }
 
-  ask<T>(act: (backend: NodeBackend) => Promise<AdminReply<T>>): Promise<T> {
+  ask<T>(act: (api: Api) => Promise<AdminReply<T>>): Promise<T> {
     return must(this.scene, this.scene.cluster.anyNode()!.number, act);
   }
 
   snapshot(name: string) {
     const id = this.#prng.fill(Buffer.alloc(16)).toString("hex");
-    return this.ask(({ snapshots }) => snapshots.create(id, name, [volumeName]));
+    return this.ask((api) => api("POST /v1/snapshots", { id, name, volumes: [volumeName] }));
   }
 
   /** The blocks whose copies take this share of all bricks' capacity. */

@@ -1,51 +1,45 @@
 import assert from "node:assert/strict";
-import { Prng } from "../../../brick/host/prng.ts";
 import type { BrickNumber } from "../../../brick/sizes.ts";
-import { NodeBackend } from "../../../control/api/admin/admin-backend.ts";
-import type { AdminReply, ClusterStatus, ProblemSummary } from "../../../control/api/api.ts";
-import { healthOf } from "../../../control/api/http/health-view.ts";
+import type { AdminReply } from "../../../control/api/api.ts";
+import type { Api } from "../../../control/api/client/api-call.ts";
+import type { Problem, Status } from "../../../control/api/resources/cluster-resources.ts";
 import type { ClusterScene } from "../rules/testing/cluster-scene.ts";
+import { apiAt } from "./sim-api.ts";
 
 /** Asks a simulated cluster as an operator does. */
-
-const prng = new Prng(44);
 
 /** Runs the simulated time that the call takes. */
 export function call<T>(
   scene: ClusterScene,
   brick: BrickNumber,
-  ask: (backend: NodeBackend) => Promise<AdminReply<T>>,
+  ask: (api: Api) => Promise<AdminReply<T>>,
 ): Promise<AdminReply<T>> {
-  const backend = new NodeBackend(scene.node(brick), (bytes) => prng.fill(Buffer.alloc(bytes)));
-  return scene.cluster.world.complete(ask(backend), 120_000);
+  return scene.cluster.world.complete(ask(apiAt(scene.node(brick))), 120_000);
 }
 
 /** The same for a call that must succeed. */
 export async function must<T>(
   scene: ClusterScene,
   brick: BrickNumber,
-  ask: (backend: NodeBackend) => Promise<AdminReply<T>>,
+  ask: (api: Api) => Promise<AdminReply<T>>,
 ): Promise<T> {
   const reply = await call(scene, brick, ask);
   assert.ok(reply.ok, reply.ok ? "" : reply.fault.message);
   return reply.value;
 }
 
-export function statusAt(scene: ClusterScene, brick: BrickNumber): Promise<ClusterStatus> {
-  return must(scene, brick, (backend) => backend.status());
+export function statusAt(scene: ClusterScene, brick: BrickNumber): Promise<Status> {
+  return must(scene, brick, (api) => api("GET /v1/status"));
 }
 
 /** The top of the dashboard's overview. */
 export async function healthAt(scene: ClusterScene, brick: BrickNumber) {
-  return healthOf(await statusAt(scene, brick));
+  return (await statusAt(scene, brick)).health;
 }
 
 /** Warnings and worse. */
-export async function problemsAt(
-  scene: ClusterScene,
-  brick: BrickNumber,
-): Promise<ProblemSummary[]> {
-  const { problems } = await statusAt(scene, brick);
+export async function problemsAt(scene: ClusterScene, brick: BrickNumber): Promise<Problem[]> {
+  const { problems } = await healthAt(scene, brick);
   return problems.filter(({ severity }) => severity !== "info");
 }
 
@@ -55,11 +49,13 @@ export async function untilProblems(
   brick: BrickNumber,
   codes: readonly string[],
   withinMs = 60_000,
-): Promise<ProblemSummary[]> {
+): Promise<Problem[]> {
   const { clock } = scene.cluster.world;
   for (const endMs = clock.nowMs + withinMs; ; await scene.run(1000)) {
-    const reply = await call(scene, brick, (backend) => backend.status());
-    const found = reply.ok ? reply.value.problems.filter((one) => one.severity !== "info") : null;
+    const reply = await call(scene, brick, (api) => api("GET /v1/status"));
+    const found = reply.ok
+      ? reply.value.health.problems.filter((one) => one.severity !== "info")
+      : null;
     if (found?.map(({ code }) => code).join() === codes.join()) return found;
     assert.ok(clock.nowMs < endMs, `not [${codes}], but ${JSON.stringify(found ?? reply)}`);
   }

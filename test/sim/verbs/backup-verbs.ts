@@ -26,7 +26,7 @@ const repository: NewRepository = {
 const rule = { everyMs: 3_600_000, keep: { daily: 7 } };
 
 const withRepository = (scene: VerbScene) =>
-  scene.order(({ backups }) => backups.repositoryCreate(repository));
+  scene.order(({ backups }) => api("POST /v1/repositories", { ...repository }));
 
 /** Each run has repositories of its own. */
 export function backupVerbs(): readonly Verb[] {
@@ -34,18 +34,19 @@ export function backupVerbs(): readonly Verb[] {
   const backupWorker = () => new MemoryWorker(repositories, () => Promise.resolve());
   const verbs: Verb[] = [
     change("repository create", {
-      ask: (_scene, { backups }) => backups.repositoryCreate(repository),
+      ask: (_scene, { backups }) => api("POST /v1/repositories", { ...repository }),
       isDone: (state) => state.repositories[name] !== undefined,
     }),
     change("repository forget", {
       prepare: withRepository,
-      ask: (_scene, { backups }) => backups.repositoryForget(name),
+      ask: (_scene, { backups }) => api("POST /v1/repositories/{name}/forget", { name }),
       isDone: (state) => state.repositories[name] === undefined,
       refusedWhenDone: "not_found",
     }),
     change("backup create", {
       prepare: withRepository,
-      ask: (_scene, { backups }) => backups.backupCreate([volumeName], name),
+      ask: (_scene, { backups }) =>
+        api("POST /v1/backups", { volumes: [volumeName], repository: name }),
       isDone: ({ backedUp }) => backedUp.length === 1,
     }),
     change("backup schedule", {

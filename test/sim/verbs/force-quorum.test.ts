@@ -28,12 +28,12 @@ for (const outage of outages) {
 }
 
 async function refusal(scene: ClusterScene, at: BrickNumber, lost: number[], acceptLoss = true) {
-  const reply = await call(scene, at, (backend) => backend.forceQuorum(lost, acceptLoss));
+  const reply = await call(scene, at, (api) => api("POST /v1/force-quorum", { lost, acceptLoss }));
   return reply.ok ? "done" : reply.fault.message;
 }
 
 const forceAt = (scene: ClusterScene, at: BrickNumber, lost: number[]) =>
-  must(scene, at, (backend) => backend.forceQuorum(lost, true));
+  must(scene, at, (api) => api("POST /v1/force-quorum", { lost, acceptLoss: true }));
 
 test("the way out is named, says what it risks, and is refused where it is wrong", async () => {
   const scene = await ClusterScene.begin({ bricks: 5 });
@@ -45,7 +45,7 @@ test("the way out is named, says what it risks, and is refused where it is wrong
   // A brick that starts without a quorum knows its log, but has no state.
   scene.kill(4);
   await scene.start(4);
-  const status = await call(scene, 4, (backend) => backend.status());
+  const status = await call(scene, 4, (api) => api("GET /v1/status"));
   assert.match(status.ok ? "" : status.fault.message, /`endisk force-quorum --lost 1 2 3`/);
   assert.match(await refusal(scene, 4, [1, 2]), /brick 3 cannot be reached either.*--lost 1 2 3$/);
   assert.match(await refusal(scene, 4, [1, 2, 3, 5]), /brick 5 can still be reached/);
@@ -64,7 +64,9 @@ test("the risks include data that lack a copy since an earlier loss", async () =
   await scene.until(() => scene.isDown(3));
   scene.lose(1, messageType.chunkCopy);
   scene.lose(2, messageType.chunkCopy);
-  await must(scene, 1, (backend) => backend.brickRemove(3, true, true));
+  await must(scene, 1, (api) =>
+    api("POST /v1/bricks/{number}/remove", { number: 3, lost: true, acceptLoss: true }),
+  );
   await scene.run(5000);
   scene.crash(1);
   await scene.run(5000);
@@ -107,15 +109,15 @@ test("a generation that only the survivor's map knows is not given out again", a
   await scene.run(2000);
   scene.lose(1, messageType.raft);
   // Brick 2 backs all this up, but hears nothing of the new generation.
-  await must(scene, 1, ({ snapshots }) => snapshots.create("1".repeat(32), "unseen", [volumeName]));
+  await must(scene, 1, (api) => snapshots.create("1".repeat(32), "unseen", [volumeName]));
   await scene.write(1, 1, "new");
   scene.cluster.dismiss(1);
   await forceAt(scene, 2, [1]);
 
   assert.equal(await scene.read(2, 1), "new");
-  await must(scene, 2, ({ snapshots }) => snapshots.create("3".repeat(32), "later", [volumeName]));
+  await must(scene, 2, (api) => snapshots.create("3".repeat(32), "later", [volumeName]));
   await scene.write(2, 1, "newer");
-  await must(scene, 2, ({ snapshots }) =>
+  await must(scene, 2, (api) =>
     snapshots.rollback(volumeName, { snapshot: "later", atMs: 0 }, true),
   );
   assert.equal(await scene.read(2, 1), "new");
@@ -153,7 +155,9 @@ test("an old majority that returns is stopped for good, and reported", async () 
   await scene.start(1, 3);
   await scene.write(1, 1, "astray");
   await scene.until(() => scene.node(1).control.state().bricks[2]!.status === "down");
-  await must(scene, 1, (backend) => backend.brickRemove(2, true, true));
+  await must(scene, 1, (api) =>
+    api("POST /v1/bricks/{number}/remove", { number: 2, lost: true, acceptLoss: true }),
+  );
   await scene.run(120_000);
   cluster.world.isBug = ({ reason }) => !String(reason).includes("was given up by");
   scene.heal();

@@ -6,12 +6,12 @@ import {
 import { pauseFor } from "../../../brick/host/pause.ts";
 import { Prng } from "../../../brick/host/prng.ts";
 import { type BrickNumber, grainBytes, MiB } from "../../../brick/sizes.ts";
-import { Attempts } from "../../../control/api/accounts/attempts.ts";
 import { secretHash } from "../../../control/api/accounts/secrets.ts";
-import { NodeBackend } from "../../../control/api/admin/admin-backend.ts";
+import { Attempts } from "../../../control/api/admin/attempts.ts";
 import { NodeWatch } from "../../../control/api/admin/cluster-watch.ts";
 import type { RouteContext } from "../../../control/api/admin/route.ts";
 import type { NewRepository } from "../../../control/api/backup-api.ts";
+import type { Api } from "../../../control/api/client/api-call.ts";
 import { carryOut } from "../../../control/api/http/dispatch.ts";
 import { routes } from "../../../control/api/http/routes.ts";
 import { callBackend } from "../../../control/api/member-calls.ts";
@@ -56,11 +56,11 @@ export class Operator {
   /** `verb`: the name of a call of the command line, or the method and path of a route. */
   async ask(verb: string, fields: object): Promise<Reply> {
     const random = (bytes: number) => this.#prng.fill(Buffer.alloc(bytes));
-    const backend = new NodeBackend(this.#node, random, "ada");
+    const api = new Api(this.#node, random, "ada");
     const route = routes.find((one) => routeName(one) === verb);
-    if (route === undefined) return callBackend(backend, verb, fields, random);
+    if (route === undefined) return callBackend(api, verb, fields, random);
     const context: RouteContext = {
-      backend,
+      api,
       random,
       caller: { role: "admin", by: "ada", session: this.#session },
       from: "10.0.0.9",

@@ -1,12 +1,12 @@
 import assert from "node:assert/strict";
 import { mock, test } from "node:test";
 import { MiB } from "../../../brick/sizes.ts";
-import { NodeBackend } from "../../../control/api/admin/admin-backend.ts";
-import type { EventSummary, VolumeSummary } from "../../../control/api/api.ts";
 import type { BackupStatusSummary, BackupSummary } from "../../../control/api/backup-api.ts";
+import type { Event, Volume } from "../../../control/api/resources/cluster-resources.ts";
 import type { FromPast, PastSummary } from "../../../control/api/snapshot-api.ts";
 import { ClusterScene } from "../rules/testing/cluster-scene.ts";
 import { volumeName } from "../sim-cluster.ts";
+import { apiAt } from "../testing/sim-api.ts";
 import { beginOperating } from "./operator.ts";
 
 test("all that a volume has follows it to its new name, and nothing to the old one", async () => {
@@ -22,17 +22,17 @@ test("all that a volume has follows it to its new name, and nothing to the old o
   await order("VolumeJournal", { name, rule: { windowMs: 3_600_000, everyMs: 10_000 } });
   await order("BackupSchedule", { volumes, repository, rule: { everyMs: 86_400_000, keep } });
   await world.runUntil(() => cluster.anyNode()!.control.state().backedUp.length === 1);
-  const before = await order<VolumeSummary>("VolumeShow", { name });
+  const before = await order<Volume>("VolumeShow", { name });
 
   const rename = { name, to: "db", force: false };
-  const after = await order<VolumeSummary>("VolumeRename", rename);
+  const after = await order<Volume>("VolumeRename", rename);
   assert.deepEqual([after.uuid, after.wwn], [before.uuid, before.wwn]);
   assert.deepEqual(
     [after.target, after.access],
     ["iqn.2026-11.endisk:db", [{ initiator, lun: -1 }]],
   );
   assert.deepEqual(await order("VolumeRename", rename), after, "it can be repeated");
-  const { events } = await order<{ events: EventSummary[] }>("Events", { since: 0 });
+  const { events } = await order<{ events: Event[] }>("Events", { since: 0 });
   const told = events.filter(({ subject }) => subject === "volume db");
   assert.deepEqual(
     told.filter(({ kind }) => kind.startsWith("volume_")).map(({ text }) => text),
@@ -84,7 +84,11 @@ test("a shrink that is under way does not hit the next volume of that name", asy
   const volume = scene.node(asked).volumes.open(volumeName)!;
   const unmapped = Promise.withResolvers<{ ok: true }>();
   const unmap = mock.method(volume, "unmap", () => unmapped.promise);
-  const shrunk = new NodeBackend(scene.node(asked)).volumeResize(volumeName, MiB, true, false);
+  const shrunk = apiAt(scene.node(asked))("POST /v1/volumes/{name}/resize", {
+    name: volumeName,
+    sizeBytes: MiB,
+    shrink: true,
+  });
   await scene.until(() => unmap.mock.callCount() > 0);
   await cluster.submit({ type: "renameVolume", uuid: first.uuid, name: "old", sessions: [] });
   await cluster.submit({ type: "renameVolume", uuid: next, name: volumeName, sessions: [] });

@@ -1,6 +1,6 @@
 import { Prng } from "../../../brick/host/prng.ts";
 import { grainBytes } from "../../../brick/sizes.ts";
-import { refused } from "../../../control/api/admin/faults.ts";
+import { refused } from "../../../control/api/admin/refusal.ts";
 import { backupRecord, TestBackup } from "../testing/test-backup.ts";
 import { extraBytes, offered, spareName, type Verb } from "./verb.ts";
 

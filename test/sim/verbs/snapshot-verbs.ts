@@ -23,12 +23,16 @@ const namesOf = ({ snapshots }: ClusterState) => Object.values(snapshots).map(({
 const isTaken = (state: ClusterState) => namesOf(state).includes(monday);
 
 function take(scene: VerbScene, volume: string): Promise<void> {
-  return scene.order((api) => api.snapshots.create(mondayId, monday, [volume]));
+  return scene.order((api) =>
+    api("POST /v1/snapshots", { id: mondayId, name: monday, volumes: [volume] }),
+  );
 }
 
 /** Takes a snapshot of another volume while that is empty, and then writes to it. */
 async function withEmptyPast(scene: VerbScene): Promise<void> {
-  await scene.order((api) => api.volumeCreate(spareName, extraBytes, 2, false));
+  await scene.order((api) =>
+    api("POST /v1/volumes", { name: spareName, sizeBytes: extraBytes, copies: 2 }),
+  );
   await scene.calm();
   await take(scene, spareName);
   await scene.load.fill(scene.gateway, spareName);
@@ -42,12 +46,13 @@ async function withSpareAndSnapshot(scene: VerbScene): Promise<void> {
 const snapshots: readonly Verb[] = [
   change("snapshot create", {
     prepare: withSpare(false),
-    ask: (_scene, api) => api.snapshots.create(mondayId, monday, [volumeName, spareName]),
+    ask: (_scene, api) =>
+      api("POST /v1/snapshots", { id: mondayId, name: monday, volumes: [volumeName, spareName] }),
     isDone: isTaken,
   }),
   change("snapshot delete", {
     prepare: (scene) => take(scene, volumeName),
-    ask: (_scene, api) => api.snapshots.delete(choice),
+    ask: (_scene, api) => api("POST /v1/snapshots/{name}/delete", { ...choice }),
     isDone: (state) => !isTaken(state),
     refusedWhenDone: "not_found",
   }),
@@ -58,7 +63,7 @@ const snapshots: readonly Verb[] = [
       Object.values(taken).some(({ lockedUntilMs }) => lockedUntilMs > 0),
   }),
   change("snapshot schedule", {
-    ask: (_scene, api) => api.snapshots.schedule([volumeName], { daily: 14 }),
+    ask: (_scene, api) => api("POST /v1/schedules", { volumes: [volumeName], keep: { daily: 14 } }),
     isDone: ({ schedules }) => schedules.length === 1,
   }),
   change("volume journal", {
@@ -75,7 +80,8 @@ const goingBack: readonly Verb[] = [
       await take(scene, volumeName);
       scene.load.expectCopy(volumeName, spareName);
     },
-    ask: (_scene, api) => api.snapshots.clone(volumeName, spareName, past, false),
+    ask: (_scene, api) =>
+      api("POST /v1/volumes/{name}/clone", { name: volumeName, as: spareName, ...past }),
     effect: (scene) => offered(scene, spareName, scene.state.volumes[spareName]?.sizeBytes ?? 0),
     refusedWhenDone: "exists",
     spareData: (effect) => (effect === "whole" ? "kept" : "gone"),
@@ -83,7 +89,7 @@ const goingBack: readonly Verb[] = [
   {
     name: "volume rollback",
     prepare: withEmptyPast,
-    ask: (_scene, api) => api.snapshots.rollback(spareName, past, false),
+    ask: (_scene, api) => api("POST /v1/volumes/{name}/rollback", { name: spareName, ...past }),
     effect: ({ state }) => {
       if (state.volumes[spareName]!.origins.length === 0) return "absent";
       const hasUndo = namesOf(state).some((name) => name.startsWith("before-rollback-"));
@@ -98,7 +104,7 @@ const withSnapshots: readonly Verb[] = [
   {
     name: "volume delete, with a snapshot",
     prepare: withSpareAndSnapshot,
-    ask: (_scene, api) => api.volumeDelete(spareName, false, false),
+    ask: (_scene, api) => api("POST /v1/volumes/{name}/delete", { name: spareName }),
     effect: (scene) => keptWith(scene, "whole", "absent"),
     refusedWhenDone: "not_found",
     spareData: (effect) => (effect === "whole" ? "gone" : "kept"),
@@ -107,9 +113,9 @@ const withSnapshots: readonly Verb[] = [
     name: "volume undelete, with a snapshot",
     prepare: async (scene) => {
       await withSpareAndSnapshot(scene);
-      await scene.order((api) => api.volumeDelete(spareName, false, false));
+      await scene.order((api) => api("POST /v1/volumes/{name}/delete", { name: spareName }));
     },
-    ask: (_scene, api) => api.volumeUndelete(spareName, ""),
+    ask: (_scene, api) => api("POST /v1/deleted-volumes/{volume}/restore", { volume: spareName }),
     effect: (scene) => keptWith(scene, "absent", "whole"),
     refusedWhenDone: "not_found",
     spareData: (effect) => (effect === "whole" ? "kept" : "gone"),

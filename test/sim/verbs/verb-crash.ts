@@ -107,7 +107,7 @@ export async function countSteps(name: string, seed: number): Promise<Victim[]> 
   const verb = verbOf(name);
   const scene = await begin(verb, seed);
   const steps = new Steps(scene, null);
-  const told = await scene.ask((backend) => verb.ask(scene, backend));
+  const told = await scene.ask((api) => verb.ask(scene, api));
   const found = (await rest(scene, verb)) ?? promised(verb, scene, told);
   const counted = roles.map((role) => ({ role, steps: steps.of(role) }));
   steps.end();
@@ -141,7 +141,7 @@ export async function crashAt(name: string, seed: number, crash: Crash): Promise
 async function cutAndCheck(scene: VerbScene, verb: Verb, steps: Steps): Promise<string | null> {
   let told: Told | undefined;
   scene
-    .asking((backend) => verb.ask(scene, backend))
+    .asking((api) => verb.ask(scene, api))
     .then((answer) => {
       told = answer;
     });
@@ -150,7 +150,7 @@ async function cutAndCheck(scene: VerbScene, verb: Verb, steps: Steps): Promise<
     (await rest(scene, verb)) ?? promised(verb, scene, told!) ?? (await checkData(scene, verb));
   if (first !== null) return first;
   const before = verb.effect(scene);
-  const again = await scene.ask((backend) => (verb.askAgain ?? verb.ask)(scene, backend));
+  const again = await scene.ask((api) => (verb.askAgain ?? verb.ask)(scene, api));
   const refused = before === "whole" ? verb.refusedWhenDone : undefined;
   if (again === null || (!again.ok && again.fault.code !== refused)) {
     return `it was ${effectText(before)}, and asked again it says ${JSON.stringify(again)}`;

@@ -1,13 +1,13 @@
 import type { ClusterState } from "../../../brick/cluster/cluster-state.ts";
 import { Prng } from "../../../brick/host/prng.ts";
 import { type BrickNumber, MiB } from "../../../brick/sizes.ts";
-import { NodeBackend } from "../../../control/api/admin/admin-backend.ts";
 import type { AdminReply } from "../../../control/api/api.ts";
-import type { AdminBackend } from "../../../control/api/backend.ts";
+import type { Api } from "../../../control/api/client/api-call.ts";
 import { isHealthy } from "../../../control/health/problems.ts";
 import { BrickStopped } from "../host/sim-clock.ts";
 import { patiently } from "../scene.ts";
 import { SimCluster, type SimClusterOptions, volumeName } from "../sim-cluster.ts";
+import { apiAt } from "../testing/sim-api.ts";
 import { VerbLoad } from "./verb-load.ts";
 import { copiesAmiss, disorder } from "./verb-order.ts";
 
@@ -22,7 +22,7 @@ const askAgainMs = 1_000;
 /** The answer; null if the brick stopped or there was no leader for long. */
 export type Told = AdminReply<unknown> | null;
 
-export type Ask = (backend: AdminBackend) => Promise<AdminReply<unknown>>;
+export type Ask = (api: Api) => Promise<AdminReply<unknown>>;
 
 /** A small cluster in use, and its operator, who talks to a brick with no special role. */
 export class VerbScene {
@@ -118,7 +118,7 @@ export class VerbScene {
     const { clock } = this.cluster.world;
     const endMs = clock.nowMs + settleMsMax;
     for (;;) {
-      const told = await this.#answerTo(this.asking((backend) => backend.status()));
+      const told = await this.#answerTo(this.asking((api) => api("GET /v1/status")));
       const wrong = told?.ok === true ? told.value.problems : null;
       if (wrong !== null && isHealthy(wrong)) return null;
       if (clock.nowMs >= endMs) return `status says ${JSON.stringify(wrong)}`;
@@ -127,11 +127,11 @@ export class VerbScene {
   }
 
   /** Asks the operator's brick once. */
-  asking<T>(ask: (backend: AdminBackend) => Promise<AdminReply<T>>): Promise<AdminReply<T> | null> {
+  asking<T>(ask: (api: Api) => Promise<AdminReply<T>>): Promise<AdminReply<T> | null> {
     const node = this.cluster.nodes.get(this.asked);
     if (node === undefined) return Promise.resolve(null);
     const random = (bytes: number) => this.#prng.fill(Buffer.alloc(bytes));
-    const answered = ask(new NodeBackend(node, random)).catch((error: unknown) => {
+    const answered = ask(apiAt(node)).catch((error: unknown) => {
       if (error instanceof BrickStopped) return null;
       throw error;
     });

@@ -1,7 +1,7 @@
 import type { ClusterState } from "../../../brick/cluster/cluster-state.ts";
 import { MiB } from "../../../brick/sizes.ts";
 import type { AdminFaultCode, AdminReply } from "../../../control/api/api.ts";
-import type { AdminBackend } from "../../../control/api/backend.ts";
+import type { Api } from "../../../control/api/client/api-call.ts";
 import type { SimClusterOptions } from "../sim-cluster.ts";
 import type { VerbScene } from "./verb-scene.ts";
 
@@ -16,9 +16,9 @@ export interface Verb {
   readonly cluster?: Partial<SimClusterOptions>;
   /** Prepares the cluster before the command. */
   prepare?(scene: VerbScene): Promise<void>;
-  ask(scene: VerbScene, backend: AdminBackend): Promise<AdminReply<unknown>>;
+  ask(scene: VerbScene, api: Api): Promise<AdminReply<unknown>>;
   /** The request after a cut, when it may have to wait; absent: the same request. */
-  askAgain?(scene: VerbScene, backend: AdminBackend): Promise<AdminReply<unknown>>;
+  askAgain?(scene: VerbScene, api: Api): Promise<AdminReply<unknown>>;
   effect(scene: VerbScene): Effect;
   /** The refusal if it is already done; absent: it is not refused. */
   readonly refusedWhenDone?: AdminFaultCode;
@@ -51,7 +51,9 @@ export function offered(scene: VerbScene, name: string, sizeBytes: number): Effe
 
 /** Creates another volume with data. */
 export const withSpare = (encrypt: boolean) => async (scene: VerbScene) => {
-  await scene.order((api) => api.volumeCreate(spareName, extraBytes, 2, encrypt));
+  await scene.order((api) =>
+    api("POST /v1/volumes", { name: spareName, sizeBytes: extraBytes, copies: 2, encrypt }),
+  );
   await scene.calm();
   await scene.load.fill(scene.gateway, spareName);
 };

@@ -2,7 +2,7 @@ import { isReachable, widenedVolumes } from "../../../brick/cluster/cluster-stat
 import type { ChapRecord } from "../../../brick/cluster/initiator-records.ts";
 import type { FeatureLevels } from "../../../brick/rpc/feature-level.ts";
 import { type BrickNumber, MiB } from "../../../brick/sizes.ts";
-import type { AdminBackend } from "../../../control/api/backend.ts";
+import type { Api } from "../../../control/api/client/api-call.ts";
 import { lackOfCopies, lackOfPrimaries, missingOnPin } from "../copies.ts";
 import { nextBuild, previousBuild } from "../next-build.ts";
 import { pause } from "../scene.ts";
@@ -34,27 +34,30 @@ const ledLooksMax = 60;
 const secret = (digit: string) => ({ sealed: "00".repeat(60), fingerprint: digit.repeat(32) });
 const chap: ChapRecord = { user: "host", secret: secret("a"), weakest: "sha256", mutual: null };
 
-const withHost = (scene: VerbScene) => scene.order((api) => api.initiatorSet(host, null, false));
+const withHost = (scene: VerbScene) => scene.order((api) => api("POST /v1/hosts", { name: host }));
 
 async function withAccess(scene: VerbScene): Promise<void> {
   await withHost(scene);
-  await scene.order((api) => api.volumeAllow(volumeName, host, 3));
+  await scene.order((api) =>
+    api("POST /v1/volumes/{name}/allow", { name: volumeName, to: host, lun: 3 }),
+  );
 }
 
 const access: readonly Verb[] = [
   change("initiator add", {
-    ask: (_scene, api) => api.initiatorSet(host, chap, false),
+    ask: (_scene, api) => api("POST /v1/hosts", { name: host, chap }),
     isDone: ({ initiators }) => initiators[host]?.chap?.user === "host",
     refusedWhenDone: "exists",
   }),
   change("volume allow", {
     prepare: withHost,
-    ask: (_scene, api) => api.volumeAllow(volumeName, host, 3),
+    ask: (_scene, api) =>
+      api("POST /v1/volumes/{name}/allow", { name: volumeName, to: host, lun: 3 }),
     isDone: ({ volumes }) => volumes[volumeName]!.access[host]?.lun === 3,
   }),
   change("volume deny", {
     prepare: withAccess,
-    ask: (_scene, api) => api.volumeDeny(volumeName, host),
+    ask: (_scene, api) => api("POST /v1/volumes/{name}/deny", { name: volumeName, to: host }),
     isDone: ({ volumes }) => volumes[volumeName]!.access[host] === undefined,
     refusedWhenDone: "not_found",
   }),
@@ -64,7 +67,7 @@ const access: readonly Verb[] = [
   }),
   change("initiator remove", {
     prepare: withHost,
-    ask: (_scene, api) => api.initiatorRemove(host),
+    ask: (_scene, api) => api("POST /v1/hosts/{name}/remove", { name: host }),
     isDone: ({ initiators }) => initiators[host] === undefined,
     refusedWhenDone: "not_found",
   }),
@@ -73,7 +76,7 @@ const access: readonly Verb[] = [
     isDone: ({ discoveryChap }) => discoveryChap?.user === "host",
   }),
   change("rebalance", {
-    ask: (_scene, api) => api.rebalance("on"),
+    ask: (_scene, api) => api("POST /v1/rebalance", { mode: "on" }),
     isDone: ({ rebalance }) => rebalance === "on",
   }),
   change("token", {
@@ -86,7 +89,8 @@ const access: readonly Verb[] = [
 function made(name: string, encrypt: boolean): Verb {
   return {
     name,
-    ask: (_scene, api) => api.volumeCreate(spareName, extraBytes, 2, encrypt),
+    ask: (_scene, api) =>
+      api("POST /v1/volumes", { name: spareName, sizeBytes: extraBytes, copies: 2, encrypt }),
     effect: (scene) => {
       const volume = scene.state.volumes[spareName];
       const isEncrypted = volume?.keyDomain !== undefined;
@@ -102,7 +106,7 @@ function deleted(name: string, encrypt: boolean, now: boolean): Verb {
   return {
     name,
     prepare: withSpare(encrypt),
-    ask: (_scene, api) => api.volumeDelete(spareName, false, now),
+    ask: (_scene, api) => api("POST /v1/volumes/{name}/delete", { name: spareName, now }),
     effect: (scene) => {
       const { volumes, deleted: kept } = scene.state;
       const found = offered(scene, spareName, volumes[spareName]?.sizeBytes ?? 0);
@@ -117,7 +121,7 @@ function deleted(name: string, encrypt: boolean, now: boolean): Verb {
 
 async function withDeleted(scene: VerbScene): Promise<void> {
   await withSpare(true)(scene);
-  await scene.order((api) => api.volumeDelete(spareName, false, false));
+  await scene.order((api) => api("POST /v1/volumes/{name}/delete", { name: spareName }));
 }
 
 /** A deleted volume comes back with its data and its key, or is destroyed for good. */
@@ -125,7 +129,7 @@ const afterDeletion: readonly Verb[] = [
   {
     name: "volume undelete",
     prepare: withDeleted,
-    ask: (_scene, api) => api.volumeUndelete(spareName, ""),
+    ask: (_scene, api) => api("POST /v1/deleted-volumes/{volume}/restore", { volume: spareName }),
     effect: (scene) => {
       const { volumes, deleted: kept } = scene.state;
       const isKept = Object.keys(kept).length === 1;
@@ -139,7 +143,7 @@ const afterDeletion: readonly Verb[] = [
   {
     name: "volume delete --now, of a deleted one",
     prepare: withDeleted,
-    ask: (_scene, api) => api.volumeDelete(spareName, false, true),
+    ask: (_scene, api) => api("POST /v1/volumes/{name}/delete", { name: spareName, now: true }),
     effect: ({ state }) => (Object.keys(state.deleted).length === 1 ? "absent" : "whole"),
     refusedWhenDone: "not_found",
     spareData: () => "gone",
@@ -153,7 +157,8 @@ const volumes: readonly Verb[] = [
   made("volume create --encrypt", true),
   {
     name: "volume resize",
-    ask: (_scene, api) => api.volumeResize(volumeName, grownBytes, false, false),
+    ask: (_scene, api) =>
+      api("POST /v1/volumes/{name}/resize", { name: volumeName, sizeBytes: grownBytes }),
     effect: (scene) => {
       const { sizeBytes } = scene.state.volumes[volumeName]!;
       const found = offered(scene, volumeName, sizeBytes);
@@ -162,8 +167,16 @@ const volumes: readonly Verb[] = [
   },
   {
     name: "volume resize --shrink",
-    prepare: (scene) => scene.order((api) => api.volumeCreate(spareName, extraBytes, 2, false)),
-    ask: (_scene, api) => api.volumeResize(spareName, extraBytes / 2, true, false),
+    prepare: (scene) =>
+      scene.order((api) =>
+        api("POST /v1/volumes", { name: spareName, sizeBytes: extraBytes, copies: 2 }),
+      ),
+    ask: (_scene, api) =>
+      api("POST /v1/volumes/{name}/resize", {
+        name: spareName,
+        sizeBytes: extraBytes / 2,
+        shrink: true,
+      }),
     effect: (scene) => {
       const { sizeBytes } = scene.state.volumes[spareName]!;
       const found = offered(scene, spareName, sizeBytes);
@@ -172,8 +185,11 @@ const volumes: readonly Verb[] = [
   },
   {
     name: "volume rename",
-    prepare: (scene) => scene.order((api) => api.volumeCreate("before", extraBytes, 2, false)),
-    ask: (_scene, api) => api.volumeRename("before", "after", false),
+    prepare: (scene) =>
+      scene.order((api) =>
+        api("POST /v1/volumes", { name: "before", sizeBytes: extraBytes, copies: 2 }),
+      ),
+    ask: (_scene, api) => api("POST /v1/volumes/{name}/rename", { name: "before", to: "after" }),
     effect: (scene) => {
       const [before, after] = ["before", "after"].map((name) =>
         offered(scene, name, scene.state.volumes[name]?.sizeBytes ?? 0),
@@ -185,7 +201,7 @@ const volumes: readonly Verb[] = [
   },
   {
     name: "volume set",
-    ask: (_scene, api) => api.volumeProtect(volumeName, 3),
+    ask: (_scene, api) => api("POST /v1/volumes/{name}/set", { name: volumeName, copies: 3 }),
     effect: ({ state, cluster }) => {
       if (state.volumes[volumeName]!.copies === 2) return "absent";
       const short = lackOfCopies(cluster);
@@ -195,7 +211,8 @@ const volumes: readonly Verb[] = [
   },
   {
     name: "volume pin",
-    ask: (scene, api) => api.volumePin(volumeName, scene.asked),
+    ask: (scene, api) =>
+      api("POST /v1/volumes/{name}/pin", { name: volumeName, brick: scene.asked }),
     effect: ({ state, cluster, asked }) => {
       const { pin } = state.volumes[volumeName]!;
       if (pin === undefined) return "absent";
@@ -208,11 +225,13 @@ const volumes: readonly Verb[] = [
   },
   change("volume pin --off", {
     prepare: async (scene) => {
-      await scene.order((api) => api.volumePin(volumeName, scene.asked));
+      await scene.order((api) =>
+        api("POST /v1/volumes/{name}/pin", { name: volumeName, brick: scene.asked }),
+      );
       await scene.until(() => missingOnPin(scene.cluster) === null);
       await scene.calm();
     },
-    ask: (_scene, api) => api.volumePin(volumeName, null),
+    ask: (_scene, api) => api("POST /v1/volumes/{name}/pin", { name: volumeName }),
     isDone: ({ volumes }) => volumes[volumeName]!.pin === undefined,
   }),
   deleted("volume delete", false, false),
@@ -285,7 +304,7 @@ function drains(name: string, subjectOf: (scene: VerbScene) => BrickNumber): Ver
     prepare: async (scene) => {
       scene.subject = subjectOf(scene);
     },
-    ask: (scene, api) => api.brickDrain(scene.subject, false),
+    ask: (scene, api) => api("POST /v1/bricks/{number}/drain", { number: scene.subject }),
     effect: ({ state, subject }) =>
       state.bricks[subject]!.status === "draining" ? "whole" : "absent",
   };
@@ -293,8 +312,8 @@ function drains(name: string, subjectOf: (scene: VerbScene) => BrickNumber): Ver
 
 const slowPieces = 120;
 
-async function drainAndRemove(scene: VerbScene, api: AdminBackend) {
-  const drained = await api.brickDrain(scene.subject, false);
+async function drainAndRemove(scene: VerbScene, api: Api) {
+  const drained = await api("POST /v1/bricks/{number}/drain", { number: scene.subject });
   if (!drained.ok && drained.fault.code !== "conflict") return drained;
   return removeWhenEmpty(scene, api);
 }
@@ -303,10 +322,10 @@ async function drainAndRemove(scene: VerbScene, api: AdminBackend) {
  * Follows the advice of `endisk status`: repeats the removal until nothing needs the brick. Bricks
  * that lost power first check their chunks again.
  */
-async function removeWhenEmpty(scene: VerbScene, api: AdminBackend) {
+async function removeWhenEmpty(scene: VerbScene, api: Api) {
   const { subject, cluster } = scene;
   for (let asks = 0; ; asks += 1) {
-    const removed = await api.brickRemove(subject, false, false);
+    const removed = await api("POST /v1/bricks/{number}/remove", { number: subject });
     if (removed.ok) {
       const others = cluster.bricks.filter((brick) => brick !== subject);
       const doRun = others.every((brick) => cluster.nodes.has(brick));
@@ -360,7 +379,7 @@ const bricks: readonly Verb[] = [
     prepare: async (scene) => {
       scene.subject = await addSpare(scene);
     },
-    ask: (scene, api) => api.brickUse(scene.subject),
+    ask: (scene, api) => api("POST /v1/bricks/{number}/use", { number: scene.subject }),
     effect: ({ state, subject }) => (state.bricks[subject]!.spare ? "absent" : "whole"),
   },
   drains("brick drain, of the gateway", ({ gateway }) => gateway),
@@ -386,9 +405,10 @@ const bricks: readonly Verb[] = [
     prepare: async (scene) => {
       scene.subject = scene.gateway;
       await scene.load.fill(scene.gateway, volumeName, slowPieces);
-      await scene.order((api) => api.brickDrain(scene.subject, false));
+      await scene.order((api) => api("POST /v1/bricks/{number}/drain", { number: scene.subject }));
     },
-    ask: (scene, api) => api.brickDrain(scene.subject, true),
+    ask: (scene, api) =>
+      api("POST /v1/bricks/{number}/drain", { number: scene.subject, cancel: true }),
     effect: ({ state, subject }) => (state.bricks[subject]!.status === "up" ? "whole" : "absent"),
     refusedWhenDone: "conflict",
   },
@@ -397,11 +417,11 @@ const bricks: readonly Verb[] = [
     cluster: { ...four, encrypt: true },
     prepare: async (scene) => {
       scene.subject = scene.gateway;
-      await scene.order((api) => api.brickDrain(scene.subject, false));
+      await scene.order((api) => api("POST /v1/bricks/{number}/drain", { number: scene.subject }));
       await scene.calm();
       scene.gateway = scene.cluster.volumeHolder(volumeName) ?? scene.leader;
     },
-    ask: (scene, api) => api.brickRemove(scene.subject, false, false),
+    ask: (scene, api) => api("POST /v1/bricks/{number}/remove", { number: scene.subject }),
     askAgain: removeWhenEmpty,
     effect: isRemoved,
   },
@@ -409,7 +429,8 @@ const bricks: readonly Verb[] = [
     name: "brick remove --lost",
     cluster: four,
     prepare: lose,
-    ask: (scene, api) => api.brickRemove(scene.subject, true, false),
+    ask: (scene, api) =>
+      api("POST /v1/bricks/{number}/remove", { number: scene.subject, lost: true }),
     effect: isRemoved,
   },
   {
@@ -419,7 +440,8 @@ const bricks: readonly Verb[] = [
       await addSpare(scene);
       await lose(scene);
     },
-    ask: (scene, api) => api.brickRemove(scene.subject, true, false),
+    ask: (scene, api) =>
+      api("POST /v1/bricks/{number}/remove", { number: scene.subject, lost: true }),
     effect: (scene) => {
       const isSpare = Object.values(scene.state.bricks).some(({ spare }) => spare);
       const effect = isRemoved(scene);

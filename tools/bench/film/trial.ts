@@ -118,7 +118,7 @@ export async function storeFilm(cluster: RealCluster, { filmBytes }: Trial): Pro
 }
 
 async function servingBrick(cluster: RealCluster): Promise<number> {
-  return (await cluster.callApi((client) => client.volumeShow("film"))).attachedBrick;
+  return (await cluster.callApi("GET /v1/volumes/{name}", { name: "film" })).attachedBrick;
 }
 
 /** Shows the film and kills the bricks meanwhile. Throws at a wrong byte. */

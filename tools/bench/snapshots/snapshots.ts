@@ -70,7 +70,11 @@ async function measure(cluster: RealCluster, count: number, turnMs: number): Pro
   for (let at = 1; at <= clones; at += 1) {
     const from = { snapshot: "snapshot1", atMs: 0 };
     const startMs = performance.now();
-    await cluster.callApi((client) => client.volumeClone("disk0", `clone${at}`, from, false));
+    await cluster.callApi("POST /v1/volumes/{name}/clone", {
+      name: "disk0",
+      as: `clone${at}`,
+      ...from,
+    });
     cloneMs.push(performance.now() - startMs);
   }
   say(`a clone of 1 TiB: ${median(cloneMs).toFixed(0)} ms`);
@@ -112,7 +116,7 @@ async function longestWrite(initiator: Initiator, work: Promise<void>): Promise<
 
 function takeSnapshot(cluster: RealCluster, name: string): Promise<void> {
   const id = prng.fill(Buffer.alloc(16)).toString("hex");
-  return cluster.callApi((client) => client.snapshotCreate(id, name, ["disk0"])).then(() => {});
+  return cluster.callApi("POST /v1/snapshots", { id, name, volumes: ["disk0"] }).then(() => {});
 }
 
 /** The number of commands that were answered in this time. */

@@ -6,7 +6,7 @@ import { CommandError, exitCode } from "../command-line/exit-codes.ts";
 import { UsageError } from "../command-line/options.ts";
 import { sayNote } from "../command-line/output-io.ts";
 
-/** Files with recovery files, which only their owner can read. */
+/** Reads and writes recovery files, which only their owner may be able to read. */
 
 /**
  * What is needed to open a repository: its recovery file, or the address and a file with the key.
@@ -63,7 +63,7 @@ export class NewRecoveryFile {
     }
   }
 
-  /** False: there was no backup server for it, and the file is gone. */
+  /** False: there was no space for it, and the file is gone. */
   write(recoveryFile: string): boolean {
     try {
       writeSync(this.#file, recoveryFile);

@@ -37,21 +37,21 @@ export class CommandError extends Error {
   }
 }
 
-export function exitOfFault(fault: AdminFault): number {
-  switch (fault.code) {
-    case "invalid":
-      return exitCode.usage;
-    case "unavailable":
-      return exitCode.unavailable;
-    case "not_found":
-      return exitCode.notFound;
-    case "exists":
-    case "conflict":
-    case "no_space":
-      return exitCode.conflict;
-    case "refused":
-      return exitCode.refused;
-    case "failed":
-      return exitCode.failed;
-  }
+const exitCodesOfFaults: Record<AdminFault["code"], keyof typeof exitCode> = {
+  invalid: "usage",
+  too_large: "usage",
+  unavailable: "unavailable",
+  too_many: "unavailable",
+  not_found: "notFound",
+  exists: "conflict",
+  conflict: "conflict",
+  no_space: "conflict",
+  sign_in: "refused",
+  forbidden: "refused",
+  refused: "refused",
+  failed: "failed",
+};
+
+export function exitOfFault({ code }: AdminFault): number {
+  return exitCode[exitCodesOfFaults[code] ?? "failed"];
 }

@@ -1,19 +1,20 @@
 import { durationText } from "../../../brick/metrics/duration-text.ts";
-import type { ProblemSummary } from "../../../control/api/api.ts";
+import type { Problem } from "../../../control/api/resources/cluster-resources.ts";
 import { isHealthy } from "../../../control/health/problems.ts";
 import { counted } from "../../../control/state/counted-text.ts";
 
 /** The first section of `endisk status`. */
-export function healthText(problems: readonly ProblemSummary[], wallMs: number): string {
+export function healthText(problems: readonly Problem[], wallMs: number): string {
   const serious = problems.filter(({ severity }) => severity !== "info");
   const head = isHealthy(problems) ? "OK" : counted(serious.length, "problem");
   return [`health  ${head}`, ...problems.flatMap((one) => problemLines(one, wallMs))].join("\n");
 }
 
-function problemLines(problem: ProblemSummary, wallMs: number): string[] {
-  const { severity, what, sinceMs, doing, advice, effects } = problem;
+function problemLines(problem: Problem, wallMs: number): string[] {
+  const { severity, what, since: time, doing, advice, effects } = problem;
   const word = severity === "info" ? "note" : severity;
-  const since = sinceMs === 0 ? "" : `, since ${timeText(sinceMs)} (${agoText(wallMs - sinceMs)})`;
+  const since =
+    time === undefined ? "" : `, since ${timeText(time)} (for ${ageText(time, wallMs)})`;
   return [
     "",
     `  ${word}: ${what}${since}`,
@@ -23,17 +24,17 @@ function problemLines(problem: ProblemSummary, wallMs: number): string[] {
   ];
 }
 
-function agoText(spanMs: number): string {
-  return `for ${durationText(spanMs)}`;
+/** How long ago `time` was. */
+export function ageText(time: string, wallMs: number): string {
+  return durationText(wallMs - Date.parse(time));
 }
 
-/** UTC, as in "2026-11-26 01:05:07Z"; "-" when unknown. */
-export function timeText(wallMs: number): string {
-  if (wallMs === 0) return "-";
-  return `${new Date(wallMs).toISOString().slice(0, 19).replace("T", " ")}Z`;
+/** Takes the API's text or milliseconds since 1970. Returns "2026-11-26 01:05:07Z", or "-". */
+export function timeText(time: string | number | undefined): string {
+  return exactTimeText(time).replace(/\.\d+Z/, "Z");
 }
 
 /** With milliseconds, for a time that chooses a snapshot: one second may have several. */
-export function exactTimeText(wallMs: number): string {
-  return wallMs === 0 ? "-" : new Date(wallMs).toISOString().replace("T", " ");
+export function exactTimeText(time: string | number | undefined): string {
+  return time ? new Date(time).toISOString().replace("T", " ") : "-";
 }

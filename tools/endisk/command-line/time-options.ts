@@ -38,7 +38,7 @@ export const durationSchema = z.string().transform((text, context) => {
 const timeHint =
   'is not a time: write "YYYY-MM-DD HH:MM:SS" in local time, with Z behind it for UTC';
 
-/** `read` returns milliseconds since 1970. They may also be given as such, as `--json` has them. */
+/** `read` returns milliseconds since 1970. They may also be given as such. */
 function timeSchema(relative: string, read: (text: string) => number | undefined) {
   return z.string().transform((text, context) => {
     const ms = wallTime.safeParse(/^\d{12,15}$/.test(text) ? Number(text) : read(text));

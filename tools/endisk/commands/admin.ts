@@ -1,7 +1,12 @@
 import { hostname, userInfo } from "node:os";
 import { type Command, Option } from "commander";
-import type { AdminReply } from "../../../control/api/api.ts";
-import { ApiClient } from "../../../control/api/client/api-client-io.ts";
+import type {
+  FieldsOf,
+  InputOf,
+  ReplyOf,
+  RouteName,
+} from "../../../control/api/client/api-call.ts";
+import { apiClient } from "../../../control/api/client/api-client-io.ts";
 import { type ClusterOptions, dataFolderDefault, findCluster } from "../client/find-cluster-io.ts";
 import { startingBricks } from "../client/starting-bricks-io.ts";
 import { CommandError, exitCode, exitOfFault } from "../command-line/exit-codes.ts";
@@ -29,28 +34,41 @@ export function withClusterOptions(command: Command): Command {
   return command;
 }
 
-/** Calls the API; a fault ends the command with its exit code. */
-export async function ask<T>(
+/** Calls a route of the API. A fault ends the command with its exit code. */
+export async function ask<Name extends RouteName>(
   options: AdminOptions,
-  call: (client: ApiClient) => Promise<AdminReply<T>>,
-): Promise<T> {
+  route: Name,
+  ...fields: FieldsOf<Name>
+): Promise<ReplyOf<Name>> {
   const cluster = findCluster(options);
   const isStarting = startingBricks(cluster.brickFolders, startMsMax, (line) => {
     process.stderr.write(`endisk: ${line}\n`);
   });
-  const client = new ApiClient({ ...cluster, by: personHere(), isStarting });
-  const reply = await call(client);
+  const api = apiClient({ ...cluster, by: personHere(), isStarting });
+  const reply = await api(route, ...fields);
   if (!reply.ok) throw new CommandError(exitOfFault(reply.fault), reply.fault.message);
   return reply.value;
 }
 
-/** For commands that wait: null while the cluster cannot be reached. */
-export async function askPatiently<T>(
+/** Calls a route, and prints its reply: as it came with --json, and otherwise as `text` has it. */
+export async function askAndPrint<Name extends RouteName>(
   options: AdminOptions,
-  call: (client: ApiClient) => Promise<AdminReply<T>>,
-): Promise<T | null> {
+  route: Name,
+  fields: InputOf<Name>,
+  text: (reply: ReplyOf<Name>) => string,
+): Promise<void> {
+  const reply = await ask(options, route, ...([fields] as FieldsOf<Name>));
+  print(options, reply, () => text(reply));
+}
+
+/** For commands that poll: returns null while the cluster cannot be reached. */
+export async function askPatiently<Name extends RouteName>(
+  options: AdminOptions,
+  route: Name,
+  ...fields: FieldsOf<Name>
+): Promise<ReplyOf<Name> | null> {
   try {
-    return await ask(options, call);
+    return await ask(options, route, ...fields);
   } catch (error) {
     if (error instanceof CommandError && error.exit === exitCode.unavailable) return null;
     throw error;

@@ -3,17 +3,16 @@ import type { Command } from "commander";
 import type { DamagedRange } from "../../../brick/backup/restore.ts";
 import { percentDone, progressOf, progressText } from "../../../brick/metrics/progress.ts";
 import { sizeText } from "../../../brick/metrics/size-text.ts";
-import { digestStart } from "../../../control/api/backup-calls.ts";
 import { repositoryAddress } from "../../../control/state/backup-schema.ts";
-import { volumeName } from "../../../control/state/values.ts";
+import { digestStart, volumeName } from "../../../control/state/values.ts";
 import { accessBy } from "../client/recovery-file-io.ts";
 import { CommandError, exitCode } from "../command-line/exit-codes.ts";
+import { timeText } from "../command-line/health-text.ts";
 import { parseOption, parseOptional, UsageError } from "../command-line/options.ts";
 import { sayNote } from "../command-line/output-io.ts";
 import { showProgress } from "../command-line/screen-io.ts";
 import { type AdminOptions, ask, print, withClusterOptions } from "./admin.ts";
 import { chosenRepository } from "./chosen-repository.ts";
-import { timeText } from "../command-line/health-text.ts";
 import { volumesText } from "./status.ts";
 import { openingStore } from "./store-failure.ts";
 import { waitForRestore } from "./wait-for-job.ts";
@@ -47,7 +46,7 @@ export function addBackupRestore(backup: Command): void {
       .option("--from <REPOSITORY>", "repository, if there are several; for --to, its address")
       .option("--to <FILE>", "write a file or a disk instead, without any cluster")
       .option("--recovery-file <FILE>", "for --to: the repository's recovery file")
-      .option("--overwrite", "for --to: the file exists, and may become the backed up disk"),
+      .option("--overwrite", "for --to: the file exists, and may be overwritten"),
   )
     .addHelpText("after", help)
     .action(async (given: string, options: RestoreOptions) => {
@@ -65,7 +64,11 @@ async function restoreVolume(digest: string, options: RestoreOptions): Promise<v
   if (options.recoveryFile !== undefined)
     throw new UsageError("--recovery-file belongs to --to FILE");
   const repository = await chosenRepository("--from", options.from, options);
-  const made = await ask(options, (client) => client.backupRestore(repository, digest, name));
+  const made = await ask(options, "POST /v1/backups/{digest}/restore", {
+    repository,
+    digest,
+    as: name,
+  });
   sayNote(`volume ${name} can be used already; its data follow, also if you stop this command`);
   const value = await waitForRestore(options, made);
   print(options, value, () => volumesText([value]));

@@ -24,24 +24,24 @@ interface OpenOptions {
 }
 
 const help = `
-Everything that comes here is encrypted. The command prints an access token: a line that your friend
-puts into a file with the access tokens of other backup servers. Send it so that nobody else can read it. If
-the output is no terminal, as in a service, it goes to access-token.txt in the backup server's folder.
+Everything that is stored here is encrypted. The command prints an access token, which the owner of
+the cluster gives to \`endisk repository create --access-tokens\`. Send it so that nobody else can
+read it. If the output is no terminal, as in a service, it goes to access-token.txt in DIR.
 
 Example:
-  endisk backup-server open lab2 --size 500GiB --data /srv/backup server --listen 0.0.0.0:3290 \\
+  endisk backup-server open lab2 --size 500GiB --data /srv/backups --listen 0.0.0.0:3290 \\
     --address lab2.example.org:3290`;
 
 export function addBackupServer(endisk: Command): void {
   endisk
     .command("backup-server")
-    .description("Give a friend's backups backup server on this machine; it needs no cluster")
+    .description("Store another cluster's backups on this machine; it needs no cluster here")
     .command("open <NAME>")
     .description("Open a backup server, and serve it until the command is stopped")
-    .option("--size <SIZE>", "how much your friend may store, as in 500GiB (required)")
+    .option("--size <SIZE>", "how much may be stored, as in 500GiB (required)")
     .option("--data <DIR>", "folder for the backup server (required)")
     .option("--listen <HOST:PORT>", "where the backup server answers (required)")
-    .option("--address <HOST:PORT>", "where your friend reaches it (default: as --listen)")
+    .option("--address <HOST:PORT>", "where the cluster reaches it (default: as --listen)")
     .addHelpText("after", help)
     .action(open);
 }

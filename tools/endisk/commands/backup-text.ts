@@ -1,26 +1,27 @@
 import type { BackupRecord } from "../../../brick/backup/backup-record.ts";
-import { durationText, exactDurationText } from "../../../brick/metrics/duration-text.ts";
+import { keepText } from "../../../brick/cluster/keep-rule.ts";
+import { exactDurationText } from "../../../brick/metrics/duration-text.ts";
 import { progressText } from "../../../brick/metrics/progress.ts";
 import { exactSizeText } from "../../../brick/metrics/size-text.ts";
 import type {
+  Backup,
   BackupSchedule,
-  BackupStatusSummary,
-  BackupSummary,
-} from "../../../control/api/backup-api.ts";
+  BackupStatus,
+} from "../../../control/api/resources/backup-resources.ts";
+import { ageText, timeText } from "../command-line/health-text.ts";
 import { table } from "../command-line/table.ts";
-import { timeText } from "../command-line/health-text.ts";
 
 /** Backups and how old they are, as the command line shows them. */
 
-export function backupsText(backups: readonly BackupSummary[]): string {
+export function backupsText(backups: readonly Backup[]): string {
   if (backups.length === 0) return "no backups";
   const shown = shortDigests(backups);
   const rows = backups.map((one, at) => [
     shown[at]!,
     one.volume,
-    timeText(one.takenMs),
+    timeText(one.takenAt),
     exactSizeText(one.sizeBytes),
-    one.lockedUntilMs === 0 ? "" : timeText(one.lockedUntilMs),
+    one.lockedUntil === undefined ? "" : timeText(one.lockedUntil),
   ]);
   return table(["digest", "volume", "taken", "size", "locked until"], rows);
 }
@@ -49,23 +50,21 @@ function shortDigests(backups: readonly { readonly digest: string }[]): string[]
   return backups.map(({ digest }) => digest.slice(0, digits));
 }
 
-export function backupStatusText(
-  backupStatuses: readonly BackupStatusSummary[],
-  wallMs: number,
-): string {
+export function backupStatusText(backupStatuses: readonly BackupStatus[], wallMs: number): string {
   if (backupStatuses.length === 0) return "no volume is backed up; `endisk backup create` does it";
   const rows = backupStatuses.map((one) => [
     one.volume,
     one.repository,
-    one.lastGoodMs === 0 ? "NEVER" : `${durationText(wallMs - one.lastGoodMs)} ago`,
+    one.lastGoodAt === undefined ? "NEVER" : `${ageText(one.lastGoodAt, wallMs)} ago`,
     stateText(one, wallMs),
   ]);
   return table(["volume", "to", "last good", "now"], rows);
 }
 
-function stateText({ progress, fault, faultSinceMs }: BackupStatusSummary, wallMs: number): string {
-  if (fault !== "") return `FAILED for ${durationText(wallMs - faultSinceMs)}: ${fault}`;
-  return progress === null ? "-" : progressText(progress);
+function stateText({ run, fault, faultSince }: BackupStatus, wallMs: number): string {
+  const since = faultSince === undefined ? "" : ` for ${ageText(faultSince, wallMs)}`;
+  if (fault !== undefined) return `FAILED${since}: ${fault}`;
+  return run === undefined ? "-" : progressText(run);
 }
 
 export function backupSchedulesText(schedules: readonly BackupSchedule[]): string {
@@ -73,8 +72,8 @@ export function backupSchedulesText(schedules: readonly BackupSchedule[]): strin
   const rows = schedules.map((one) => [
     one.volumes.join(", "),
     one.repository,
-    exactDurationText(one.everyMs),
-    one.keep,
+    exactDurationText(1000 * one.everySeconds),
+    keepText(one.keep),
   ]);
   return table(["scheduled volumes", "to", "every", "keeps"], rows);
 }

@@ -1,16 +1,16 @@
 import type { Command } from "commander";
-import { digestStart } from "../../../control/api/backup-calls.ts";
+import { timeOf } from "../../../control/api/resources/fields.ts";
 import { backupEveryMs, repositoryAddress } from "../../../control/state/backup-schema.ts";
-import { volumeName } from "../../../control/state/values.ts";
+import { digestStart, volumeName } from "../../../control/state/values.ts";
 import { accessBy } from "../client/recovery-file-io.ts";
+import { timeText } from "../command-line/health-text.ts";
 import { parseOption, parseOptional, UsageError } from "../command-line/options.ts";
 import { table } from "../command-line/table.ts";
 import { durationSchema, futureTimeSchema, keepSchema } from "../command-line/time-options.ts";
-import { type AdminOptions, ask, print, withClusterOptions } from "./admin.ts";
+import { type AdminOptions, ask, askAndPrint, print, withClusterOptions } from "./admin.ts";
 import { addBackupRestore } from "./backup-restore.ts";
 import { backupSchedulesText, backupStatusText, backupsText, recordsText } from "./backup-text.ts";
 import { chosenRepository } from "./chosen-repository.ts";
-import { timeText } from "../command-line/health-text.ts";
 import { openingStore } from "./store-failure.ts";
 import { waitForBackups } from "./wait-for-backup.ts";
 
@@ -27,16 +27,16 @@ export function addBackup(endisk: Command): void {
   withClusterOptions(
     backup
       .command("create <VOLUMES...>")
-      .description("Backup volumes as they are now, all at the same point in time")
+      .description("Make a crash-consistent backup of volumes as they are now")
       .option("--to <REPOSITORY>", toHelp),
   ).action(async (given: string[], options: ToOptions) => {
     const volumes = volumesOf(given);
     const repository = await chosenRepository("--to", options.to, options);
     const made = await waitForBackups(options, volumes, repository);
-    print(options, { backupStatuses: made }, () =>
+    print(options, { items: made }, () =>
       table(
         ["volume", "backed up in", "digest"],
-        made.map(({ volume, digest }) => [volume, repository, digest]),
+        made.map(({ volume, digest }) => [volume, repository, digest ?? "-"]),
       ),
     );
   });
@@ -44,14 +44,15 @@ export function addBackup(endisk: Command): void {
   withClusterOptions(
     backup
       .command("status")
-      .description("Show how old the newest backup of each volume is, and what goes on now"),
-  ).action(async (options: AdminOptions) => {
-    const value = await ask(options, (client) => client.backupStatuses());
-    const { backupStatuses, schedules } = value;
-    print(options, value, () => {
-      const parts = [backupStatusText(backupStatuses, Date.now())];
-      if (schedules.length > 0) parts.push(backupSchedulesText(schedules));
-      return parts.join("\n\n");
+      .description("Show how old the newest backup of each volume is, and which are running")
+      .option("--schedules", "only the schedules"),
+  ).action(async (options: AdminOptions & { schedules?: true }) => {
+    const schedules = await ask(options, "GET /v1/backup-schedules");
+    const text = backupSchedulesText(schedules.items);
+    if (options.schedules) return print(options, schedules, () => text);
+    await askAndPrint(options, "GET /v1/backup-status", {}, ({ items }) => {
+      const status = backupStatusText(items, Date.now());
+      return schedules.items.length === 0 ? status : `${status}\n\n${text}`;
     });
   });
 
@@ -64,11 +65,11 @@ function addSchedule(backup: Command): void {
   withClusterOptions(
     backup
       .command("schedule <VOLUMES...>")
-      .description("Backup volumes by themselves, and delete old backups")
+      .description("Back up volumes on a schedule, and expire old backups")
       .option("--to <REPOSITORY>", toHelp)
       .option("--every <DURATION>", "time between two backups, from 5m to 31d", "1d")
-      .option("--keep <RULE>", "how many to keep, as in daily=7,weekly=5 (required unless --off)")
-      .option("--off", "end the schedule; its backups stay"),
+      .option("--keep <RULE>", "retention, as in daily=7,weekly=5 (required unless --off)")
+      .option("--off", "remove the schedule; its backups stay"),
   )
     .addHelpText(
       "after",
@@ -83,14 +84,13 @@ function addSchedule(backup: Command): void {
         if ((options.off === true) === (options.keep !== undefined)) {
           throw new UsageError("give either --keep, as in --keep daily=7,weekly=5, or --off");
         }
-        const everyMs = parseOption("--every", options.every, everySchema);
-        const keep = parseOptional("--keep", options.keep, keepSchema);
+        const everySeconds = parseOption("--every", options.every, everySchema) / 1000;
+        const keep = parseOptional("--keep", options.keep, keepSchema) ?? undefined;
         const repository = await chosenRepository("--to", options.to, options);
-        const rule = keep === null ? null : { everyMs, keep };
-        const { schedules } = await ask(options, (client) =>
-          client.backupSchedule(volumes, repository, rule),
+        const fields = { volumes, repository, everySeconds, keep };
+        await askAndPrint(options, "POST /v1/backup-schedules", fields, ({ items }) =>
+          backupSchedulesText(items),
         );
-        print(options, schedules, () => backupSchedulesText(schedules));
       },
     );
 }
@@ -112,17 +112,21 @@ function addStored(backup: Command): void {
   withClusterOptions(
     backup
       .command("lock <DIGEST>")
-      .description("Keep a backup from being deleted, by anybody, until a certain time")
+      .description("Protect a backup from deletion, by anybody, until a given time")
       .option("--until <TIME>", 'as in "2027-02-01", or 30d for in thirty days (required)')
       .option("--repository <REPOSITORY>", toHelp),
   )
     .addHelpText("after", "\nA lock can be made longer, and never shorter.")
     .action(async (given: string, options: ChoiceOptions & { until?: string }) => {
       const digest = parseOption("DIGEST", given, digestStart);
-      const untilMs = parseOption("--until", options.until, futureTimeSchema);
+      const until = timeOf(parseOption("--until", options.until, futureTimeSchema));
       const repository = await chosenRepository("--repository", options.repository, options);
-      const value = await ask(options, (client) => client.backupLock(repository, digest, untilMs));
-      print(options, value, () => backupsText([value]));
+      await askAndPrint(
+        options,
+        "POST /v1/backups/{digest}/lock",
+        { repository, digest, until },
+        (locked) => backupsText([locked]),
+      );
     });
 
   withClusterOptions(
@@ -133,16 +137,19 @@ function addStored(backup: Command): void {
   ).action(async (given: string, options: ChoiceOptions) => {
     const digest = parseOption("DIGEST", given, digestStart);
     const repository = await chosenRepository("--repository", options.repository, options);
-    const value = await ask(options, (client) => client.backupDelete(repository, digest));
-    const { volume, takenMs } = value;
-    print(options, value, () => `the backup of ${volume} from ${timeText(takenMs)} is deleted`);
+    await askAndPrint(
+      options,
+      "POST /v1/backups/{digest}/delete",
+      { repository, digest },
+      ({ volume, takenAt }) => `the backup of ${volume} from ${timeText(takenAt)} is deleted`,
+    );
   });
 }
 
 type ListOptions = ChoiceOptions & { volume?: string; recoveryFile?: string; from?: string };
 
 async function list(options: ListOptions): Promise<void> {
-  const volume = parseOptional("--volume", options.volume, volumeName) ?? "";
+  const volume = parseOptional("--volume", options.volume, volumeName) ?? undefined;
   const address = parseOptional("--from", options.from, repositoryAddress);
   const access = accessBy(address, options.recoveryFile);
   if (access !== null) {
@@ -150,13 +157,14 @@ async function list(options: ListOptions): Promise<void> {
     const { backupsIn } = await import("../client/restore-file-io.ts");
     const found = (await openingStore(() => backupsIn(access)))
       .map(({ record }) => record)
-      .filter((record) => volume === "" || record.volume.name === volume);
-    print(options, found, () => recordsText(found));
+      .filter((record) => volume === undefined || record.volume.name === volume);
+    print(options, { items: found }, () => recordsText(found));
     return;
   }
   const repository = await chosenRepository("--repository", options.repository, options);
-  const { backups } = await ask(options, (client) => client.backupList(repository, volume));
-  print(options, backups, () => backupsText(backups));
+  await askAndPrint(options, "GET /v1/backups", { repository, volume }, ({ items }) =>
+    backupsText(items),
+  );
 }
 
 function volumesOf(given: readonly string[]): string[] {

@@ -2,7 +2,7 @@ import { statSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Command } from "commander";
 import { sizeText } from "../../../brick/metrics/size-text.ts";
-import type { BrickDetail } from "../../../control/api/api.ts";
+import type { Brick } from "../../../control/api/resources/cluster-resources.ts";
 import { failureDomain, machineName } from "../../../control/state/values.ts";
 import type { BrickOptions, RunningBrick } from "../command-line/brick-options.ts";
 import { CommandError, exitCode } from "../command-line/exit-codes.ts";
@@ -26,7 +26,7 @@ import { beginWithin } from "../runtime/memory-exec-io.ts";
 import { requireMachine } from "../server/machine-needs-io.ts";
 import { pidFileIn, takePidFile } from "../server/pid-file-io.ts";
 import { requireSpace, withStartSpace } from "../server/start-space-io.ts";
-import { type AdminOptions, ask, print, withClusterOptions } from "./admin.ts";
+import { type AdminOptions, ask, askAndPrint, print, withClusterOptions } from "./admin.ts";
 import { bricksText } from "./status.ts";
 import { pinsEndedText } from "./volume-pin.ts";
 import { waitForJob } from "./wait-for-job.ts";
@@ -63,11 +63,11 @@ export function withBrickOptions(command: Command): Command {
     .option("--listen <HOST:PORT>", "address for traffic between bricks (required for a new brick)")
     .option(
       "--portal <HOST:PORT>",
-      "address where initiators log in; 0.0.0.0 or [::]: all addresses (required for a new brick)",
+      "address where hosts log in; 0.0.0.0 or [::]: all addresses (required for a new brick)",
     )
     .option(
       "--announce <HOST:PORT>",
-      "portal address that discovery reports, if initiators reach it by another one",
+      "portal address that discovery reports, if hosts reach it by another one",
     )
     .option(
       "--api <HOST:PORT>",
@@ -165,16 +165,13 @@ export function addBrick(endisk: Command): void {
     });
 
   withClusterOptions(brick.command("list").description("List the bricks")).action(
-    async (options: AdminOptions) => {
-      const value = await ask(options, (client) => client.brickList());
-      print(options, value.bricks, () => bricksText(value.bricks));
-    },
+    (options: AdminOptions) =>
+      askAndPrint(options, "GET /v1/bricks", {}, ({ items }) => bricksText(items)),
   );
   withClusterOptions(brick.command("show <NUMBER>").description("Show one brick")).action(
     async (given: string, options: AdminOptions) => {
       const number = parseOption("NUMBER", given, brickNumberSchema);
-      const value = await ask(options, (client) => client.brickShow(number));
-      print(options, value, () => detailText(value));
+      await askAndPrint(options, "GET /v1/bricks/{number}", { number }, detailText);
     },
   );
   withClusterOptions(
@@ -189,15 +186,16 @@ export function addBrick(endisk: Command): void {
     brick.command("use <NUMBER>").description("Let a spare brick take data now"),
   ).action(async (given: string, options: AdminOptions) => {
     const number = parseOption("NUMBER", given, brickNumberSchema);
-    const value = await ask(options, (client) => client.brickUse(number));
-    print(options, value, () => bricksText([value]));
+    await askAndPrint(options, "POST /v1/bricks/{number}/use", { number }, (used) =>
+      bricksText([used]),
+    );
   });
   withClusterOptions(
     brick.command("remove <NUMBER>").description("Remove a brick that is drained or lost for good"),
   )
-    .option("--lost", "the brick will not come back: restore its copies from other bricks")
+    .option("--lost", "the brick will not come back: rebuild its copies from other bricks")
     .option("--accept-loss", "with --lost: even if no other brick has some of its data")
-    .option("--wait", "with --lost: show the progress, and end once its copies are restored")
+    .option("--wait", "with --lost: show the progress, and end once its copies are rebuilt")
     .action(remove);
 }
 
@@ -205,7 +203,7 @@ async function drain(given: string, options: DrainOptions): Promise<void> {
   const number = parseOption("NUMBER", given, brickNumberSchema);
   const { cancel = false, wait = false } = options;
   if (cancel && wait) throw new UsageError("--cancel and --wait exclude each other");
-  const value = await ask(options, (client) => client.brickDrain(number, cancel));
+  const value = await ask(options, "POST /v1/bricks/{number}/drain", { number, cancel });
   if (!wait) {
     const next = cancel ? "" : "\n\n`endisk status --watch` shows how far it is";
     print(options, value, () => `${bricksText([value])}${next}`);
@@ -224,23 +222,22 @@ async function remove(given: string, options: RemoveOptions): Promise<void> {
   const { lost = false, acceptLoss = false, wait = false } = options;
   if (acceptLoss && !lost) throw new UsageError("--accept-loss belongs to --lost");
   if (wait && !lost) throw new UsageError("--wait belongs to --lost: a drained brick goes at once");
-  const { volumes } = await ask(options, (client) => client.volumeList());
-  const value = await ask(options, (client) => client.brickRemove(number, lost, acceptLoss));
+  const { items: volumes } = await ask(options, "GET /v1/volumes");
+  const value = await ask(options, "POST /v1/bricks/{number}/remove", { number, lost, acceptLoss });
   if (wait) await waitForJob(options, number);
-  const next = lost && !wait ? "; `endisk status --watch` shows how its copies are restored" : "";
+  const next = lost && !wait ? "; `endisk status --watch` shows how its copies are rebuilt" : "";
   print(options, value, () => `brick ${number} is removed${next}${pinsEndedText(volumes, number)}`);
 }
 
-function detailText(detail: BrickDetail): string {
-  const led = `leads ${detail.shardsLed} shards`;
+function detailText(brick: Brick): string {
+  const { boot, peerAddress, shards, chunks } = brick;
+  const lines = [bricksText([brick]), "", `boot    ${boot}`, `peers   ${peerAddress}`];
+  if (shards === undefined || chunks === undefined) return lines.join("\n");
   return [
-    bricksText([detail.brick]),
-    "",
-    `boot    ${detail.brick.boot}`,
-    `peers   ${detail.brick.peerAddress}`,
-    `map     ${led}, member of ${detail.shardsMember}, candidate in ${detail.shardsCandidate}`,
-    `chunks  ${detail.chunkCount} stored, ${sizeText(detail.chunkBytes)}`,
-    `dedup   ${detail.dedupHits} duplicate chunks, ${sizeText(detail.dedupBytes)} saved`,
+    ...lines,
+    `map     leads ${shards.led} shards, replica of ${shards.replicas}, candidate in ${shards.candidates}`,
+    `chunks  ${chunks.count} stored, ${sizeText(chunks.bytes)}`,
+    `dedup   ${chunks.dedupHits} duplicate chunks, ${sizeText(chunks.dedupBytes)} saved`,
   ].join("\n");
 }
 

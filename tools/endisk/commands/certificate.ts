@@ -1,9 +1,9 @@
 import { readFileSync } from "node:fs";
 import type { Command } from "commander";
 import type { Certificate } from "../../../control/api/resources/cluster-resources.ts";
-import { UsageError } from "../command-line/options.ts";
-import { type AdminOptions, ask, print, withClusterOptions } from "./admin.ts";
 import { timeText } from "../command-line/health-text.ts";
+import { UsageError } from "../command-line/options.ts";
+import { type AdminOptions, askAndPrint, withClusterOptions } from "./admin.ts";
 
 type SetOptions = AdminOptions & { chain?: string; key?: string };
 
@@ -14,14 +14,11 @@ export function addCertificate(endisk: Command): void {
 
   withClusterOptions(certificate.command("show").description("Show the certificate"))
     .option("--pem", "print the certificate itself, for programs that are to trust it")
-    .action(async (options: AdminOptions & { pem?: boolean }) => {
-      const shown = await ask(options, (client) =>
-        client.http<Certificate>("GET", "/v1/certificate"),
-      );
-      print(options, shown, () =>
+    .action((options: AdminOptions & { pem?: boolean }) =>
+      askAndPrint(options, "GET /v1/certificate", {}, (shown) =>
         options.pem === true ? shown.pem.trimEnd() : certificateText(shown),
-      );
-    });
+      ),
+    );
 
   withClusterOptions(
     certificate
@@ -29,12 +26,9 @@ export function addCertificate(endisk: Command): void {
       .description("Make a certificate for the addresses of all bricks; browsers warn of it"),
   )
     .option("--name <HOST...>", "further names or addresses by which browsers call the bricks")
-    .action(async (options: AdminOptions & { name?: string[] }) => {
-      const made = await ask(options, (client) =>
-        client.http<Certificate>("POST", "/v1/certificate/make", { names: options.name ?? [] }),
-      );
-      print(options, made, () => certificateText(made));
-    });
+    .action((options: AdminOptions & { name?: string[] }) =>
+      askAndPrint(options, "POST /v1/certificate/make", { names: options.name }, certificateText),
+    );
 
   withClusterOptions(
     certificate.command("set").description("Use a certificate of your own, for all bricks"),
@@ -43,10 +37,7 @@ export function addCertificate(endisk: Command): void {
     .option("--key <FILE>", "PEM file with its private key (required)")
     .action(async (options: SetOptions) => {
       const input = { chain: textOf("--chain", options.chain), key: textOf("--key", options.key) };
-      const set = await ask(options, (client) =>
-        client.http<Certificate>("POST", "/v1/certificate", input),
-      );
-      print(options, set, () => certificateText(set));
+      await askAndPrint(options, "POST /v1/certificate", input, certificateText);
     });
 }
 
@@ -58,7 +49,7 @@ function textOf(option: string, file: string | undefined): string {
 function certificateText({ names, validUntil, fingerprint, selfSigned }: Certificate): string {
   return [
     `names        ${names.join(", ")}`,
-    `valid until  ${timeText(Date.parse(validUntil))}`,
+    `valid until  ${timeText(validUntil)}`,
     `signed by    ${selfSigned ? "its own key: browsers warn of it" : "an authority"}`,
     `SHA-256      ${fingerprint}`,
   ].join("\n");

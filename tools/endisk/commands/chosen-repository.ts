@@ -10,7 +10,7 @@ export async function chosenRepository(
   options: AdminOptions,
 ): Promise<string> {
   if (given !== undefined) return parseOption(option, given, repositoryName);
-  const { repositories } = await ask(options, (client) => client.repositoryList());
+  const { items: repositories } = await ask(options, "GET /v1/repositories");
   const [only, ...others] = repositories.map(({ name }) => name);
   if (only === undefined) {
     const message = "there is no repository yet: `endisk repository create` adds one";

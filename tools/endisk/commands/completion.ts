@@ -5,7 +5,8 @@ import { rebalanceModes } from "../../../brick/cluster/cluster-state.ts";
 import { chapAlgorithms } from "../../../brick/cluster/initiator-records.ts";
 import { sizeText } from "../../../brick/metrics/size-text.ts";
 import type { AdminReply } from "../../../control/api/api.ts";
-import { ApiClient } from "../../../control/api/client/api-client-io.ts";
+import type { Api } from "../../../control/api/client/api-call.ts";
+import { apiClient } from "../../../control/api/client/api-client-io.ts";
 import { type ClusterOptions, findCluster } from "../client/find-cluster-io.ts";
 import { type Candidate, completionOf, type ValuePlace } from "../command-line/completion.ts";
 import { parseOption } from "../command-line/options.ts";
@@ -60,7 +61,35 @@ const fixed: Readonly<Record<string, readonly string[]>> = {
   "completion SHELL": shells,
 };
 
-type Source = (client: ApiClient) => Promise<AdminReply<Candidate[]>>;
+type Source = (api: Api) => Promise<Candidate[]>;
+
+function source<Item>(
+  list: (api: Api) => Promise<AdminReply<{ items: Item[] }>>,
+  rowOf: (item: Item) => readonly [value: string, meaning: string],
+): Source {
+  return async (api) => {
+    const reply = await list(api);
+    const rows = reply.ok ? reply.value.items.map(rowOf) : [];
+    return rows.map(([value, meaning]) => ({ value, meaning }));
+  };
+}
+
+const volumeNames = source(
+  (api) => api("GET /v1/volumes"),
+  ({ name, sizeBytes }) => [name, sizeText(sizeBytes)],
+);
+const snapshotNames = source(
+  (api) => api("GET /v1/snapshots"),
+  ({ name, volumes }) => [name, volumes.join(", ")],
+);
+const repositoryNames = source(
+  (api) => api("GET /v1/repositories"),
+  ({ name, address }) => [name, address],
+);
+const hostNames = source(
+  (api) => api("GET /v1/hosts"),
+  ({ name, chapUser }) => [name, chapUser === undefined ? "" : `CHAP user ${chapUser}`],
+);
 
 /**
  * Names that the cluster knows, by command and placeholder. A row for "volume" holds for every
@@ -68,17 +97,17 @@ type Source = (client: ApiClient) => Promise<AdminReply<Candidate[]>>;
  * a new one.
  */
 const sources: Readonly<Record<string, Source | null>> = {
-  "brick NUMBER": async (client) =>
-    candidatesOf(await client.brickList(), ({ bricks }) =>
-      bricks.map(({ number, status }) => [String(number), status]),
-    ),
+  "brick NUMBER": source(
+    (api) => api("GET /v1/bricks"),
+    ({ number, status }) => [String(number), status],
+  ),
   VOLUME: volumeNames,
   "volume NAME": volumeNames,
   "volume create NAME": null,
-  "volume undelete NAME": async (client) =>
-    candidatesOf(await client.status(), ({ deleted }) =>
-      deleted.map(({ name, sizeBytes }) => [name, sizeText(sizeBytes)]),
-    ),
+  "volume undelete NAME": source(
+    (api) => api("GET /v1/deleted-volumes"),
+    ({ name, sizeBytes }) => [name, sizeText(sizeBytes)],
+  ),
   SNAPSHOT: snapshotNames,
   "snapshot NAME": snapshotNames,
   "snapshot create NAME": null,
@@ -87,42 +116,11 @@ const sources: Readonly<Record<string, Source | null>> = {
   "repository NAME": repositoryNames,
   "repository create NAME": null,
   "backup restore NAME": null,
-  INITIATOR: initiatorNames,
-  "initiator NAME": initiatorNames,
-  "initiator add NAME": null,
+  HOST: hostNames,
+  "host NAME": hostNames,
+  "host add NAME": null,
+  "certificate HOST": null,
 };
-
-async function volumeNames(client: ApiClient): Promise<AdminReply<Candidate[]>> {
-  return candidatesOf(await client.status(), ({ volumes }) =>
-    volumes.map(({ name, sizeBytes }) => [name, sizeText(sizeBytes)]),
-  );
-}
-
-async function snapshotNames(client: ApiClient): Promise<AdminReply<Candidate[]>> {
-  return candidatesOf(await client.snapshotList(""), ({ snapshots }) =>
-    snapshots.map(({ name, volumes }) => [name, volumes.join(", ")]),
-  );
-}
-
-async function repositoryNames(client: ApiClient): Promise<AdminReply<Candidate[]>> {
-  return candidatesOf(await client.repositoryList(), ({ repositories }) =>
-    repositories.map(({ name, address }) => [name, address]),
-  );
-}
-
-async function initiatorNames(client: ApiClient): Promise<AdminReply<Candidate[]>> {
-  return candidatesOf(await client.initiatorList(), ({ initiators }) =>
-    initiators.map(({ name, user }) => [name, user === "" ? "" : `CHAP user ${user}`]),
-  );
-}
-
-function candidatesOf<T>(
-  reply: AdminReply<T>,
-  rowsOf: (value: T) => readonly (readonly [value: string, meaning: string])[],
-): AdminReply<Candidate[]> {
-  if (!reply.ok) return reply;
-  return { ok: true, value: rowsOf(reply.value).map(([value, meaning]) => ({ value, meaning })) };
-}
 
 async function valuesAt(place: ValuePlace, words: readonly string[]): Promise<Candidate[]> {
   const { command, option, placeholder } = place;
@@ -130,15 +128,14 @@ async function valuesAt(place: ValuePlace, words: readonly string[]): Promise<Ca
   if (values !== undefined) return values.map((value) => ({ value, meaning: "" }));
   const [group] = command.split(" ");
   const keys = [`${command} ${placeholder}`, `${group} ${placeholder}`, placeholder];
-  const key = keys.find((one) => sources[one] !== undefined);
-  const source = key === undefined ? null : sources[key]!;
-  if (source === null) return [];
+  const key = keys.find((key) => sources[key] !== undefined);
+  const names = key === undefined ? null : sources[key]!;
+  if (names === null) return [];
   try {
     const cluster = findCluster(clusterOptionsIn(words));
-    const reply = await source(new ApiClient({ ...cluster, deadlineMs: answerMsMax }));
-    return reply.ok ? reply.value : [];
+    return await names(apiClient({ ...cluster, deadlineMs: answerMsMax }));
   } catch {
-    // There is no cluster here, and this is no moment to say so.
+    // There is no cluster here, and an error message would disturb the shell.
     return [];
   }
 }

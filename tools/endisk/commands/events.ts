@@ -1,11 +1,10 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Command } from "commander";
 import { z } from "zod";
-import type { EventSummary } from "../../../control/api/api.ts";
-import { CommandError, exitCode } from "../command-line/exit-codes.ts";
-import { parseOption } from "../command-line/options.ts";
-import { type AdminOptions, ask, withClusterOptions } from "./admin.ts";
+import type { Event } from "../../../control/api/resources/cluster-resources.ts";
 import { timeText } from "../command-line/health-text.ts";
+import { parseOption } from "../command-line/options.ts";
+import { type AdminOptions, ask, askPatiently, print, withClusterOptions } from "./admin.ts";
 
 /** How often `--follow` asks, even while the cluster is unreachable. */
 const followEveryMs = 1000;
@@ -30,46 +29,23 @@ export function addEvents(endisk: Command): void {
       .option("--since <NUMBER>", "show only events after this one")
       .option("--follow", "keep running and print new events"),
   ).action(async (options: EventsOptions) => {
-    let since = parseOption("--since", options.since ?? "0", sequenceSchema);
-    const first = await ask(options, (client) => client.events(since));
-    show(options, first.events, options.follow === true);
-    if (options.follow !== true) return;
-    since = newest(first.events, since);
-    for (;;) {
+    const since = parseOption("--since", options.since ?? "0", sequenceSchema);
+    const fields = { after: String(since), internal: options.all };
+    const first = await ask(options, "GET /v1/events", fields);
+    if (options.json === true && options.follow !== true) return print(options, first, () => "");
+    // With --json --follow, each line is one event.
+    const lineOf = options.json === true ? JSON.stringify : eventLine;
+    for (let events = first.items; ; ) {
+      for (const event of events) process.stdout.write(`${lineOf(event)}\n`);
+      if (options.follow !== true) return;
+      fields.after = String(events.at(-1)?.sequence ?? fields.after);
       await sleep(followEveryMs);
-      const events = await eventsNow(options, since);
-      show(options, events, true);
-      since = newest(events, since);
+      events = (await askPatiently(options, "GET /v1/events", fields))?.items ?? [];
     }
   });
 }
 
-/** Returns no events while the cluster is unreachable; they come with a later call. */
-async function eventsNow(options: AdminOptions, since: number): Promise<EventSummary[]> {
-  try {
-    return (await ask(options, (client) => client.events(since))).events;
-  } catch (error) {
-    if (error instanceof CommandError && error.exit === exitCode.unavailable) return [];
-    throw error;
-  }
-}
-
-function newest(events: readonly EventSummary[], since: number): number {
-  return events.at(-1)?.sequence ?? since;
-}
-
-/** JSON output is one array, or one event a line with `--follow`. */
-function show(options: EventsOptions, all: readonly EventSummary[], followed: boolean): void {
-  const events = all.filter(({ internal }) => options.all === true || !internal);
-  if (options.json === true && !followed) {
-    process.stdout.write(`${JSON.stringify(events, null, 2)}\n`);
-    return;
-  }
-  const lineOf = options.json === true ? (one: EventSummary) => JSON.stringify(one) : eventLine;
-  for (const event of events) process.stdout.write(`${lineOf(event)}\n`);
-}
-
-export function eventLine({ sequence, wallMs, severity, text, by }: EventSummary): string {
-  const who = by === "" ? "" : ` (${by})`;
-  return `${String(sequence).padStart(6)}  ${timeText(wallMs)}  ${severity.padEnd(8)}  ${text}${who}`;
+export function eventLine({ sequence, at, severity, text, by }: Event): string {
+  const who = by === undefined ? "" : ` (${by})`;
+  return `${String(sequence).padStart(6)}  ${timeText(at)}  ${severity.padEnd(8)}  ${text}${who}`;
 }

@@ -1,7 +1,7 @@
 import type { Command } from "commander";
 import { bricksText, isAre } from "../../../control/state/counted-text.ts";
 import { brickNumberSchema, parseOption } from "../command-line/options.ts";
-import { type AdminOptions, ask, print, withClusterOptions } from "./admin.ts";
+import { type AdminOptions, askAndPrint, withClusterOptions } from "./admin.ts";
 
 interface ForceOptions extends AdminOptions {
   readonly lost: readonly string[];
@@ -23,11 +23,11 @@ export function addForceQuorum(endisk: Command): void {
     .option("--accept-loss", "even though what only they had is lost")
     .action(async (options: ForceOptions) => {
       const lost = options.lost.map((given) => parseOption("--lost", given, brickNumberSchema));
-      await ask(options, (client) => client.forceQuorum(lost, options.acceptLoss === true));
       const next = "`endisk status` says what is lost, and how many bricks to add";
-      print(
+      await askAndPrint(
         options,
-        { lost },
+        "POST /v1/force-quorum",
+        { lost, acceptLoss: options.acceptLoss },
         () => `${bricksText(lost)} ${isAre(lost.length)} removed, and the cluster goes on; ${next}`,
       );
     });

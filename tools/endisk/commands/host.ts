@@ -1,9 +1,8 @@
 import type { Command } from "commander";
-import type { InitiatorSummary } from "../../../control/api/api.ts";
-import { findCluster } from "../client/find-cluster-io.ts";
+import type { Host } from "../../../control/api/resources/cluster-resources.ts";
 import { initiatorNameSchema, parseOption, UsageError } from "../command-line/options.ts";
 import { table } from "../command-line/table.ts";
-import { type AdminOptions, ask, print, withClusterOptions } from "./admin.ts";
+import { type AdminOptions, askAndPrint, withClusterOptions } from "./admin.ts";
 import { type ChapOptions, givenChap, hasChapOptions, withChapOptions } from "./chap-options.ts";
 
 type AddOptions = AdminOptions & ChapOptions & { auth: boolean; replace?: boolean };
@@ -14,19 +13,15 @@ Example; the name is the host's own, on Linux in /etc/iscsi/initiatorname.iscsi:
 
 Windows, ESXi, FreeBSD and QEMU need --weakest md5.`;
 
-export function addInitiator(endisk: Command): void {
-  const initiator = endisk
-    .command("host")
-    .description("Manage initiators and their CHAP credentials");
+export function addHost(endisk: Command): void {
+  const host = endisk.command("host").description("Manage hosts and their CHAP credentials");
 
   withChapOptions(
-    withClusterOptions(
-      initiator.command("add <NAME>").description("Add an initiator by its iSCSI name"),
-    ),
+    withClusterOptions(host.command("add <NAME>").description("Add a host by its iSCSI name")),
   )
     .option("--no-auth", "know it by its name alone, which anyone can claim")
     .addHelpText("after", addHelp)
-    .option("--replace", "change the credentials of an initiator that exists already")
+    .option("--replace", "change the credentials of a host that exists already")
     .action(async (given: string, options: AddOptions) => {
       const name = parseOption("NAME", given, initiatorNameSchema);
       const wantsChap = hasChapOptions(options);
@@ -35,42 +30,40 @@ export function addInitiator(endisk: Command): void {
           "give either a secret (--secret-file FILE or --generate) or --no-auth",
         );
       }
-      const { secret } = findCluster(options);
-      const made = wantsChap ? givenChap(options, secret, name, name) : null;
-      const value = await ask(options, (client) =>
-        client.initiatorSet(name, made?.chap ?? null, options.replace === true),
+      const fields = {
+        name,
+        replace: options.replace,
+        chap: wantsChap ? givenChap(options) : undefined,
+      };
+      await askAndPrint(
+        options,
+        "POST /v1/hosts",
+        fields,
+        ({ host, secret }) => `${hostsText([host])}${secret ? `\n\n${secretLine(secret)}` : ""}`,
       );
-      const generated = made?.generated ?? null;
-      const shown = generated === null ? value : { ...value, secret: generated };
-      print(options, shown, () => {
-        const lines = [initiatorsText([value])];
-        if (generated !== null) lines.push("", `secret: ${generated} (it is not shown again)`);
-        return lines.join("\n");
-      });
     });
 
   withClusterOptions(
-    initiator
-      .command("remove <NAME>")
-      .description("Remove an initiator that has access to no volume"),
+    host.command("remove <NAME>").description("Remove a host that has access to no volume"),
   ).action(async (given: string, options: AdminOptions) => {
     const name = parseOption("NAME", given, initiatorNameSchema);
-    await ask(options, (client) => client.initiatorRemove(name));
-    print(options, { name }, () => `initiator ${name} is removed`);
+    await askAndPrint(
+      options,
+      "POST /v1/hosts/{name}/remove",
+      { name },
+      () => `host ${name} is removed`,
+    );
   });
 
-  withClusterOptions(initiator.command("list").description("List the initiators")).action(
-    async (options: AdminOptions) => {
-      const { initiators } = await ask(options, (client) => client.initiatorList());
-      print(options, initiators, () => initiatorsText(initiators));
-    },
+  withClusterOptions(host.command("list").description("List the hosts")).action(
+    (options: AdminOptions) =>
+      askAndPrint(options, "GET /v1/hosts", {}, ({ items }) => hostsText(items)),
   );
 
-  withClusterOptions(initiator.command("show <NAME>").description("Show one initiator")).action(
+  withClusterOptions(host.command("show <NAME>").description("Show one host")).action(
     async (given: string, options: AdminOptions) => {
       const name = parseOption("NAME", given, initiatorNameSchema);
-      const value = await ask(options, (client) => client.initiatorShow(name));
-      print(options, value, () => initiatorsText([value]));
+      await askAndPrint(options, "GET /v1/hosts/{name}", { name }, (shown) => hostsText([shown]));
     },
   );
 }
@@ -80,42 +73,45 @@ export function addDiscovery(endisk: Command): void {
     .command("discovery")
     .description("Manage the CHAP credentials of discovery sessions")
     .command("chap")
-    .description("Credentials for all discovery sessions, instead of each initiator's own");
+    .description("Credentials for all discovery sessions, instead of each host's own");
 
   withChapOptions(
     withClusterOptions(
       chap.command("set").description("Set the credentials that every discovery session needs"),
     ),
   ).action(async (options: AdminOptions & ChapOptions) => {
-    const { secret } = findCluster(options);
-    const made = givenChap(options, secret, null, "discovery");
-    await ask(options, (client) => client.discoveryChap(made.chap));
-    const { user, weakest } = made.chap;
-    const shown = { user, weakest, ...(made.generated !== null && { secret: made.generated }) };
-    print(options, shown, () => {
-      const lines = [`discovery needs CHAP user ${user}, with ${weakest} or stronger`];
-      if (made.generated !== null) lines.push(`secret: ${made.generated} (it is not shown again)`);
-      return lines.join("\n");
+    await askAndPrint(options, "POST /v1/discovery-chap", givenChap(options), (set) => {
+      const line = `discovery needs CHAP user ${set.user}, with ${set.weakest} or stronger`;
+      return set.secret === undefined ? line : `${line}\n${secretLine(set.secret)}`;
     });
   });
 
   withClusterOptions(
-    chap
-      .command("clear")
-      .description("Let initiators use their own credentials for discovery again"),
-  ).action(async (options: AdminOptions) => {
-    await ask(options, (client) => client.discoveryChap(null));
-    print(options, {}, () => "discovery uses the credentials of each initiator");
-  });
+    chap.command("clear").description("Let hosts use their own credentials for discovery again"),
+  ).action((options: AdminOptions) =>
+    askAndPrint(
+      options,
+      "POST /v1/discovery-chap/clear",
+      {},
+      () => "discovery uses the credentials of each host",
+    ),
+  );
 }
 
-export function initiatorsText(initiators: readonly InitiatorSummary[]): string {
-  if (initiators.length === 0) return "no initiators";
-  const rows = initiators.map((one) => [
-    one.name,
-    one.user === "" ? "none" : `${one.user} (${one.weakest} or stronger)`,
-    one.mutualUser || "-",
-    one.volumes.map(({ name, lun }) => (lun < 0 ? name : `${name} (LUN ${lun})`)).join(", ") || "-",
+function secretLine(secret: string): string {
+  return `secret: ${secret} (it is not shown again)`;
+}
+
+function hostsText(hosts: readonly Host[]): string {
+  if (hosts.length === 0) return "no hosts";
+  const rows = hosts.map(({ name, chapUser, weakest, mutualUser, volumes, connected }) => [
+    name,
+    chapUser === undefined ? "none" : `${chapUser} (${weakest} or stronger)`,
+    mutualUser ?? "-",
+    volumes
+      .map(({ name, lun }) => (lun === undefined ? name : `${name} (LUN ${lun})`))
+      .join(", ") || "-",
+    [...new Set(connected.map(({ volume }) => volume))].join(", ") || "-",
   ]);
-  return table(["initiator", "CHAP user", "mutual CHAP user", "volumes"], rows);
+  return table(["host", "CHAP user", "mutual CHAP user", "volumes", "logged in to"], rows);
 }

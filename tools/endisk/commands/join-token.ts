@@ -1,8 +1,8 @@
 import type { Command } from "commander";
 import { parseOption, tokenMinutesSchema } from "../command-line/options.ts";
-import { type AdminOptions, ask, print, withClusterOptions } from "./admin.ts";
+import { type AdminOptions, askAndPrint, withClusterOptions } from "./admin.ts";
 
-export function addToken(endisk: Command): void {
+export function addJoinToken(endisk: Command): void {
   withClusterOptions(
     endisk.command("join-token").description("Print a token with which one new brick can join"),
   )
@@ -13,7 +13,6 @@ export function addToken(endisk: Command): void {
     )
     .action(async (options: AdminOptions & { minutes: string }) => {
       const minutes = parseOption("--minutes", options.minutes, tokenMinutesSchema);
-      const value = await ask(options, (client) => client.token(minutes * 60_000));
-      print(options, value, () => value.token);
+      await askAndPrint(options, "POST /v1/join-tokens", { minutes }, ({ token }) => token);
     });
 }

@@ -1,14 +1,9 @@
 import type { Command } from "commander";
 import { z } from "zod";
 import { roles } from "../../../brick/cluster/accounts.ts";
+import type { ReplyOf } from "../../../control/api/client/api-call.ts";
 import { parseOption } from "../command-line/options.ts";
-import { type AdminOptions, ask, print, withClusterOptions } from "./admin.ts";
-
-interface LoginLinks {
-  links: string[];
-  minutes: number;
-  fingerprint?: string;
-}
+import { type AdminOptions, askAndPrint, withClusterOptions } from "./admin.ts";
 
 export function addLogin(endisk: Command): void {
   withClusterOptions(
@@ -19,14 +14,11 @@ export function addLogin(endisk: Command): void {
     .option("--role <ROLE>", "what that person may do: viewer or admin", "admin")
     .action(async (options: AdminOptions & { role: string }) => {
       const role = parseOption("--role", options.role, z.enum(roles));
-      const made = await ask(options, (client) =>
-        client.http<LoginLinks>("POST", "/v1/login-links", { role }),
-      );
-      print(options, made, () => linkText(made));
+      await askAndPrint(options, "POST /v1/login-links", { role }, linkText);
     });
 }
 
-function linkText({ links, minutes, fingerprint }: LoginLinks): string {
+function linkText({ links, minutes, fingerprint }: ReplyOf<"POST /v1/login-links">): string {
   const [first, ...others] = links;
   const lines = [`Open this link within ${minutes} minutes; it works once:`, "", `  ${first}`];
   if (others.length > 0) {

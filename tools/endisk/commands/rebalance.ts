@@ -1,12 +1,12 @@
 import type { Command } from "commander";
 import { rebalanceModes } from "../../../brick/cluster/cluster-state.ts";
 import { UsageError } from "../command-line/options.ts";
-import { type AdminOptions, ask, print, withClusterOptions } from "./admin.ts";
+import { type AdminOptions, askAndPrint, withClusterOptions } from "./admin.ts";
 
 const modesHelp = `
 Modes:
   off   data stays where it is
-  idle  data moves while initiators are quiet
+  idle  data moves while hosts are quiet
   on    data always moves, at a low rate`;
 
 export function addRebalance(endisk: Command): void {
@@ -16,10 +16,9 @@ export function addRebalance(endisk: Command): void {
       .description("Set when data moves to new bricks: off, idle (the default) or on")
       .addHelpText("after", modesHelp),
   ).action(async (given: string, options: AdminOptions) => {
-    const mode = rebalanceModes.find((one) => one === given);
+    const mode = rebalanceModes.find((known) => known === given);
     if (mode === undefined)
       throw new UsageError(`MODE "${given}" must be one of ${rebalanceModes.join(", ")}`);
-    await ask(options, (client) => client.rebalance(mode));
-    print(options, { mode }, () => `rebalancing is ${mode}`);
+    await askAndPrint(options, "POST /v1/rebalance", { mode }, () => `rebalancing is ${mode}`);
   });
 }

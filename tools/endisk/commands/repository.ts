@@ -1,8 +1,8 @@
 import { existsSync } from "node:fs";
 import type { Command } from "commander";
 import { z } from "zod";
-import { exactSizeText, sizeText } from "../../../brick/metrics/size-text.ts";
-import type { RepositorySummary, StoreCheck } from "../../../control/api/backup-api.ts";
+import { exactSizeText } from "../../../brick/metrics/size-text.ts";
+import type { Repository, StoreCheck } from "../../../control/api/resources/backup-resources.ts";
 import {
   backupRate,
   repositoryAddress,
@@ -29,8 +29,8 @@ import {
 } from "../command-line/options.ts";
 import { sayNote } from "../command-line/output-io.ts";
 import { table } from "../command-line/table.ts";
-import { type AdminOptions, ask, print, withClusterOptions } from "./admin.ts";
-import { backupsText } from "./backup-text.ts";
+import { type AdminOptions, ask, askAndPrint, print, withClusterOptions } from "./admin.ts";
+import { waitForResult } from "./job.ts";
 
 interface CreateOptions extends AdminOptions {
   at?: string;
@@ -53,8 +53,8 @@ Examples:
   endisk repository create friends --access-tokens tokens.txt
 
 The credentials file has two lines, the access key ID and the secret access key, or the form of
-~/.aws/credentials. Access tokens come from \`endisk backup-server open\` on your friends' machines, one a line.
-Only you may be able to read these files (mode 0600).
+~/.aws/credentials. Access tokens come from \`endisk backup-server open\`, one a line. Only you may
+be able to read these files (mode 0600).
 
 The command prints a recovery file, once. Keep it outside the cluster, then type its key into
 \`endisk repository confirm\`.`;
@@ -67,10 +67,9 @@ export function addRepository(endisk: Command): void {
 
   withClusterOptions(
     repository.command("list").description("List the repositories that the cluster knows"),
-  ).action(async (options: AdminOptions) => {
-    const { repositories } = await ask(options, (client) => client.repositoryList());
-    print(options, repositories, () => repositoriesText(repositories));
-  });
+  ).action((options: AdminOptions) =>
+    askAndPrint(options, "GET /v1/repositories", {}, ({ items }) => repositoriesText(items)),
+  );
 
   withClusterOptions(
     repository
@@ -80,19 +79,23 @@ export function addRepository(endisk: Command): void {
     const name = parseOption("NAME", given, repositoryName);
     const key = recoveryKey.safeParse(askLine("Recovery key, from the recovery file: "));
     if (!key.success) throw new UsageError(`the recovery key ${key.error.issues[0]!.message}`);
-    const value = await ask(options, (client) => client.repositoryConfirm(name, key.data));
-    print(options, value, () => `the recovery key of ${name} is right`);
+    await askAndPrint(
+      options,
+      "POST /v1/repositories/{name}/confirm",
+      { name, key: key.data },
+      () => `the recovery key of ${name} is right`,
+    );
   });
 
   withClusterOptions(
     repository
       .command("test <NAME>")
-      .description("Try whether a repository can be reached, and what its store really does"),
+      .description("Test whether a repository can be reached, and how its store behaves"),
   ).action(async (given: string, options: AdminOptions) => {
     const name = parseOption("NAME", given, repositoryName);
-    const { checks } = await ask(options, (client) => client.repositoryTest(name));
-    print(options, checks, () => checksText(checks));
-    if (checks.some(({ ok }) => !ok)) process.exitCode = exitCode.unhealthy;
+    const checks = await ask(options, "POST /v1/repositories/{name}/test", { name });
+    print(options, checks, () => checksText(checks.items));
+    if (checks.items.some(({ ok }) => !ok)) process.exitCode = exitCode.unhealthy;
   });
 
   withClusterOptions(
@@ -101,8 +104,12 @@ export function addRepository(endisk: Command): void {
       .description("Make the cluster forget a repository; everything in it stays"),
   ).action(async (given: string, options: AdminOptions) => {
     const name = parseOption("NAME", given, repositoryName);
-    const value = await ask(options, (client) => client.repositoryForget(name));
-    print(options, value, () => `${name} is forgotten; its backups are still in ${value.address}`);
+    await askAndPrint(
+      options,
+      "POST /v1/repositories/{name}/forget",
+      { name },
+      ({ address }) => `${name} is forgotten; its backups are still in ${address}`,
+    );
   });
 
   addUpkeep(repository);
@@ -112,21 +119,21 @@ function addCreate(repository: Command): void {
   withClusterOptions(
     repository
       .command("create <NAME>")
-      .description("Add a repository: a folder, or a bucket of an S3-compatible store")
+      .description("Add a repository: a folder, a bucket of an S3 store, or backup servers")
       .option("--at <ADDRESS>", "a folder, as in /srv/backup, or s3://BUCKET/PREFIX")
       .option("--endpoint <URL>", "where the S3 service answers (default: Amazon's own)")
       .option("--region <REGION>", "region of the S3 service, if it wants one")
       .option("--credentials-file <FILE>", "credentials for S3, mode 0600")
       .option(
         "--access-tokens <FILE>",
-        "instead of --at: access tokens to backup servers on friends' machines",
+        "instead of --at: a file with the access tokens of backup servers",
       )
       .option(
         "--code <K+M>",
         "for --access-tokens: any K of K+M backup servers are enough to read, as in 8+8",
       )
       .option("--no-encrypt", "store the data so that anybody who has them can read them")
-      .option("--rate <SIZE>", "most bytes a second that backing up sends, as in 20MiB")
+      .option("--rate <SIZE>", "bandwidth limit of backups, in bytes a second, as in 20MiB")
       .option("--brick <NUMBER>", "the only brick that can reach it, as for a disk in one machine")
       .option(
         "--recovery-file <FILE>",
@@ -147,19 +154,20 @@ async function create(given: string, options: CreateOptions): Promise<void> {
     endpoint: parseOptional("--endpoint", options.endpoint, storeEndpoint) ?? "",
     region: parseOptional("--region", options.region, storeRegion) ?? "",
     encrypt: options.encrypt,
-    identity: isKnown ? recoveryKeyFile("--recovery-file", path) : "",
-    rateBytes: parseOptional("--rate", options.rate, rateSchema.pipe(backupRate)) ?? 0,
-    brick: parseOptional("--brick", options.brick, brickNumberSchema) ?? 0,
+    key: isKnown ? recoveryKeyFile("--recovery-file", path) : undefined,
+    bytesPerSecondMax:
+      parseOptional("--rate", options.rate, rateSchema.pipe(backupRate)) ?? undefined,
+    brick: parseOptional("--brick", options.brick, brickNumberSchema) ?? undefined,
   };
   // The file is made first: a recovery file that has no place to go would be lost.
   const file = path === undefined || isKnown ? null : new NewRecoveryFile(path);
-  const made = await ask(options, (client) => client.repositoryCreate(asked)).catch((error) => {
+  const made = await ask(options, "POST /v1/repositories", asked).catch((error) => {
     file?.remove();
     throw error;
   });
   if (options.accessTokens !== undefined && dependsOnOneServer(asked.secretAccessKey)) {
     sayNote(
-      `each backup lies in one backup server alone, and is lost with it; for safety, forget ${name} and create it in new backup servers of two friends or more`,
+      `each backup lies on one backup server alone, and is lost with it; for safety, forget ${name} and create it on two or more new backup servers`,
     );
   }
   const { repository, recoveryFile } = made;
@@ -211,16 +219,14 @@ function addUpkeep(repository: Command): void {
   )
     .addHelpText(
       "after",
-      "\nThe cluster does this by itself. Space is freed a day after it was found to be unused.",
+      "\nThe cluster does this daily. Space is freed a day after it was found to be unused.",
     )
     .action(async (given: string, options: AdminOptions) => {
       const name = parseOption("NAME", given, repositoryName);
-      const value = await ask(options, (client) => client.repositoryPrune(name));
-      const { freedBytes, laterBytes } = value;
-      print(options, value, () => {
-        const later = laterBytes === 0 ? "" : `; ${sizeText(laterBytes)} can be freed in a day`;
-        return `${sizeText(freedBytes)} freed${later}`;
-      });
+      await waitForResult(
+        options,
+        await ask(options, "POST /v1/repositories/{name}/prune", { name }),
+      );
     });
 
   withClusterOptions(
@@ -231,14 +237,8 @@ function addUpkeep(repository: Command): void {
   ).action(async (given: string, options: AdminOptions & { read: string }) => {
     const name = parseOption("NAME", given, repositoryName);
     const share = parseOption("--read", options.read, shareSchema);
-    const value = await ask(options, (client) => client.repositoryVerify(name, share));
-    const { readBytes, damaged } = value;
-    print(options, value, () => {
-      const read = `${sizeText(readBytes)} read`;
-      if (damaged.length === 0) return `${read}, and nothing is damaged`;
-      return `${read}\n\nThese backups are DAMAGED:\n\n${backupsText(damaged)}`;
-    });
-    if (damaged.length > 0) process.exitCode = exitCode.unhealthy;
+    const started = await ask(options, "POST /v1/repositories/{name}/verify", { name, share });
+    await waitForResult(options, started);
   });
 }
 
@@ -247,15 +247,15 @@ function checksText(checks: readonly StoreCheck[]): string {
   return table(["", "tried", "result"], rows);
 }
 
-function repositoriesText(repositories: readonly RepositorySummary[]): string {
+function repositoriesText(repositories: readonly Repository[]): string {
   if (repositories.length === 0) return "no repositories";
   const rows = repositories.map((one) => [
     one.name,
     one.address,
     one.encrypted ? "yes" : "no",
     one.encrypted ? (one.confirmed ? "yes" : "NO") : "-",
-    one.rateBytes === 0 ? "-" : `${exactSizeText(one.rateBytes)}/s`,
-    one.brick === 0 ? "any" : `brick ${one.brick}`,
+    one.bytesPerSecondMax === undefined ? "-" : `${exactSizeText(one.bytesPerSecondMax)}/s`,
+    one.brick === undefined ? "any" : `brick ${one.brick}`,
   ]);
   const heads = ["repository", "address", "encrypted", "key written down", "at most", "reached by"];
   return table(heads, rows);

@@ -1,19 +1,20 @@
-import { randomBytes } from "node:crypto";
 import type { Command } from "commander";
+import { keepText } from "../../../brick/cluster/keep-rule.ts";
 import { exactDurationText } from "../../../brick/metrics/duration-text.ts";
 import { sizeText } from "../../../brick/metrics/size-text.ts";
+import { timeOf } from "../../../control/api/resources/fields.ts";
 import type {
-  PastSummary,
-  SnapshotDigest,
-  SnapshotSummary,
-} from "../../../control/api/snapshot-api.ts";
+  Journal,
+  Schedule,
+  Snapshot,
+} from "../../../control/api/resources/snapshot-resources.ts";
 import { snapshotName, volumeName } from "../../../control/state/values.ts";
-import { CommandError, exitCode } from "../command-line/exit-codes.ts";
+import { exactTimeText, timeText } from "../command-line/health-text.ts";
 import { parseOption, parseOptional, UsageError } from "../command-line/options.ts";
 import { table } from "../command-line/table.ts";
 import { futureTimeSchema, keepSchema } from "../command-line/time-options.ts";
-import { type AdminOptions, ask, print, withClusterOptions } from "./admin.ts";
-import { exactTimeText, timeText } from "../command-line/health-text.ts";
+import { type AdminOptions, ask, askAndPrint, print, withClusterOptions } from "./admin.ts";
+import { waitForResult } from "./job.ts";
 
 type VolumesOptions = AdminOptions & { volume?: string[] };
 type ChoiceOptions = AdminOptions & { volume?: string };
@@ -21,32 +22,27 @@ type ChoiceOptions = AdminOptions & { volume?: string };
 export function addSnapshot(endisk: Command): void {
   const snapshot = endisk
     .command("snapshot")
-    .description("Keep volumes as they are at one moment, and take them back later");
+    .description("Keep volumes as they are now, to clone them or roll them back later");
 
   withClusterOptions(
     snapshot
       .command("create <NAME>")
-      .description("Take a snapshot of one or more volumes, all at the same point in time")
+      .description("Take a crash-consistent snapshot of one or more volumes")
       .option("--volume <VOLUME...>", "volumes to include (required)"),
   ).action(async (given: string, options: VolumesOptions) => {
     const name = parseOption("NAME", given, snapshotName);
     const volumes = volumesOption(options);
-    // A repeated call with the same id can't take a second snapshot.
-    const id = randomBytes(16).toString("hex");
-    const value = await ask(options, (client) => client.snapshotCreate(id, name, volumes));
-    print(options, value, () => snapshotsText([value]));
+    await askAndPrint(options, "POST /v1/snapshots", { name, volumes }, snapshotText);
   });
 
   withClusterOptions(
     snapshot
       .command("list")
       .description("List snapshots, schedules and journals")
-      .option("--volume <VOLUME>", "only those of this volume"),
-  ).action(async (options: ChoiceOptions) => {
-    const volume = parseOptional("--volume", options.volume, volumeName) ?? "";
-    const value = await ask(options, (client) => client.snapshotList(volume));
-    print(options, value, () => pastText(value));
-  });
+      .option("--volume <VOLUME>", "only those of this volume")
+      .option("--schedules", "only the schedules")
+      .option("--journals", "only the journals"),
+  ).action(list);
 
   withClusterOptions(
     snapshot
@@ -56,16 +52,11 @@ export function addSnapshot(endisk: Command): void {
       .option("--digest", "compute the digest that its backups have; this reads all its data"),
   ).action(async (given: string, options: ChoiceOptions & { digest?: boolean }) => {
     const choice = choiceOf(given, options);
-    if (options.digest === true) {
-      const { digests } = await ask(options, (client) => client.snapshotDigests(choice));
-      print(options, digests, () => table(["volume", "digest"], digests.map(digestRow)));
-      return;
+    if (options.digest !== true) {
+      return askAndPrint(options, "GET /v1/snapshots/{name}", choice, snapshotText);
     }
-    const { snapshots } = await ask(options, (client) => client.snapshotList(choice.volume));
-    const found = snapshots.filter(({ name, id }) => name === choice.name || id === choice.name);
-    if (found.length === 0)
-      throw new CommandError(exitCode.notFound, `there is no snapshot ${choice.name}`);
-    print(options, found, () => snapshotsText(found));
+    const started = await ask(options, "POST /v1/snapshots/{name}/digests", choice);
+    await waitForResult(options, started);
   });
 
   withClusterOptions(
@@ -75,45 +66,72 @@ export function addSnapshot(endisk: Command): void {
       .option("--volume <VOLUME>", "needed if several volumes have a snapshot of that name"),
   ).action(async (given: string, options: ChoiceOptions) => {
     const choice = choiceOf(given, options);
-    const value = await ask(options, (client) => client.snapshotDelete(choice));
-    print(options, value, () => `snapshot ${value.name} of ${value.volumes.join(", ")} is deleted`);
+    await askAndPrint(
+      options,
+      "POST /v1/snapshots/{name}/delete",
+      choice,
+      ({ name, volumes }) => `snapshot ${name} of ${volumes.join(", ")} is deleted`,
+    );
   });
 
   withClusterOptions(
     snapshot
       .command("lock <NAME>")
-      .description("Keep a snapshot from being deleted, by anybody, until a certain time")
+      .description("Protect a snapshot from deletion, by anybody, until a given time")
       .option("--until <TIME>", 'as in "2027-02-01", or 30d for in thirty days (required)')
       .option("--volume <VOLUME>", "needed if several volumes have a snapshot of that name"),
   )
     .addHelpText("after", "\nA lock can be made longer, and never shorter.")
     .action(async (given: string, options: ChoiceOptions & { until?: string }) => {
       const choice = choiceOf(given, options);
-      const untilMs = parseOption("--until", options.until, futureTimeSchema);
-      const value = await ask(options, (client) => client.snapshotLock(choice, untilMs));
-      print(options, value, () => snapshotsText([value]));
+      const until = timeOf(parseOption("--until", options.until, futureTimeSchema));
+      await askAndPrint(
+        options,
+        "POST /v1/snapshots/{name}/lock",
+        { ...choice, until },
+        snapshotText,
+      );
     });
 
   withClusterOptions(
     snapshot
       .command("schedule")
-      .description("Take snapshots of volumes by themselves, and delete old ones")
+      .description("Take snapshots of volumes on a schedule, and expire old ones")
       .option("--volume <VOLUME...>", "volumes, which are in one snapshot together (required)")
-      .option("--keep <RULE>", "how many to keep, as in hourly=48,daily=14 (required unless --off)")
-      .option("--off", "end the schedule; its snapshots stay"),
+      .option("--keep <RULE>", "retention, as in hourly=48,daily=14 (required unless --off)")
+      .option("--off", "remove the schedule; its snapshots stay"),
   ).action(async (options: VolumesOptions & { keep?: string; off?: boolean }) => {
     const volumes = volumesOption(options);
     if ((options.off === true) === (options.keep !== undefined)) {
       throw new UsageError("give either --keep, as in --keep hourly=48,daily=14, or --off");
     }
-    const keep = parseOptional("--keep", options.keep, keepSchema);
-    const value = await ask(options, (client) => client.snapshotSchedule(volumes, keep));
-    print(options, value, () => schedulesText(value));
+    const keep = parseOptional("--keep", options.keep, keepSchema) ?? undefined;
+    await askAndPrint(options, "POST /v1/schedules", { volumes, keep }, ({ items }) =>
+      schedulesText(items),
+    );
   });
 }
 
-function digestRow({ volume, digest }: SnapshotDigest): string[] {
-  return [volume, digest];
+async function list(options: ChoiceOptions & { schedules?: true; journals?: true }) {
+  if (options.schedules && options.journals) {
+    throw new UsageError("--schedules and --journals exclude each other");
+  }
+  const filter = { volume: parseOptional("--volume", options.volume, volumeName) ?? undefined };
+  if (options.schedules) {
+    return askAndPrint(options, "GET /v1/schedules", filter, ({ items }) => schedulesText(items));
+  }
+  if (options.journals) {
+    return askAndPrint(options, "GET /v1/journals", filter, ({ items }) => journalsText(items));
+  }
+  const snapshots = await ask(options, "GET /v1/snapshots", filter);
+  const schedules = await ask(options, "GET /v1/schedules", filter);
+  const journals = await ask(options, "GET /v1/journals", filter);
+  print(options, snapshots, () => {
+    const parts = [snapshotsText(snapshots.items)];
+    if (schedules.items.length > 0) parts.push(schedulesText(schedules.items));
+    if (journals.items.length > 0) parts.push(journalsText(journals.items));
+    return parts.join("\n\n");
+  });
 }
 
 function volumesOption({ volume = [] }: VolumesOptions): string[] {
@@ -123,50 +141,52 @@ function volumesOption({ volume = [] }: VolumesOptions): string[] {
 
 function choiceOf(given: string, options: ChoiceOptions) {
   const name = parseOption("NAME", given, snapshotName);
-  return { name, volume: parseOptional("--volume", options.volume, volumeName) ?? "" };
+  return { name, volume: parseOptional("--volume", options.volume, volumeName) ?? undefined };
 }
 
-function pastText(past: PastSummary): string {
-  const parts = [snapshotsText(past.snapshots)];
-  if (past.schedules.length > 0) parts.push(schedulesText(past));
-  if (past.journals.length > 0) parts.push(journalsText(past));
-  return parts.join("\n\n");
+function snapshotText(snapshot: Snapshot): string {
+  return snapshotsText([snapshot]);
 }
 
-function snapshotsText(snapshots: readonly SnapshotSummary[]): string {
+function snapshotsText(snapshots: readonly Snapshot[]): string {
   if (snapshots.length === 0) return "no snapshots";
-  const rows = snapshots.map((one) => [
-    one.name,
-    one.volumes.join(", "),
-    exactTimeText(one.takenMs),
-    one.onlyBytes < 0 ? "-" : sizeText(one.onlyBytes),
-    one.lockedUntilMs === 0 ? "" : timeText(one.lockedUntilMs),
+  const rows = snapshots.map(({ name, volumes, takenAt, onlyBytes, lockedUntil }) => [
+    name,
+    volumes.join(", "),
+    exactTimeText(takenAt),
+    onlyBytes === undefined ? "-" : sizeText(onlyBytes),
+    lockedUntil === undefined ? "" : timeText(lockedUntil),
   ]);
   return table(["snapshot", "volumes", "taken", "deleting frees", "locked until"], rows);
 }
 
-function schedulesText({ schedules }: PastSummary): string {
+function schedulesText(schedules: readonly Schedule[]): string {
   if (schedules.length === 0) return "no schedules";
-  const rows = schedules.map(({ volumes, keep, takenMs }) => [
+  const rows = schedules.map(({ volumes, keep, newestAt }) => [
     volumes.join(", "),
-    keep,
-    takenMs === 0 ? "none yet" : timeText(takenMs),
+    keepText(keep),
+    newestAt === undefined ? "none yet" : timeText(newestAt),
   ]);
   return table(["scheduled volumes", "keeps", "newest snapshot"], rows);
 }
 
-export function journalsText({ journals }: PastSummary): string {
+export function journalsText(journals: readonly Journal[]): string {
   if (journals.length === 0) return "no journals";
-  const rows = journals.map((one) => [
-    one.volume,
-    exactDurationText(one.windowMs),
-    exactDurationText(one.everyMs),
-    exactTimeText(one.oldestMs),
-    exactTimeText(one.newestMs),
-    one.onlyBytes < 0 ? "-" : sizeText(one.onlyBytes),
+  const rows = journals.map((journal) => [
+    journal.volume,
+    exactDurationText(1000 * journal.windowSeconds),
+    exactDurationText(1000 * journal.everySeconds),
+    exactTimeText(journal.oldestAt),
+    exactTimeText(journal.newestAt),
+    journal.onlyBytes === undefined ? "-" : sizeText(journal.onlyBytes),
   ]);
-  return table(
-    ["journal of volume", "window", "a moment every", "oldest", "newest", "takes"],
-    rows,
-  );
+  const heads = [
+    "journal of volume",
+    "window",
+    "recovery point every",
+    "oldest",
+    "newest",
+    "takes",
+  ];
+  return table(heads, rows);
 }

@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { BrickSummary } from "../../../control/api/api.ts";
+import type { Brick } from "../../../control/api/resources/cluster-resources.ts";
 import { levelText, reclaimableLine } from "./status.ts";
 import { deletionText } from "./volume.ts";
 
-const brick = (number: number, levelNewest: number) => ({ number, levelNewest }) as BrickSummary;
+const brick = (number: number, levelNewest: number) => ({ number, levelNewest }) as Brick;
 
 test("the status names the bricks that keep the feature level from rising", () => {
   const text = (level: number, ...newest: number[]) =>

@@ -3,20 +3,20 @@ import type { Command } from "commander";
 import { progressText } from "../../../brick/metrics/progress.ts";
 import { exactSizeText, sizeText } from "../../../brick/metrics/size-text.ts";
 import type {
-  BrickSummary,
-  ClusterStatus,
-  DeletedVolumeSummary,
-  JobSummary,
-  VolumeSummary,
-} from "../../../control/api/api.ts";
+  Brick,
+  DeletedVolume,
+  Job,
+  Status,
+  Volume,
+} from "../../../control/api/resources/cluster-resources.ts";
 import { isHealthy } from "../../../control/health/problems.ts";
 import { counted } from "../../../control/state/counted-text.ts";
 import { CommandError, exitCode } from "../command-line/exit-codes.ts";
+import { healthText, timeText } from "../command-line/health-text.ts";
 import { UsageError } from "../command-line/options.ts";
 import { showAgain } from "../command-line/screen-io.ts";
 import { table } from "../command-line/table.ts";
 import { type AdminOptions, ask, print, withClusterOptions } from "./admin.ts";
-import { healthText, timeText } from "../command-line/health-text.ts";
 
 type StatusOptions = AdminOptions & { check?: boolean; watch?: boolean; all?: boolean };
 
@@ -37,9 +37,9 @@ export function addStatus(endisk: Command): void {
       const { check = false, watch = false, all = false } = options;
       if (check && watch) throw new UsageError("--check and --watch exclude each other");
       if (watch) return watchStatus(options, all);
-      const status = await ask(options, (client) => client.status());
+      const status = await ask(options, "GET /v1/status");
       print(options, status, () => statusText(status, Date.now(), all));
-      if (check && !isHealthy(status.problems)) process.exitCode = exitCode.unhealthy;
+      if (check && !isHealthy(status.health.problems)) process.exitCode = exitCode.unhealthy;
     });
 }
 
@@ -47,7 +47,7 @@ export function addStatus(endisk: Command): void {
 async function watchStatus(options: AdminOptions, all: boolean): Promise<never> {
   for (;;) {
     try {
-      const status = await ask(options, (client) => client.status());
+      const status = await ask(options, "GET /v1/status");
       if (options.json === true) process.stdout.write(`${JSON.stringify(status)}\n`);
       else showAgain(`${timeText(Date.now())}\n\n${statusText(status, Date.now(), all)}`);
     } catch (error) {
@@ -59,17 +59,18 @@ async function watchStatus(options: AdminOptions, all: boolean): Promise<never> 
 }
 
 /** `all`: with what only matters to people who know how END works. */
-export function statusText(status: ClusterStatus, wallMs: number, all: boolean): string {
-  const used = `${sizeText(status.usedBytes)} used of ${sizeText(status.capacityBytes)}`;
+export function statusText(status: Status, wallMs: number, all: boolean): string {
+  const { space } = status;
+  const used = `${sizeText(space.usedBytes)} used of ${sizeText(space.capacityBytes)}`;
   return [
-    healthText(status.problems, wallMs),
+    healthText(status.health.problems, wallMs),
     ...jobLines(status),
     "",
-    `space   ${used}, ${sizeText(status.freeBytes)} free, ${sizeText(status.reserveBytes)} in reserve`,
-    ...unreachableLine(status),
-    ...reclaimableLine(status),
-    `written ${sizeText(status.writtenBytes)} by volumes, before copies and deduplication`,
-    ...deletedLine(status.deleted),
+    `space   ${used}, ${sizeText(space.freeBytes)} free, ${sizeText(space.reserveBytes)} in reserve`,
+    ...unreachableLine(space),
+    ...reclaimableLine(space),
+    `written ${sizeText(space.writtenBytes)} by volumes, before copies and deduplication`,
+    ...deletedLine(status.deletedVolumes),
     ...(all ? internalLines(status) : []),
     "",
     bricksText(status.bricks, all),
@@ -79,7 +80,7 @@ export function statusText(status: ClusterStatus, wallMs: number, all: boolean):
 }
 
 /** The volumes with the most data, in the given order. */
-function largestVolumesText(volumes: readonly VolumeSummary[]): string {
+function largestVolumesText(volumes: readonly Volume[]): string {
   const moreCount = volumes.length - volumesShownMax;
   if (moreCount <= 0) return volumesText(volumes);
   const bySize = volumes.toSorted((a, b) => b.usedBytes - a.usedBytes);
@@ -89,8 +90,8 @@ function largestVolumesText(volumes: readonly VolumeSummary[]): string {
 }
 
 /** The rest of the capacity: a brick that does not answer has no free space and no reserve. */
-function unreachableLine(status: ClusterStatus): string[] {
-  const bytes = status.capacityBytes - status.usedBytes - status.freeBytes - status.reserveBytes;
+function unreachableLine(space: Status["space"]): string[] {
+  const bytes = space.capacityBytes - space.usedBytes - space.freeBytes - space.reserveBytes;
   return bytes > 0 ? [`        ${sizeText(bytes)} unused on bricks that do not answer`] : [];
 }
 
@@ -101,7 +102,7 @@ export function reclaimableLine({
   capacityBytes,
   freeBytes,
 }: Pick<
-  ClusterStatus,
+  Status["space"],
   "reclaimableBytes" | "hiddenBytes" | "capacityBytes" | "freeBytes"
 >): string[] {
   if (reclaimableBytes < capacityBytes / 100) return [];
@@ -112,38 +113,43 @@ export function reclaimableLine({
 }
 
 /** Jobs that no problem tells of. */
-function jobLines({ jobs, problems }: ClusterStatus): string[] {
+function jobLines({ jobs, health: { problems } }: Status): string[] {
   const subjects = new Set(problems.map(({ subject }) => subject));
   const others = jobs.filter(({ brick }) => !subjects.has(`brick ${brick}`));
   if (others.length === 0) return [];
   return ["", ...others.flatMap(jobText)];
 }
 
-function jobText({ what, progress, waitsFor }: JobSummary): string[] {
-  const lines = [`job     ${what}: ${progressText(progress)}`];
-  return waitsFor === "" ? lines : [...lines, `        it waits: ${waitsFor}`];
+function jobText(job: Job): string[] {
+  const line = `job     ${job.what}: ${jobProgressText(job)}`;
+  return job.waitsFor === undefined ? [line] : [line, `        it waits: ${job.waitsFor}`];
 }
 
-function internalLines(status: ClusterStatus): string[] {
-  const { shards, gcEpoch, gcMarked } = status;
+/** Jobs that callers start do not count their bytes. */
+export function jobProgressText(job: Job): string {
+  return job.startedAt === undefined ? progressText(job) : `since ${timeText(job.startedAt)}`;
+}
+
+function internalLines(status: Status): string[] {
+  const { shards, gc, chunks } = status;
   const short = shards.short === 0 ? "" : `, ${shards.short} short of copies`;
   const away = shards.unavailable === 0 ? "" : `, ${shards.unavailable} UNAVAILABLE`;
-  const overhead = `${sizeText(status.overheadBytes)} in headers`;
+  const overhead = `${sizeText(chunks.overheadBytes)} in headers`;
   return [
-    `stored  ${sizeText(status.chunkBytes)} in chunks, ${overhead}`,
+    `stored  ${sizeText(chunks.bytes)} in chunks, ${overhead}`,
     `cluster ${status.clusterId}, led by brick ${status.leader || "(none)"}`,
-    `garbage epoch ${gcEpoch}${gcMarked < gcEpoch ? ", marking" : ""}`,
+    `garbage epoch ${gc.epoch}${gc.marked < gc.epoch ? ", marking" : ""}`,
     `balance ${status.rebalance}`,
     `level   ${levelText(status)}`,
     `map     ${shards.whole} of ${shards.total} shards fully replicated${short}${away}`,
-    `chunks  ${status.chunkCount} stored`,
-    `dedup   ${status.dedupHits} duplicate chunks, ${sizeText(status.dedupBytes)} saved`,
+    `chunks  ${chunks.count} stored`,
+    `dedup   ${chunks.dedupHits} duplicate chunks, ${sizeText(chunks.dedupBytes)} saved`,
     `targets one for each volume, and ${status.commonTarget} with volumes as LUNs`,
   ];
 }
 
 /** Deleted volumes take space until they can no longer be restored. */
-function deletedLine(deleted: readonly DeletedVolumeSummary[]): string[] {
+function deletedLine(deleted: readonly DeletedVolume[]): string[] {
   if (deleted.length === 0) return [];
   const bytes = deleted.reduce((sum, { usedBytes }) => sum + usedBytes, 0);
   const volumes = counted(deleted.length, "deleted volume");
@@ -153,12 +159,13 @@ function deletedLine(deleted: readonly DeletedVolumeSummary[]): string[] {
 }
 
 /** The cluster's feature level, and which bricks keep it from rising. */
-export function levelText({ level, bricks }: Pick<ClusterStatus, "level" | "bricks">): string {
-  const known = bricks.filter(({ levelNewest }) => levelNewest > 0);
-  const newest = Math.max(level, ...known.map(({ levelNewest }) => levelNewest));
+export function levelText({ level, bricks }: Pick<Status, "level" | "bricks">): string {
+  const newest = Math.max(level, ...bricks.map((brick) => brick.level ?? 0));
   if (newest === level) return `${level}, the newest`;
-  const behind = known.filter(({ levelNewest }) => levelNewest < newest).map((one) => one.number);
-  const silent = bricks.filter(({ levelNewest }) => levelNewest === 0).map((one) => one.number);
+  const behind = bricks
+    .filter((brick) => (brick.level ?? newest) < newest)
+    .map(({ number }) => number);
+  const silent = bricks.filter((brick) => brick.level === undefined).map(({ number }) => number);
   const old = behind.length > 0 ? `older builds on brick ${behind.join(", ")}` : "";
   const away = silent.length > 0 ? `no answer from brick ${silent.join(", ")}` : "";
   const why = [old, away].filter((text) => text !== "").join("; ");
@@ -166,11 +173,10 @@ export function levelText({ level, bricks }: Pick<ClusterStatus, "level" | "bric
 }
 
 /** `all`: with what only matters to people who know how END works. */
-export function bricksText(bricks: readonly BrickSummary[], all = false): string {
-  const raft = (brick: BrickSummary) =>
-    brick.leader ? "leader" : brick.voter ? "voter" : "learner";
-  const build = ({ build: name, levelNewest }: BrickSummary) =>
-    name === "" ? "-" : `${name}, level ${levelNewest}`;
+export function bricksText(bricks: readonly Brick[], all = false): string {
+  const raft = (brick: Brick) => (brick.leader ? "leader" : brick.voter ? "voter" : "learner");
+  const build = ({ build: name, level }: Brick) =>
+    name === undefined ? "-" : `${name}, level ${level}`;
   const rows = bricks.map((brick) => [
     brick.number,
     statusWord(brick),
@@ -189,22 +195,22 @@ export function bricksText(bricks: readonly BrickSummary[], all = false): string
   return table(heads, rows);
 }
 
-function memoryText({ memoryBytes, residentBytes }: BrickSummary): string {
-  if (residentBytes === 0) return "-";
-  const takes = sizeText(residentBytes);
-  return memoryBytes === 0 ? takes : `${takes} of ${sizeText(memoryBytes)}`;
+function memoryText({ memoryBytes, memoryBytesMax }: Brick): string {
+  if (memoryBytes === undefined) return "-";
+  const takes = sizeText(memoryBytes);
+  return memoryBytesMax === undefined ? takes : `${takes} of ${sizeText(memoryBytesMax)}`;
 }
 
-function statusWord({ status, full, spare, growing }: BrickSummary): string {
+function statusWord({ status, full, spare, rebalancing }: Brick): string {
   if (full) return `${status}, full`;
   if (spare) return `${status}, spare`;
-  return growing ? `${status}, filling` : status;
+  return rebalancing ? `${status}, rebalancing` : status;
 }
 
-export function volumesText(volumes: readonly VolumeSummary[]): string {
+export function volumesText(volumes: readonly Volume[]): string {
   if (volumes.length === 0) return "no volumes";
-  // Few clusters have pinned bricks, and the table is wide.
-  const hasPins = volumes.some(({ pin }) => pin !== null);
+  // Few clusters have pinned copies, and the table is wide.
+  const hasPins = volumes.some(({ pin }) => pin !== undefined);
   const rows = volumes.map((volume) => [
     volume.name,
     exactSizeText(volume.sizeBytes),
@@ -213,26 +219,24 @@ export function volumesText(volumes: readonly VolumeSummary[]): string {
     copiesWord(volume),
     ...(hasPins ? [pinWord(volume)] : []),
     volume.encrypted ? "yes" : "no",
-    volume.attachedBrick === 0 ? "-" : `brick ${volume.attachedBrick}`,
+    volume.servedBy === undefined ? "-" : `brick ${volume.servedBy}`,
     accessWord(volume),
     volume.target,
   ]);
-  const heads = ["volume", "size", "used", "free", "copies", ...(hasPins ? ["pin"] : [])];
+  const heads = ["volume", "size", "used", "free", "copies", ...(hasPins ? ["pinned"] : [])];
   return table([...heads, "encrypted", "attached", "access", "target"], rows);
 }
 
-function pinWord({ pin }: VolumeSummary): string {
-  if (pin === null) return "-";
+function pinWord({ pin }: Volume): string {
+  if (pin === undefined) return "-";
   return `brick ${pin.brick}${pin.complete ? "" : ", incomplete"}`;
 }
 
-function copiesWord({ copies, copiesMade }: VolumeSummary): number | string {
+function copiesWord({ copies, copiesMade }: Volume): number | string {
   return copiesMade < copies ? `${copiesMade} of ${copies}` : copies;
 }
 
 /** Who may use the volume, in a word; `endisk volume show` has the details. */
-function accessWord({ open, access, loopback }: VolumeSummary): string {
-  if (open) return "everyone";
-  if (loopback) return "loopback";
-  return access.length === 0 ? "nobody" : `${access.length} named`;
+function accessWord({ access, allowed }: Volume): string {
+  return access === "named" ? `${allowed.length} named` : access;
 }

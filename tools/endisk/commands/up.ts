@@ -5,9 +5,10 @@ import { type Command, Option } from "commander";
 import { memoryRuntime } from "../../../brick/memory/memory-budget.ts";
 import { sizeText } from "../../../brick/metrics/size-text.ts";
 import { addressText, isWildcard } from "../../../brick/rpc/address.ts";
-import type { ClusterStatus } from "../../../control/api/api.ts";
 import { readSecret, writePrivateFile } from "../../../control/api/api-secret-io.ts";
-import { ApiClient } from "../../../control/api/client/api-client-io.ts";
+import type { Api } from "../../../control/api/client/api-call.ts";
+import { apiClient } from "../../../control/api/client/api-client-io.ts";
+import type { Status } from "../../../control/api/resources/cluster-resources.ts";
 import { votersWanted } from "../../../control/planning/voters.ts";
 import { isLoopback } from "../../../control/state/access.ts";
 import { bricksText, counted } from "../../../control/state/counted-text.ts";
@@ -52,12 +53,12 @@ const wholeWaitMsMax = 20_000;
 
 const upHelp = `
 Addresses are those of brick 1; each further brick uses the next port.
-A line that begins with \`endisk ready\` is printed once initiators can log in.
+A line that begins with \`endisk ready\` is printed once hosts can log in.
 
 Examples:
   endisk up                            three bricks, and the volume disk0 of 1TiB
   endisk up --volume db:200GiB         with a volume of your own
-  endisk up --portal 10.0.0.1:3260     for initiators on other machines`;
+  endisk up --portal 10.0.0.1:3260     for hosts on other machines`;
 
 export function addUp(endisk: Command): void {
   endisk
@@ -71,12 +72,12 @@ export function addUp(endisk: Command): void {
     .option("--bricks <N>", `number of bricks (default: ${bricksDefault}, or as many as DIR has)`)
     .option(
       "--portal <HOST:PORT>",
-      "address where initiators log in; 0.0.0.0 or [::]: all addresses",
+      "address where hosts log in; 0.0.0.0 or [::]: all addresses",
       "127.0.0.1:3260",
     )
     .option(
       "--announce <HOST:PORT>",
-      "portal address that discovery reports, if initiators reach it by another one",
+      "portal address that discovery reports, if hosts reach it by another one",
     )
     .option(
       "--api <HOST:PORT>",
@@ -199,7 +200,7 @@ async function run(plan: UpPlan, supervisor: SupervisorLink): Promise<void> {
     const addresses = bricks.map((number) => apiOf(plan, number));
     const folders = bricks.map((number) => brickFolder(plan, number));
     const isStarting = startingBricks(folders, startMsMax, say);
-    return new ApiClient({ addresses, secret, isStarting });
+    return apiClient({ addresses, secret, isStarting });
   };
   const anyBrick = clientOf(numbers);
   for (const number of joining) await startJoining(plan, supervisor, number, capacityBytes);
@@ -208,8 +209,8 @@ async function run(plan: UpPlan, supervisor: SupervisorLink): Promise<void> {
   const removed = await removedBricks(plan, anyBrick);
   const members = numbers.filter((number) => !removed.includes(number));
   // A removed brick answers each call only after seconds, and only that it cannot help.
-  const client = clientOf(members);
-  const volume = await provideVolumes(client, {
+  const api = clientOf(members);
+  const volume = await provideVolumes(api, {
     volumes: plan.volumes,
     isDefault: plan.isDefaultVolume,
     isNewCluster: isNewCluster(first),
@@ -220,15 +221,15 @@ async function run(plan: UpPlan, supervisor: SupervisorLink): Promise<void> {
   });
   unmarkNewCluster(first);
   const missing = await waitReady(plan, supervisor, members);
-  if (missing.length === 0) await waitFullyReplicated(client);
+  if (missing.length === 0) await waitFullyReplicated(api);
   // They ran until now to learn of their removal, because they then destroy their keys.
   for (const number of removed) dropRemoved(plan, supervisor, number);
   announce(plan, volume, members, missing);
 }
 
 /** The bricks that the cluster has removed, but whose folders are still there. */
-async function removedBricks(plan: UpPlan, client: ApiClient): Promise<number[]> {
-  const { bricks } = await patiently(readyWaitMsMax, () => client.brickList());
+async function removedBricks(plan: UpPlan, api: Api): Promise<number[]> {
+  const { items: bricks } = await patiently(readyWaitMsMax, () => api("GET /v1/bricks"));
   const present = bricks.filter(({ status }) => status !== "removed");
   const members = new Set(present.map(({ number }) => number));
   // A brick that replaced a removed one has another number than its folder.
@@ -293,11 +294,11 @@ async function startJoining(
 async function addBrick(
   plan: UpPlan,
   supervisor: SupervisorLink,
-  client: ApiClient,
+  api: Api,
   number: number,
 ): Promise<void> {
   const tokenFile = tokenFileOf(plan, number);
-  const made = await patiently(joinWaitMsMax, () => client.token(joinWaitMsMax * 10));
+  const made = await patiently(joinWaitMsMax, () => api("POST /v1/join-tokens", { minutes: 10 }));
   await withStartSpace(brickFolder(plan, number), say, () =>
     writePrivateFile(tokenFile, `${made.token}\n`),
   );
@@ -314,15 +315,15 @@ async function addBrick(
     await sleep(50);
   }
   rmSync(tokenFile, { force: true });
-  say(await joinedText(plan, client, number));
+  say(await joinedText(plan, api, number));
 }
 
 /** A folder that was lost or not mounted looks like a new one, and its brick gets no other. */
-async function joinedText(plan: UpPlan, client: ApiClient, place: number): Promise<string> {
+async function joinedText(plan: UpPlan, api: Api, place: number): Promise<string> {
   const folder = brickFolder(plan, place);
   const { number } = readIdentity(folder)!;
   if (number === place) return `brick ${number} joined`;
-  const { bricks } = await patiently(joinWaitMsMax, () => client.brickList());
+  const { items: bricks } = await patiently(joinWaitMsMax, () => api("GET /v1/bricks"));
   const peerAddress = addressOf(plan.listen, place);
   const missing = bricks.find(
     (brick) =>
@@ -334,7 +335,7 @@ async function joinedText(plan: UpPlan, client: ApiClient, place: number): Promi
   return `${joined}, which was empty, but brick ${old} had its data there: if they are lost, \`endisk brick remove ${old} --lost\``;
 }
 
-/** Waits until every running brick serves initiators; returns those that do not. */
+/** Waits until every running brick serves hosts; returns those that do not. */
 async function waitReady(
   plan: UpPlan,
   supervisor: SupervisorLink,
@@ -364,10 +365,10 @@ async function waitReady(
  * Waits until any one brick can fail. That takes all voters and full replication, and "endisk
  * ready" promises it.
  */
-async function waitFullyReplicated(client: ApiClient): Promise<void> {
+async function waitFullyReplicated(api: Api): Promise<void> {
   const until = performance.now() + wholeWaitMsMax;
   for (;;) {
-    const reply = await client.status();
+    const reply = await api("GET /v1/status");
     if (reply.ok && isFullyReplicated(reply.value)) return;
     if (performance.now() > until) {
       say("some map shards still lack copies; `endisk status` shows the progress");
@@ -377,7 +378,7 @@ async function waitFullyReplicated(client: ApiClient): Promise<void> {
   }
 }
 
-function isFullyReplicated({ bricks, shards }: ClusterStatus): boolean {
+function isFullyReplicated({ bricks, shards }: Status): boolean {
   const lasting = bricks.filter((brick) => brick.status === "up" || brick.status === "down");
   const voters = lasting.filter((brick) => brick.voter);
   return shards.whole === shards.total && voters.length >= votersWanted(lasting.length);
@@ -420,9 +421,9 @@ function announce(
   say(`  QEMU      -drive file=${first},format=raw,if=virtio`);
   say(`  libiscsi  iscsi-inq ${first}`);
   if (![plan.portal, portal].every(({ host }) => isLoopback(host))) {
-    say("Initiators need permission to log in at this address:");
-    say(`  ${endisk} initiator add INITIATOR --generate ${data}`);
-    say(`  ${endisk} volume allow ${name} INITIATOR ${data}`);
+    say("Hosts need permission to log in at this address:");
+    say(`  ${endisk} host add HOST --generate ${data}`);
+    say(`  ${endisk} volume allow ${name} HOST ${data}`);
   }
   const dashboard = isLoopback(plan.api.host)
     ? `http://${apiOf(plan, numbers[0]!)}`

@@ -1,8 +1,8 @@
 import type { Command } from "commander";
 import { exactSizeText, sizeText } from "../../../brick/metrics/size-text.ts";
-import type { DeletedVolumeSummary, VolumeSummary } from "../../../control/api/api.ts";
-import type { ApiClient } from "../../../control/api/client/api-client-io.ts";
+import type { DeletedVolume, Volume } from "../../../control/api/resources/cluster-resources.ts";
 import { volumeName } from "../../../control/state/values.ts";
+import { timeText } from "../command-line/health-text.ts";
 import {
   copiesSchema,
   initiatorNameSchema,
@@ -14,10 +14,9 @@ import {
 } from "../command-line/options.ts";
 import { sayNote } from "../command-line/output-io.ts";
 import { table } from "../command-line/table.ts";
-import { type AdminOptions, ask, print, withClusterOptions } from "./admin.ts";
-import { timeText } from "../command-line/health-text.ts";
+import { type AdminOptions, ask, askAndPrint, print, withClusterOptions } from "./admin.ts";
+import { addPointInTime } from "./point-in-time.ts";
 import { volumesText } from "./status.ts";
-import { addVolumePast } from "./volume-past.ts";
 import { addVolumePin, pinText } from "./volume-pin.ts";
 import { waitForCopies } from "./wait-for-job.ts";
 
@@ -27,38 +26,37 @@ type ResizeOptions = AdminOptions & { size?: string; shrink?: boolean; force?: b
 export function addVolume(endisk: Command): void {
   const volume = endisk
     .command("volume")
-    .description("Manage volumes and the initiators that may use them");
+    .description("Manage volumes and the hosts that may use them");
 
   withClusterOptions(volume.command("create <NAME>").description("Create a thin volume"))
-    .option("--size <SIZE>", "size that initiators see", "1TiB")
+    .option("--size <SIZE>", "size that hosts see", "1TiB")
     .option("--copies <N>", "number of bricks that keep a copy of the data", "2")
     .option("--encrypt", "encrypt the data; this cannot be changed later")
     .action(async (given: string, options: CreateOptions) => {
-      const name = parseOption("NAME", given, volumeName);
-      const size = volumeSizeOption("--size", options.size, sayNote);
-      const copies = parseOption("--copies", options.copies, copiesSchema);
-      const encrypt = options.encrypt === true;
-      const value = await ask(options, (client) =>
-        client.volumeCreate(name, size, copies, encrypt),
-      );
-      print(options, value, () => `${volumesText([value])}${singleCopyText(value)}`);
+      const fields = {
+        name: parseOption("NAME", given, volumeName),
+        sizeBytes: volumeSizeOption("--size", options.size, sayNote),
+        copies: parseOption("--copies", options.copies, copiesSchema),
+        encrypt: options.encrypt,
+      };
+      await askAndPrint(options, "POST /v1/volumes", fields, protectionText);
     });
 
   withClusterOptions(volume.command("list").description("List the volumes"))
     .option("--deleted", "list deleted volumes that can still be restored")
-    .action(async (options: AdminOptions & { deleted?: boolean }) => {
-      const { volumes, deleted } = await ask(options, (client) => client.volumeList());
-      if (options.deleted === true) print(options, deleted, () => deletedText(deleted));
-      else print(options, volumes, () => volumesText(volumes));
-    });
+    .action((options: AdminOptions & { deleted?: boolean }) =>
+      options.deleted === true
+        ? askAndPrint(options, "GET /v1/deleted-volumes", {}, ({ items }) => deletedText(items))
+        : askAndPrint(options, "GET /v1/volumes", {}, ({ items }) => volumesText(items)),
+    );
 
   withClusterOptions(volume.command("show <NAME>").description("Show one volume")).action(
     async (given: string, options: AdminOptions) => {
       const name = parseOption("NAME", given, volumeName);
-      const value = await ask(options, (client) => client.volumeShow(name));
-      const pin = pinText(value);
-      const parts = [volumesText([value]), ...(pin === null ? [] : [pin]), accessText(value)];
-      print(options, value, () => parts.join("\n\n"));
+      await askAndPrint(options, "GET /v1/volumes/{name}", { name }, (shown) => {
+        const parts = [volumesText([shown]), sourceText(shown), pinText(shown), accessText(shown)];
+        return parts.filter((part) => part !== null).join("\n\n");
+      });
     },
   );
 
@@ -69,17 +67,18 @@ export function addVolume(endisk: Command): void {
   )
     .option("--size <SIZE>", "new size (required)")
     .option("--shrink", "allow a smaller size; data beyond the new end is lost for good")
-    .option("--force", "shrink it even while initiators use it")
+    .option("--force", "shrink it even while hosts use it")
     .addHelpText(
       "after",
       "\nBefore --shrink, shrink the file system on the volume to less than the new size, and log out.",
     )
     .action(async (given: string, options: ResizeOptions) => {
       const name = parseOption("NAME", given, volumeName);
-      const size = volumeSizeOption("--size", options.size, sayNote);
-      const { shrink = false, force = false } = options;
-      const value = await ask(options, (client) => client.volumeResize(name, size, shrink, force));
-      print(options, value, () => volumesText([value]));
+      const sizeBytes = volumeSizeOption("--size", options.size, sayNote);
+      const fields = { name, sizeBytes, shrink: options.shrink, force: options.force };
+      await askAndPrint(options, "POST /v1/volumes/{name}/resize", fields, (resized) =>
+        volumesText([resized]),
+      );
     });
 
   withClusterOptions(
@@ -89,11 +88,11 @@ export function addVolume(endisk: Command): void {
   )
     .option("--copies <N>", "number of bricks (required)")
     .option("--wait", "show the progress, and end once all data have their copies")
-    .action(protect);
+    .action(setCopies);
 
   addRename(volume);
   addVolumePin(volume);
-  addVolumePast(volume);
+  addPointInTime(volume);
   addDeletion(volume);
   addAccess(volume);
 }
@@ -108,43 +107,57 @@ function addRename(volume: Command): void {
       .command("rename <NAME> <NEW>")
       .description("Give a volume that is not in use another name"),
   )
-    .option("--force", "rename it even while initiators use it; those at its own target lose it")
+    .option("--force", "rename it even while hosts use it; those at its own target lose it")
     .addHelpText("after", renameHelp)
     .action(async (given: string, asked: string, options: AdminOptions & { force?: boolean }) => {
       const name = parseOption("NAME", given, volumeName);
       const to = parseOption("NEW", asked, volumeName);
-      const force = options.force === true;
-      const value = await ask(options, (client) => client.volumeRename(name, to, force));
-      print(
+      const fields = { name, to, force: options.force };
+      await askAndPrint(
         options,
-        value,
-        () => `${volumesText([value])}\n\nhosts find it at ${value.target} now`,
+        "POST /v1/volumes/{name}/rename",
+        fields,
+        (renamed) => `${volumesText([renamed])}\n\nhosts find it at ${renamed.target} now`,
       );
     });
 }
 
-type ProtectOptions = AdminOptions & { copies?: string; wait?: boolean };
+type SetOptions = AdminOptions & { copies?: string; wait?: boolean };
 
-async function protect(given: string, options: ProtectOptions): Promise<void> {
+async function setCopies(given: string, options: SetOptions): Promise<void> {
   const name = parseOption("NAME", given, volumeName);
   const copies = parseOption("--copies", options.copies, copiesSchema);
-  const asked = await ask(options, (client) => client.volumeProtect(name, copies));
+  const asked = await ask(options, "POST /v1/volumes/{name}/set", { name, copies });
   const value = options.wait === true ? await waitForCopies(options, asked) : asked;
   const isMaking = value.copiesMade < value.copies;
   const next = isMaking ? "\n\n`endisk status --watch` shows how far the copies are" : "";
-  print(options, value, () => `${volumesText([value])}${singleCopyText(value)}${next}`);
+  print(options, value, () => `${protectionText(value)}${next}`);
 }
 
-/** What to know of a volume with one copy; "": it has more. */
-export function singleCopyText({ name, copies }: VolumeSummary): string {
-  if (copies > 1) return "";
-  return `\n\nvolume ${name} has one copy of its data: the loss of one disk loses data for good`;
+/** Shows a volume, with a warning if it has only one copy. */
+export function protectionText(volume: Volume): string {
+  const warning = `\n\nvolume ${volume.name} has one copy of its data: the loss of one disk loses data for good`;
+  return `${volumesText([volume])}${volume.copies > 1 ? "" : warning}`;
 }
 
-/** `kept`: null if the volume cannot be restored. `now`: whether the operator asked for that. */
-export function deletionText(name: string, kept: { untilMs: number } | null, now: boolean): string {
-  if (kept !== null) {
-    return `volume ${name} is deleted; until ${timeText(kept.untilMs)} \`endisk volume undelete ${name}\` brings it back`;
+function sourceText({ name, readOnly, source = {} }: Volume): string | null {
+  const { volume, snapshot, backup } = source;
+  const facts = [
+    ...(readOnly ? ["is read-only"] : []),
+    ...(volume ? [`is a clone of ${volume}${snapshot ? `, from snapshot ${snapshot}` : ""}`] : []),
+    ...(backup ? [`is being restored from backup ${backup}`] : []),
+  ];
+  return facts.length === 0 ? null : `volume ${name} ${facts.join(", and ")}`;
+}
+
+/** `kept` is absent if the volume cannot be restored. `now` is whether the operator wanted that. */
+export function deletionText(
+  name: string,
+  kept: { restorableUntil: string } | undefined,
+  now: boolean,
+): string {
+  if (kept !== undefined) {
+    return `volume ${name} is deleted; until ${timeText(kept.restorableUntil)} \`endisk volume undelete ${name}\` brings it back`;
   }
   const why = now ? "" : " at once, because the bricks are nearly full; it cannot be restored";
   return `volume ${name} is destroyed${why}`;
@@ -160,13 +173,17 @@ function addDeletion(volume: Command): void {
         "Delete a volume that is not in use; it can be restored for a day, space permitting",
       ),
   )
-    .option("--force", "delete it even while initiators use it")
+    .option("--force", "delete it even while hosts use it")
     .option("--now", "destroy the data at once, also of a volume that is already deleted")
     .action(async (given: string, options: DeleteOptions) => {
       const name = parseOption("NAME", given, volumeName);
       const { force = false, now = false } = options;
-      const value = await ask(options, (client) => client.volumeDelete(name, force, now));
-      print(options, value, () => deletionText(name, value.deleted, now));
+      await askAndPrint(
+        options,
+        "POST /v1/volumes/{name}/delete",
+        { name, force, now },
+        ({ deleted }) => deletionText(name, deleted, now),
+      );
     });
 
   withClusterOptions(
@@ -174,22 +191,26 @@ function addDeletion(volume: Command): void {
   )
     .option("--as <NAME>", "new name, if another volume now has the old one")
     .action(async (given: string, options: AdminOptions & { as?: string }) => {
-      const name = parseOption("NAME", given, volumeName);
-      const as = parseOptional("--as", options.as, volumeName) ?? "";
-      const value = await ask(options, (client) => client.volumeUndelete(name, as));
-      print(options, value, () => volumesText([value]));
+      const volume = parseOption("NAME", given, volumeName);
+      const as = parseOptional("--as", options.as, volumeName) ?? undefined;
+      await askAndPrint(
+        options,
+        "POST /v1/deleted-volumes/{volume}/restore",
+        { volume, as },
+        (restored) => volumesText([restored]),
+      );
     });
 }
 
-function deletedText(volumes: readonly DeletedVolumeSummary[]): string {
+function deletedText(volumes: readonly DeletedVolume[]): string {
   if (volumes.length === 0) return "no deleted volumes";
-  const rows = volumes.map((one) => [
-    one.name,
-    exactSizeText(one.sizeBytes),
-    sizeText(one.usedBytes),
-    timeText(one.deletedMs),
-    timeText(one.untilMs),
-    one.uuid,
+  const rows = volumes.map((volume) => [
+    volume.name,
+    exactSizeText(volume.sizeBytes),
+    sizeText(volume.usedBytes),
+    timeText(volume.deletedAt),
+    timeText(volume.restorableUntil),
+    volume.uuid,
   ]);
   return table(["volume", "size", "used", "deleted", "can be restored until", "uuid"], rows);
 }
@@ -197,7 +218,7 @@ function deletedText(volumes: readonly DeletedVolumeSummary[]): string {
 type AccessOptions = AdminOptions & { lun?: string; auth: boolean; loopback?: boolean };
 
 const allowHelp = `
-On a network, the initiator must first be known, with a secret:
+On a network, the host must first be known, with a secret:
   endisk host add iqn.1993-08.org.debian:01:4f2a --generate
   endisk volume allow disk0 iqn.1993-08.org.debian:01:4f2a`;
 
@@ -205,74 +226,53 @@ function addAccess(volume: Command): void {
   const everyone = "everyone at every portal, without authentication";
   withClusterOptions(
     volume
-      .command("allow <NAME> [INITIATOR]")
-      .description("Let an initiator use a volume; from then on, only those that are allowed can"),
+      .command("allow <NAME> [HOST]")
+      .description("Let a host use a volume; from then on, only those that are allowed can"),
   )
     .option("--lun <N>", "also offer the volume as this LUN of the common target")
     .option("--no-auth", `allow ${everyone}`)
     .option("--loopback", "allow everyone at loopback portals, as for a new volume")
     .addHelpText("after", allowHelp)
-    .action(async (name: string, initiator: string | undefined, options: AccessOptions) => {
-      const lun = parseOptional("--lun", options.lun, lunSchema) ?? -1;
-      if (options.lun !== undefined && initiator === undefined) {
-        throw new UsageError("--lun needs an INITIATOR, which sees the volume as that LUN");
+    .action(async (given: string, host: string | undefined, options: AccessOptions) => {
+      const lun = parseOptional("--lun", options.lun, lunSchema) ?? undefined;
+      if (lun !== undefined && host === undefined) {
+        throw new UsageError("--lun needs a HOST, which sees the volume as that LUN");
       }
-      await changeAccess(name, initiator, options, {
-        open: (client, one) =>
-          options.loopback === true ? client.volumeLoopback(one) : client.volumeOpen(one, true),
-        named: (client, one, who) => client.volumeAllow(one, who, lun),
-      });
+      const fields = { ...accessFields(given, host, options), lun };
+      await askAndPrint(options, "POST /v1/volumes/{name}/allow", fields, accessText);
     });
 
   withClusterOptions(
-    volume
-      .command("deny <NAME> [INITIATOR]")
-      .description("Take away an initiator's access to a volume"),
+    volume.command("deny <NAME> [HOST]").description("Revoke a host's access to a volume"),
   )
-    .option("--no-auth", `end the access of ${everyone}`)
-    .action(async (name: string, initiator: string | undefined, options: AccessOptions) => {
-      await changeAccess(name, initiator, options, {
-        open: (client, one) => client.volumeOpen(one, false),
-        named: (client, one, who) => client.volumeDeny(one, who),
-      });
+    .option("--no-auth", `revoke the access of ${everyone}`)
+    .action(async (given: string, host: string | undefined, options: AccessOptions) => {
+      const fields = accessFields(given, host, options);
+      await askAndPrint(options, "POST /v1/volumes/{name}/deny", fields, accessText);
     });
 }
 
-interface AccessChange {
-  open(client: ApiClient, name: string): ReturnType<ApiClient["volumeOpen"]>;
-  named(client: ApiClient, name: string, initiator: string): ReturnType<ApiClient["volumeDeny"]>;
-}
-
-async function changeAccess(
-  given: string,
-  initiator: string | undefined,
-  options: AccessOptions,
-  change: AccessChange,
-): Promise<void> {
+function accessFields(given: string, host: string | undefined, options: AccessOptions) {
   const name = parseOption("NAME", given, volumeName);
-  const kinds = [initiator !== undefined, !options.auth, options.loopback === true];
+  const kinds = [host !== undefined, !options.auth, options.loopback === true];
   if (kinds.filter((isGiven) => isGiven).length !== 1) {
     throw new UsageError(
-      "give one of these: the iSCSI name of an INITIATOR, --no-auth or, to allow, --loopback",
+      "give one of these: the iSCSI name of a HOST, --no-auth or, to allow, --loopback",
     );
   }
-  const value = await ask(options, (client) => {
-    if (initiator === undefined) return change.open(client, name);
-    return change.named(client, name, parseOption("INITIATOR", initiator, initiatorNameSchema));
-  });
-  print(options, value, () => accessText(value));
+  const others = options.auth ? "loopback" : "everyone";
+  return { name, to: parseOptional("HOST", host, initiatorNameSchema) ?? others };
 }
 
-function accessText({ name, open, access, loopback }: VolumeSummary): string {
-  const lines: string[] = [];
-  if (open)
-    lines.push(`volume ${name} is open to everyone at every portal, without authentication`);
-  if (access.length > 0) {
-    const rows = access.map((one) => [one.initiator, one.lun < 0 ? "-" : String(one.lun)]);
-    lines.push(table(["allowed initiator", "LUN of the common target"], rows));
-  } else if (!open) {
-    const everyone = `volume ${name} is open to everyone at loopback portals, and to nobody at others`;
-    lines.push(loopback ? everyone : `nobody may use volume ${name}`);
-  }
-  return lines.join("\n");
+function accessText({ name, access, allowed }: Volume): string {
+  const rows = allowed.map(({ host, lun }) => [host, lun ?? "-"]);
+  const hosts =
+    rows.length === 0 ? [] : [table(["allowed host", "LUN of the common target"], rows)];
+  const general = {
+    everyone: [`volume ${name} is open to everyone at every portal, without authentication`],
+    loopback: [`volume ${name} is open to everyone at loopback portals, and to nobody at others`],
+    nobody: [`nobody may use volume ${name}`],
+    named: [],
+  };
+  return [...general[access], ...hosts].join("\n");
 }

@@ -1,96 +1,101 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { percentDone, progressText } from "../../../brick/metrics/progress.ts";
 import type {
-  BrickSummary,
-  ClusterStatus,
-  JobSummary,
-  VolumeSummary,
-} from "../../../control/api/api.ts";
+  Brick,
+  Job,
+  Status,
+  Volume,
+} from "../../../control/api/resources/cluster-resources.ts";
+import { sayNote } from "../command-line/output-io.ts";
 import { showProgress } from "../command-line/screen-io.ts";
 import { type AdminOptions, askPatiently } from "./admin.ts";
 
-const lookEveryMs = 1000;
+/** `--wait`: shows the progress of a job until it has ended. */
 
-/**
- * Shows the progress of a brick's job until that has ended, and returns the brick as it is then;
- * null: it is removed, and nothing of it is missing.
- */
-export function waitForJob(options: AdminOptions, number: number): Promise<BrickSummary | null> {
-  return watchUntil(options, ({ jobs, bricks }) => {
-    const job = jobs.find(({ brick }) => brick === number);
-    if (job !== undefined) return { job };
-    const brick = bricks.find((one) => one.number === number) ?? null;
-    // It votes for a moment longer, and cannot be removed before.
+export const pollEveryMs = 1000;
+
+type Shown = Omit<Job, "kind" | "state">;
+
+/** Waits for a brick's drain or repair. Returns the brick, or null once it is removed. */
+export function waitForJob(options: AdminOptions, number: number): Promise<Brick | null> {
+  return pollUntil(options, ({ bricks }) => {
+    const brick = bricks.find((brick) => brick.number === number) ?? null;
+    if (brick?.job !== undefined) return { job: brick.job };
+    // A drained brick stays a voter a little longer, and cannot be removed before.
     return brick?.status === "draining" && brick.voter ? {} : { ended: brick };
   });
 }
 
-/** Shows how a volume gets its copies, until it has all or is gone. */
-export function waitForCopies(
-  options: AdminOptions,
-  volume: VolumeSummary,
-): Promise<VolumeSummary> {
-  let last = volume;
-  return watchUntil(options, ({ jobs, volumes }) => {
-    const now = volumes.find(({ uuid }) => uuid === volume.uuid);
-    last = now ?? last;
-    if (now === undefined || now.copiesMade >= now.copies) return { ended: last };
-    // Copies that a lost brick had are made again first.
-    const job = jobs.find(({ kind }) => kind === "protect" || kind === "repair");
-    return job === undefined ? {} : { job };
+/** Waits until a volume has all its copies. */
+export function waitForCopies(options: AdminOptions, volume: Volume): Promise<Volume> {
+  return waitForVolume(options, volume, ({ copies, copiesMade }, jobs) => {
+    if (copiesMade >= copies) return null;
+    // The copies of a lost brick are rebuilt first.
+    return { job: jobs.find(({ kind }) => kind === "replicate" || kind === "repair") };
   });
 }
 
-/**
- * Shows how a volume's pinned brick gets what it lacks, until it has everything or is no pinned
- * brick any more.
- */
-export function waitForPin(options: AdminOptions, volume: VolumeSummary): Promise<VolumeSummary> {
-  let last = volume;
-  return watchUntil(options, ({ volumes }) => {
-    const now = volumes.find(({ uuid }) => uuid === volume.uuid);
-    last = now ?? last;
-    const pin = now?.pin ?? null;
-    if (pin === null || pin.complete) return { ended: last };
-    const { brick, progress, waitsFor } = pin;
-    const what = `copying volume ${last.name} to brick ${brick}`;
-    return { job: { kind: "pin", brick: 0, what, progress, waitsFor } };
+/** Waits until a volume's pinned copy is complete, or the volume is unpinned. */
+export function waitForPin(options: AdminOptions, volume: Volume): Promise<Volume> {
+  return waitForVolume(options, volume, ({ name, pin }) => {
+    if (pin === undefined || pin.complete) return null;
+    return { job: { ...pin, what: `copying volume ${name} to brick ${pin.brick}` } };
   });
 }
 
-/** Shows how the data of a backup come to a volume, until all are there or the volume is gone. */
-export function waitForRestore(
-  options: AdminOptions,
-  volume: VolumeSummary,
-): Promise<VolumeSummary> {
-  let last = volume;
-  return watchUntil(options, ({ jobs, volumes }) => {
-    const now = volumes.find(({ uuid }) => uuid === volume.uuid);
-    last = now ?? last;
-    const job = jobs.find((one) => one.kind === "restore" && one.volume === last.name);
-    return now === undefined || job === undefined ? { ended: last } : { job };
+/** Waits until a restored volume has all the data of its backup. */
+export function waitForRestore(options: AdminOptions, volume: Volume): Promise<Volume> {
+  return waitForVolume(options, volume, ({ name }, jobs) => {
+    const job = jobs.find(({ kind, volume }) => kind === "restore" && volume === name);
+    return job === undefined ? null : { job };
   });
 }
 
-/** Looks every second. Meanwhile the cluster may be unreachable. */
-async function watchUntil<Result>(
+/** Returns the volume once `pending` returns null, or as it last was if it is deleted meanwhile. */
+function waitForVolume(
   options: AdminOptions,
-  look: (status: ClusterStatus) => { job?: JobSummary; ended?: Result },
+  volume: Volume,
+  pending: (volume: Volume, jobs: Job[]) => { job: Shown | undefined } | null,
+): Promise<Volume> {
+  let last = volume;
+  return pollUntil(options, ({ jobs, volumes }) => {
+    const now = volumes.find(({ uuid }) => uuid === volume.uuid);
+    last = now ?? last;
+    return (now && pending(now, jobs)) ?? { ended: last };
+  });
+}
+
+/** Goes on polling while the cluster is unreachable. */
+async function pollUntil<Result>(
+  options: AdminOptions,
+  check: (status: Status) => { job?: Shown | undefined; ended?: Result },
 ): Promise<Result> {
   for (;;) {
-    const status = await askPatiently(options, (client) => client.status());
-    const { job, ended } = status === null ? {} : look(status);
+    const status = await askPatiently(options, "GET /v1/status");
+    const { job, ended } = status === null ? {} : check(status);
     if (job !== undefined) showJob(job);
     if (ended !== undefined) {
       showProgress(null);
       return ended;
     }
-    await sleep(lookEveryMs);
+    await sleep(pollEveryMs);
   }
 }
 
-function showJob({ what, progress, waitsFor }: JobSummary): void {
-  const waits = waitsFor === "" ? "" : `; it waits: ${waitsFor}`;
-  const text = `${what}: ${progressText(progress)}${waits}`;
-  showProgress({ text, step: `${percentDone(progress)}${waits}` });
+export function showJob(job: Shown): void {
+  const waits = job.waitsFor === undefined ? "" : `; it waits: ${job.waitsFor}`;
+  const text = `${job.what}: ${progressText(job)}${waits}`;
+  showProgress({ text, step: `${job.what} ${percentDone(job)}${waits}` });
+}
+
+/** A job belongs to the cluster, so Ctrl-C ends only this command. Returns the undo. */
+export function noteOnInterrupt(advice: string): () => void {
+  const onInterrupt = () => {
+    showProgress(null);
+    sayNote(`the cluster goes on with it; ${advice}`);
+    // Ends this process as if nothing had listened.
+    process.kill(process.pid, "SIGINT");
+  };
+  process.once("SIGINT", onInterrupt);
+  return () => process.off("SIGINT", onInterrupt);
 }

@@ -7,9 +7,9 @@ import { memoryParts } from "../../../brick/memory/memory-budget.ts";
 import { LatencyHistogram } from "../../../brick/metrics/latency-histogram.ts";
 import { parseAddress } from "../../../brick/rpc/address.ts";
 import { openNetwork, type RealNetwork } from "../../../brick/rpc/network-io.ts";
-import { NodeBackend } from "../../../control/api/admin/admin-backend.ts";
 import type { ApiFront } from "../../../control/api/api-front-io.ts";
 import { startApiServer } from "../../../control/api/api-server-io.ts";
+import { joiningAt } from "../../../control/api/bricks/joining.ts";
 import { bootstrapDefault } from "../../../control/control.ts";
 import { watchQuorum } from "../../../control/health/quorum.ts";
 import { ExpelledError } from "../../../control/membership/expulsion.ts";
@@ -237,7 +237,7 @@ function openApi(
   return startApiServer({
     host,
     port,
-    backendFor: (by) => new NodeBackend(node, randomBytes, by),
+    joining: joiningAt(node),
     secret,
     metrics,
     certificate: certificateOf(node, secret),

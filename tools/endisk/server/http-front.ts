@@ -1,11 +1,7 @@
 import { randomBytes, type X509Certificate } from "node:crypto";
 import { hostname } from "node:os";
-import { buildVersion } from "../../../brick/build-version.ts";
 import type { CertificateRecord } from "../../../brick/cluster/accounts.ts";
 import { parseAddress } from "../../../brick/rpc/address.ts";
-import { NodeBackend } from "../../../control/api/admin/admin-backend.ts";
-import { refused } from "../../../control/api/admin/faults.ts";
-import type { AccountStore } from "../../../control/api/admin/route.ts";
 import type { ApiFrontOptions } from "../../../control/api/api-front-io.ts";
 import { readCertificate } from "../../../control/api/certificate.ts";
 import { openCertificateKey } from "../../../control/api/secret-seal.ts";
@@ -14,7 +10,7 @@ import type { BrickNode } from "../../../control/node/brick-node.ts";
 
 /**
  * The HTTP API and the dashboard of a brick. Their code is loaded with the first request, because
- * most bricks never get one, and it takes several MiB.
+ * many bricks never get one, and it takes several MiB.
  */
 export function httpFront(
   node: BrickNode,
@@ -23,23 +19,8 @@ export function httpFront(
 ): ApiFrontOptions["http"] {
   let loading: Promise<ApiFrontOptions["http"]> | null = null;
   const load = async () => {
-    const [{ httpApi }, { NodeWatch }] = await Promise.all([
-      import("../../../control/api/http/http-api-io.ts"),
-      import("../../../control/api/admin/cluster-watch.ts"),
-    ]);
-    return httpApi({
-      backendFor: (by) => new NodeBackend(node, randomBytes, by),
-      watch: new NodeWatch(node),
-      accounts: accountsOf(node),
-      brick: node.number,
-      build: buildVersion,
-      clusterId: node.store.superblock.clusterId,
-      clusterSecret,
-      random: randomBytes,
-      wallMs: () => node.host.clock.wallMs(),
-      isOurName: isNameOf(node),
-      log,
-    });
+    const { httpApi } = await import("../../../control/api/http/http-api-io.ts");
+    return httpApi({ node, clusterSecret, random: randomBytes, isOurName: isNameOf(node) });
   };
   return (request, reply) => {
     loading ??= load();
@@ -68,20 +49,6 @@ export function certificateOf(
       opened = key === null ? null : { cert: certificate!.chain, key };
     }
     return opened;
-  };
-}
-
-export function accountsOf({ control }: BrickNode): AccountStore {
-  return {
-    // A brick that has started without a quorum has applied only a part of its log.
-    now: () => control.loggedState().accounts,
-    certificate: () => control.loggedState().certificate?.chain ?? null,
-    submit: async (command, by) => {
-      const result = await control.submit(command, by);
-      if (!result.ok) return refused(result.fault);
-      await control.refresh();
-      return { ok: true, value: null };
-    },
   };
 }
 

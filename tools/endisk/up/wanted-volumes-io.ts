@@ -1,7 +1,8 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { exactSizeText } from "../../../brick/metrics/size-text.ts";
-import type { AdminReply, VolumeSummary } from "../../../control/api/api.ts";
-import type { ApiClient } from "../../../control/api/client/api-client-io.ts";
+import type { AdminReply } from "../../../control/api/api.ts";
+import type { Api } from "../../../control/api/client/api-call.ts";
+import type { Volume } from "../../../control/api/resources/cluster-resources.ts";
 import { CommandError, exitOfFault } from "../command-line/exit-codes.ts";
 
 /** Creates the volumes that `endisk up` was given, and grows those that are smaller. */
@@ -23,16 +24,16 @@ interface Wanted {
   readonly say: (line: string) => void;
 }
 
-type VolumeClient = Pick<ApiClient, "volumeList" | "volumeCreate" | "volumeShow" | "volumeResize">;
-
-/** Returns the name of a volume that initiators can use: a wanted one if possible. */
-export async function provideVolumes(client: VolumeClient, wanted: Wanted): Promise<string | null> {
+/** Returns the name of a volume that hosts can use: a wanted one if possible. */
+export async function provideVolumes(api: Api, wanted: Wanted): Promise<string | null> {
   const { isDefault, isNewCluster, copies, encrypt, waitMsMax, say } = wanted;
   for (const { name, sizeBytes } of wanted.volumes) {
-    const { volumes, deleted } = await patiently(waitMsMax, () => client.volumeList());
+    const { volumes, deletedVolumes: deleted } = await patiently(waitMsMax, () =>
+      api("GET /v1/status"),
+    );
     const there = volumes.find((volume) => volume.name === name);
     if (there !== undefined) {
-      await adapt(client, wanted, there, sizeBytes);
+      await adapt(api, wanted, there, sizeBytes);
       continue;
     }
     if (isDefault && !(isNewCluster && volumes.length === 0)) continue;
@@ -49,24 +50,25 @@ export async function provideVolumes(client: VolumeClient, wanted: Wanted): Prom
       continue;
     }
     await patiently(waitMsMax, async () => {
-      const reply = await client.volumeCreate(name, sizeBytes, copies, encrypt);
+      const reply = await api("POST /v1/volumes", { name, sizeBytes, copies, encrypt });
       // The volume exists if an earlier answer was lost.
-      if (!reply.ok && reply.fault.code === "exists") return client.volumeShow(name);
+      if (!reply.ok && reply.fault.code === "exists")
+        return api("GET /v1/volumes/{name}", { name });
       return reply;
     });
     const encrypted = encrypt ? ", encrypted" : "";
     say(`volume ${name} created: ${exactSizeText(sizeBytes)}, ${copies} copies${encrypted}`);
   }
-  const { volumes } = await patiently(waitMsMax, () => client.volumeList());
+  const { items: volumes } = await patiently(waitMsMax, () => api("GET /v1/volumes"));
   const names = volumes.map(({ name }) => name);
   return wanted.volumes.find(({ name }) => names.includes(name))?.name ?? names[0] ?? null;
 }
 
 /** Changes an existing volume as far as possible, and reports the rest. */
 async function adapt(
-  client: VolumeClient,
+  api: Api,
   { isDefault, encrypt, waitMsMax, say }: Wanted,
-  there: VolumeSummary,
+  there: Volume,
   sizeBytes: number,
 ): Promise<void> {
   const { name } = there;
@@ -82,7 +84,7 @@ async function adapt(
     );
     return;
   }
-  await patiently(waitMsMax, () => client.volumeResize(name, sizeBytes, false, false));
+  await patiently(waitMsMax, () => api("POST /v1/volumes/{name}/resize", { name, sizeBytes }));
   say(`volume ${name} resized from ${now} to ${asked}`);
 }
 

@@ -1,15 +1,15 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { GiB } from "../../../brick/sizes.ts";
-import type { VolumeSummary } from "../../../control/api/api.ts";
+import type { Volume } from "../../../control/api/resources/cluster-resources.ts";
 import { patiently, provideVolumes } from "./wanted-volumes-io.ts";
 
 async function linesOf(
-  there: Partial<VolumeSummary>,
+  there: Partial<Volume>,
   wanted: { isDefault?: boolean; encrypt?: boolean; sizeBytes: number },
 ): Promise<string[]> {
   const lines: string[] = [];
-  const volume = { name: "disk0", encrypted: false, ...there } as VolumeSummary;
+  const volume = { name: "disk0", encrypted: false, ...there } as Volume;
   const answer = async () => ({ ok: true as const, value: volume });
   const client = {
     volumeList: async () => ({ ok: true as const, value: { volumes: [volume], deleted: [] } }),
@@ -57,7 +57,7 @@ test("the default volume is created only in a new cluster without volumes", asyn
   for (const [isNewCluster, volumes, expected] of [
     [true, [], ["disk0"]],
     [false, [], []],
-    [true, [{ name: "db" } as VolumeSummary], []],
+    [true, [{ name: "db" } as Volume], []],
   ] as const) {
     const created: string[] = [];
     const there = { ok: true as const, value: { volumes: [...volumes], deleted: [] } };
@@ -66,7 +66,7 @@ test("the default volume is created only in a new cluster without volumes", asyn
       volumeList: async () => there,
       volumeCreate: async (name: string) => {
         created.push(name);
-        return { ok: true as const, value: { name } as VolumeSummary };
+        return { ok: true as const, value: { name } as Volume };
       },
       volumeShow: unexpected,
       volumeResize: unexpected,

@@ -34,10 +34,10 @@ export function clusterGauges(state: ClusterState) {
 
 function backupFigures({ control, backups }: BrickNode): BackupFigures[] {
   const state = control.state();
-  return backupStatusesOf(state, new Map()).map(({ volume, repository, lastGoodMs }) => {
+  return backupStatusesOf(state, new Map()).map(({ volume, repository, lastGoodAt }) => {
     const [{ uuid }, { id }] = [state.volumes[volume]!, state.repositories[repository]!];
     const sentBytes = backups.sentBytes.get(`${uuid} ${id}`) ?? 0;
-    return { volume, repository, lastGoodMs, sentBytes };
+    return { volume, repository, lastGoodMs: lastGoodAt ? Date.parse(lastGoodAt) : 0, sentBytes };
   });
 }
 

@@ -1,17 +1,19 @@
 import { capital, isAre } from "../../state/counted-text.ts";
-import type { ClusterStatus, ProblemSummary } from "../api.ts";
-import type { Overview, Problem } from "../resources/cluster-resources.ts";
-import { timeOf } from "../resources/time-text.ts";
+import type { Problem, Status } from "../resources/cluster-resources.ts";
+
+type Parts = Pick<Status, "bricks" | "volumes" | "shards">;
 
 /** The first thing that an operator reads: whether the data are safe, then what is wrong. */
-export function healthOf(status: ClusterStatus): Overview["health"] {
-  const { problems, dataIsSafe } = status;
+export function healthOf(
+  shown: Pick<Status["health"], "problems" | "dataIsSafe">,
+  parts: Parts,
+): Status["health"] {
+  const { problems, dataIsSafe } = shown;
   const serious = problems.filter(({ severity }) => severity !== "info");
   const worst = serious[0];
-  const online = onlineText(status);
-  const shown = { dataIsSafe, problems: problems.map(problemOf) };
+  const online = onlineText(parts, problems);
   if (worst === undefined) {
-    const spare = survivesAnyBrick(status) ? " Any one brick can fail without stopping them." : "";
+    const spare = survivesAnyBrick(parts) ? " Any one brick can fail without stopping them." : "";
     return {
       state: "ok",
       headline: "Everything is in order",
@@ -24,7 +26,7 @@ export function healthOf(status: ClusterStatus): Overview["health"] {
   return { state, headline: `${capital(worst.what)}.${safe}`, detail: online, ...shown };
 }
 
-function survivesAnyBrick({ bricks, volumes, shards }: ClusterStatus): boolean {
+function survivesAnyBrick({ bricks, volumes, shards }: Parts): boolean {
   return (
     volumes.length > 0 &&
     volumes.every(({ copies }) => copies > 1) &&
@@ -33,23 +35,18 @@ function survivesAnyBrick({ bricks, volumes, shards }: ClusterStatus): boolean {
   );
 }
 
-function onlineText({ volumes, shards, problems }: ClusterStatus): string {
+function onlineText({ volumes, shards }: Parts, problems: readonly Problem[]): string {
   const count = volumes.length;
   if (count === 0) return "There is no volume yet.";
   if (problems.some(({ code }) => code === "no_leader")) {
     return "No volume is served until most bricks answer again.";
   }
-  const codes = problems.flatMap(({ code, effects }) => [code, ...effects.map((one) => one.code)]);
+  const codes = problems.flatMap(({ code, effects }) => [
+    code,
+    ...effects.map((effect) => effect.code),
+  ]);
   const lacksData = codes.includes("data_lost") || codes.includes("data_unreachable");
   if (shards.unavailable > 0 || lacksData)
     return "Some volumes cannot be read or written completely.";
   return `${count === 1 ? "The volume" : `All ${count} volumes`} ${isAre(count)} online.`;
-}
-
-function problemOf({ sinceMs, effects, ...problem }: ProblemSummary): Problem {
-  return {
-    ...problem,
-    ...(sinceMs > 0 && { since: timeOf(sinceMs) }),
-    ...(effects.length > 0 && { effects }),
-  };
 }

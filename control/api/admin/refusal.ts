@@ -1,0 +1,67 @@
+import { noQuorumText } from "../../health/quorum.ts";
+import type { BrickNode } from "../../node/brick-node.ts";
+import type { CommandFault } from "../../state/command-result.ts";
+import type { AdminFault, AdminFaultCode, AdminReply } from "../api.ts";
+
+/**
+ * Ends a request with a fault. Nearly every step of a route can be refused, and none recovers from
+ * that. So routes throw this, and only their caller turns it into a reply, with `replyOf`.
+ */
+export class Refusal extends Error {
+  readonly code: AdminFaultCode;
+  readonly askAnother: true | undefined;
+
+  constructor(code: AdminFaultCode, message: string, askAnother?: true) {
+    super(message);
+    this.code = code;
+    this.askAnother = askAnother;
+  }
+}
+
+/** Rejects only with errors that are bugs. */
+export async function replyOf<Value>(act: () => Promise<Value>): Promise<AdminReply<Value>> {
+  try {
+    return { ok: true, value: await act() };
+  } catch (error) {
+    if (!(error instanceof Refusal)) throw error;
+    const { code, message, askAnother } = error;
+    return { ok: false, fault: { code, message, ...(askAnother && { askAnother }) } };
+  }
+}
+
+/** The opposite of `replyOf`. */
+export function unwrap<Value>(reply: AdminReply<Value>): Value {
+  if (reply.ok) return reply.value;
+  const { code, message, askAnother }: AdminFault = reply.fault;
+  throw new Refusal(code, message, askAnother);
+}
+
+const faultCodes: Record<CommandFault["code"], AdminFaultCode> = {
+  not_initialised: "unavailable",
+  already_initialised: "conflict",
+  unknown: "not_found",
+  taken: "exists",
+  token_refused: "refused",
+  stale: "conflict",
+  store_refused: "conflict",
+  given_up: "conflict",
+  not_now: "conflict",
+  no_change: "conflict",
+  bad_value: "invalid",
+  limit: "conflict",
+  expired: "unavailable",
+  failed: "failed",
+  leader_only: "failed",
+  unavailable: "unavailable",
+};
+
+export function refusalOf({ code, message }: CommandFault): Refusal {
+  return new Refusal(faultCodes[code], message);
+}
+
+/** Waits until the brick's cluster state is as new as the call. Refuses if there is no quorum. */
+export async function refresh(node: BrickNode): Promise<void> {
+  if (!(await node.control.refresh())) {
+    throw new Refusal("unavailable", await noQuorumText(node), true);
+  }
+}

@@ -1,0 +1,214 @@
+import {
+  type BrickRecord,
+  type ClusterState,
+  type DeletedVolume as DeletedRecord,
+  keptVolumes,
+  type VolumeRecord,
+} from "../../../brick/cluster/cluster-state.ts";
+import { copiesLeft } from "../../../brick/cluster/losses.ts";
+import { machineName } from "../../../brick/cluster/machines.ts";
+import { portalAddressOf } from "../../../brick/cluster/portal-address.ts";
+import { targetNameOf } from "../../../brick/logical-unit/target-name.ts";
+import { pinnedCopyOf } from "../../health/pinned-copy.ts";
+import type { BrickNode } from "../../node/brick-node.ts";
+import {
+  type BrickStats,
+  isMappedKnown,
+  mappedBytes,
+  writableBytesBy,
+} from "../../node/brick-stats.ts";
+import { isInternal } from "../../state/event-kinds.ts";
+import { type EventLog, eventText } from "../../state/events.ts";
+import type {
+  Brick,
+  DeletedVolume,
+  Event,
+  Host,
+  Job,
+  Traffic,
+  Volume,
+} from "../resources/cluster-resources.ts";
+import { knownTime, timeOf } from "../resources/fields.ts";
+
+/** Builds the API's resources from the cluster state and the bricks' reports. */
+
+/** The reports of the bricks that answered, by brick number. */
+export type AllStats = ReadonlyMap<number, BrickStats>;
+
+/** What hosts do at all bricks now, by volume uuid. */
+export interface Activity {
+  readonly traffic: ReadonlyMap<string, Traffic>;
+  readonly connected: ReadonlyMap<string, Volume["connected"]>;
+}
+
+export interface Reports {
+  /** The brick that gathered them. */
+  readonly node: BrickNode;
+  readonly stats: AllStats;
+  readonly activity: Activity;
+}
+
+export const idle: Traffic = {
+  readBytesPerSecond: 0,
+  writeBytesPerSecond: 0,
+  readsPerSecond: 0,
+  writesPerSecond: 0,
+};
+
+export function byName(a: { name: string }, b: { name: string }): number {
+  return a.name < b.name ? -1 : 1;
+}
+
+/** What the volumes share is computed once, because there may be thousands of them. */
+export function volumeViews(reports: Reports, volumes: readonly VolumeRecord[]): Volume[] {
+  const { node, stats, activity } = reports;
+  const state = node.control.state();
+  const mapped = mappedBytes(stats);
+  const writableByCopies: number[] = [];
+  const sourceOf = sourceFinder(state);
+  return volumes.map((volume) => {
+    const { name, formerName, uuid, sizeBytes, copies, readOnly } = volume;
+    const usedBytes = mapped.get(volume.branch) ?? 0;
+    writableByCopies[copies] ??= writableBytesBy(state, stats, copies);
+    const allowed = Object.entries(volume.access)
+      .map(([host, { lun }]) => ({ host, lun: lun ?? undefined }))
+      .sort((a, b) => (a.host < b.host ? -1 : 1));
+    const named = allowed.length === 0 ? "nobody" : "named";
+    return {
+      name,
+      formerName,
+      uuid,
+      target: targetNameOf(name),
+      wwn: `0x${volume.wwn}`,
+      sizeBytes,
+      usedBytes,
+      usedKnown: isMappedKnown(state, stats, volume.branch),
+      freeBytes: Math.max(0, Math.min(sizeBytes - usedBytes, writableByCopies[copies])),
+      copies,
+      copiesMade: copiesLeft(state, volume),
+      pin: pinnedCopyOf({ state, stats }, volume),
+      encrypted: volume.keyDomain !== undefined,
+      readOnly,
+      source: sourceOf(volume),
+      servedBy: state.attachments[uuid]?.brick || undefined,
+      access: volume.open ? "everyone" : volume.loopback ? "loopback" : named,
+      allowed,
+      connected: activity.connected.get(uuid) ?? [],
+      traffic: activity.traffic.get(uuid) ?? idle,
+    };
+  });
+}
+
+/** A clone records only the branch that it began in, so its source is whatever has that branch. */
+function sourceFinder(state: ClusterState): (volume: VolumeRecord) => Volume["source"] {
+  const names = new Map(keptVolumes(state).map(({ uuid, name }) => [uuid, name]));
+  const owners = new Map(keptVolumes(state).map(({ branch, uuid }) => [branch, uuid]));
+  const snapshots = new Map<string, string>();
+  for (const { name, volumes } of state.snapshots) {
+    for (const [uuid, { branch, generation }] of Object.entries(volumes)) {
+      owners.set(branch, uuid);
+      snapshots.set(`${branch} ${generation}`, name);
+    }
+  }
+  return ({ uuid, origins, restore }) => {
+    if (restore !== undefined) return { backup: restore.digest };
+    // After a rollback, the first origins are the volume's own earlier branches.
+    const origin = origins.find(({ branch }) => owners.get(branch) !== uuid);
+    const volume = origin && names.get(owners.get(origin.branch) ?? "");
+    if (origin === undefined || volume === undefined) return undefined;
+    return { volume, snapshot: snapshots.get(`${origin.branch} ${origin.generation}`) };
+  };
+}
+
+/** Newest first. */
+export function deletedVolumeViews({ node, stats }: Omit<Reports, "activity">): DeletedVolume[] {
+  const { deleted, clusterTimeMs } = node.control.state();
+  const mapped = mappedBytes(stats);
+  const wallOf = (ms: number) => timeOf(Math.max(0, node.host.clock.wallMs() + ms - clusterTimeMs));
+  const viewOf = ({ name, uuid, sizeBytes, copies, branch, deletedMs, endsMs }: DeletedRecord) => {
+    const times = { deletedAt: wallOf(deletedMs), restorableUntil: wallOf(endsMs) };
+    return { name, uuid, sizeBytes, usedBytes: mapped.get(branch) ?? 0, copies, ...times };
+  };
+  return Object.values(deleted)
+    .sort((a, b) => b.deletedMs - a.deletedMs)
+    .map(viewOf);
+}
+
+/** `stats` is absent for a brick that did not answer. */
+export function brickView(
+  { control }: BrickNode,
+  brick: BrickRecord,
+  stats?: BrickStats,
+  jobs: readonly Job[] = [],
+): Brick {
+  const { number, uuid, status, reachable, voter, boot, full, spare } = brick;
+  return {
+    ...{ number, uuid, status, reachable, voter, boot, full, spare },
+    leader: control.leader() === number,
+    rebalancing: brick.growing,
+    capacityBytes: (stats ?? brick).capacityBytes,
+    usedBytes: (stats ?? brick).usedBytes,
+    job: jobs.find((job) => job.brick === number),
+    memoryBytes: stats?.residentBytes || undefined,
+    memoryBytesMax: stats?.memoryBytes || undefined,
+    build: stats?.build,
+    level: stats?.levels.newest,
+    shards: stats && {
+      led: stats.shardsLed,
+      replicas: stats.shardsMember,
+      candidates: stats.shardsCandidate,
+    },
+    chunks: stats && chunksView((pick) => pick(stats)),
+    machine: machineName(control.state(), brick) || undefined,
+    domain: brick.domain || undefined,
+    portalAddress: portalAddressOf(brick, undefined),
+    apiAddress: brick.apiAddress,
+    peerAddress: brick.peerAddress,
+  };
+}
+
+/** `sum` adds a counter up over the bricks in question. */
+export function chunksView(sum: (pick: (stats: BrickStats) => number) => number) {
+  return {
+    count: sum((stats) => stats.chunkCount),
+    bytes: sum((stats) => stats.chunkBytes),
+    overheadBytes: sum((stats) => stats.overheadBytes),
+    dedupHits: sum((stats) => stats.dedupHits),
+    dedupBytes: sum((stats) => stats.dedupBytes),
+  };
+}
+
+/** The hosts that were added, and any others that are logged in to an open volume. */
+export function hostViews(state: ClusterState, activity: Activity): Host[] {
+  const hosts = new Map<string, Host>();
+  for (const { name, chap } of Object.values(state.initiators)) {
+    const proof = { chapUser: chap?.user, weakest: chap?.weakest, mutualUser: chap?.mutual?.user };
+    hosts.set(name, { name, ...proof, volumes: [], connected: [] });
+  }
+  for (const { name: volume, uuid, access } of Object.values(state.volumes).sort(byName)) {
+    for (const [name, { lun }] of Object.entries(access)) {
+      hosts.get(name)?.volumes.push({ name: volume, lun: lun ?? undefined });
+    }
+    for (const { host: name, alias, brick } of activity.connected.get(uuid) ?? []) {
+      const host = hosts.get(name) ?? { name, volumes: [], connected: [] };
+      host.connected.push({ volume, brick });
+      host.alias = alias ?? host.alias;
+      hosts.set(name, host);
+    }
+  }
+  return [...hosts.values()].sort(byName);
+}
+
+/** Oldest first. */
+export function eventViews({ records }: EventLog): Event[] {
+  return records.map((record) => {
+    const { sequence, wallMs, severity, kind, subject, gathered, by } = record;
+    return {
+      ...{ sequence, at: knownTime(wallMs), severity, kind, subject },
+      text: eventText(record),
+      count: gathered?.count ?? 1,
+      by: by || undefined,
+      internal: isInternal(record),
+    };
+  });
+}

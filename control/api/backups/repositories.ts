@@ -1,0 +1,158 @@
+import { timingSafeEqual } from "node:crypto";
+import { z } from "zod";
+import { recoveryFileText } from "../../../brick/backup/recovery-file.ts";
+import type { RepositoryAccess } from "../../../brick/backup/store/repository-access.ts";
+import {
+  type RepositoryRecord,
+  repositoryById,
+  repositoryNamed,
+} from "../../../brick/cluster/backups.ts";
+import { brickOf, keptVolume } from "../../../brick/cluster/cluster-state.ts";
+import type { SealedRepository } from "../../backup/repository-keys.ts";
+import type { Work, WorkAnswer, WorkName } from "../../backup/work-messages.ts";
+import {
+  backupRate,
+  repositoryAddress,
+  repositoryName,
+  storeEndpoint,
+  storeRegion,
+} from "../../state/backup-schema.ts";
+import { clientId, recoveryKey } from "../../state/values.ts";
+import type { Admin } from "../admin/admin.ts";
+import { Refusal, unwrap } from "../admin/refusal.ts";
+import type { Repository } from "../resources/backup-resources.ts";
+import { about, brickNumber } from "../resources/fields.ts";
+
+/** Adds repositories to the cluster, and reaches them for the routes. */
+
+/** A repository's key is on at least so many bricks before it is used. */
+const keyCopies = 2;
+/** The access tokens of a group of backup servers take some KiB. */
+const credential = z.string().max(8192).default("");
+
+export const newRepository = z.object({
+  name: repositoryName,
+  address: about(repositoryAddress, "a folder, s3://BUCKET/PREFIX, or servers:NAME"),
+  endpoint: about(storeEndpoint.default(""), "S3 only; absent: Amazon's own"),
+  region: about(storeRegion.default(""), "S3 only"),
+  accessKeyId: about(credential, "S3 only"),
+  secretAccessKey: about(credential, "for backup servers: their access tokens, one a line"),
+  encrypt: z.boolean().default(true),
+  key: about(recoveryKey.optional(), "the key in its recovery file, if it exists there already"),
+  bytesPerSecondMax: about(backupRate.optional(), "a bandwidth limit for backups"),
+  brick: about(brickNumber.optional(), "the only brick that can reach it"),
+  id: about(clientId.optional(), "a repeated call with this id gets the recovery file again"),
+});
+type NewRepository = z.output<typeof newRepository>;
+
+/**
+ * The repository is made in its store first, and then the cluster learns of it. If the brick dies
+ * in between, the call can be repeated: a repository without backups may be made anew.
+ */
+export async function createRepository(admin: Admin, request: NewRepository) {
+  const { name, address, endpoint, region, brick = 0, id = admin.newId() } = request;
+  const state = await admin.fresh();
+  const known = repositoryNamed(state, name);
+  if (known !== undefined) return changeCredentials(admin, known, request);
+  if (brick !== 0 && brickOf(state, brick) === undefined) {
+    throw new Refusal("not_found", `there is no brick ${brick}, which shall reach ${address}`);
+  }
+  if ((repositoryById(state, id) ?? keptVolume(state, id)) !== undefined) {
+    throw new Refusal("exists", `id ${id} is that of another repository or volume: choose another`);
+  }
+  const key = await admin.node.keys.make(id, keyCopies);
+  if (!key.ok) throw new Refusal("unavailable", `cannot add repository ${name}: ${key.reason}`);
+  const draft = { id, address, endpoint, region, brick, keyDomain: key.domain };
+  const sealed = seal(admin, draft, request);
+  const made = await work(admin, { ...draft, sealed }, { name: "make", encrypt: request.encrypt });
+  const access = accessTo(admin, name, { ...draft, sealed: made.sealed });
+  const isConfirmed = !made.isEncrypted || request.key !== undefined;
+  const rateBytes = request.bytesPerSecondMax ?? 0;
+  await admin.submit({ type: "createRepository", name, ...draft, ...made, isConfirmed, rateBytes });
+  return withRecoveryFile(admin, name, access);
+}
+
+/** Only the recovery key, if the repository has one, allows its credentials to be replaced. */
+async function changeCredentials(admin: Admin, known: RepositoryRecord, request: NewRepository) {
+  const { name, address, id } = known;
+  const old = accessTo(admin, name, known);
+  // The reply with the recovery file was lost. Once the key is confirmed, it is never shown again.
+  const isRepeated =
+    request.id === id &&
+    !known.isConfirmed &&
+    request.encrypt &&
+    isEqual(request.secretAccessKey, old.secretAccessKey);
+  if (address === request.address && isRepeated) return withRecoveryFile(admin, name, old);
+  if (address !== request.address || !isEqual(request.key ?? "", old.identity)) {
+    const message = `there is a repository ${name} already; to change its credentials, give the same address and its recovery file`;
+    throw new Refusal("exists", message);
+  }
+  if (request.encrypt && !known.isEncrypted) {
+    const message = `there is a repository ${name} already, and it is not encrypted; choose another name and address, or say --no-encrypt to change its credentials`;
+    throw new Refusal("exists", message);
+  }
+  const { endpoint, region, brick = 0, bytesPerSecondMax: rateBytes = 0 } = request;
+  const reach = { endpoint, region, brick, sealed: seal(admin, known, request) };
+  await work(admin, { ...known, ...reach }, { name: "make", encrypt: false });
+  await admin.submit({ type: "changeRepository", id, ...reach, rateBytes });
+  return withRecoveryFile(admin, name, { ...old, ...request });
+}
+
+async function withRecoveryFile(admin: Admin, name: string, access: RepositoryAccess) {
+  const repository = repositoryView(await freshRepository(admin, name));
+  return { repository, recoveryFile: recoveryFileText(name, access) };
+}
+
+export async function confirmRepository(admin: Admin, name: string, key: string) {
+  const found = await freshRepository(admin, name);
+  const { identity } = accessTo(admin, name, found);
+  if (identity === "") {
+    throw new Refusal("conflict", `repository ${name} is not encrypted, so it has no key`);
+  }
+  if (!isEqual(key, identity)) {
+    throw new Refusal("refused", `that is not the recovery key of repository ${name}`);
+  }
+  await admin.submit({ type: "confirmRepository", id: found.id });
+  return repositoryView(await freshRepository(admin, name));
+}
+
+export async function freshRepository(admin: Admin, name: string): Promise<RepositoryRecord> {
+  const repository = repositoryNamed(await admin.fresh(), name);
+  if (repository === undefined) throw new Refusal("not_found", `there is no repository ${name}`);
+  return repository;
+}
+
+export function repositoryView(repository: RepositoryRecord): Repository {
+  const { name, address, isEncrypted, isConfirmed, rateBytes, brick } = repository;
+  const limits = { bytesPerSecondMax: rateBytes || undefined, brick: brick || undefined };
+  return { name, address, encrypted: isEncrypted, confirmed: isConfirmed, ...limits };
+}
+
+/** Has the brick that serves the repository carry out a request, and waits for the result. */
+export async function work<Name extends WorkName>(
+  { node }: Admin,
+  repository: SealedRepository,
+  request: Extract<Work, { name: Name }>,
+): Promise<WorkAnswer<Name>> {
+  return unwrap(await node.backups.work.ask(repository, request));
+}
+
+function seal({ node }: Admin, owner: Omit<SealedRepository, "sealed">, request: NewRepository) {
+  const sealed = node.backups.keys.seal(owner, { ...request, identity: request.key ?? "" });
+  return sealed ?? lacksKey(request.name);
+}
+
+function accessTo({ node }: Admin, name: string, repository: SealedRepository): RepositoryAccess {
+  return node.backups.keys.accessTo(repository) ?? lacksKey(name);
+}
+
+function lacksKey(name: string): never {
+  const message = `this brick does not have the key of repository ${name} yet; try again shortly`;
+  throw new Refusal("unavailable", message);
+}
+
+/** Compares in constant time. */
+function isEqual(given: string, right: string): boolean {
+  const [a, b] = [Buffer.from(given), Buffer.from(right)];
+  return a.length === b.length && timingSafeEqual(a, b);
+}

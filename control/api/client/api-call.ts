@@ -1,0 +1,79 @@
+import type { z } from "zod";
+import type { AdminFault, AdminReply } from "../api.ts";
+import type { routes } from "../http/routes.ts";
+
+/**
+ * The typed client of the API, apart from how requests travel. The command line, the dashboard and
+ * the simulator each supply a `Send`. Only the type of the routes is imported, so a client loads
+ * none of the server's code.
+ */
+
+type Routes = typeof routes;
+
+/** A method and a path, as "POST /v1/volumes/{name}/pin". */
+export type RouteName = keyof Routes;
+export type InputOf<Name extends RouteName> = z.input<Routes[Name]["input"]>;
+export type ReplyOf<Name extends RouteName> = z.output<Routes[Name]["reply"]>;
+
+/** The fields may be left out if the route requires none. */
+export type FieldsOf<Name extends RouteName> =
+  Record<never, never> extends InputOf<Name> ? [fields?: InputOf<Name>] : [fields: InputOf<Name>];
+
+/** Calls a route. A list that comes in pages is fetched whole, unless the fields have a `limit`. */
+export type Api = <Name extends RouteName>(
+  route: Name,
+  ...fields: FieldsOf<Name>
+) => Promise<AdminReply<ReplyOf<Name>>>;
+
+export interface ApiRequest {
+  readonly route: RouteName;
+  readonly method: "GET" | "POST";
+  /** With the query. */
+  readonly path: string;
+  /** JSON text; empty for a GET. */
+  readonly body: string;
+}
+
+export type Send = (request: ApiRequest) => Promise<AdminReply<unknown>>;
+
+/** Further pages are as large as the server allows (admin/lists.ts). */
+const pageItemsMax = 1000;
+
+export function apiOver(send: Send): Api {
+  const call = async (route: RouteName, fields: object = {}) => {
+    let reply = await send(requestOf(route, fields));
+    const items: unknown[] = [];
+    while (reply.ok && isPage(reply.value) && !("limit" in fields)) {
+      const { items: more, next: after } = reply.value;
+      items.push(...more);
+      if (after === undefined) return { ok: true, value: { items } };
+      reply = await send(requestOf(route, { ...fields, after, limit: pageItemsMax }));
+    }
+    return reply;
+  };
+  return call as Api;
+}
+
+function isPage(value: unknown): value is { items: unknown[]; next?: string } {
+  return typeof value === "object" && value !== null && "items" in value;
+}
+
+function requestOf(route: RouteName, fields: object): ApiRequest {
+  const [method, pattern] = route.split(" ") as ["GET" | "POST", string];
+  const rest = new Map(Object.entries(fields).filter(([, value]) => value !== undefined));
+  const path = pattern.replace(/\{(\w+)\}/g, (_braces, field: string) => {
+    const text = encodeURIComponent(String(rest.get(field)).toWellFormed());
+    rest.delete(field);
+    return text;
+  });
+  const others = Object.fromEntries(rest);
+  if (method === "POST") return { route, method, path, body: JSON.stringify(others) };
+  const query = rest.size === 0 ? "" : `?${new URLSearchParams(others)}`;
+  return { route, method, path: `${path}${query}`, body: "" };
+}
+
+/** Reads a brick's answer. Throws if it is not JSON. */
+export function replyIn(status: number, text: string): AdminReply<unknown> {
+  const value = JSON.parse(text);
+  return status === 200 ? { ok: true, value } : { ok: false, fault: value.error as AdminFault };
+}

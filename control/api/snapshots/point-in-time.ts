@@ -1,0 +1,125 @@
+import { snapshotById, type VolumeRecord } from "../../../brick/cluster/cluster-state.ts";
+import { type PastPoint, pastPointAt } from "../../state/past-points.ts";
+import { snapshotsOf } from "../../state/snapshot-commands.ts";
+import type { Admin } from "../admin/admin.ts";
+import { Refusal, replyOf } from "../admin/refusal.ts";
+import type { GivenTime } from "../read-time.ts";
+import { timeOf } from "../resources/fields.ts";
+import { madeBefore, uuidTaken } from "../volumes/volume-changes.ts";
+import { checkUse } from "../volumes/volume-use.ts";
+import { isCalled, takeSnapshot } from "./snapshots.ts";
+
+/** Point-in-time recovery: clones and rollbacks, from a snapshot or a journal's recovery point. */
+
+/** Clocks of the caller and of this brick may differ by this. */
+const clockSlackMs = 60_000;
+/** A rollback is answered once every reachable brick acts on it, or after this. */
+const settleMsMax = 10_000;
+
+/** A volume, and either one of its snapshots or a time. */
+interface PointChoice {
+  readonly name: string;
+  readonly snapshot?: string | undefined;
+  readonly at?: GivenTime | undefined;
+}
+
+export async function cloneVolume(
+  admin: Admin,
+  request: PointChoice & { as: string; readOnly: boolean; uuid?: string | undefined },
+) {
+  const { as: name, readOnly, uuid = admin.newId() } = request;
+  const made = request.uuid && (await madeBefore(admin, name, uuid, { readOnly }));
+  if (made) {
+    // The source may have been deleted since the first call. Then there is nothing to compare.
+    const from = await replyOf(() => chosenPoint(admin, request));
+    if (!from.ok) return { volume: made };
+    const { source, point } = from.value;
+    const [origin] = admin.volume(name).origins;
+    const expected = source.readOnly ? source.origins[0] : point;
+    if (origin?.branch !== expected?.branch || origin?.generation !== expected?.generation) {
+      throw uuidTaken(made, "it began as something else");
+    }
+    return { volume: made, takenAt: timeOf(point.takenMs) };
+  }
+  const { source, point } = await chosenPoint(admin, request);
+  const from = { uuid: source.uuid, branch: point.branch, generation: point.generation };
+  const volume = await admin.changeVolume({ type: "cloneVolume", uuid, name, from, readOnly });
+  return { volume, takenAt: timeOf(point.takenMs) };
+}
+
+/**
+ * First takes a snapshot of the present, with which the rollback can be undone. That snapshot gets
+ * the caller's id, so a repeated call finds it, and does not discard what was written since.
+ */
+export async function rollbackVolume(
+  admin: Admin,
+  request: PointChoice & { force: boolean; id?: string | undefined },
+) {
+  const { name, force, id = admin.newId() } = request;
+  const { source, point } = await chosenPoint(admin, request);
+  const { uuid } = source;
+  const earlier = snapshotById(admin.state, id);
+  if (earlier !== undefined && !(earlier.name.startsWith(undoPrefix) && uuid in earlier.volumes)) {
+    throw new Refusal("exists", `id ${id} is that of snapshot ${earlier.name}: choose another id`);
+  }
+  const oldBranch = earlier?.volumes[uuid]!.branch ?? source.branch;
+  if (oldBranch === source.branch) {
+    await checkUse(admin.node, "roll back", source, force);
+    // An attempt that stopped after its snapshot may be old, so that one cannot be the undo.
+    const undo = earlier === undefined ? id : admin.newId();
+    await takeSnapshot(admin, undo, undoName(admin, uuid), [uuid]);
+    const to = { branch: point.branch, generation: point.generation };
+    await admin.submit({ type: "rollbackVolume", uuid, to, undo });
+  }
+  if (!(await admin.node.volumes.units.settle(uuid, settleMsMax))) {
+    const message = `volume ${name} is rolled back, but not every brick has said that it acts on it; log in to the volume again before you use it`;
+    throw new Refusal("unavailable", message);
+  }
+  const volume = await admin.showVolume(name);
+  const undo = snapshotsOf(admin.state, uuid).findLast(
+    ({ name, volumes }) => name.startsWith(undoPrefix) && volumes[uuid]!.branch === oldBranch,
+  );
+  return { volume, takenAt: timeOf(point.takenMs), undo: undo?.name };
+}
+
+const undoPrefix = "before-rollback-";
+
+/** As "before-rollback-2026-12-24-130507", in UTC, with a number if that name is taken. */
+function undoName(admin: Admin, uuid: string): string {
+  const taken = new Set(snapshotsOf(admin.state, uuid).map(({ name }) => name));
+  const time = timeOf(admin.wallMs()).slice(0, 19).replace("T", "-").replaceAll(":", "");
+  let name = `${undoPrefix}${time}`;
+  for (let count = 2; taken.has(name); count += 1) name = `${undoPrefix}${time}-${count}`;
+  return name;
+}
+
+async function chosenPoint(
+  admin: Admin,
+  { name, snapshot, at }: PointChoice,
+): Promise<{ source: VolumeRecord; point: PastPoint }> {
+  if ((snapshot === undefined) === (at === undefined)) {
+    throw new Refusal("invalid", "give either `snapshot` or `at`, and not both");
+  }
+  const source = await admin.freshVolume(name);
+  return {
+    source,
+    point: at ? pointAt(admin, source, at.lastMs) : pointIn(admin, source, snapshot!),
+  };
+}
+
+function pointIn({ state }: Admin, { uuid, name }: VolumeRecord, given: string): PastPoint {
+  const found = snapshotsOf(state, uuid).find((snapshot) => isCalled(snapshot, given));
+  if (found !== undefined) return { ...found.volumes[uuid]!, takenMs: found.takenMs };
+  throw new Refusal("not_found", `volume ${name} has no snapshot ${given}`);
+}
+
+function pointAt(admin: Admin, { uuid, name }: VolumeRecord, atMs: number): PastPoint {
+  if (atMs > admin.wallMs() + clockSlackMs) {
+    const message = `volume ${name} cannot go to ${timeOf(atMs)}: that time is still to come`;
+    throw new Refusal("invalid", message);
+  }
+  const found = pastPointAt(admin.state, uuid, atMs);
+  if (found !== null) return found;
+  const message = `volume ${name} has no snapshot or recovery point from that time or before; \`endisk snapshot list --volume ${name}\` shows what there is`;
+  throw new Refusal("not_found", message);
+}

@@ -1,0 +1,138 @@
+import {
+  type ClusterState,
+  type SnapshotRecord,
+  snapshotById,
+  volumeByUuid,
+} from "../../../brick/cluster/cluster-state.ts";
+import {
+  newestRecoveryPoint,
+  oldestRecoveryPoint,
+  recoveryPointCount,
+} from "../../../brick/cluster/recovery-points.ts";
+import { faultCodeOf } from "../../backup/store-fault.ts";
+import type { CommandFault } from "../../state/command-result.ts";
+import type { Admin } from "../admin/admin.ts";
+import { Refusal, refusalOf } from "../admin/refusal.ts";
+import { knownTime, timeOf } from "../resources/fields.ts";
+import type { Journal, Schedule, Snapshot } from "../resources/snapshot-resources.ts";
+import { HistoryBytes } from "./history-bytes.ts";
+
+/** Finds, takes and shows snapshots, schedules and journals for the routes. */
+
+const choicesShownMax = 5;
+
+/** A snapshot's name or id. `volume` is needed if several volumes have one of that name. */
+export interface SnapshotChoice {
+  readonly name: string;
+  readonly volume?: string | undefined;
+}
+
+export async function takeSnapshot(admin: Admin, id: string, name: string, uuids: string[]) {
+  const taken = await admin.node.volumes.snapshots.take({ id, name, kind: "named", uuids });
+  if (!taken.ok) throw refusalOf(taken.fault as CommandFault);
+}
+
+/** Returns the uuids of volumes, from a fresh state. */
+export async function uuidsOf(admin: Admin, names: readonly string[]): Promise<string[]> {
+  await admin.fresh();
+  return names.map((name) => admin.volume(name).uuid);
+}
+
+/** The snapshots of a volume, or of all volumes if none is named, from a fresh state. */
+export async function snapshotsIn(admin: Admin, volume?: string): Promise<SnapshotRecord[]> {
+  const [uuid] = await uuidsOf(admin, volume === undefined ? [] : [volume]);
+  return admin.state.snapshots.filter(({ volumes }) => uuid === undefined || uuid in volumes);
+}
+
+export function isCalled({ name, id }: SnapshotRecord, given: string): boolean {
+  return name === given || id === given;
+}
+
+export async function chosenSnapshot(admin: Admin, choice: SnapshotChoice) {
+  const { name, volume } = choice;
+  const found = (await snapshotsIn(admin, volume)).filter((snapshot) => isCalled(snapshot, name));
+  if (found.length === 1) return found[0]!;
+  if (found.length === 0) throw new Refusal("not_found", `there is no snapshot ${name}`);
+  const choices = found.slice(0, choicesShownMax).map(({ id, volumes }) => {
+    return `${id} of ${volumeNames(admin.state, Object.keys(volumes))[0]}`;
+  });
+  const message = `${found.length} snapshots are called ${name}: choose one by --volume, or give its id (${choices.join(", ")})`;
+  throw new Refusal("conflict", message);
+}
+
+export function volumeNames(state: ClusterState, uuids: readonly string[]): string[] {
+  const nameOf = (uuid: string) =>
+    volumeByUuid(state, uuid)?.name ?? `${state.deleted[uuid]?.name ?? uuid} (deleted)`;
+  return uuids.map(nameOf).sort();
+}
+
+export async function showSnapshot(admin: Admin, id: string): Promise<Snapshot> {
+  const snapshot = snapshotById(await admin.fresh(), id);
+  if (snapshot === undefined) throw new Refusal("not_found", "the snapshot is deleted again");
+  return (await snapshotViews(admin, [snapshot]))[0]!;
+}
+
+export async function snapshotViews(admin: Admin, snapshots: readonly SnapshotRecord[]) {
+  const bytes = await historyBytes(admin);
+  const { state } = admin;
+  return snapshots.map((snapshot): Snapshot => {
+    const { id, name, takenMs, scheduled, lockedUntilMs, volumes } = snapshot;
+    const lockedMs = lockedUntilMs - state.clusterTimeMs;
+    return {
+      id,
+      name,
+      takenAt: timeOf(takenMs),
+      volumes: volumeNames(state, Object.keys(volumes)),
+      scheduled,
+      lockedUntil: lockedMs > 0 ? timeOf(state.wallTimeMs + lockedMs) : undefined,
+      onlyBytes: bytes.ofSnapshot(snapshot),
+    };
+  });
+}
+
+/** The schedules of these volumes, or all schedules if none is named. */
+export async function scheduleViews(admin: Admin, names: readonly string[]): Promise<Schedule[]> {
+  const wanted = await uuidsOf(admin, names);
+  const { state } = admin;
+  return state.schedules
+    .filter(({ uuids }) => names.length === 0 || uuids.some((uuid) => wanted.includes(uuid)))
+    .map(({ uuids, keep, takenMs }) => {
+      return { volumes: volumeNames(state, uuids), keep, newestAt: knownTime(takenMs) };
+    });
+}
+
+/** The journals of these volumes, or all journals if none is named. */
+export async function journalViews(admin: Admin, names: readonly string[]): Promise<Journal[]> {
+  const wanted = await uuidsOf(admin, names);
+  const bytes = await historyBytes(admin);
+  const { state } = admin;
+  return Object.entries(state.journals)
+    .filter(([uuid]) => names.length === 0 || wanted.includes(uuid))
+    .map(([uuid, journal]) => ({
+      volume: volumeNames(state, [uuid])[0]!,
+      windowSeconds: journal.windowMs / 1000,
+      everySeconds: journal.everyMs / 1000,
+      recoveryPoints: recoveryPointCount(journal),
+      oldestAt: knownTime(1000 * (oldestRecoveryPoint(journal)?.wallS ?? 0)),
+      newestAt: knownTime(1000 * (newestRecoveryPoint(journal)?.wallS ?? 0)),
+      onlyBytes: bytes.ofJournal(uuid, journal),
+    }));
+}
+
+async function historyBytes(admin: Admin): Promise<HistoryBytes> {
+  const stats = await admin.stats();
+  return new HistoryBytes(admin.state, stats.values());
+}
+
+/** Reads all data of the snapshot, which may take hours. */
+export async function digestsOf(admin: Admin, { id, volumes }: SnapshotRecord) {
+  const digests: { volume: string; digest: string }[] = [];
+  for (const uuid of Object.keys(volumes)) {
+    const digest = await admin.node.backups.digestOf(uuid, id).catch((error: Error) => {
+      throw new Refusal(faultCodeOf(error), `the snapshot cannot be read now: ${error.message}`);
+    });
+    if (digest === null) throw new Refusal("not_found", "the snapshot was deleted meanwhile");
+    digests.push({ volume: volumeNames(admin.state, [uuid])[0]!, digest });
+  }
+  return digests;
+}

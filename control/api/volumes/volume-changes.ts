@@ -1,0 +1,122 @@
+import { volumeCalled, volumeNamed } from "../../../brick/cluster/cluster-state.ts";
+import { GiB } from "../../../brick/sizes.ts";
+import type { CommandOf } from "../../state/commands.ts";
+import { wrongCopies, wrongVolumeSize } from "../../state/values.ts";
+import type { Admin } from "../admin/admin.ts";
+import { Refusal, replyOf, unwrap } from "../admin/refusal.ts";
+import type { Volume } from "../resources/cluster-resources.ts";
+import { checkUse } from "./volume-use.ts";
+
+/** Changes of volumes that take more than one command of the cluster. */
+
+/** How much a shrink unmaps at a time. */
+const stepBytesMax = 64 * GiB;
+
+type NewVolume = Omit<CommandOf<"createVolume">, "type" | "degradedWrites" | "keyDomain">;
+
+/** A repeated call, with the same uuid and values, returns the volume that the first one made. */
+export async function createVolume(
+  admin: Admin,
+  wanted: NewVolume,
+  encrypt: boolean,
+): Promise<Volume> {
+  const { name, uuid, sizeBytes, copies } = wanted;
+  const wrong = wrongVolumeSize(sizeBytes) ?? wrongCopies(copies);
+  if (wrong !== null) throw new Refusal("invalid", wrong);
+  const made = await replyOf(async () => {
+    const key = encrypt && { keyDomain: await newKey(admin, wanted) };
+    return admin.changeVolume({ type: "createVolume", ...wanted, degradedWrites: true, ...key });
+  });
+  if (made.ok || made.fault.code !== "exists") return unwrap(made);
+  return (
+    (await madeBefore(admin, name, uuid, { sizeBytes, copies, encrypted: encrypt })) ?? unwrap(made)
+  );
+}
+
+/**
+ * Returns the volume if an earlier call with this name and uuid created it, and null if none did.
+ * Refuses if it differs from `expected`: then the caller has used the uuid for another request.
+ */
+export async function madeBefore(
+  admin: Admin,
+  name: string,
+  uuid: string,
+  expected: Partial<Pick<Volume, "sizeBytes" | "copies" | "encrypted" | "readOnly">>,
+): Promise<Volume | null> {
+  if (volumeNamed(await admin.fresh(), name)?.uuid !== uuid) return null;
+  const volume = await admin.showVolume(name);
+  const differences = (Object.keys(expected) as (keyof typeof expected)[])
+    .filter((field) => volume[field] !== expected[field])
+    .map((field) => `${field} is ${volume[field]}, not ${expected[field]}`);
+  if (differences.length > 0) throw uuidTaken(volume, differences.join(", and "));
+  return volume;
+}
+
+export function uuidTaken({ name, uuid }: Volume, difference: string): Refusal {
+  const message = `cannot create volume ${name}: it exists with uuid ${uuid}, but ${difference}; choose another name and uuid`;
+  return new Refusal("exists", message);
+}
+
+/** Makes a volume key on enough bricks, and returns its domain. */
+async function newKey(admin: Admin, { name, uuid, copies }: NewVolume): Promise<number> {
+  if (volumeNamed(await admin.fresh(), name) !== undefined) {
+    throw new Refusal("exists", `there is a volume ${name} already`);
+  }
+  const made = await admin.node.keys.make(uuid, copies);
+  if (made.ok) return made.domain;
+  throw new Refusal("unavailable", `cannot create volume ${name} encrypted: ${made.reason}`);
+}
+
+/**
+ * A shrink first unmaps everything beyond the new size. Otherwise that space would be lost, and old
+ * data would reappear when the volume grows. It works from the end, so that an interrupted shrink
+ * keeps as much data as possible.
+ *
+ * Without `force` it refuses while hosts use the volume: they would lose data for good, and what
+ * they write after the unmap would stay there.
+ */
+export async function resizeVolume(
+  admin: Admin,
+  request: { name: string; sizeBytes: number; shrink: boolean; force: boolean },
+): Promise<Volume> {
+  const { name, sizeBytes, shrink, force } = request;
+  const wrong = wrongVolumeSize(sizeBytes);
+  if (wrong !== null) throw new Refusal("invalid", wrong);
+  const command = { type: "resizeVolume", name, sizeBytes, shrink } as const;
+  if (!shrink) return admin.changeVolume(command);
+  const record = await admin.freshVolume(name);
+  const { uuid } = record;
+  if (record.sizeBytes <= sizeBytes) return admin.changeVolume({ ...command, uuid });
+  await checkUse(admin.node, "shrink", record, force);
+  const volume = admin.node.volumes.open(record.name);
+  if (volume?.info.uuid !== uuid) {
+    const message = `cannot shrink volume ${name}: it was deleted or renamed meanwhile`;
+    throw new Refusal("conflict", message);
+  }
+  for (let endBytes = volume.info.sizeBytes; endBytes > sizeBytes; ) {
+    const fromBytes = Math.max(sizeBytes, endBytes - stepBytesMax);
+    const unmapped = await volume.unmap(fromBytes, endBytes - fromBytes);
+    if (!unmapped.ok) {
+      const message = `cannot shrink volume ${name} now: the data beyond the new end cannot all be removed, and some may be gone already; see \`endisk status\`, and try again`;
+      throw new Refusal("unavailable", message);
+    }
+    endBytes = fromBytes;
+  }
+  return admin.changeVolume({ ...command, uuid });
+}
+
+/** A repeated call answers as the first one did. */
+export async function renameVolume(
+  admin: Admin,
+  { name, to, force }: { name: string; to: string; force: boolean },
+): Promise<Volume> {
+  const state = await admin.fresh();
+  const [old, taken] = [volumeCalled(state, name), volumeNamed(state, to)];
+  if (old === undefined ? taken?.formerName === name : old === taken) return admin.showVolume(to);
+  const volume = admin.volume(name);
+  if (taken !== undefined) {
+    throw new Refusal("exists", `cannot rename volume ${name}: there is a volume ${to} already`);
+  }
+  const sessions = await checkUse(admin.node, "rename", volume, force);
+  return admin.changeVolume({ type: "renameVolume", uuid: volume.uuid, name: to, sessions });
+}

@@ -1,0 +1,45 @@
+import type { Clock } from "../../brick/host/host.ts";
+import type { Job } from "../api/resources/cluster-resources.ts";
+
+/** Jobs that one brick keeps, whether they run or have ended. */
+export const startedJobsMax = 16;
+/** How long the result of a job can be fetched, unless newer jobs displace it. */
+const retentionMs = 3_600_000;
+
+/**
+ * Work such as verifying a repository takes hours, which is too long for one HTTP request. The
+ * brick that gets the request runs it as a job, and lists it in its report, so that every brick can
+ * show it. Jobs are kept in memory only: after a restart of that brick, the caller starts it again.
+ */
+export class StartedJobs {
+  readonly #clock: Clock;
+  readonly #jobs = new Map<string, { job: Job; expiresMs: number }>();
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  /** Oldest first. */
+  list(): Job[] {
+    for (const [id, { expiresMs }] of this.#jobs) {
+      if (expiresMs <= this.#clock.nowMs()) this.#jobs.delete(id);
+    }
+    return [...this.#jobs.values()].map(({ job }) => job);
+  }
+
+  /** `work` resolves to how the job ended, and must not reject. False if too many jobs run. */
+  start(id: string, job: Job, work: () => Promise<Partial<Job>>, onEnd: () => void): boolean {
+    const jobs = this.list();
+    if (jobs.length >= startedJobsMax) {
+      const ended = jobs.find(({ state }) => state !== "running");
+      if (ended === undefined) return false;
+      this.#jobs.delete(ended.id!);
+    }
+    this.#jobs.set(id, { job, expiresMs: Number.POSITIVE_INFINITY });
+    void work().then((end) => {
+      this.#jobs.set(id, { job: { ...job, ...end }, expiresMs: this.#clock.nowMs() + retentionMs });
+      onEnd();
+    });
+    return true;
+  }
+}
