@@ -47,8 +47,8 @@ test("a repeated create succeeds only if it asks for the same volume", async () 
   const { api, done, refusal } = await begin();
   const first = await done(api("POST /v1/volumes", { name: "a", sizeBytes, copies: 2, uuid: id(1) }));
   assert.equal((await done(api("POST /v1/volumes", { name: "a", sizeBytes, copies: 2, uuid: id(1) }))).wwn, first.wwn);
-  const other = (...values: Parameters<typeof api.volumeCreate>) =>
-    refusal(api("POST /v1/volumes", { name: ...values }));
+  const other = (name: string, sizeBytes: number, copies: number, encrypt: boolean, uuid: string) =>
+    refusal(api("POST /v1/volumes", { name, sizeBytes, copies, encrypt, uuid }));
   assert.match(
     await other("a", 2 * sizeBytes, 2, false, id(1)),
     /sizeBytes is 16777216, not 33554432/,

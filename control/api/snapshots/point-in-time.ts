@@ -62,7 +62,7 @@ export async function rollbackVolume(
   if (earlier !== undefined && !(earlier.name.startsWith(undoPrefix) && uuid in earlier.volumes)) {
     throw new Refusal("exists", `id ${id} is that of snapshot ${earlier.name}: choose another id`);
   }
-  const oldBranch = earlier?.volumes[uuid]!.branch ?? source.branch;
+  const oldBranch = earlier?.volumes[uuid]?.branch ?? source.branch;
   if (oldBranch === source.branch) {
     await checkUse(admin.node, "roll back", source, force);
     // An attempt that stopped after its snapshot may be old, so that one cannot be the undo.
