@@ -11,12 +11,12 @@ import { emptyMetadata } from "./replica/replica-facts.ts";
 import type { Replica, ReplicaEffects } from "./replica/replica-state.ts";
 import { MapTable } from "./table/map-table.ts";
 
-/** Records of dropped tables that are removed at a time, and how often. */
+/** How many records of dropped tables one sweep step removes, and how often a step runs. */
 const sweepStepRecords = 1024;
 const sweepEveryMs = 1000;
-/** This note stands in the map table once records of the map were lost. */
+/** The name of the note in the map table which records that this brick has lost map records. */
 const lossNote = "lost-records";
-/** For a replica whose checkpoint is unreadable: above all table numbers that it may have used. */
+/** The table number after an unreadable checkpoint: higher than any the replica may have used. */
 const brokenIncarnation = 2 ** 31;
 
 /** The effects that need the store. The others come from the map service. */
@@ -34,8 +34,8 @@ type StoreEffects = Pick<
 >;
 
 /**
- * The replicas of one brick, and how they outlive it: their records in the brick's log, replayed
- * when the store opens, and their part of its checkpoints.
+ * Holds one brick's replicas and persists them. Their records go to the brick's log and are
+ * replayed when the store opens. Their tables and metadata go into the store's checkpoints.
  */
 export class MapLog implements StoreParticipant {
   readonly table: MapTable;
@@ -44,14 +44,14 @@ export class MapLog implements StoreParticipant {
   readonly #self: BrickNumber;
   readonly #replicas = new Map<number, Replica>();
   #store: Store | null = null;
-  /** Callbacks for the next checkpoint, and for the one that is being made. */
+  /** Callbacks that wait for the next checkpoint, and for the checkpoint in progress. */
   #onCollected: (() => void)[] = [];
   #collecting: (() => void)[] = [];
   /** A log record was so damaged that its shard is unknown. */
   #isUnreadable = false;
-  /** The brick has lost records, perhaps all of a shard that it now knows nothing of. */
+  /** The brick has lost log records, possibly every record of a shard that it has now forgotten. */
   #hasLostRecords = false;
-  /** Records that wait for space are being abandoned. */
+  /** True while records that are queued for log space are being abandoned. */
   #isAbandoning = false;
   #closed = false;
 
@@ -75,7 +75,7 @@ export class MapLog implements StoreParticipant {
     return this.#replicas.get(shard);
   }
 
-  /** The replica of the shard. A new one is empty. */
+  /** Returns the shard's replica, creating an empty one if needed. */
   getOrMake(shard: number): Replica {
     let replica = this.#replicas.get(shard);
     if (replica === undefined) {
@@ -132,7 +132,7 @@ export class MapLog implements StoreParticipant {
     return this.table.dirtyBytes;
   }
 
-  /** Call this when the store is open. Gives pending entries the bytes of their chunks back. */
+  /** Call once the store is open. Reloads the inline chunks of pending entries. */
   async attach(store: Store): Promise<void> {
     this.#store = store;
     for (const replica of this.#replicas.values()) {
@@ -147,9 +147,9 @@ export class MapLog implements StoreParticipant {
       this.table.putNote(lossNote, Buffer.from([1]));
     }
     if (store.cut || store.damaged) {
-      // This checkpoint remembers the loss, so the superblock need not any more.
+      // This checkpoint records the loss, so the superblock's loss flag can then be cleared.
       const settled = this.checkpoint().then(() => store.settleLoss());
-      // While there is no space for a checkpoint, the superblock goes on remembering it.
+      // If there is no space for a checkpoint, start anyway: the superblock keeps its flag.
       if (!store.postponesCheckpoints) await settled;
       else settled.catch((error: unknown) => this.#host.crash(error));
     }
@@ -173,7 +173,7 @@ export class MapLog implements StoreParticipant {
     return new Promise((resolve) => this.effects.checkpoint(resolve));
   }
 
-  /** Stores the chunk inside an entry that another brick has sent; false: it is not here. */
+  /** Stores the inline chunk of an entry from another brick. False if the chunk is not stored. */
   storeChunk(entry: Entry): Promise<boolean> {
     if (entry.inline === null) {
       const isHere =
@@ -234,8 +234,8 @@ export class MapLog implements StoreParticipant {
             origin: originOf(inline),
           };
     const logged = (ok: boolean) => {
-      // The log never refuses a record of the map: without space the record waits, and nothing is
-      // acknowledged. Only its own shard abandons it, or the end of the process.
+      // The log never rejects a map record: without space, the record waits unacknowledged. The
+      // append fails only if the shard abandons the record or the brick shuts down.
       assert(
         ok || this.#closed || this.#isAbandoning,
         "an entry of the map was refused by the log",
@@ -243,7 +243,7 @@ export class MapLog implements StoreParticipant {
       if (ok || this.#isAbandoning) done(ok);
     };
     const claim = control ? "control" : "reserve";
-    // Gateways read small chunks from the primary, which is mostly on their own brick.
+    // Gateways read small chunks from the primary, which is usually on their own brick.
     const isRead = this.#replicas.get(shard)?.role.is !== "backup";
     const stream = streamOf(shard);
     this.#store!.journal.append(parts, chunk, logged, { claim, stream, isRead, isBackground });

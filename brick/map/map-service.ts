@@ -31,7 +31,12 @@ import type { MapTable } from "./table/map-table.ts";
 
 const fetchTimeoutMs = 5000;
 
-/** This brick's part in the address map: its replicas follow the views of the cluster state. */
+/**
+ * The address map records which chunks hold each grain of each volume, and must survive the loss of
+ * bricks. It is split into shards, each replicated by a primary and its backup replicas. The
+ * control plane assigns these roles in numbered views. This service runs one brick's replicas and
+ * gives each the role that the current view assigns.
+ */
 export class MapService {
   readonly counters: MapCounters = {
     commits: 0,
@@ -41,13 +46,11 @@ export class MapService {
     inlineDedupBytes: 0,
     releasedBytes: 0,
   };
-  /**
-   * The garbage-collection epoch in which the shard was marked, if this brick leads it in the view.
-   */
+  /** The GC epoch in which the shard was last marked, if this brick is its primary in `view`. */
   markedIn: (shard: number, view: number) => number | undefined = () => undefined;
   /** Called for every commit of every replica. */
   readonly onCommit: ((replica: Replica, entry: Entry) => void)[] = [];
-  /** Takes part in the brick's store. */
+  /** Persists the replicas in the brick's store. */
   readonly log: MapLog;
   readonly #host: Host;
   readonly #calls: Calls;
@@ -56,7 +59,7 @@ export class MapService {
   #state: ClusterState | null = null;
   readonly #branches = new Branches();
   #leaseUntilMs = Number.NEGATIVE_INFINITY;
-  /** By shard: when it is to be woken. */
+  /** The time of the next scheduled wake-up, by shard. */
   readonly #wakes = new NumberMap<number>();
   readonly #logMerges = new LogMerges();
   #closed = false;
@@ -87,7 +90,7 @@ export class MapService {
     return [...this.replicas()].filter(leads);
   }
 
-  /** What volumes have mapped now, in bytes by branch, in the shards led here. */
+  /** Mapped bytes by volume branch, summed over the shards that this brick leads. */
   mappedBytes(): Map<number, number> {
     const total = new Map<number, number>();
     for (const { role, mapped } of this.replicas()) {
@@ -100,10 +103,7 @@ export class MapService {
     return total;
   }
 
-  /**
-   * Volumes that were changed since the newest recovery point of their journals, in the shards led
-   * here. By uuid.
-   */
+  /** The uuids of volumes written since their newest recovery point, in shards led here. */
   changedVolumes(): string[] {
     const state = this.#state;
     if (state === null) return [];
@@ -137,7 +137,7 @@ export class MapService {
     }
   }
 
-  /** Leads, backs up or leaves the shard, as its present view says. */
+  /** Becomes the shard's primary or backup replica, or leaves it, as the current view requires. */
   #followView(shard: number, record: ShardRecord): void {
     const known = this.log.get(shard);
     if (!replicasOf(record).includes(this.#self)) {
@@ -170,7 +170,7 @@ export class MapService {
     const { facts } = replica;
     const inChain = record.chain.some((view) => replicasOf(view).includes(this.#self));
     const isAwaited = record.awaited?.some(({ brick }) => brick === this.#self) === true;
-    // After a restart this brick may first hear of a state older than views it took part in.
+    // After a restart, the first cluster state received may predate views this brick was in.
     const isNews = record.view >= facts.promised;
     if (isNews && !inChain && !isAwaited && (facts.lastOp > 0 || facts.baseOp > 0)) {
       startAfresh(replica);
@@ -178,7 +178,7 @@ export class MapService {
     }
   }
 
-  // What the control plane asks: MapControl in control/membership/map-control.ts.
+  // Calls from the control plane: see MapControl in control/membership/map-control.ts.
 
   shardStatus(): ShardStatus[] {
     const shards = this.#state?.shards;
@@ -206,7 +206,7 @@ export class MapService {
     const known = this.#state?.shards[shard]?.view ?? 0;
     if (facts.promised > view || facts.accepted >= view || known >= view) return null;
     if (replica.isMergingLogs) return null;
-    // From here on it answers nothing in an older view.
+    // From here on, the replica answers no request of an older view.
     leaveView(replica);
     abandonQueuedRecords(replica);
     facts.promised = view;
@@ -222,7 +222,7 @@ export class MapService {
     chain: readonly ShardView[];
     reports: ReadonlyMap<BrickNumber, Buffer>;
     everyoneReported: boolean;
-    /** Bricks known to have lost records. One that has lost all of a shard would not know. */
+    /** Bricks known to have lost records. A brick that lost a whole shard cannot report that. */
     damaged: readonly BrickNumber[];
   }): { ok: true; brick: BrickNumber; plan: Buffer } | { ok: false; reason: string } {
     const reports: ReplicaReport[] = [];
@@ -264,7 +264,7 @@ export class MapService {
     return isMerged;
   }
 
-  // What the replicas need of this brick and its cluster state.
+  // The effects that replicas need from this brick and its cluster state.
 
   #brickEffects(): ConstructorParameters<typeof MapLog>[3] {
     const { clock } = this.#host;
@@ -281,7 +281,7 @@ export class MapService {
       isReadBetween: (branch, after, upTo) =>
         this.#state === null || this.#branches.isReadBetween(this.#state, branch, after, upTo),
       originsOf: (branch) => this.#state && this.#branches.originsOf(this.#state, branch),
-      // Nothing changes before a state is known, for lack of origins.
+      // The state is not null here: without it `originsOf` is null, and every change is refused.
       unrestoredIn: (branch) => this.#branches.unrestoredIn(this.#state!, branch),
       spaceIn: (bricks) => {
         const out = this.log.isOutOfSpace ? [this.#self] : [];

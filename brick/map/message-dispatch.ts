@@ -32,11 +32,11 @@ import { onRecordsTaken } from "./replica/transfer.ts";
 
 const nothingFound = { view: 0, generation: 0, coveredCount: 0, grains: new Map() };
 
-/** Hands the messages of the map to the replicas of this brick. */
+/** Routes incoming map messages to this brick's replicas. */
 export class MessageDispatch {
   readonly #calls: Calls;
   readonly #log: MapLog;
-  /** By shard: the start of a view that this brick has not heard of yet. */
+  /** By shard: a `start` message that arrived before this brick learned of its view. */
   readonly #earlyStarts = new Map<number, { from: BrickNumber; view: number; body: Buffer }>();
 
   constructor(calls: Calls, log: MapLog) {
@@ -70,7 +70,7 @@ export class MessageDispatch {
     });
   }
 
-  /** Delivers the start of this view, if it came before the brick had heard of the view. */
+  /** Delivers the view's `start` message, if it arrived before the brick learned of the view. */
   deliverEarlyStart(shard: number, view: number): void {
     const early = this.#earlyStarts.get(shard);
     this.#earlyStarts.delete(shard);

@@ -1,11 +1,12 @@
 /**
- * `reference` maps sectors to a part of a chunk that the map names elsewhere already.
- * `group` makes writes, references and unmaps in several grains, all or none.
- * `rehint` names new holders of a chunk.
- * `retire` removes the window of a branch that is not written any more.
- * `preserve` only keeps past records, for a later entry that changes many grains.
- * `drop` removes records that nobody reads any more.
- * `rewrite` replaces records of one grain by others with the same content in other chunks.
+ * The kinds of entries in a shard's log:
+ * - `reference` maps sectors to part of a chunk that the map already references.
+ * - `group` applies writes, references and unmaps to several grains atomically.
+ * - `rehint` updates the list of bricks that hold a chunk.
+ * - `retire` removes the dedup window of a branch that is no longer written.
+ * - `preserve` only copies records for snapshots, ahead of an entry that changes many grains.
+ * - `drop` removes records that no volume, snapshot or clone reads any more.
+ * - `rewrite` points a grain's records at other chunks with the same content.
  */
 export type EntryKind =
   | "write"
@@ -21,7 +22,7 @@ export type EntryKind =
   | "drop"
   | "rewrite";
 
-/** Kinds by their numbers in the format. */
+/** A kind's index in this list is its code in the stored format. */
 export const entryKinds: readonly EntryKind[] = [
   "noop",
   "write",

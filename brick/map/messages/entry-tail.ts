@@ -17,11 +17,11 @@ import {
  */
 export interface EntryTail {
   readonly parts: readonly GroupPart[];
-  /** The keys of records that nobody reads any more. All are in the entry's branch. */
+  /** For a drop: the keys of the unreferenced records to remove, all in the entry's branch. */
   readonly dropped: readonly DroppedKey[];
   /** For an unmap in a clone: which grains of the origin it hides (`hidesOrigin`). */
   readonly hidden: Buffer | null;
-  /** Records that a change sets aside before it takes effect. */
+  /** Records that the entry copies for snapshots before it changes them. */
   readonly preserved: readonly PreservedRecord[];
   /** For a rewrite: whole records of the entry's grain. */
   readonly rewritten: readonly RewrittenRecord[];
@@ -30,8 +30,8 @@ export interface EntryTail {
 export type DroppedKey = Pick<GrainKey, "grain" | "generation">;
 
 /**
- * The record of a grain as it was before the entry changed it. Somebody reads the grain as it was,
- * so this becomes a past record, under the entry's generation.
+ * A grain's record as it was before the entry changed it. A snapshot or clone still reads that
+ * content, so it is stored as a past record under the entry's generation.
  */
 export interface PreservedRecord {
   readonly grain: number;
@@ -39,7 +39,7 @@ export interface PreservedRecord {
 }
 
 export interface RewrittenRecord {
-  /** The generation in the key of a past record; 0: it is the present one. */
+  /** The generation in a past record's key, or 0 for the current record. */
   readonly generation: number;
   readonly record: Buffer;
 }
@@ -47,7 +47,7 @@ export interface RewrittenRecord {
 export const droppedKeysMax = 1024;
 /** A key of a drop: grain[6], generation[4]. */
 const droppedKeyBytes = 10;
-/** What the head's count of parts counts: parts, keys or bytes with eight bits each. */
+/** Bytes per unit of the head's `partCount`: a group part, a dropped key or a bitmap byte. */
 const partBytes: Partial<Record<EntryKind, number>> = {
   group: groupPartBytes,
   drop: droppedKeyBytes,
@@ -73,7 +73,7 @@ export function partCountOf({ parts, dropped, hidden }: EntryTail): number {
   return parts.length + dropped.length + (hidden?.length ?? 0);
 }
 
-/** The bytes of a record in the tail. */
+/** The encoded size of a record in the tail. */
 export function preservedBytesOf({ record }: { readonly record: Buffer }): number {
   return preservedHeadBytes + record.length;
 }
@@ -90,7 +90,7 @@ export function partsBytesOf(kind: EntryKind, partCount: number): number {
   return partCount * (partBytes[kind] ?? 0);
 }
 
-/** Returns the offset behind the last byte that it writes. */
+/** Returns the offset after the last byte written. */
 export function writeTail(out: Buffer, tail: EntryTail, from: number): number {
   const { parts, dropped, hidden, preserved, rewritten } = tail;
   let at = parts.length > 0 ? writeGroupParts(out, parts, from) : from;
@@ -109,7 +109,7 @@ function writeRecord(out: Buffer, number: number, record: Buffer, from: number):
   return at + record.copy(out, at);
 }
 
-/** The tail that begins at `from`, copied; null: malformed, or incomplete. */
+/** Decodes and copies the tail at `from`. Null if it is malformed or incomplete. */
 export function readTail(
   bytes: Buffer,
   from: number,

@@ -18,43 +18,43 @@ import type { MapChange } from "./group.ts";
 export interface Entry extends EntryTail {
   readonly kind: EntryKind;
   readonly shard: number;
-  /** Its number in the shard's log, from 1 without gaps. */
+  /** The entry's position in the shard's log, counted from 1 without gaps. */
   readonly op: number;
   /** The newest view in which this replica accepted the entry. */
   view: number;
   readonly branch: number;
   /**
-   * For a gateway's change, the generation that it belongs to. For a fence, the one that begins; 0:
-   * none. The shard's own changes leave the content alone: they have the generation in the key of
-   * the record that they change, 0 for a present one.
+   * For a gateway's change, the generation that it belongs to. For a fence, the generation that
+   * begins, or 0 if none does. For upkeep changes, which keep the content, the generation in the
+   * key of the changed record (0 for a current record).
    */
   readonly generation: number;
-  /** The attachment epoch and the gateway's sequence under it; 0 for the shard's own entries. */
+  /** The gateway's attachment epoch and request number. Both 0 if the shard made the entry. */
   readonly epoch: number;
   readonly sequence: number;
-  /** The gateway has the answers to all sequences below. */
+  /** The gateway has received the replies to all lower sequence numbers. */
   readonly lowWater: number;
   /** For a group, the grain of its first part. */
   readonly grain: number;
-  /** Whole grains of an unmap; 0 when sectors of one grain are meant. */
+  /** How many whole grains an unmap covers; 0 if the entry covers sectors of one grain. */
   readonly grainCount: number;
   readonly firstSector: number;
   readonly sectorCount: number;
-  /** The sectors' place in the chunk, and its length. For a write: 0 and `sectorCount`. */
+  /** The sectors' offset in the chunk, and the chunk's length. For a write: 0 and `sectorCount`. */
   readonly chunkSector: number;
   readonly chunkSectors: number;
   /** 32 bytes; null unless write, reference or rehint. */
   readonly key: Buffer | null;
   holders: readonly BrickNumber[];
-  /** For a write or a reference, as in an extent. */
+  /** For a write or a reference, the chunk's encryption key domain (see `Extent`). */
   readonly keyDomain?: number | undefined;
   readonly clusterTimeMs: number;
   readonly gcEpoch: number;
-  /** The length of the chunk inside the entry; 0: the chunk was stored before. */
+  /** The length of the inline chunk; 0 if the chunk was stored separately. */
   readonly inlineBytes: number;
-  /** Its bytes; null when they are in the chunk store only. */
+  /** The inline chunk's bytes; null if they are only in the chunk store. */
   inline: Buffer | null;
-  /** The head as it was encoded last. The log and every backup mostly get the same one. */
+  /** Caches the last encoded head: the log and all backup replicas usually get the same bytes. */
   encoded?: { view: number; commitOp: number; withInline: boolean; head: Buffer };
 }
 
@@ -84,7 +84,7 @@ interface NamedChunk {
   readonly holders: readonly BrickNumber[];
 }
 
-/** Every chunk that the entry names, with its holders; those of preserved records as well. */
+/** Every chunk that the entry references, with its holders, including in preserved records. */
 export function chunksOf(entry: Entry): readonly NamedChunk[] {
   const chunks = newChunksOf(entry);
   return entry.preserved.length === 0 ? chunks : [...chunks, ...chunksIn(entry.preserved)];
@@ -94,7 +94,7 @@ function chunksIn(records: readonly { readonly record: Buffer }[]): NamedChunk[]
   return records.flatMap(({ record }) => decodeGrain(record)!.extents.filter(hasChunk));
 }
 
-/** The same without preserved records, which name what the map named before. */
+/** Like `chunksOf`, but skips preserved records, whose chunks the map already referenced. */
 export function newChunksOf(entry: Entry): readonly NamedChunk[] {
   const { key, holders, parts, rewritten } = entry;
   if (rewritten.length > 0) return chunksIn(rewritten);
@@ -105,7 +105,7 @@ export function newChunksOf(entry: Entry): readonly NamedChunk[] {
   return chunks;
 }
 
-/** What the chunk store notes about where the entry's chunk was written. */
+/** The volume position that the chunk store records as the origin of the entry's chunk. */
 export function originOf({ branch, grain, firstSector, sequence }: Entry) {
   return { branch, grain, firstSector, sequence };
 }
@@ -191,7 +191,7 @@ export interface DecodedEntry {
   endBytes: number;
 }
 
-/** Reads an entry at `at`; its inline bytes are a slice. null: not a well-formed entry. */
+/** Decodes the entry at `at`, or returns null if it is malformed. `inline` is not copied. */
 export function decodeEntry(bytes: Buffer, at: number): DecodedEntry | null {
   if (bytes.length - at < entryHeadBytes) return null;
   const head = bytes.subarray(at, at + entryHeadBytes);
@@ -235,7 +235,7 @@ export function decodeEntry(bytes: Buffer, at: number): DecodedEntry | null {
   if (kind === "unmap" && (sectorCount === 0) === (grainCount === 0)) return null;
   if (grainCount > grainsPerUnmapMax) return null;
   if (tail.hidden !== null && partCount !== Math.ceil(Math.max(1, grainCount) / 8)) return null;
-  // The grains and chunks of a group are in its parts alone.
+  // A group describes its grains and chunks only in its parts, never in the head.
   const isBare = holderCount + sectorCount + firstSector + grainCount + inlineBytes === 0;
   if (isOfParts && (!isBare || head.readUIntBE(66, 6) !== tail.parts[0]!.grain)) return null;
   const entry: Entry = {

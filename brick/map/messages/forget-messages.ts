@@ -1,11 +1,11 @@
 /**
- * A shard's primary tells a volume's gateway to look a grain up again, because its cache may name
- * chunks that will be swept. Version 1, big-endian:
+ * A shard's primary tells a volume's gateway to invalidate a cached grain, because the cached
+ * record may reference chunks that garbage collection will delete. Version 1, big-endian:
  *
  *     version[1] = 1, zero[3], zero[2] branch[6], zero[2] grain[6]
  *
- * There is no reply. If the message is lost, the gateway finds the chunks gone one day, and then
- * looks the grain up.
+ * There is no reply. If the message is lost, the gateway looks the grain up again when a read finds
+ * the chunks missing.
  */
 const version = 1;
 const bodyBytes = 20;
@@ -23,7 +23,7 @@ export function encodeMapForget({ branch, grain }: MapForget): Buffer[] {
   return [body];
 }
 
-/** null: malformed. */
+/** Returns null if the message is malformed. */
 export function decodeMapForget(body: Buffer): MapForget | null {
   if (body.length !== bodyBytes || body.readUInt32BE(0) !== version * 2 ** 24) return null;
   if (body.readUInt16BE(4) !== 0 || body.readUInt16BE(12) !== 0) return null;

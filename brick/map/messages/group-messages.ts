@@ -9,7 +9,7 @@ import {
   writeGroupParts,
 } from "./group.ts";
 
-/** A gateway's change of several grains, of which all land or none. */
+/** A gateway's request to change several grains atomically. */
 export interface MapGroupRequest {
   shard: number;
   view: number;
@@ -55,7 +55,7 @@ export function decodeMapGroup(body: Buffer): MapGroupRequest | null {
   if (body.length !== headBytes + count * groupPartBytes) return null;
   if (body.readUInt16BE(18) !== 0) return null;
   const parts = readGroupParts(body, headBytes, count);
-  // Only the shard knows what an unmap must hide.
+  // A gateway may not set `hidden`: only the shard knows where a clone's origin has data.
   if (parts === null || parts.some(({ hidden }) => hidden !== undefined)) return null;
   const request = {
     shard: body.readUInt16BE(2),

@@ -13,41 +13,41 @@ import {
 /** A change that an entry makes in one grain. An unmap may cover several whole grains. */
 export interface MapChange {
   readonly grain: number;
-  /** Whole grains of an unmap; 0 when sectors of one grain are meant. */
+  /** How many whole grains an unmap covers; 0 if the change covers sectors of one grain. */
   readonly grainCount: number;
   readonly firstSector: number;
   readonly sectorCount: number;
   readonly chunkSector: number;
   readonly chunkSectors: number;
-  /** null: the sectors become unmapped. */
+  /** The chunk's key, or null for an unmap. */
   readonly key: Buffer | null;
   /**
-   * Only for an unmap in a clone. A bit for each grain, from the first on: 1 if its origin has data
-   * there, which must be hidden.
+   * Only for an unmap in a clone: a bitmap with one bit per grain. A bit is set if the clone's
+   * origin has data in that grain, which the unmap must hide.
    */
   readonly hidden?: Buffer | null;
   readonly holders: readonly BrickNumber[];
-  /** As in an extent. */
+  /** The chunk's encryption key domain (see `Extent`). */
   readonly keyDomain?: number | undefined;
   /** The grain belongs to another shard, and is to be handed off to it (branch-numbers.ts). */
   readonly isHandoff?: boolean;
 }
 
-/** One grain's part of a group. One entry makes all changes of a group, or none. */
+/** A group's change to one grain. All parts of a group commit atomically, in one entry. */
 export interface GroupPart extends MapChange {
   readonly grainCount: 0;
   readonly isHandoff: boolean;
 }
 
-/** The longest write that is one entry. */
+/** The longest write that commits as a single entry. */
 export const groupBytesMax = 1 * MiB;
-/** Such a write has the most parts when it begins and ends inside a grain. */
+/** The longest write touches one extra grain if it is not aligned to grains. */
 export const groupPartsMax = groupBytesMax / grainBytes + 1;
 /** A part in the log and in messages: grain[6], handoff[1], zero[1], an extent (grain.ts). */
 export const groupPartBytes = 8 + extentBytes;
 export const groupBytesOfPartsMax = groupPartsMax * groupPartBytes;
 
-/** Whether these can be the parts of one group: in order, one for each grain, within one write. */
+/** Whether the parts form a valid group: ascending, one per grain, within `groupPartsMax`. */
 export function isGroup(parts: readonly GroupPart[]): boolean {
   const [first] = parts;
   if (first === undefined) return false;
@@ -57,16 +57,16 @@ export function isGroup(parts: readonly GroupPart[]): boolean {
   });
 }
 
-/** Whether the change, which is an unmap, hides what the origin has in this grain. */
+/** Whether this unmap hides the data that the clone's origin has in `grain`. */
 export function hidesOrigin({ grain: first, hidden }: MapChange, grain: number): boolean {
   const at = grain - first;
   return hidden != null && (hidden[at >>> 3]! & (0x80 >>> (at & 7))) !== 0;
 }
 
-/** The bits of an unmap within one grain whose origin has data. */
+/** The `hidden` bitmap for an unmap within a single grain whose origin has data. */
 export const oneHidden = Buffer.of(0x80);
 
-/** An unmap is stored as explicit zeros, or as "nothing" if it hides what the origin has. */
+/** An unmap is encoded with `zeroKey`, or with `nothingKey` if it hides the origin's data. */
 export function writeGroupParts(out: Buffer, parts: readonly GroupPart[], at: number): number {
   assert(isGroup(parts), "parts that are no group");
   let end = at;
@@ -80,7 +80,7 @@ export function writeGroupParts(out: Buffer, parts: readonly GroupPart[], at: nu
   return end;
 }
 
-/** The parts from `at` on, with their keys copied; null: malformed, or no group. */
+/** Decodes the parts at `at`, copying their keys. Null if malformed or not a valid group. */
 export function readGroupParts(bytes: Buffer, at: number, count: number): GroupPart[] | null {
   if (count > groupPartsMax || bytes.length < at + count * groupPartBytes) return null;
   const parts: GroupPart[] = [];

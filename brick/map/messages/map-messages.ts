@@ -31,22 +31,20 @@ export interface MapWriteRequest {
   sequence: number;
   lowWater: number;
   grain: number;
-  /** Whole grains that are unmapped; 0 for a part of one grain. */
+  /** How many whole grains are unmapped; 0 if the request covers sectors of one grain. */
   grainCount: number;
   firstSector: number;
   sectorCount: number;
-  /** null: an unmap. */
+  /** The chunk's key, or null for an unmap. */
   key: Buffer | null;
-  /** Set when the map names the chunk elsewhere; null: the chunk has exactly these sectors. */
+  /** Set when reusing part of an existing chunk. Null if the chunk is exactly these sectors. */
   part: ChunkPart | null;
   holders: readonly BrickNumber[];
-  /** With a key, as in an extent. */
+  /** The chunk's encryption key domain (see `Extent`). */
   keyDomain?: number | undefined;
   /** The chunk's bytes when they travel inline. */
   inline: readonly Buffer[] | null;
-  /**
-   * The garbage-collection epoch before the chunk was stored; 0: there is none, or it is inline.
-   */
+  /** The GC epoch just before the chunk was stored; 0 for an unmap or an inline chunk. */
   gcEpoch: number;
 }
 
@@ -58,13 +56,13 @@ export interface MapLookupRequest {
   firstGrain: number;
   grainCount: number;
   /**
-   * Asks for the next grains, from `firstGrain` on, that the shard is to hand off to another one:
-   * at most one group's. `grainCount` is then `groupPartsMax`.
+   * Requests the next grains, from `firstGrain` on, that this shard must hand off to another shard.
+   * At most one group's grains are returned, and `grainCount` is `groupPartsMax`.
    */
   isHandoff: boolean;
 }
 
-/** Whose request it is: that of the gateway with this attachment epoch. */
+/** Identifies the gateway that sent a request by its attachment epoch. */
 interface FromAttachment {
   shard: number;
   view: number;
@@ -73,7 +71,7 @@ interface FromAttachment {
 }
 
 export interface MapFenceRequest extends FromAttachment {
-  /** The generation that the branch begins in this shard, if it is a new one; 0: it stays. */
+  /** The new generation that the branch starts in this shard, or 0 to keep the current one. */
   generation: number;
 }
 
@@ -82,7 +80,7 @@ export interface MapCancelRequest extends FromAttachment {
   lowWater: number;
 }
 
-/** Names new holders in every extent of the chunk in the grain's record. */
+/** Replaces the holder list in every extent of the grain's record that references the chunk. */
 export interface MapRehintRequest {
   shard: number;
   view: number;
@@ -103,7 +101,7 @@ export type MapStatus =
   | "fenced"
   | "cancelled"
   | "no_space"
-  /** The chunk may have been swept since it was stored. Store it again. */
+  /** Garbage collection may have deleted the chunk since it was stored. Store it again. */
   | "stale"
   /** The request is malformed, or its sequence is out of range. */
   | "refused";
@@ -122,11 +120,11 @@ export interface MapLookupReply {
   coveredCount: number;
   /** The generation of the branch in this shard. */
   generation: number;
-  /** Extents by grain, both in order; a covered grain that is absent reads as zeros. */
+  /** Extents by grain, both sorted. A covered grain without an entry reads as zeros. */
   grains: ReadonlyMap<number, readonly Extent[]>;
   /**
-   * While the volume is being restored from a backup: what was unmapped since, in order. The
-   * backup does not show there. Absent: there is nothing such.
+   * Only while the volume is being restored from a backup: the sectors unmapped since the restore
+   * began, in order. These must not be read from the backup. Absent if there are none.
    */
   unmapped?: readonly UnmappedSectors[];
 }
@@ -137,7 +135,7 @@ export interface UnmappedSectors {
   readonly sectorCount: number;
 }
 
-/** Statuses by their number in replies. */
+/** A status's index in this list is its code on the wire. */
 const statuses: readonly MapStatus[] = [
   "ok",
   "not_now",
@@ -499,7 +497,7 @@ export function decodeLookupReply(body: Buffer): MapLookupReply | null {
   return unmapped && { ...found, unmapped };
 }
 
-/** Sectors in order, all within one covered range; null: they are not. */
+/** Decodes unmapped ranges. Null unless they are in order and within the covered grains. */
 function readUnmapped(bytes: Buffer, coveredCount: number): UnmappedSectors[] | null {
   const unmapped: UnmappedSectors[] = [];
   let next = 0;

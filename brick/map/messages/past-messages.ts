@@ -4,24 +4,24 @@ import { grainsPerShardRun, type Point } from "../../cluster/cluster-state.ts";
 import { type MapStatus, readReplyStart, writeReplyStart } from "./map-messages.ts";
 
 /**
- * Questions of a snapshot's reader to a shard's primary. `mapPast` asks what grains held; its reply
- * is that of a look-up. `mapChanges` asks what became of them since an older snapshot.
+ * A request to a shard's primary about a snapshot. `mapPast` fetches the snapshot's extents and
+ * gets a look-up reply. `mapChanges` asks which grains changed since an older snapshot.
  */
 export interface MapPastRequest {
   readonly shard: number;
   /** The snapshot's own branch first, then its origins. */
   readonly points: readonly Point[];
-  /** These grains are in one run (`grainsPerShardRun`). */
+  /** The grains must lie within one run (`grainsPerShardRun`). */
   readonly firstGrain: number;
   readonly grainCount: number;
-  /** The generation of an older snapshot of the same branch; 0: there is none to compare with. */
+  /** The generation of an older snapshot of the same branch to compare with, or 0 for none. */
   readonly since: number;
 }
 
 export interface MapChangesReply {
   readonly status: MapStatus;
   readonly view: number;
-  /** The `grainState` of each grain, from the first one on. There may be fewer than were asked. */
+  /** The `grainState` of each grain from `firstGrain` on. May cover fewer than were requested. */
   readonly states: Uint8Array;
 }
 
@@ -53,7 +53,7 @@ export function encodeMapPast(request: MapPastRequest): Buffer[] {
   return [out];
 }
 
-/** null: malformed. */
+/** Returns null if the request is malformed. */
 export function decodeMapPast(body: Buffer): MapPastRequest | null {
   const pointCount = body[1]!;
   if (body.length < requestBytes + pointBytes || body[0] !== version) return null;
@@ -87,7 +87,7 @@ export function encodeChangesReply(reply: MapChangesReply): Buffer[] {
   return [out];
 }
 
-/** null: malformed. */
+/** Returns null if the reply is malformed. */
 export function decodeChangesReply(body: Buffer): MapChangesReply | null {
   const start = body.length >= replyBytes ? readReplyStart(body) : null;
   const states = body.subarray(replyBytes);

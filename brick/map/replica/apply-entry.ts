@@ -33,18 +33,18 @@ import type { GrainKey, TableKind } from "../table/map-table-keys.ts";
 import type { Replica } from "./replica-state.ts";
 
 /**
- * What entries do to the tables and the windows of a replica. It follows from the entry alone, so
- * that replicas which still lack older records can take part.
+ * Applies log entries to a replica's tables and dedup windows. The effect depends only on the
+ * entry, so a replica that is still catching up on older records can apply it too.
  */
 
-/** Which records an entry changes, and what they say of that. */
-interface Place {
+/** The branch and generation of the records that an entry changes, and the stamp they get. */
+interface RecordTarget {
   readonly branch: number;
   readonly generation: number;
   readonly lastChange: LastChange;
 }
 
-function placeOf({ branch, generation, op }: Entry): Place {
+function targetOf({ branch, generation, op }: Entry): RecordTarget {
   return isPastBranch(branch)
     ? { branch, generation, lastChange: { op, generation: 0 } }
     : { branch, generation: 0, lastChange: { op, generation } };
@@ -54,14 +54,14 @@ function placeOf({ branch, generation, op }: Entry): Place {
 export function applyEntry(replica: Replica, entry: Entry, kind: TableKind): void {
   const { windows } = replica.facts;
   for (const { grain, record } of entry.preserved) {
-    // It becomes the past record of the generation that changes the grain.
+    // The old record is kept as a past record, keyed by the generation that overwrites it.
     const key = { branch: pastBranch(entry.branch), grain, generation: entry.generation };
     putWhole(replica, entry, kind, key, record);
   }
-  const place = placeOf(entry);
+  const target = targetOf(entry);
   const changes = changesOf(entry);
   for (const change of changes) {
-    const at = change.isHandoff ? { ...place, branch: handoffBranch(entry.branch) } : place;
+    const at = change.isHandoff ? { ...target, branch: handoffBranch(entry.branch) } : target;
     if (change.key === null) applyUnmap(replica, at, kind, change);
     else applyWrite(replica, at, kind, change);
   }
@@ -73,7 +73,7 @@ export function applyEntry(replica: Replica, entry: Entry, kind: TableKind): voi
       windows.settle(entry, changes);
       return;
     case "rehint":
-      applyRehint(replica, entry, place, kind);
+      applyRehint(replica, entry, target, kind);
       return;
     case "fence":
       windows.fence(entry.branch, entry.epoch, entry.generation);
@@ -87,7 +87,7 @@ export function applyEntry(replica: Replica, entry: Entry, kind: TableKind): voi
     case "drop":
       for (const { grain, generation } of entry.dropped) {
         const lastChange = { op: entry.op, generation: 0 };
-        unmapGrain(replica, { ...place, generation, lastChange }, kind, grain, wholeGrain, false);
+        unmapGrain(replica, { ...target, generation, lastChange }, kind, grain, wholeGrain, false);
       }
       return;
     case "rewrite":
@@ -102,7 +102,7 @@ export function applyEntry(replica: Replica, entry: Entry, kind: TableKind): voi
   }
 }
 
-/** Replaces a whole record, unless it has the effect of the entry already. */
+/** Replaces a whole record, unless the entry was already applied to it. */
 function putWhole(
   replica: Replica,
   { op }: Entry,
@@ -124,7 +124,7 @@ function putWhole(
 
 function applyWrite(
   replica: Replica,
-  { branch, generation, lastChange }: Place,
+  { branch, generation, lastChange }: RecordTarget,
   kind: TableKind,
   change: MapChange,
 ): void {
@@ -134,38 +134,38 @@ function applyWrite(
   const { keyDomain } = change;
   const extent = { firstSector, sectorCount, chunkSector, chunkSectors, key, holders, keyDomain };
   const incarnation = incarnationOf(replica, kind);
-  const place = { branch, grain, generation };
-  const old = table.getRecord(kind, shard, incarnation, place);
+  const grainKey = { branch, grain, generation };
+  const old = table.getRecord(kind, shard, incarnation, grainKey);
   if (old !== undefined && recordOp(old) >= lastChange.op) return;
   const made = overwriteRecord(old, lastChange, extent);
-  table.putRecord(kind, shard, incarnation, place, made);
-  // A host that writes the same data again makes no garbage.
+  table.putRecord(kind, shard, incarnation, grainKey, made);
+  // Rewriting identical data creates no garbage.
   if (kind === "overlay" || haveSameExtents(made, old)) return;
   const more = mappedInRecord(made) - mappedInRecord(old);
   noteMapped(replica, branch, more);
-  // Where a clone has no data of its own, it may cover some of its origin that nobody else reads.
+  // A clone's first write to a sector may shadow origin data that nothing else reads.
   const isCovering = more > 0 && (effects.originsOf(branch)?.length ?? 0) > 0;
   const covered = isCovering ? more : 0;
   const moreHidden = hiddenInRecord(made) - hiddenInRecord(old) + (covered % sectorsPerGrain);
   noteGarbage(replica, branch, sectorCount - more + covered, moreHidden);
 }
 
-function applyUnmap(replica: Replica, place: Place, kind: TableKind, change: MapChange): void {
+function applyUnmap(replica: Replica, target: RecordTarget, kind: TableKind, change: MapChange): void {
   const { grain: first, grainCount } = change;
   if (grainCount === 0) {
-    unmapGrain(replica, place, kind, first, change, hidesOrigin(change, first));
+    unmapGrain(replica, target, kind, first, change, hidesOrigin(change, first));
     return;
   }
   const { table, shard, facts } = replica;
   const mapped = new Set<number>();
   if (kind === "base") {
-    const found = table.lookup(shard, facts.incarnation, place.branch, first, grainCount);
+    const found = table.lookup(shard, facts.incarnation, target.branch, first, grainCount);
     for (const { grain } of found) mapped.add(grain);
   }
   for (let grain = first; grain < first + grainCount; grain += 1) {
     const isHiding = hidesOrigin(change, grain);
     if (kind === "base" && !isHiding && !mapped.has(grain)) continue;
-    unmapGrain(replica, place, kind, grain, wholeGrain, isHiding);
+    unmapGrain(replica, target, kind, grain, wholeGrain, isHiding);
   }
 }
 
@@ -173,34 +173,34 @@ const wholeGrain = { firstSector: 0, sectorCount: sectorsPerGrain };
 
 function unmapGrain(
   replica: Replica,
-  place: Place,
+  target: RecordTarget,
   kind: TableKind,
   grain: number,
   { firstSector, sectorCount }: Pick<MapChange, "firstSector" | "sectorCount">,
   isHiding: boolean,
 ): void {
   const as: Unmapped = isHiding ? "nothing" : kind === "overlay" ? "zeros" : "gap";
-  updateGrain(replica, place, kind, grain, (old) => {
+  updateGrain(replica, target, kind, grain, (old) => {
     if (old === undefined && as === "gap") return null;
     if (old === undefined && isHiding) {
-      noteGarbage(replica, place.branch, sectorCount, sectorCount % sectorsPerGrain);
+      noteGarbage(replica, target.branch, sectorCount, sectorCount % sectorsPerGrain);
     }
-    return unmapSectors(old, place.lastChange, firstSector, sectorCount, as);
+    return unmapSectors(old, target.lastChange, firstSector, sectorCount, as);
   });
 }
 
-function applyRehint(replica: Replica, entry: Entry, place: Place, kind: TableKind): void {
+function applyRehint(replica: Replica, entry: Entry, target: RecordTarget, kind: TableKind): void {
   const { op, grain, holders } = entry;
   const chunk = { key: entry.key!, holders };
-  updateGrain(replica, place, kind, grain, (old) =>
+  updateGrain(replica, target, kind, grain, (old) =>
     kind === "overlay" ? rehintOverlay(old, op, chunk) : old && rehint(old, op, chunk),
   );
 }
 
-/** Changes one grain, unless its record has the effect of the entry already. */
+/** Updates one grain's record, unless the entry was already applied to it. */
 function updateGrain(
   replica: Replica,
-  { branch, generation, lastChange }: Place,
+  { branch, generation, lastChange }: RecordTarget,
   kind: TableKind,
   grain: number,
   make: (old: Grain | undefined) => Grain | null | undefined,
@@ -220,7 +220,7 @@ function updateGrain(
   const hiddenBefore = hidden();
   const replaced = -putBase(replica, key, made, old);
   const isKept = old !== undefined && isPreserved(replica, key, old, lastChange.generation);
-  // A snapshot keeps these sectors. It may have failed or gone, so one counts, to start an epoch.
+  // A snapshot keeps these sectors, but may be gone. Count one sector, to trigger a GC epoch.
   if (isKept) noteGarbage(replica, branch, Math.min(1, replaced), 0);
   else noteGarbage(replica, branch, replaced, hidden() - hiddenBefore);
 }
@@ -235,13 +235,14 @@ function isPreserved(replica: Replica, key: GrainKey, old: Grain, generation: nu
 }
 
 /**
- * Counts sectors that may have become garbage: as hidden while other sectors of their chunk are
- * named, and then as released. If a snapshot keeps them, the next walk or sweep finds that out. A
- * past record mostly names chunks that newer ones name too, so its removal is not counted.
+ * Counts sectors that may have become garbage. They count as hidden while other sectors of their
+ * chunk are still referenced, and as released after that. The next walk or sweep corrects the count
+ * if a snapshot keeps them. Removing a past record is not counted, because newer records usually
+ * reference the same chunks.
  */
 function noteGarbage(replica: Replica, branch: number, replaced: number, moreHidden: number): void {
   if (isPastBranch(branch)) return;
-  // A copy may name a part of a chunk, and hides nothing by that.
+  // A copy may reference only part of a chunk without hiding the rest.
   const hidden = Math.min(replaced, moreHidden);
   replica.hiddenBytes += hidden * sectorBytes;
   replica.effects.counters.releasedBytes += (replaced - hidden) * sectorBytes;
@@ -252,9 +253,9 @@ function incarnationOf({ facts }: Replica, kind: TableKind): number {
 }
 
 /**
- * Puts a record into the base table, and returns how many more sectors are mapped. While a brick is
- * awaited, an empty grain stays as a tombstone: when the brick catches up, it must learn that the
- * grain was unmapped.
+ * Puts a record into the base table and returns the change in mapped sectors. While the shard waits
+ * for a brick to return, an empty record stays as a tombstone, so that the brick learns of the
+ * unmap when it catches up.
  */
 export function putBase(
   replica: Replica,
@@ -281,7 +282,7 @@ function noteMapped({ mapped }: Replica, branch: number, moreSectors: number): v
 /** Records of an overlay that are merged at a time. */
 const mergeStepGrains = 512;
 
-/** Merges some records of an overlay into the base; true when none is left. */
+/** Merges the next batch of overlay records into the base table. True when none are left. */
 export function mergeOverlay(replica: Replica, incarnation: number): boolean {
   const { table, shard } = replica;
   const { entries, next } = table.scan("overlay", shard, incarnation, null, mergeStepGrains);
@@ -292,7 +293,7 @@ export function mergeOverlay(replica: Replica, incarnation: number): boolean {
   return next === null;
 }
 
-/** A base record that is newer than the overlay's has its effect already. */
+/** Merges one overlay record into the base, unless the base record is at least as new. */
 export function mergeRecord(replica: Replica, key: GrainKey, overlay: Grain): void {
   const base = replica.table.get("base", replica.shard, replica.facts.incarnation, key);
   if (base !== undefined && base.op >= overlay.op) return;

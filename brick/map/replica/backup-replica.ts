@@ -18,28 +18,25 @@ import type { Backup, Replica } from "./replica-state.ts";
 import { receiveRecords } from "./transfer.ts";
 
 /**
- * A replica that does not lead its view: a member, or a candidate that is to become one.
+ * A backup replica: a member of the view that is not its primary, or a candidate for membership.
  *
- * When a view begins, its log may hold entries that the primary's log lacks, or lack entries that
- * the primary's has. So they greet each other first:
+ * When a view begins, this log and the primary's may have diverged. A handshake reconciles them:
  *
- * 1. `start` names the views through which the primary's log came to be what it is. The backup cuts
- *    off its own log where the two part (`sharedTo`).
- * 2. `hello` answers up to where the logs are the same. The primary sends the entries from there
- *    on.
- * 3. If the backup lacks entries that have committed, the primary no longer holds them one by one.
- *    The backup then collects new entries in an overlay, a table beside its base (`overlay`), while
- *    the primary sends it the missing records of the base (`records`). At the end the overlay is
- *    merged.
+ * 1. `start` lists the views that the primary's log has followed. The backup replica truncates
+ *    its own log where the two diverge (`sharedTo`).
+ * 2. `hello` reports up to which op the logs match. The primary sends the entries after that.
+ * 3. If committed entries are missing, the primary no longer has them as entries. The backup
+ *    replica then applies new entries to an overlay table (`overlay`) while the primary sends
+ *    the missing records of the base table (`records`). Finally it merges the overlay.
  *
- * Once it has logged everything that the view began with, it acknowledges what it has durable.
+ * It begins to acknowledge entries once it has logged every entry that the view began with.
  */
 
-/** A missing entry is asked for again after this. */
+/** The minimum interval between requests for missing entries. */
 const needAfterMs = 20;
 /**
- * A backup that has heard nothing of its view for this long asks for its start: the primary may not
- * know that this brick has restarted.
+ * A backup replica that gets no `start` for this long requests one: the primary may not know that
+ * this brick has restarted.
  */
 const askAfterMs = 500;
 
@@ -76,8 +73,8 @@ export function onStart(
   role.startLastOp = Math.max(payload.lastOp, commitOp);
   if (!role.greeted) {
     role.greeted = true;
-    // An entry that the primary's log lacks has never committed. From here on this log is a part of
-    // the primary's, even before the view is accepted.
+    // Entries that the primary's log lacks never committed, so drop them. From here on this log is
+    // a prefix of the primary's, even before the view is accepted.
     truncate(replica, sharedTo(facts, payload.starts));
     cutLog(replica, facts.lastOp);
     facts.starts = payload.starts;
@@ -87,8 +84,8 @@ export function onStart(
   }
   const hello = {
     boot: replica.effects.boot(),
-    // A damaged log may lack unmaps that it had acknowledged, and whose tombstones are gone
-    // elsewhere. 0 makes the primary have this replica begin with an empty table.
+    // A damaged log may have lost acknowledged unmaps whose tombstones no longer exist elsewhere.
+    // Reporting 0 makes the primary rebuild this replica from an empty table.
     accepted: facts.damaged ? 0 : role.acceptedBefore,
     commitOp: facts.commitOp,
     baseOp: facts.baseOp,
@@ -117,14 +114,14 @@ export function onOverlay(replica: Replica, role: Backup, commitOp: number, body
   facts.windows = payload.windows;
   replica.newWindows = payload.windows;
   facts.starts = payload.starts;
-  // A member had acknowledged these entries, and counts as complete until the control plane knows.
+  // The control plane assumes that a member is complete, so report that this one is not.
   if (replica.view!.members.includes(replica.self)) facts.damaged = true;
   role.validatedOp = commitOp;
   journalFacts(replica, 0, () => {});
   acceptWhenReady(replica, role);
 }
 
-/** Keeps the present overlay, because a recovery may need it, and begins a new one beside it. */
+/** Starts a new overlay but keeps the current one, which a recovery may need. */
 function setOverlayAside(replica: Replica): void {
   const { facts } = replica;
   const overlays = overlaysOf(facts);
@@ -138,7 +135,7 @@ function setOverlayAside(replica: Replica): void {
   facts.overlayIncarnation = facts.incarnationLast;
 }
 
-/** Begins with empty tables. The sweep removes the records of the old ones. */
+/** Resets the replica to empty tables. The table sweep removes the old tables' records. */
 export function startAfresh(replica: Replica): void {
   const { promised, incarnationLast, number } = replica.facts;
   cutLog(replica, 0);
@@ -149,7 +146,7 @@ export function startAfresh(replica: Replica): void {
   replica.mapped.clear();
 }
 
-/** Logs that everything the view began with is here. After that it may acknowledge. */
+/** Accepts the view once all entries that it began with are here. Acks follow when durable. */
 function acceptWhenReady(replica: Replica, role: Backup): void {
   const { facts } = replica;
   const lacking = role.validatedOp < role.startLastOp || role.validatedOp < facts.commitOp;
@@ -158,7 +155,7 @@ function acceptWhenReady(replica: Replica, role: Backup): void {
   const { view } = replica.view!;
   facts.accepted = view;
   facts.promised = view;
-  // A member stays damaged until the control plane has made it a candidate: it counts as complete.
+  // Members are assumed complete, so one stays damaged until it is demoted to a candidate.
   if (replica.view!.candidates.includes(replica.self)) {
     facts.damaged = false;
     delete facts.lostToOp;
@@ -208,8 +205,8 @@ export function onPrepare(replica: Replica, role: Backup, commitOp: number, body
 }
 
 /**
- * Applies what has committed a moment later, when the new entry is on its way to the disk: a writer
- * waits for that flush, and nobody waits for the table.
+ * Defers applying committed entries until the new entry's disk write has started: a host is waiting
+ * for that flush, but nothing is waiting for the table.
  */
 function learnCommitSoon(replica: Replica, role: Backup, commitOp: number): void {
   const isDue = role.commitOpDue !== null;
@@ -240,9 +237,9 @@ function requestResend(replica: Replica, role: Backup, op: number): void {
 }
 
 /**
- * Sends one acknowledgement for everything that a flush made durable. It leaves at once when
- * nothing else is in flight. Otherwise it waits for the end of this tick, so that the primary
- * commits more at a time.
+ * Sends one acknowledgement for all entries that a flush made durable. It is sent at once if
+ * nothing else is in flight, or else at the end of this tick, so that the primary commits in
+ * batches.
  */
 function acknowledge(replica: Replica, role: Backup): void {
   if (role.ackDue || !role.startDurable) return;
@@ -256,13 +253,13 @@ function acknowledge(replica: Replica, role: Backup): void {
 }
 
 export function onRecords(replica: Replica, role: Backup, part: number, body: Buffer): void {
-  // An `overlay` message that replaces the base may still be on its way. The records come again.
+  // An `overlay` message may still replace the base, so ignore the records. They are resent.
   if (!role.accepting) return;
   receiveRecords(replica, role.incoming, part, body);
   wakeBackup(replica, role);
 }
 
-/** Asks for the start of the view, or merges the overlay into a base that has become whole. */
+/** Requests the view's `start` again, or merges the overlay once the base has been transferred. */
 export function wakeBackup(replica: Replica, role: Backup): void {
   const { facts, effects, shard } = replica;
   if (!role.greeted) {

@@ -2,11 +2,11 @@ import { runOf } from "../../cluster/cluster-state.ts";
 import { NumberMap } from "../../memory/number-map.ts";
 
 /**
- * The newest generation in which requests changed a branch, and each run of its grains
- * (`grainsPerShardRun`). A comparison of two snapshots skips the runs that have not changed since.
+ * Tracks the newest generation in which a branch, and each run of its grains (`grainsPerShardRun`),
+ * was changed. A snapshot comparison uses it to skip unchanged runs.
  *
- * It is not stored: after a restart, every run may have changed in the generation that the branch
- * had then.
+ * It is not persisted: after a restart, every run counts as changed in the branch's current
+ * generation.
  */
 export class ChangedRuns {
   #newest: number;
@@ -28,7 +28,7 @@ export class ChangedRuns {
     return this.#byRun?.size ?? 0;
   }
 
-  /** A generation never follows a newer one. */
+  /** Records changes made in `generation`, which must never decrease. */
   note(generation: number, changes: readonly { readonly grain: number }[]): void {
     this.#newest = generation;
     const byRun = (this.#byRun ??= new NumberMap());
@@ -43,7 +43,7 @@ export class ChangedRuns {
     return Math.max(this.#unlisted, this.#byRun?.get(runOf(grain)) ?? 0);
   }
 
-  /** Saves the memory: every run may have changed until now. */
+  /** Frees the per-run list. Every run then counts as changed in the newest generation. */
   unlist(): void {
     this.#unlisted = this.#newest;
     this.#byRun = null;

@@ -11,7 +11,7 @@ import type { GroupPart } from "../messages/group.ts";
 import { type ChunkPart, withKeyDomain } from "../table/grain.ts";
 import type { Replica } from "./replica-state.ts";
 
-/** What a new entry shall say. Its op and its view are given to it when it is proposed. */
+/** The content of a new entry. The op and view are assigned when it is proposed. */
 export interface EntryDraft {
   kind: EntryKind;
   branch: number;
@@ -35,7 +35,7 @@ export interface EntryDraft {
   inline?: Buffer | null;
 }
 
-/** The draft as the next entry of the shard's log. */
+/** Turns the draft into the next entry of the shard's log. */
 export function nextEntry(replica: Replica, draft: EntryDraft): Entry {
   const { effects, facts, view, shard } = replica;
   const entry = {

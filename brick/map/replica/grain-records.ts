@@ -6,7 +6,7 @@ import type { Replica } from "./replica-state.ts";
 
 const pageRecords = 64;
 
-/** All records of a grain: the present one if there is any, then the past ones, oldest first. */
+/** All records of a grain: the current record, if any, then the past records, oldest first. */
 export function recordsOfGrain(replica: Replica, branch: number, grain: number): TableEntry[] {
   const { table, shard, facts } = replica;
   const present = table.lookup(shard, facts.incarnation, branch, grain, 1);

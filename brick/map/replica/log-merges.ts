@@ -6,23 +6,23 @@ interface LogMerge {
 }
 
 /**
- * Merges of logs at this brick, for views that have not begun. The control plane repeats a request
- * whose answer it has not got; the same merge is then not begun again, but answered again.
+ * Tracks this brick's log merges for views that have not begun yet. If the control plane retries a
+ * merge request, it gets the result of the first attempt and the merge does not run twice.
  */
 export class LogMerges {
   readonly #byShard = new Map<number, LogMerge>();
 
-  /** Whether the merge succeeded. While another one is in flight, a new one fails at once. */
+  /** Resolves to whether the merge succeeded. Fails at once if a different merge is in flight. */
   merge(shard: number, view: number, plan: Buffer, make: () => Promise<boolean>): Promise<boolean> {
     const known = this.#byShard.get(shard);
     if (known?.view === view && known.plan.equals(plan)) return known.made;
     if (known?.isInFlight === true) return Promise.resolve(false);
     const made = make();
-    const gathering = { view, plan, made, isInFlight: true };
-    this.#byShard.set(shard, gathering);
+    const logMerge = { view, plan, made, isInFlight: true };
+    this.#byShard.set(shard, logMerge);
     const ended = (isMade: boolean) => {
-      gathering.isInFlight = false;
-      if (!isMade && this.#byShard.get(shard) === gathering) this.#byShard.delete(shard);
+      logMerge.isInFlight = false;
+      if (!isMade && this.#byShard.get(shard) === logMerge) this.#byShard.delete(shard);
     };
     made.then(ended, () => ended(false));
     return made;

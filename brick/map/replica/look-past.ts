@@ -8,8 +8,8 @@ import { readPoint, readThrough } from "./read-points.ts";
 import type { Replica } from "./replica-state.ts";
 
 /**
- * Snapshots, as their readers ask for them. A snapshot never changes, so its readers need no
- * attachment, and every primary gives the same answer.
+ * Serves reads of snapshots. A snapshot is immutable, so a reader needs no attachment, and the
+ * primary of any view gives the same answer.
  */
 
 /** A primary reads this many records for one reply. That takes it about half a millisecond. */
@@ -19,18 +19,18 @@ const comparedMax = 128;
 export function lookUpPast(replica: Replica, request: MapPastRequest): MapLookupReply {
   const { points, firstGrain, grainCount } = request;
   const about = { view: replica.view?.view ?? 0, generation: 0 };
-  if (!knows(replica, points)) {
+  if (!isFinalAt(replica, points)) {
     return { ...about, status: "not_now", coveredCount: 0, grains: new Map() };
   }
   const found = readThrough(replica, points, firstGrain, grainCount);
   return { ...about, status: "ok", ...firstPage(found, request) };
 }
 
-/** What became of grains between the generation `since` and these points. */
+/** Reports which grains changed between generation `since` and the requested snapshot. */
 export function findChanges(replica: Replica, request: MapPastRequest): MapChangesReply {
   const { points, firstGrain, grainCount, since } = request;
   const view = replica.view?.view ?? 0;
-  if (!knows(replica, points)) return { status: "not_now", view, states: new Uint8Array() };
+  if (!isFinalAt(replica, points)) return { status: "not_now", view, states: new Uint8Array() };
   const { branch } = points[0]!;
   const { windows } = replica.facts;
   if (since > 0 && !windows.mayHaveChangedSince(branch, since, firstGrain)) {
@@ -42,10 +42,10 @@ export function findChanges(replica: Replica, request: MapPastRequest): MapChang
 }
 
 /**
- * Whether the table has everything that the points show, for good: the shard has begun their
- * generations, or no volume writes their branches any more. In that case the window may be gone.
+ * Whether the table's content at these points is final: the shard has started their generations, or
+ * their branches are no longer written (and may have no dedup window any more).
  */
-function knows(replica: Replica, points: readonly Point[]): boolean {
+function isFinalAt(replica: Replica, points: readonly Point[]): boolean {
   const { facts, effects } = replica;
   return (
     isUpToDate(replica) &&
@@ -62,7 +62,7 @@ function compare(
 ): Uint8Array {
   const states = new Uint8Array(grainCount).fill(grainState.empty);
   const own = readPoint(replica, points[0]!, firstGrain, grainCount);
-  // What a clone's origins have never changes. An unmap hides it by a record of the clone's own.
+  // Origins never change, so only the clone's own records matter. Unmaps leave records too.
   const changedIn = new Map(own.map(({ grain, value }) => [grain, value.generation]));
   const held =
     points.length === 1

@@ -15,13 +15,13 @@ import { type GrainExtents, readThrough, unmappedAt } from "./read-points.ts";
 import type { Replica } from "./replica-state.ts";
 import { leadingRole } from "./requests.ts";
 
-/** A reply holds about this much; the gateway asks again for the rest. */
+/** The approximate size limit of a reply. The gateway requests the rest separately. */
 const lookupBytesMax = 256 * 1024;
 const handoffScanRecords = 64;
 
 /**
- * The extents of some grains, from the primary's table: every acknowledged change is in it. For a
- * clone, those of its origins fill the gaps.
+ * Reads the extents of a range of grains from the primary's table, which has every acknowledged
+ * change. For a clone, the origins' extents fill the gaps.
  */
 export function lookUp(replica: Replica, request: MapLookupRequest): MapLookupReply {
   const view = replica.view?.view ?? 0;
@@ -52,7 +52,7 @@ export function isUpToDate(replica: Replica): boolean {
   return replica.facts.commitOp >= role.startOp;
 }
 
-/** The first grains that were found: as many as one reply holds. */
+/** Takes as many of the found grains as fit into one reply. */
 export function firstPage(
   found: GrainExtents,
   { firstGrain, grainCount }: { readonly firstGrain: number; readonly grainCount: number },
@@ -85,7 +85,7 @@ function readPresent(
   return new Map(found.map(({ grain, value }) => [grain, value.extents]));
 }
 
-/** What hides the backup from which the volume is being restored, as far as that is not here. */
+/** Sectors unmapped in the range not restored yet. They must not be read from the backup. */
 function unmappedIn(
   replica: Replica,
   { branch, firstGrain, grainCount }: MapLookupRequest,
@@ -98,10 +98,7 @@ function unmappedIn(
   return unmappedAt(replica, [{ branch, generation: liveGeneration }, ...origins], first, count);
 }
 
-/**
- * The first grains, from `firstGrain` on, that the shard keeps for another one: at most as many as
- * one group can have left.
- */
+/** The first grains from `firstGrain` on that await handoff to another shard: at most one group. */
 function findHandoffs(
   { table, shard, facts }: Replica,
   request: MapLookupRequest,
@@ -109,7 +106,7 @@ function findHandoffs(
   const branch = handoffBranch(request.branch);
   const grains = new Map<number, readonly Extent[]>();
   const found = { coveredCount: groupPartsMax, grains };
-  // The scan begins with `firstGrain`. Grain 0 is always the shard's own.
+  // `after` is exclusive, so start one grain earlier. Grain 0 is never handed off.
   let after: GrainKey | null = {
     branch,
     grain: Math.max(0, request.firstGrain - 1),

@@ -3,7 +3,7 @@ import type { BrickNumber } from "../../sizes.ts";
 import { type OverlayInterval, sharedTo, type ViewStart } from "./replica-facts.ts";
 import type { WindowsImage } from "./windows.ts";
 
-/** What a brick holds of a shard. It has promised to answer nothing of views below `promised`. */
+/** What a brick holds of a shard. The brick has promised to ignore views below `promised`. */
 export interface ReplicaReport {
   readonly brick: BrickNumber;
   readonly promised: number;
@@ -12,18 +12,18 @@ export interface ReplicaReport {
   readonly overlays: readonly OverlayInterval[];
   readonly commitOp: number;
   readonly lastOp: number;
-  /** It holds the entries from here to `lastOp`. */
+  /** The brick holds the entries from this op to `lastOp`. */
   readonly pendingFrom: number;
   readonly damaged: boolean;
-  /** Ops up to here had committed, though a hole in its log hides them. */
+  /** Ops up to this one are known to have committed, but a hole in the brick's log lost them. */
   readonly lostToOp?: number;
   readonly windows: WindowsImage;
   readonly starts: readonly ViewStart[];
-  /** It has no space for entries of other bricks, but can lead with what it holds. */
+  /** The brick has no space for other bricks' entries, but can lead with what it already holds. */
   readonly noSpace?: boolean;
 }
 
-/** What the brick `leader` adds to its base, in this order. */
+/** The steps by which the brick `leader` extends its base table to the end of the log. */
 export interface MergePlan {
   readonly leader: BrickNumber;
   readonly endOp: number;
@@ -68,7 +68,7 @@ export function planMerge(
   const usable = allReported ? reports : sound;
   if (usable.length === 0) return { ok: false, reason: "no brick has reported" };
   const history = historyOf(usable);
-  // To go on from before a hole would undo acknowledged writes, and nobody would be told.
+  // Continuing from before a hole in the log would silently lose acknowledged writes.
   const committedOp = Math.max(...usable.map(({ lostToOp = 0 }) => lostToOp));
   if (history.endOp < committedOp)
     return { ok: false, reason: lacking(history.endOp, committedOp) };
@@ -89,15 +89,15 @@ export function planMerge(
   return withoutSpace === null ? { ok: false, reason } : { ok: true, plan: withoutSpace };
 }
 
-/** Operations of a shard, both ends included. */
+/** An inclusive range of a shard's ops. */
 export interface OpRange {
   readonly firstOp: number;
   readonly lastOp: number;
 }
 
 /**
- * The merge that lacks the fewest operations, for reading what is left of a shard. No view may
- * begin with it. null: there are no reports.
+ * Plans the merge with the fewest missing ops, to salvage what is left of a shard. A view must
+ * never start from this plan. Returns null if there are no reports.
  */
 export function planWithGaps(
   reports: readonly ReplicaReport[],
@@ -130,7 +130,7 @@ interface History {
 function historyOf(reports: readonly ReplicaReport[]): History {
   const newest = newestOf(reports);
   const endOp = Math.max(newest.lastOp, ...reports.map((report) => report.commitOp));
-  // The other logs count only as far as they are the same as that one.
+  // Each other log is usable only as far as it matches the newest log.
   const logs = reports.map((report) => {
     return { ...report, soundTo: report === newest ? endOp : sharedTo(report, newest.starts) };
   });
@@ -143,21 +143,21 @@ function planFrom(
   steps: readonly MergeStep[],
   { newest, endOp, logs }: History,
 ): MergePlan {
-  const knows = logs.reduce((a, b) => (b.commitOp > a.commitOp ? b : a));
+  const mostCommitted = logs.reduce((a, b) => (b.commitOp > a.commitOp ? b : a));
   return {
     leader: base.brick,
     endOp,
     steps,
-    windows: knows.windows,
-    windowsOp: knows.commitOp,
+    windows: mostCommitted.windows,
+    windowsOp: mostCommitted.commitOp,
     accepted: newest.accepted,
     starts: newest.starts,
   };
 }
 
 /**
- * The reports of one history. A brick that was given up may have committed operations that the
- * shard went on without, so its log and tables say something else than those of the others.
+ * Drops reports that diverge from the newest history. A brick that was given up as lost may hold
+ * committed ops that the shard later continued without.
  */
 export function inOneHistory(reports: readonly ReplicaReport[]): readonly ReplicaReport[] {
   if (reports.length === 0) return reports;
@@ -179,8 +179,8 @@ function isNewer(a: ReplicaReport, b: ReplicaReport): boolean {
 type SoundReport = ReplicaReport & { readonly soundTo: number };
 
 /**
- * Steps from a base to the end of the log. Where no brick holds the next op, it returns a
- * description, or notes the gap in `gaps` and goes on behind it.
+ * Finds the steps from a base table to the end of the log. If no brick holds the next op, returns
+ * an error text or, if `gaps` is given, records the gap there and continues after it.
  */
 function cover(baseOp: number, { endOp, logs }: History, gaps?: OpRange[]): MergeStep[] | string {
   const steps: MergeStep[] = [];
@@ -204,7 +204,7 @@ function lacking(heldOp: number, endOp: number): string {
   return `no brick that answers holds op ${heldOp + 1} (of ${endOp})`;
 }
 
-/** The first op behind `op` that a brick holds; infinite when there is none. */
+/** The first op after `op` that some brick holds, or infinity if there is none. */
 function nextHeld(op: number, logs: readonly SoundReport[]): number {
   const held = logs.flatMap(({ overlays, pendingFrom, lastOp, soundTo }) => [
     ...overlays.map(({ fromOp }) => fromOp),

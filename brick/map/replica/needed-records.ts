@@ -12,12 +12,13 @@ import { readPoint } from "./read-points.ts";
 import type { Replica } from "./replica-state.ts";
 
 /**
- * Who still reads a record? One whose content was last changed in generation g is what the points
- * above g read: a present record all of them and the volume, a past record those up to its own
- * generation. Points never come back, so a record that nobody reads is garbage.
+ * Decides whether a record is still needed. A record last changed in generation g is read by the
+ * snapshots after g: all of them and the live volume if it is a current record, or those up to its
+ * key's generation if it is a past record. Deleted snapshots never return, so a record without
+ * readers is garbage.
  *
- * Returns whether it is needed or, if only clones may read it, these: it is needed if `reaches` is
- * true for one of them.
+ * Returns a boolean or, if only clones may read the record, those clones. The record is then needed
+ * if `reaches` is true for any of them.
  */
 export function readersOfRecord(
   branches: Branches,
@@ -26,9 +27,9 @@ export function readersOfRecord(
 ): boolean | readonly Reader[] {
   const branch = ownBranch(mapBranch);
   const isPast = isPastBranch(mapBranch);
-  // A present record may be about to change.
+  // A current record of a writable branch is always needed: it may be about to change.
   if (!isPast && branches.isWritten(state, branch)) return true;
-  // What was to be handed off to another shard belongs to no snapshot.
+  // Handoff records, which were meant for another shard, belong to no snapshot.
   if (!isPast && mapBranch !== branch) return false;
   const upTo = isPast ? generation : liveGeneration;
   if (branches.isReadDirectlyBetween(state, branch, value.generation, upTo)) return true;
@@ -46,8 +47,8 @@ export function pinsOfRecord(
 }
 
 /**
- * Whether the reader sees a sector of the record. A clone does not where it has data of its own, or
- * a nearer origin has.
+ * Whether the reader sees any sector of the record. A clone's own data, or a nearer origin's,
+ * shadows the record.
  */
 export function reaches(
   replica: Replica,
@@ -60,7 +61,7 @@ export function reaches(
   return withoutSectorsOf(entry.value.extents, above).length > 0;
 }
 
-/** The record without the sectors that all its readers have covered; null: nobody reads it. */
+/** The record without the sectors that are shadowed for all readers. Null if none is left. */
 export function readPartOf(
   replica: Replica,
   branches: Branches,
@@ -80,7 +81,7 @@ export function readPartOf(
   return extents.length === 0 ? null : { ...value, extents };
 }
 
-/** What the reader finds in the record's grain before it looks into the record's branch. */
+/** The extents that shadow the record for this reader: those of branches that it checks first. */
 function coverOf(
   replica: Replica,
   branches: Branches,
@@ -100,8 +101,8 @@ function coverOf(
 }
 
 /**
- * Whether a snapshot that this state does not know yet may look past the clone's present record:
- * the record was changed in a generation that the state does not know either.
+ * Whether the clone's current record changed in a generation newer than this cluster state knows.
+ * If so, a snapshot that this state lacks may still read the origin's data beneath the record.
  */
 function mayHaveOlderReaders(
   branches: Branches,

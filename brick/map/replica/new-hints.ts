@@ -5,18 +5,18 @@ import type { EntryDraft } from "./entry-draft.ts";
 import { inlineHolders } from "./replica.ts";
 import type { Replica } from "./replica-state.ts";
 
-/** The chunks of one record that get new hints, by name. */
+/** The chunks of one record whose holder lists are stale, by chunk key. */
 interface StaleRecord {
   readonly record: GrainKey;
   readonly chunks: Map<string, Buffer>;
 }
 
 /**
- * Rehints for the chunks inside pending entries that an older view began. Such an entry names the
- * bricks of its own view, but its chunk will be on those of the present one when it commits.
+ * Drafts rehints for the inline chunks of pending entries inherited from an older view. Such an
+ * entry lists the old view's bricks as holders, but its chunk commits on the current view's bricks.
  *
- * The entry itself must not change: it may have committed already on a replica that this primary
- * cannot hear, and an op says the same everywhere.
+ * The entry itself must not change: it may already have committed on an unreachable replica, and an
+ * op must be identical on all replicas.
  */
 export function newHints(replica: Replica): EntryDraft[] {
   const { facts, pending } = replica;
@@ -28,7 +28,7 @@ export function newHints(replica: Replica): EntryDraft[] {
   for (let op = facts.commitOp + 1; op <= facts.lastOp; op += 1) {
     const entry = pending.get(op)!;
     const { kind, branch, generation, key, inlineBytes } = entry;
-    // A record that is set aside takes its hints with it.
+    // A record preserved for a snapshot inherits the stale holder lists.
     for (const { grain } of entry.preserved) {
       const present = stale.get(nameOf({ branch, grain, generation: 0 }));
       if (present === undefined) continue;

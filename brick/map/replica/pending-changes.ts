@@ -9,17 +9,17 @@ import type { GrainKey } from "../table/map-table-keys.ts";
 import type { Replica } from "./replica-state.ts";
 
 /**
- * The newest entry in flight that will change this record, of those that `isMeant` accepts. Entries
- * take effect in their order, so the table and these say what a record will be.
+ * The newest in-flight entry that matches the filter and will change this record. Entries apply in
+ * order, so the table and the in-flight entries together determine the record's future content.
  */
 export function findPendingChange(
   { facts, pending }: Replica,
   key: GrainKey,
-  isMeant: (entry: Entry) => boolean = () => true,
+  matches: (entry: Entry) => boolean = () => true,
 ): Entry | undefined {
   for (let op = facts.lastOp; op > facts.commitOp; op -= 1) {
     const entry = pending.get(op)!;
-    if (isMeant(entry) && changesRecord(entry, key)) return entry;
+    if (matches(entry) && changesRecord(entry, key)) return entry;
   }
   return undefined;
 }
@@ -53,7 +53,7 @@ function changesRecord(entry: Entry, { branch, grain, generation }: GrainKey): b
   });
 }
 
-/** Whether the entry is the shard's own, and leaves the content of its grain as it is. */
+/** Whether the entry is an upkeep change, which keeps the content of its grain. */
 export function isOwnChange({ kind }: Entry): boolean {
   return kind === "rehint" || kind === "rewrite";
 }

@@ -24,17 +24,17 @@ import { beginTransfer, sendNextPart } from "./transfer.ts";
 import { entriesLateMax, imageOf } from "./windows.ts";
 
 /**
- * The replica that leads a shard. A change becomes durable in these steps:
+ * The primary: the replica that leads a shard. A change becomes durable in these steps:
  *
- * 1. `propose` gives the change the next op, sends it to every other brick of the view (`prepare`)
- *    and appends it to this brick's log, all at once.
- * 2. A backup appends it to its own log, and answers `ack` when a flush has covered it.
+ * 1. `propose` assigns the next op, sends the entry to the view's other bricks (`prepare`) and,
+ *    in parallel, appends it to this brick's log.
+ * 2. Each backup replica appends it to its own log and sends `ack` once it is flushed.
  * 3. When it is durable on every brick of the view, this one included, `advanceCommit` applies it
  *    to the map table and answers the gateway.
- * 4. The backups learn of the commit with the next `prepare`, or soon by a `commit` message.
+ * 4. Backup replicas learn of the commit from the next `prepare`, or from a `commit` message.
  *
- * Members hold the whole shard, candidates only what was logged since they joined; a commit waits
- * for both. A brick that does not answer is taken out by a new view.
+ * Members hold the whole shard, candidates only what was logged since they joined. A commit waits
+ * for both. A new view removes a brick that stops responding.
  */
 
 /** Entries and bytes that a shard may have in flight; further requests are answered `not_now`. */
@@ -42,18 +42,18 @@ export const pipelineOpsMax = 1024;
 export const pipelineBytesMax = 16 * 1024 * 1024;
 assert(pipelineOpsMax <= entriesLateMax);
 /**
- * A view that takes over more entries than this adds no new hints: they would pile up over views in
- * which nothing commits. Garbage collection corrects stale hints later.
+ * A view that inherits more pending entries than this adds no rehints, which would pile up across
+ * views that commit nothing. Garbage collection corrects the stale holder lists later.
  */
 export const pendingHintedMax = 4 * pipelineOpsMax;
-/** Messages without an answer are sent again after this. */
+/** Unanswered messages are resent after this time. */
 const resendAfterMs = 100;
-/** When nothing else is sent, backups learn of the commit point after this. */
+/** If no entry carries the commit point for this long, a `commit` message is sent. */
 const commitNewsAfterMs = 20;
 
 /**
- * Begins to lead the present view. Entries that older views left pending are kept: they may have
- * committed where this brick could not hear of it, so they commit now, on the bricks of this view.
+ * Starts leading the current view. Entries left pending by older views may have committed on an
+ * unreachable replica, so they are kept and committed on the bricks of this view.
  */
 export function becomePrimary(replica: Replica): void {
   abandonQueuedRecords(replica);
@@ -148,12 +148,12 @@ function trackEntry(role: Primary, entry: Entry): void {
   sequences.set(entry.sequence, entry);
 }
 
-/** The entry has committed. */
+/** Removes a committed entry from the primary's in-flight bookkeeping. */
 function untrackEntry(role: Primary, entry: Entry): void {
   const { branch, op, preserved } = entry;
   role.pendingBytes -= bytesOf(entry);
   if (isOwnChange(entry)) role.ownChanges -= 1;
-  // From here on the window has the epoch and the generation, and the table the past records.
+  // The committed fence is now in the dedup window, and preserved records are in the table.
   if (role.fencing.get(branch)?.last === entry) role.fencing.delete(branch);
   if (preserved.length > 0) {
     const grains = role.preserving.get(branch)!;
@@ -169,7 +169,7 @@ function bytesOf(entry: Entry): number {
   return entry.inlineBytes + recordBytesIn(entry);
 }
 
-/** The entry in flight that a gateway's request made; undefined: there is none. */
+/** The in-flight entry for a gateway's request, if there is one. */
 export function findInFlight(
   role: Primary,
   { branch, epoch, sequence }: { branch: number; epoch: number; sequence: number },
@@ -184,7 +184,7 @@ export function hasPipelineSlot(replica: Replica, role: Primary): boolean {
   return facts.lastOp - facts.commitOp < pipelineOpsMax && role.pendingBytes < pipelineBytesMax;
 }
 
-/** Makes the draft the next entry of the log, here and on the backups; then calls `committed`. */
+/** Appends the draft to the log on all replicas, and calls `committed` when it commits. */
 export function propose(
   replica: Replica,
   role: Primary,
@@ -217,7 +217,7 @@ export function awaitCommit(role: Primary, entry: Entry, done: (entry: Entry) =>
   else waiting.push(done);
 }
 
-/** Sends the entries that the peer was not sent yet. */
+/** Sends the peer the entries that it has not been sent yet. */
 function sendEntries(replica: Replica, role: Primary, peer: PeerReplica): void {
   if (peer.state !== "streaming") return;
   const { facts } = replica;
@@ -242,7 +242,7 @@ function noteCommitSent({ facts, effects }: Replica, peer: PeerReplica): void {
   peer.sentCommitMs = effects.nowMs();
 }
 
-/** Commits the entries that every brick of the view has durable, and answers their requests. */
+/** Commits the entries that are durable on every brick of the view, and answers the requests. */
 function advanceCommit(replica: Replica, role: Primary): void {
   if (!role.startDurable) return;
   let op = role.durableOp;
@@ -266,7 +266,7 @@ function sendStart(replica: Replica, peer: PeerReplica): void {
   send(replica, peer.brick, "start", facts.commitOp, [payload]);
 }
 
-/** A brick of the view says what its log holds; up to `matchOp` it is the same as ours. */
+/** Handles a peer's report of its log, which matches ours up to `matchOp`. */
 export function onHello(
   replica: Replica,
   role: Primary,
@@ -283,7 +283,7 @@ export function onHello(
     return;
   }
   peer.boot = hello.boot;
-  // It knows of a commit that we lack, so this replica is not complete after all.
+  // The peer knows of a commit that we lack, so this replica is not complete after all.
   if (hello.commitOp > facts.lastOp) {
     facts.damaged = true;
     return;
@@ -292,11 +292,11 @@ export function onHello(
   peer.lastHeardMs = replica.effects.nowMs();
   if (matchOp >= facts.commitOp) {
     peer.nextOp = matchOp + 1;
-    // Its log reaches our commit point, but its base table is still incomplete.
+    // The peer's log reaches our commit point, but its base table is still incomplete.
     if (hello.baseOp < hello.commitOp) peer.transfer = beginTransfer(role, hello.baseOp);
   } else {
-    // A replica that was away for longer could keep grains that were unmapped meanwhile, so it
-    // begins with an empty table. No view of the chain needs what it held.
+    // A replica that was down for longer than tombstones were kept would miss unmaps, so it
+    // rebuilds from an empty table. No view in the chain needs its old content.
     const fresh = hello.accepted < tombstonesSince(replica.view!, from);
     const overlaid = hello.baseOp < hello.commitOp;
     peer.nextOp = facts.commitOp + 1;
@@ -322,7 +322,7 @@ export function onNeed(replica: Replica, role: Primary, from: BrickNumber, op: n
   const peer = role.peers.get(from);
   if (peer === undefined || peer.state !== "streaming" || op > peer.nextOp) return;
   if (op <= replica.facts.commitOp) {
-    // It has restarted within the view, or lacks entries that we no longer hold.
+    // The peer restarted during this view, or lacks entries that we no longer hold.
     greetAgain(replica, peer);
     return;
   }
@@ -337,7 +337,7 @@ function greetAgain(replica: Replica, peer: PeerReplica): void {
   replica.effects.wakeAfter(replica.shard, resendAfterMs);
 }
 
-/** Sends again what was not answered, and tells the backups of the commit point. */
+/** Resends unanswered messages and sends the commit point to the backup replicas. */
 export function wakePrimary(replica: Replica, role: Primary): void {
   const { facts, effects } = replica;
   const nowMs = effects.nowMs();
@@ -361,7 +361,7 @@ export function wakePrimary(replica: Replica, role: Primary): void {
     }
     const isNews = peer.sentCommitOp < facts.commitOp;
     if (isNews && nowMs - peer.sentCommitMs < commitNewsAfterMs) {
-      // While entries follow each other, the next one carries the commit point.
+      // Under load the next entry carries the commit point, so wait before sending it alone.
       effects.wakeAfter(replica.shard, commitNewsAfterMs);
     } else if (isNews) {
       send(replica, peer.brick, "commit", facts.commitOp);

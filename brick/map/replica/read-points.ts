@@ -7,14 +7,14 @@ import { type Extent, hasChunk, layOver } from "../table/grain.ts";
 import type { FoundRecord } from "../table/map-table.ts";
 import type { Replica } from "./replica-state.ts";
 
-/** What grains held at a point of their branch, or hold now. */
+/** Reads grains at a point of a branch's history: a snapshot, or the live volume. */
 
-/** Grains in order, as the base table of a complete replica has them. */
+/** Extents by grain, in grain order, read from a complete replica's base table. */
 export type GrainExtents = Map<number, readonly Extent[]>;
 
 /**
- * What a reader finds that looks for each grain at these points, one after the other: the data of a
- * clone are its own, and where it was never written, those of its origins.
+ * Reads grains through a stack of points, topmost first. A clone reads its own data and, where it
+ * was never written, the data of its origins.
  */
 export function readThrough(
   replica: Replica,
@@ -24,11 +24,11 @@ export function readThrough(
 ): GrainExtents {
   const found = layersOf(replica, points, firstGrain, count);
   const ordered = [...found].sort(([a], [b]) => a - b);
-  // Where a clone was unmapped, its extents say "nothing", which has done its work here.
+  // Drop the `nothingKey` extents of unmaps in a clone: they have already hidden the origin.
   return new Map(ordered.map(([grain, extents]) => [grain, extents.filter(hasChunk)]));
 }
 
-/** Where the points say "nothing", in order. */
+/** The sectors that an unmap in a clone hides at these points (`nothingKey`), in order. */
 export function unmappedAt(
   replica: Replica,
   points: readonly Point[],
@@ -66,10 +66,10 @@ function isWhole(extents: readonly Extent[]): boolean {
 }
 
 /**
- * The branch's own records as they were at a point, in any order. The present record is the right
- * one if its content is older than the point. If not, the first past record that was set aside at
- * the point or later is, if its content is older. Otherwise the branch had nothing there. Records
- * without extents say nothing, whatever generation they name.
+ * The branch's own records as of a point, unordered. The current record applies if its content is
+ * older than the point. Otherwise the first past record preserved at or after the point applies, if
+ * its content is older. If neither does, the grain was unmapped. Records without extents are
+ * ignored.
  */
 export function readPoint(
   { table, shard, facts }: Replica,

@@ -20,10 +20,10 @@ import type { Replica } from "./replica-state.ts";
 import { imageOf, windowsFrom } from "./windows.ts";
 
 /**
- * Recovery of a shard that no complete replica can lead. The leader of the cluster asks all bricks
- * of the shard's recent views what they hold (`reportOf`). They promise to take part in no older
- * view, so nothing that they report can change. One brick is told to merge the parts (`mergeLogs`,
- * by the plan of merge-plan.ts), fetches what it lacks from the others, and leads the next view.
+ * Recovers a shard that has no complete replica to lead it. The cluster leader asks all bricks of
+ * the shard's recent views what they hold (`reportOf`). Each promises to ignore older views, so its
+ * report stays true. One brick then fetches what it lacks from the others, merges the parts
+ * (`mergeLogs`, planned by merge-plan.ts), and leads the next view.
  */
 
 /** What the replica holds. Call this only when its promise is durable. */
@@ -67,10 +67,10 @@ export interface FetchRequest {
 
 const fetchBytes = 36;
 const fetchKeyAt = 20;
-/** A page of entries ends when it has this much. One more may still be on it, however long. */
+/** A page of entries ends once it reaches this size, so its last entry may exceed the limit. */
 const fetchEntriesBytesMax = 512 * KiB;
 assert(fetchEntriesBytesMax + entryBytesMax + chunkBytesMax < messageBodyBytesMax);
-/** So many of the largest map records fit one message. */
+/** This many map records of the maximum size fit into one message. */
 const fetchRecordsMax = 64;
 assert(fetchRecordsMax * (grainRecordBytesMax + 32) < messageBodyBytesMax);
 
@@ -111,8 +111,8 @@ export function decodeFetch(body: Buffer): FetchRequest | null {
 }
 
 /**
- * The page asked for; its first byte is 1 when it is the last. null: the replica no longer holds
- * what it reported under that promise.
+ * Returns the requested page, whose first byte is 1 if it is the last. Returns null if the replica
+ * no longer holds what it reported for that view.
  */
 export function answerFetch(replica: Replica, request: FetchRequest): Buffer[] | null {
   const { facts, table, shard } = replica;
@@ -141,12 +141,12 @@ export function answerFetch(replica: Replica, request: FetchRequest): Buffer[] |
   return [Buffer.of(op > lastOp ? 1 : 0), ...parts];
 }
 
-/** Fetches one page from a brick; null: it does not answer. */
+/** Fetches one page from a brick. Resolves to null if the brick does not answer. */
 export type Fetch = (from: number, request: FetchRequest) => Promise<Buffer | null>;
 
 /**
- * Merges the parts of the plan into this replica; false when that is not possible now. Whatever
- * happens during an await, the replica holds what it held before, or the whole merged log.
+ * Merges the plan's parts into this replica, or returns false if that is not possible now. The
+ * merge is atomic: at every await, the replica holds either its old content or the merged log.
  */
 export async function mergeLogs(
   replica: Replica,
@@ -158,7 +158,7 @@ export async function mergeLogs(
 ): Promise<boolean> {
   const { facts } = replica;
   if (facts.promised !== view || replica.view !== null) return false;
-  // Its report was made of durable state, so nothing is to be made durable again.
+  // The report covered only durable state, so no checkpoint is needed in this case.
   if (isHeldAlready(replica, plan)) return true;
   if (!replica.effects.mayCheckpoint()) return false;
   const windows = windowsFrom(plan.windows);
@@ -183,7 +183,7 @@ export async function mergeLogs(
     if (!(await Promise.all(got.entries.map(store))).every(Boolean)) return false;
   }
   if (replica.facts !== facts || facts.promised !== view || replica.view !== null) return false;
-  // 3. Apply the parts in order. Entries behind the last overlay stay pending.
+  // 3. Apply the parts in order. Entries after the last overlay stay pending.
   const lastOverlay = plan.steps.findLastIndex((step) => step.kind === "overlay");
   const rest: Entry[] = [];
   let baseOp = facts.baseOp;

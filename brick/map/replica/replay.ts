@@ -9,8 +9,8 @@ import {
 import type { Replica } from "./replica-state.ts";
 
 /**
- * The replica's part of a checkpoint. It must not be ahead of the log, so entries that no flush has
- * covered are left out.
+ * Encodes the replica's part of a checkpoint. A checkpoint must not be ahead of the log, so
+ * unflushed entries are left out.
  */
 export function checkpointImage(replica: Replica): Buffer {
   const { facts, pending, undurable, shard, mapped, cuts } = replica;
@@ -24,7 +24,7 @@ export function checkpointImage(replica: Replica): Buffer {
   return encodeCheckpoint(shard, durable, { mapped, cuts }, kept);
 }
 
-/** Takes over the state of a checkpoint; false when the bytes are none. */
+/** Loads the replica's state from a checkpoint. False if the bytes are not valid for this shard. */
 export function restore(replica: Replica, bytes: Buffer): boolean {
   const image = decodeCheckpoint(bytes);
   if (image === null || image.shard !== replica.shard) return false;
@@ -86,8 +86,8 @@ function replayMetadata(replica: Replica, image: FactsImage): void {
   const { facts, pending } = replica;
   replica.cuts = replica.cuts.filter((cut) => cut.number > next.number);
   if (next.number <= facts.number) {
-    // The checkpoint was made while these facts were on their way to the log. It has everything of
-    // them but the accepted view.
+    // The checkpoint was taken while this metadata record was being written. It already includes
+    // everything in the record except the accepted view.
     if (next.incarnation !== facts.incarnation) return;
     for (const entry of pending.values()) {
       if (entry.op <= image.acceptedTo) entry.view = Math.max(entry.view, next.accepted);
@@ -111,7 +111,7 @@ function replayMetadata(replica: Replica, image: FactsImage): void {
     if (replica.broken) return;
     pending.clear();
   } else {
-    // A replica becomes complete by a checkpoint, before any log record says so.
+    // Only a checkpoint makes a replica complete, so a log record that does implies a hole.
     if (next.overlayFrom !== facts.overlayFrom) replica.broken = true;
     else commitAvailable(replica, next.commitOp);
     if (replica.broken) return;
@@ -125,7 +125,7 @@ function replayMetadata(replica: Replica, image: FactsImage): void {
     if (entry.op <= image.acceptedTo) entry.view = next.accepted;
   }
   if (next.incarnation === facts.incarnation && next.commitOp < facts.commitOp) {
-    // Earlier entries named a commit point that was not known when these facts were logged.
+    // Earlier entries carried a newer commit point than this metadata record has.
     next.commitOp = facts.commitOp;
     next.windows = facts.windows;
     next.lastOp = Math.max(next.lastOp, facts.commitOp);

@@ -2,13 +2,13 @@ import { z } from "zod";
 import { decodeEntry, type Entry, encodeEntryHead } from "../messages/entry.ts";
 import { imageOf, Windows, windowsFrom } from "./windows.ts";
 
-/** How a view began: with its primary's log up to `lastOp`. Nothing above that had committed. */
+/** A view began with its primary's log ending at `lastOp`. No later op had committed. */
 export interface ViewStart {
   readonly view: number;
   readonly lastOp: number;
 }
 
-/** Starts that a replica remembers. Logs without a common one share only what committed. */
+/** View starts that a replica keeps. Logs with no common start share only committed entries. */
 export const viewStartsMax = 256;
 
 /** An overlay table: the effect of the entries from `fromOp` to `toOp`, both included. */
@@ -18,14 +18,14 @@ export interface OverlayInterval {
   readonly toOp: number;
 }
 
-/** Overlays that a replica keeps from earlier times as a candidate. */
+/** The most overlays that a replica keeps from earlier attempts to catch up. */
 export const overlaysMax = 16;
 
 /** What a replica keeps besides its tables and entries. docs/replication.md explains the ops. */
 export interface ReplicaMetadata {
-  /** Counts the state records that were logged. */
+  /** The sequence number of the last metadata record logged. */
   number: number;
-  /** Number of the base table. Tables whose numbers are not in the facts are garbage. */
+  /** The base table's number. Tables whose numbers do not appear in this metadata are garbage. */
   incarnation: number;
   overlayIncarnation: number;
   incarnationLast: number;
@@ -37,23 +37,23 @@ export interface ReplicaMetadata {
   /** Overlays that ended when the replica fell behind again. A recovery may need them. */
   overlays: readonly OverlayInterval[];
   /**
-   * Entries that it acknowledged may be missing. Until a view has it as a candidate, it does not
-   * lead, and its reports do not count.
+   * Acknowledged entries may be missing. Until the replica rejoins a view as a candidate, it does
+   * not lead and its recovery reports are not trusted.
    */
   damaged: boolean;
-  /** While `damaged`: entries behind a hole in the log say that ops up to here had committed. */
+  /** While `damaged`: entries after a hole in the log show that ops up to this one committed. */
   lostToOp?: number;
   commitOp: number;
-  /** The end of the log. Entries above it do not count. */
+  /** The end of the log. Entries with higher ops are ignored. */
   lastOp: number;
-  /** The views that the log has followed, oldest first. It is a beginning of the last one's log. */
+  /** The views this log has followed, oldest first. The log is a prefix of the last view's log. */
   starts: readonly ViewStart[];
   windows: Windows;
 }
 
 /**
- * Up to which op two logs are the same. Both have followed the newest view that they have in
- * common, and each later view kept what its primary then held.
+ * The last op up to which two logs are identical. Both followed their newest common view, and each
+ * later view kept only the entries that its primary held when it began.
  */
 export function sharedTo(
   log: { starts: readonly ViewStart[]; commitOp: number; lastOp: number },
@@ -108,14 +108,14 @@ const imageSchema = z.object({
   /** Pending entries up to here count as accepted in the view `accepted`. */
   acceptedTo: count,
   starts: z.array(z.tuple([count, count])).max(viewStartsMax),
-  /** Absent: they follow from earlier records and the entries since. */
+  /** Absent if the windows can be derived from earlier records and the entries since. */
   windows: z.base64().optional(),
   /** Only in checkpoints: mapped sectors by branch, as the table has them, and Replica.cuts. */
   mapped: z.array(z.tuple([count, z.int()])).optional(),
   cuts: z.array(z.tuple([count, count])).optional(),
 });
 
-/** Entries above `keptTo` do not count if they stand in the log before the facts of this number. */
+/** Marks a truncation: replay ignores ops above `keptTo` logged before this metadata record. */
 export interface Cut {
   readonly number: number;
   readonly keptTo: number;
@@ -131,8 +131,8 @@ export interface FactsImage {
 }
 
 /**
- * A state record, version 1: the facts as JSON. It replaces all earlier ones. Windows, of which
- * there may be thousands, are in it only when they do not follow from the entries.
+ * Encodes a metadata record, version 1, as JSON. It supersedes all earlier ones. There may be
+ * thousands of dedup windows, so they are included only if the entries do not imply them.
  */
 export function encodeMetadata(
   shard: number,
@@ -180,8 +180,8 @@ export function decodeMetadata(bytes: Buffer): FactsImage | null {
 }
 
 /**
- * A replica's part of a checkpoint, version 1: factsBytes[4] facts, then the heads of its pending
- * entries; their inline chunks are in the chunk store.
+ * A replica's part of a checkpoint, version 1: metadataBytes[4], the metadata, then the heads of
+ * the pending entries. Their inline chunks are in the chunk store.
  */
 export function encodeCheckpoint(
   shard: number,

@@ -15,26 +15,26 @@ export interface MapCounters {
   commits: number;
   /** Map records sent to candidates. */
   transferBytes: number;
-  /** Chunks inside entries that a new view took over, or a recovery merged. */
+  /** Bytes of inline chunks that a new view inherited or a recovery merged. */
   settleBytes: number;
   /** Small chunks that were not logged again, because the brick had them already. */
   inlineDedupHits: number;
   inlineDedupBytes: number;
-  /** Bytes of chunks that overwrites and unmaps have left unnamed, on complete replicas. */
+  /** Bytes of chunks left unreferenced by overwrites and unmaps, on complete replicas. */
   releasedBytes: number;
 }
 
-/** What a replica may ask of its brick. No call waits; callbacks run later, in order. */
+/** The services that a brick provides to its replicas. No call blocks; callbacks run in order. */
 export interface ReplicaEffects {
   nowMs(): number;
-  /** Whether this brick may answer for the shards that it leads, at this instant. */
+  /** Whether this brick's lease is valid right now, so that its primaries may answer requests. */
   leaseValid(): boolean;
   boot(): number;
   clusterTimeMs(): number;
   gcEpoch(): number;
   /** Whether no volume writes the branch any more. Its number is never used again. */
   isDead(branch: number): boolean;
-  /** As in `Branches`, by this brick's newest cluster state. */
+  /** The next three are `Branches` methods, applied to this brick's newest cluster state. */
   isReadBetween(branch: number, after: number, upTo: number): boolean;
   originsOf(branch: number): readonly Point[] | null;
   unrestoredIn(branch: number): GrainRange;
@@ -42,13 +42,13 @@ export interface ReplicaEffects {
   spaceIn(bricks: readonly BrickNumber[]): SpaceInView;
   /** Whether the chunk is durable here. */
   hasChunk(key: Buffer): boolean;
-  /** The same. A chunk that is here is also kept from now on, like one stored in that epoch. */
+  /** Like `hasChunk`, but also protects the chunk from GC as if it were stored in `gcEpoch`. */
   protectChunk(key: Buffer, gcEpoch: number): boolean;
   /**
-   * Appends a record to the log. `inline` is the entry whose chunk is the last part. `control`
-   * marks the small records without which a shard could not change hands: they have space when
-   * others wait. `isBackground`: no host waits for it. `done` tells whether the record is durable,
-   * or was abandoned. Records of one shard stay in order.
+   * Appends a record to the log, in order within the shard. `inline` is the entry whose chunk is
+   * the last part. `control` marks the small records needed for failover, which get space while
+   * others wait. `isBackground` means that no host is waiting. `done` gets false if the record was
+   * abandoned.
    */
   journal(
     shard: number,
@@ -62,20 +62,20 @@ export interface ReplicaEffects {
   ): void;
   /** Whether records wait for space in the log. */
   isLogShort(): boolean;
-  /** Abandons the shard's records that wait for space in the log; false when there are none. */
+  /** Abandons the shard's records that are queued for log space. False if there are none. */
   abandonQueued(shard: number): boolean;
   send(to: BrickNumber, parts: readonly Buffer[]): void;
-  /** Makes the tables and the facts durable, then calls back. */
+  /** Makes the tables and the metadata durable, then calls back. */
   checkpoint(durable: () => void): void;
   /** False while a checkpoint would have to wait for space. */
   mayCheckpoint(): boolean;
   /** Runs the action once this tick's work is done. */
   soon(action: () => void): void;
-  /** Has the replica woken once, after this time or earlier. */
+  /** Schedules one wake-up of the replica, no later than `delayMs` from now. */
   wakeAfter(shard: number, delayMs: number): void;
   counters: MapCounters;
   stages(): StageTimes;
-  /** Is called for every commit, after the entry was applied here. */
+  /** Called for every commit, after the entry has been applied on this replica. */
   committed(replica: Replica, entry: Entry): void;
 }
 
@@ -91,12 +91,12 @@ export interface Transfer {
   after: GrainKey | null;
   /** The number of the present message, from 1. */
   part: number;
-  /** The message in flight, and where the one after it begins; `next` null: it is the last. */
+  /** The message in flight. `next` is where the following one starts, or null after the last. */
   inFlight: { next: GrainKey | null; sentMs: number; parts: Buffer[] } | null;
   done: boolean;
 }
 
-/** The candidate's side of a transfer: it takes each message once, in order. */
+/** The candidate's side of a transfer. It applies each message once, in order. */
 export interface IncomingTransfer {
   transfer: number;
   partNext: number;
@@ -112,13 +112,13 @@ export interface IncomingTransfer {
 export interface PeerReplica {
   readonly brick: BrickNumber;
   state: "greeting" | "streaming";
-  /** Its boot number when it greeted. */
+  /** The peer's boot number in its `hello`. */
   boot: number;
   nextOp: number;
-  /** Entries up to here are durable there, in this view; 0 before its first ack. */
+  /** Entries up to this op are durable on the peer in this view; 0 before its first ack. */
   ackedOp: number;
   acked: boolean;
-  /** The commit point that it was told of last, and when. */
+  /** The commit point last sent to the peer, and when it was sent. */
   sentCommitOp: number;
   sentCommitMs: number;
   lastHeardMs: number;
@@ -130,7 +130,7 @@ export interface Fencing {
   /** The highest epoch and the highest generation among them. */
   readonly epoch: number;
   readonly generation: number;
-  /** When it commits, all have. */
+  /** The newest of these fences. When it commits, all of them have committed. */
   readonly last: Entry;
 }
 
@@ -140,35 +140,35 @@ export interface Primary {
   /** The last op when the view began. Look-ups wait until it has committed. */
   readonly startOp: number;
   /**
-   * Nothing commits before this op. Entries that the view took over commit together with the
-   * rehints that say where their chunks are now.
+   * Commits are held back until this op is durable, so that entries inherited from an older view
+   * commit together with the rehints that correct their holder lists.
    */
   hintedOp: number;
-  /** Our own entries up to here are durable. */
+  /** Entries up to this op are durable on the primary itself. */
   durableOp: number;
-  /** Our log says that we lead this view. */
+  /** The log record which says that this brick leads the view is durable. */
   startDurable: boolean;
   /** The bytes of entries in flight, and of requests that wait for one of them. */
   pendingBytes: number;
-  /** Requests that wait for an entry in flight, and are then carried out. */
+  /** The number of requests that are blocked until an in-flight entry commits. */
   waitingCount: number;
-  /** By branch. */
+  /** The fences in flight, by branch. */
   readonly fencing: Map<number, Fencing>;
-  /** By branch, the grains whose records an entry in flight sets aside, with its op. */
+  /** By branch and grain: the op of the in-flight entry that preserves the grain's record. */
   readonly preserving: Map<number, NumberMap<number>>;
-  /** The shard's own rehints and rewrites in flight. */
+  /** The number of rehints and rewrites in flight. */
   ownChanges: number;
-  /** From this many windows on, the next fence looks for those of destroyed volumes. */
+  /** Once there are this many dedup windows, the next fence retires those of deleted volumes. */
   retireFromCount: number;
-  /** Windows whose removal is in flight. */
+  /** The number of dedup windows whose removal is in flight. */
   retiringCount: number;
-  /** Entries in flight by branch and sequence, to recognise requests that are sent again. */
+  /** Entries in flight by branch and sequence number, to recognise retried requests. */
   readonly bySequence: Map<number, NumberMap<Entry>>;
   /** Callbacks for the commit of an op. */
   readonly waiting: NumberMap<((entry: Entry) => void)[]>;
-  /** Numbers the transfers of this view from 1. */
+  /** The id of the next transfer in this view, counted from 1. */
   transferNext: number;
-  /** It has given up the lead, and answers nothing more in this view. */
+  /** The primary has stepped down and answers no more requests in this view. */
   released: boolean;
 }
 
@@ -193,7 +193,7 @@ export interface Backup {
   /** The replica is complete, and a power cut cannot change that. */
   completeDurable: boolean;
   ackDue: boolean;
-  /** It is about to commit up to here; null: nothing is due. */
+  /** The op up to which a deferred commit is scheduled, or null if none is. */
   commitOpDue: number | null;
   lastNeedMs: number;
   readonly incoming: IncomingTransfer;
@@ -213,31 +213,31 @@ export interface Replica {
   readonly pending: NumberMap<Entry>;
   /** Pending entries that no flush has covered yet. A checkpoint leaves them out. */
   readonly undurable: LinkedSet<Entry>;
-  /** `facts.accepted` as it is durable in the log. */
+  /** The last value of `facts.accepted` that is durable in the log. */
   acceptedDurable: number;
-  /** `facts.accepted` in state records that are on their way to the log. */
+  /** The values of `facts.accepted` in metadata records that are not durable yet. */
   readonly acceptedInFlight: LinkedSet<number>;
-  /** `facts.promised` as this boot has made it durable. */
+  /** The last value of `facts.promised` made durable since this boot. */
   promisedDurable: number;
-  /** The log that a recovery merged here is not durable yet. The replica takes part in no view. */
+  /** True until a recovery's merged log is durable. Meanwhile the replica joins no view. */
   isMergingLogs: boolean;
   /**
-   * Windows that came from another brick or were reset, until a state record has them. All other
-   * changes of windows follow from the entries.
+   * Dedup windows that were received from another brick or reset, and are not in a metadata record
+   * yet. All other changes to the windows can be replayed from the entries.
    */
   newWindows: Windows | null;
   /**
-   * Entries dropped by state records that no flush has covered yet. A checkpoint made now is ahead
-   * of the log, so a replay needs these to know which of the earlier entries still count.
+   * Log truncations whose metadata records are not flushed yet. A checkpoint taken now is ahead of
+   * the log, so replay needs these to know which earlier entries are still valid.
    */
   cuts: Cut[];
   /** The present view, while this brick takes part in it. */
   view: ShardRecord | null;
   role: { is: "idle" } | Primary | Backup;
-  /** The replay of the log met a hole. Records after it do not count. */
+  /** Replay found a hole in the log, and ignores the records after it. */
   broken: boolean;
-  /** Mapped sectors by branch, of the base table. */
+  /** The base table's mapped sectors, by branch. */
   readonly mapped: Map<number, number>;
-  /** By how much hosts have changed its hidden bytes since the brick's start; may be negative. */
+  /** Net change, since boot, in the overwritten bytes of chunks that are still partly in use. */
   hiddenBytes: number;
 }

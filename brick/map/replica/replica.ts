@@ -18,7 +18,7 @@ import {
 import { encodeReplicaHead, type ReplicaKind } from "./replica-messages.ts";
 import type { Replica, ReplicaEffects } from "./replica-state.ts";
 
-/** What primaries and backups have in common: logging and committing entries. */
+/** Logging and committing entries, shared by primaries and backup replicas. */
 
 /** An empty replica that takes part in no view. */
 export function newReplica(
@@ -67,8 +67,8 @@ export function otherReplicas(replica: Replica): BrickNumber[] {
 }
 
 /**
- * The bricks that a record names for a chunk inside its entry. Each replica has the chunk, but a
- * shard of volumes with many pinned bricks may have more of them than a record can name.
+ * The holders to record for an inline chunk. Every replica has the chunk, but a shard with many
+ * pinned copies may have more replicas than a record can list.
  */
 export function inlineHolders(view: ShardView): BrickNumber[] {
   return replicasOf(view).slice(0, holdersMax);
@@ -91,7 +91,7 @@ export const recordType = { entry: 1, facts: 2 } as const;
 
 const entryTag = Buffer.from([recordType.entry, 0, 0, 0]);
 const factsTag = Buffer.from([recordType.facts, 0, 0, 0]);
-/** The type and three zeros, before the entry or the facts. */
+/** The prefix of every log record: its type and three zero bytes. */
 export const recordTagBytes = 4;
 
 /**
@@ -127,7 +127,7 @@ export function journalEntry(
   effects.journal(replica.shard, { parts, inline, control, isBackground }, done);
 }
 
-/** Logs the facts. Pending entries up to `acceptedTo` count as accepted in the view `accepted`. */
+/** Logs the metadata. Pending entries up to `acceptedTo` count as accepted in its view. */
 export function journalFacts(replica: Replica, acceptedTo: number, durable: () => void): void {
   replica.facts.number += 1;
   const { accepted, promised, number } = replica.facts;
@@ -147,10 +147,10 @@ export function journalFacts(replica: Replica, acceptedTo: number, durable: () =
 }
 
 /**
- * Drops records that wait for space in the log when their view ends, so that the next view need not
- * wait behind them. It is as if the brick had crashed before it logged them: none was acknowledged.
- * If one of their entries has committed on other bricks, all stay: without it this log would have a
- * hole.
+ * When a view ends, drops its records that are queued for log space, so that they do not delay the
+ * next view. None was acknowledged, so this is like a crash before they were logged. If any of
+ * their entries has committed on other bricks, all are kept: dropping it would leave a hole in this
+ * log.
  */
 export function abandonQueuedRecords(replica: Replica): void {
   const { facts, effects, undurable, acceptedInFlight, shard } = replica;
@@ -159,11 +159,11 @@ export function abandonQueuedRecords(replica: Replica): void {
   const left = new Set(undurable);
   const given = before.filter((entry) => !left.has(entry)).map(({ op }) => op);
   if (given.length > 0) truncate(replica, Math.max(facts.commitOp, Math.min(...given) - 1));
-  // A view that was accepted by one of these records has not been accepted.
+  // If a dropped record accepted a view, roll that acceptance back.
   facts.accepted = Math.max(replica.acceptedDurable, ...acceptedInFlight);
 }
 
-/** Only entries up to `keptTo` count from now on. The facts logged next say so. */
+/** Invalidates logged entries above `keptTo`. The next metadata record makes this durable. */
 export function cutLog(replica: Replica, keptTo: number): void {
   replica.cuts.push({ number: replica.facts.number + 1, keptTo });
 }
@@ -197,7 +197,7 @@ export function commitTo(replica: Replica, op: number, applied?: (entry: Entry) 
   }
 }
 
-/** The base is complete up to `op`, and no overlay is needed any more. */
+/** Records that the base table is complete up to `op`, and discards all overlays. */
 export function completeAt(facts: ReplicaMetadata, op: number): void {
   facts.overlayFrom = 0;
   facts.overlays = [];

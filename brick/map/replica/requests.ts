@@ -19,9 +19,9 @@ import { type ChangedGrains, type ChangeTerms, hiddenGrains, termsOf } from "./s
 import { windowSpanMax, windowsMax } from "./windows.ts";
 
 /**
- * Requests that change a shard. A gateway numbers its requests; the shard remembers in the branch's
- * window (windows.ts) which numbers have landed, so a request that is sent again is answered again
- * and not carried out twice.
+ * Handles requests that change a shard. A gateway numbers its requests, and the branch's dedup
+ * window (windows.ts) records which numbers have committed. A retried request therefore gets the
+ * same reply and is not executed twice.
  */
 
 type Answer = (reply: MapReply) => void;
@@ -68,8 +68,8 @@ interface SequencedRequest {
 }
 
 /**
- * The bricks that hold the chunk of a write that landed earlier: those that its record names. Other
- * bricks of the present view were sent the record, but not the chunk.
+ * The holders that the record lists for the chunk of an already committed write. Other bricks of
+ * the current view received the record, but not the chunk.
  */
 function holdersInForce(
   replica: Replica,
@@ -84,7 +84,7 @@ function holdersInForce(
   return extents.sort((a, b) => a.holders.length - b.holders.length)[0]?.holders ?? [];
 }
 
-/** Answers a sequence that is settled, in flight or not allowed; false: it is new. */
+/** Answers a request that is a duplicate or not allowed. Returns false if it is a new request. */
 function answerKnown(
   replica: Replica,
   role: Primary,
@@ -114,7 +114,7 @@ function answerKnown(
   return true;
 }
 
-/** The primary's state when the request may be proposed; null when it has been answered instead. */
+/** Returns the primary's state if the request may be proposed. Otherwise answers it: null. */
 function leadingForNew(
   replica: Replica,
   request: SequencedRequest,
@@ -129,8 +129,8 @@ function leadingForNew(
 }
 
 /**
- * Whether every brick of the view can log further writes; answers the request when not. Unmaps do
- * not ask: they are the way out, and may use the last reserve.
+ * Whether every brick of the view has log space for writes. If not, answers the request. Unmaps
+ * skip this check and may use the last reserve, because they free space.
  */
 function hasSpace(replica: Replica, answer: Answer): boolean {
   const space = replica.effects.spaceIn(replicasOf(replica.view!));
@@ -138,7 +138,7 @@ function hasSpace(replica: Replica, answer: Answer): boolean {
   return space === "space";
 }
 
-/** Whether a chunk that was stored in `gcEpoch` may have been swept since; answers if so. */
+/** Whether GC may have deleted a chunk stored in `gcEpoch`. If so, answers the request. */
 function isStale(replica: Replica, gcEpoch: number, answer: Answer): boolean {
   const stale = isTooOld(gcEpoch, replica.effects.gcEpoch());
   if (stale) answerStatus(replica, answer, "stale");
@@ -146,8 +146,8 @@ function isStale(replica: Replica, gcEpoch: number, answer: Answer): boolean {
 }
 
 /**
- * Carries the request out once the entry has committed. Its host then waits for a few milliseconds,
- * and not for the gateway to try again.
+ * Retries the request as soon as `entry` commits. That takes a few milliseconds, which is less than
+ * a retry by the gateway would.
  */
 function repeatAfter(
   replica: Replica,
@@ -172,8 +172,8 @@ function repeatAfter(
 }
 
 /**
- * The terms for the change, and the origins of its volume; null: the request has been answered, or
- * is repeated later.
+ * Returns the change's generation, the records that it must preserve, and the volume's origins.
+ * Returns null if the request has been answered or will be retried later.
  */
 function takeTerms(
   replica: Replica,
@@ -186,7 +186,7 @@ function takeTerms(
   const { branch } = request;
   const origins = replica.effects.originsOf(branch);
   if (origins === null) {
-    // This brick's state does not know the volume yet, which may be a clone.
+    // This brick's cluster state does not have the volume yet, so its origins are unknown.
     answerStatus(replica, answer, "not_now");
     return null;
   }
@@ -229,7 +229,7 @@ function inOnePiece(parts: readonly Buffer[]): Buffer {
   return parts.length === 1 ? parts[0]! : Buffer.concat(parts);
 }
 
-/** Changes several grains by one entry, all or none. */
+/** Changes several grains atomically, in one entry. */
 export function onGroup(replica: Replica, request: MapGroupRequest, answer: Answer): void {
   const role = leadingForNew(replica, request, answer);
   if (role === null) return;
@@ -248,7 +248,7 @@ export function onGroup(replica: Replica, request: MapGroupRequest, answer: Answ
   propose(replica, role, draft, answerWhenCommitted(replica, role, answer));
 }
 
-/** Lets only gateways of this attachment epoch, or a later one, use the branch from now on. */
+/** Fences off gateways whose attachment epoch for the branch is older than the request's. */
 export function onFence(replica: Replica, request: MapFenceRequest, answer: Answer): void {
   const role = leadingRole(replica);
   if (role === null || !hasPipelineSlot(replica, role)) {
@@ -273,9 +273,9 @@ export function onFence(replica: Replica, request: MapFenceRequest, answer: Answ
   retireDead(replica, role);
 }
 
-/** A shard may gain this many windows before it looks for those of destroyed volumes again. */
+/** How many dedup windows a shard may gain between scans for those of deleted volumes. */
 const retireStep = 256;
-/** Windows removed at a time: as many as fences may add before these removals have committed. */
+/** The most windows removed in one batch: as many as fences can add while the batch commits. */
 const retiredAtOnceMax = pipelineOpsMax;
 
 /**
@@ -285,7 +285,7 @@ const retiredAtOnceMax = pipelineOpsMax;
 function retireDead(replica: Replica, role: Primary): void {
   const { windows } = replica.facts;
   if (role.retiringCount > 0 || windows.size < role.retireFromCount) return;
-  // In a full log these entries would wait, and later fences of the shard behind them.
+  // With a full log these entries would queue, and block the shard's later fences.
   if (replica.effects.isLogShort()) return;
   const dead = [...windows.branches()].filter((branch) => replica.effects.isDead(branch));
   role.retireFromCount = windows.size - dead.length + retireStep;
@@ -297,7 +297,7 @@ function retireDead(replica: Replica, role: Primary): void {
   }
 }
 
-/** Settles a sequence as cancelled, unless it has landed. */
+/** Records a request as cancelled, unless it has already committed. */
 export function onCancel(replica: Replica, request: MapCancelRequest, answer: Answer): void {
   const role = leadingForNew(replica, request, answer);
   if (role === null) return;
@@ -305,7 +305,7 @@ export function onCancel(replica: Replica, request: MapCancelRequest, answer: An
   propose(replica, role, { ...request, kind: "cancel" }, answerCancelled);
 }
 
-/** Names new holders of a chunk. It has no sequence, for doing it twice changes nothing. */
+/** Updates a chunk's holder list. This is idempotent, so it needs no sequence number. */
 export function onRehint(replica: Replica, request: MapRehintRequest, answer: Answer): void {
   const role = leadingRole(replica);
   if (role === null || !hasPipelineSlot(replica, role)) {

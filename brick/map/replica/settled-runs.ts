@@ -1,11 +1,9 @@
 /**
- * Settled sequences: true for landed, false for cancelled. Gateways number their requests densely
- * and entries commit in order, so a few runs hold them all.
+ * The outcomes of finished requests by sequence number: true if committed, false if cancelled.
+ * Sequence numbers are dense and entries commit in order, so a few runs hold them all.
  */
 export class SettledRuns {
-  /**
-   * Three numbers for each run, ascending: the first sequence, the end, 1 landed or 0 cancelled.
-   */
+  /** Three numbers per run, ascending: first sequence, end, and 1 (committed) or 0 (cancelled). */
   readonly #runs: number[] = [];
 
   get count(): number {
@@ -17,7 +15,7 @@ export class SettledRuns {
     return at >= 0 && sequence < this.#runs[at + 1]! ? this.#runs[at + 2] === 1 : undefined;
   }
 
-  /** A sequence that is settled already stays as it is. */
+  /** Records an outcome, unless the sequence number already has one. */
   add(sequence: number, landed: boolean): void {
     const runs = this.#runs;
     const end = landed ? 1 : 0;
@@ -35,7 +33,7 @@ export class SettledRuns {
     else runs.splice(after, 0, sequence, sequence + 1, end);
   }
 
-  /** Adds a run behind all others. */
+  /** Appends a run after all existing runs. */
   append(first: number, count: number, landed: boolean): void {
     this.#runs.push(first, first + count, landed ? 1 : 0);
   }
@@ -57,7 +55,7 @@ export class SettledRuns {
     }
   }
 
-  /** The index of the last run that begins at or before the sequence; -3: there is none. */
+  /** The index of the last run that starts at or before `sequence`, or -3 if there is none. */
   #runAt(sequence: number): number {
     let at = this.#runs.length - 3;
     while (at >= 0 && this.#runs[at]! > sequence) at -= 3;

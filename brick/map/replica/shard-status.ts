@@ -1,7 +1,7 @@
 import type { ShardRecord } from "../../cluster/cluster-state.ts";
 import type { Replica } from "./replica-state.ts";
 
-/** What a replica tells the control plane about its present view. */
+/** What a replica reports to the control plane about its current view. */
 export interface ShardStatus {
   shard: number;
   view: number;
@@ -13,8 +13,8 @@ export interface ShardStatus {
 }
 
 /**
- * null: there is nothing to tell. `present` is the shard in this brick's copy of the cluster state;
- * `markedIn` gives the garbage-collection epoch in which the shard was marked.
+ * Returns null if there is nothing to report. `present` is the shard in this brick's cluster state.
+ * `markedIn` gives the GC epoch in which the shard was marked.
  */
 export function statusOf(
   replica: Replica,
@@ -35,7 +35,7 @@ export function statusOf(
   return Object.keys(status).length > 2 ? status : null;
 }
 
-/** A primary that has promised a newer view answers nothing in the present one. */
+/** A primary that has promised a newer view has stepped down, so report it as released. */
 function releasedByPromise(
   { shard, facts, self }: Replica,
   present: ShardRecord | undefined,

@@ -14,16 +14,16 @@ import type { Primary, Replica } from "./replica-state.ts";
 import { firstGeneration } from "./windows.ts";
 
 /**
- * What a change has to respect so that snapshots and clones never change (docs/replication.md,
- * "Snapshots"). Only the primary looks at this. What it finds is in the entry, and every replica
- * goes by that.
+ * The copy-on-write rules that keep snapshots and clone origins immutable (docs/replication.md,
+ * "Snapshots"). Only the primary evaluates them. It puts the result into the entry, which every
+ * replica then applies.
  */
 
-/** The generation in which a change lands, and the records that it sets aside before. */
+/** The generation in which a change commits, and the records that it must first preserve. */
 export interface ChangeTerms {
   readonly generation: number;
   readonly preserved: readonly PreservedRecord[];
-  /** There are more to set aside than one entry has space for. These have to land first. */
+  /** The records to preserve do not fit into one entry, so this first batch must commit alone. */
   readonly isPartial: boolean;
 }
 
@@ -35,11 +35,11 @@ interface Wait {
 export type ChangedGrains = Pick<MapChange, "grain" | "grainCount" | "isHandoff">;
 
 /**
- * The terms for a change of these grains.
+ * Works out the generation for a change of these grains, and which records it must preserve.
  *
- * While a fence begins a new generation, the branch takes no changes. So every change, even one of
- * several grains, lies wholly before the cut or wholly behind it, and the table says exactly what
- * the new generation begins with.
+ * Changes wait while a fence starts a new generation. So every change, even of several grains, is
+ * entirely before or entirely after the snapshot, and the table holds exactly the snapshot's
+ * content when the new generation starts.
  */
 export function termsOf(
   replica: Replica,
@@ -67,7 +67,7 @@ export function termsOf(
   return { generation, preserved, isPartial: false };
 }
 
-/** The present records that the changes meet, handoffs left out: they belong to no snapshot. */
+/** The current records that the changes touch. Handoffs are skipped: no snapshot has them. */
 function* recordsIn(
   { table, shard, facts }: Replica,
   branch: number,
@@ -86,7 +86,7 @@ function* recordsIn(
   }
 }
 
-/** Whether somebody reads the grain as it was before this generation, and it is not set aside. */
+/** Whether a snapshot or clone reads this record, and it has not been preserved yet. */
 function isToPreserve(
   { effects, table, shard, facts }: Replica,
   role: Primary,
@@ -98,24 +98,24 @@ function isToPreserve(
   if (changedIn >= generation || isEmpty(record)) return false;
   if (role.preserving.get(branch)?.has(grain) === true) return false;
   if (!effects.isReadBetween(branch, changedIn, generation)) return false;
-  // An earlier change may have been given up after its records were set aside.
+  // An earlier change may have preserved the record and then been abandoned.
   const key = { branch: pastBranch(branch), grain, generation };
   const past = table.getRecord("base", shard, facts.incarnation, key);
   return past === undefined || isEmpty(past);
 }
 
-/** A record without extents says nothing. */
+/** Whether the record has no extents. */
 function isEmpty(record: Buffer): boolean {
   return record.length === recordHeaderBytes;
 }
 
 /**
- * The grains of an unmap of which one of a clone's origins has a record, as in a MapChange; null:
- * there are none. The clone would show the origin's data again if they were not hidden. So it would
- * those that a backup still has, once they are restored.
+ * The bitmap (`MapChange.hidden`) of the unmapped grains in which a clone's origin has a record, or
+ * null if there are none. Unless these are hidden, the origin's data would show through the unmap.
+ * The same applies to grains that are still to be restored from a backup.
  *
- * A record that says "nothing" counts, too. Garbage collection may be dropping it right now,
- * because the clone's own data cover it, and a farther origin would then show through the gap.
+ * An origin's `nothingKey` record counts too. Garbage collection may be dropping it right now
+ * because the clone's own data shadows it, and a more distant origin would then show through.
  */
 export function hiddenGrains(
   replica: Replica,

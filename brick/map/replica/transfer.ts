@@ -13,7 +13,7 @@ import type { IncomingTransfer, PeerReplica, Primary, Replica, Transfer } from "
 /** A message holds at most this many map records, and about this many bytes. */
 const partRecordsMax = 512;
 const partBytesMax = 256 * 1024;
-/** For one message at most this many records are read. The candidate may have most of them. */
+/** The most records scanned for one message. The candidate may already have most of them. */
 const partScanMax = 4096;
 const resendAfterMs = 200;
 
@@ -23,13 +23,13 @@ export function beginTransfer(role: Primary, sinceOp: number): Transfer {
   return { id, sinceOp, after: null, part: 1, inFlight: null, done: false };
 }
 
-/** Sends the next part, or the one in flight again when its answer is late. */
+/** Sends the next part, or resends the part in flight if its acknowledgement is overdue. */
 export function sendNextPart(replica: Replica, peer: PeerReplica): void {
   const { transfer } = peer;
   const { role, facts } = replica;
   if (transfer === null || transfer.done || replica.view?.transfer !== true) return;
-  // Entries that the view took over may have committed before the candidate's overlay begins. Until
-  // they are committed here as well, a scan would miss them.
+  // Entries inherited from an older view may precede the candidate's overlay. Wait until they have
+  // committed here, or the scan would miss them.
   if (role.is !== "primary" || facts.commitOp < role.startOp) return;
   if (isStandInOnly(replica, role, peer)) return;
   const nowMs = replica.effects.nowMs();
@@ -43,8 +43,8 @@ export function sendNextPart(replica: Replica, peer: PeerReplica): void {
 }
 
 /**
- * Whether the candidate lacks the whole shard while another one has most of it. When that one is
- * complete, the next view may not need this stand-in.
+ * Whether this candidate needs a full copy while another candidate only needs to catch up. Once the
+ * other is complete, the next view may not need this one, so its transfer waits.
  */
 function isStandInOnly(replica: Replica, role: Primary, peer: PeerReplica): boolean {
   const lacksAll = (candidate?: PeerReplica) => candidate?.transfer?.sinceOp === 0;
@@ -57,10 +57,10 @@ function readPart(replica: Replica, transfer: Transfer) {
   const records: RecordPart[] = [];
   let bytes = 0;
   let next = transfer.after;
-  let looked = 0;
+  let scanned = 0;
   do {
     const page = table.scan("base", shard, facts.incarnation, next, 256);
-    looked += page.entries.length;
+    scanned += page.entries.length;
     for (const entry of page.entries) {
       if (entry.value.op <= transfer.sinceOp) continue;
       records.push(entry);
@@ -69,7 +69,7 @@ function readPart(replica: Replica, transfer: Transfer) {
     next = page.next;
   } while (
     next !== null &&
-    looked < partScanMax &&
+    scanned < partScanMax &&
     records.length < partRecordsMax &&
     bytes < partBytesMax
   );
@@ -102,22 +102,22 @@ export function onRecordsTaken(
   sendNextPart(replica, peer);
 }
 
-/** The candidate's side: keeps the records that are newer than its own, and answers. */
+/** The candidate's side: stores the records that are newer than its own, and acknowledges. */
 export function receiveRecords(
   replica: Replica,
-  taking: IncomingTransfer,
+  incoming: IncomingTransfer,
   part: number,
   body: Buffer,
 ): void {
   if (body.length < replicaHeadBytes + partHeadBytes) return;
   const id = body.readUInt32BE(replicaHeadBytes);
-  if (id > taking.transfer && part === 1) Object.assign(taking, { transfer: id, partNext: 1 });
-  if (id !== taking.transfer || part > taking.partNext) return;
-  if (part === taking.partNext) {
+  if (id > incoming.transfer && part === 1) Object.assign(incoming, { transfer: id, partNext: 1 });
+  if (id !== incoming.transfer || part > incoming.partNext) return;
+  if (part === incoming.partNext) {
     const records = decodeRecords(body, replicaHeadBytes + partHeadBytes);
     if (records === null || !putRecords(replica, records)) return;
-    taking.partNext += 1;
-    taking.end = body[replicaHeadBytes + 4] === 1;
+    incoming.partNext += 1;
+    incoming.end = body[replicaHeadBytes + 4] === 1;
   }
   send(replica, replica.view!.primary, "recordsTaken", part, [partHead(id, false)]);
 }

@@ -14,13 +14,13 @@ import type { Replica } from "./replica-state.ts";
 import { leadingRole } from "./requests.ts";
 
 /**
- * Changes that the shard's own brick proposes, for garbage collection and rewrites. They
- * need no sequence: each may land twice, or not at all.
+ * Changes that the primary's own brick proposes, for garbage collection and rewrites. They need no
+ * sequence numbers: each is safe to apply twice, or not at all.
  */
 
 /**
- * Whether this replica's table and pending entries are all that the shard refers to, except for
- * what it will propose itself: it leads, and every other brick of the view has acknowledged that.
+ * Whether this replica leads and every other brick of the view has acknowledged it. Its table and
+ * pending entries then hold all of the shard's chunk references, apart from its future proposals.
  */
 export function isLeadConfirmed(replica: Replica): boolean {
   const { role } = replica;
@@ -28,7 +28,7 @@ export function isLeadConfirmed(replica: Replica): boolean {
   return [...role.peers.values()].every((peer) => peer.acked);
 }
 
-/** Unmaps whole grains of a branch that nobody reads; false: not now. */
+/** Unmaps whole grains of a branch that has no readers. False if the caller must retry later. */
 export function proposeUnmap(
   replica: Replica,
   run: { branch: number; grain: number; grainCount: number },
@@ -39,7 +39,7 @@ export function proposeUnmap(
   return true;
 }
 
-/** Removes records that nobody reads, at most `droppedKeysMax` of one branch; false: not now. */
+/** Removes up to `droppedKeysMax` unread records of one branch. False means retry later. */
 export function proposeDrop(
   replica: Replica,
   branch: number,
@@ -51,7 +51,7 @@ export function proposeDrop(
   return true;
 }
 
-/** Names the bricks that were found to have a chunk; false: not now. */
+/** Records the bricks that were found to hold a chunk. False if it cannot be proposed now. */
 export function proposeHolders(
   replica: Replica,
   chunk: {
@@ -71,9 +71,9 @@ export function proposeHolders(
 }
 
 /**
- * Replaces records of a grain by others with the same content, whose new chunks were stored in
- * `gcEpoch`. The records must be made from the table in this very turn. Each may land without the
- * others. `committed` is called when all have landed.
+ * Replaces a grain's records with equivalent ones whose new chunks were stored in `gcEpoch`. The
+ * caller must build them from the table with no await in between. They may commit separately;
+ * `committed` is called after the last.
  */
 export function proposeRewrite(
   replica: Replica,
@@ -84,7 +84,7 @@ export function proposeRewrite(
   const role = leadingRole(replica);
   if (role === null || !hasPipelineSlot(replica, role)) return "not_now";
   if (replica.effects.spaceIn(replicasOf(replica.view!)) !== "space") return "not_now";
-  // The records would undo what an entry in flight does.
+  // A rewrite would undo any in-flight change to the grain.
   if (records.length === 0 || isGrainChanging(replica, branch, grain)) return "changed";
   if (isTooOld(gcEpoch, replica.effects.gcEpoch())) return "stale";
   const entries: RewrittenRecord[][] = [[]];

@@ -6,17 +6,17 @@ import { ChangedRuns } from "./changed-runs.ts";
 import { SettledRuns } from "./settled-runs.ts";
 
 /**
- * What a shard remembers of the requests for one branch. By it, any later primary recognises a
- * request that is sent again, and refuses a gateway whose attachment has ended.
+ * A shard's record of the recent requests for one branch. It lets any later primary recognise a
+ * retried request, and reject a gateway whose attachment has been superseded.
  */
 export interface Window {
   /** Only the gateway of this attachment epoch may write. */
   epoch: number;
   /** The branch's generation in this shard, from 1. Each snapshot of the branch begins one. */
   generation: number;
-  /** The gateway has the answers to all sequences below, and sends none of them again. */
+  /** The gateway has the replies to all lower sequence numbers, and will not resend them. */
   lowWater: number;
-  /** Settled sequences at or above the low-water mark. */
+  /** The outcomes of finished requests at or above the low-water mark. */
   readonly settled: SettledRuns;
 }
 
@@ -27,22 +27,22 @@ export const firstGeneration = 1;
 export const windowSpanMax = 4096;
 
 /**
- * Branches that one shard remembers. All volumes of a cluster may be clones of one volume, and so
- * share its shards. Windows of destroyed volumes are removed when new ones come (requests.ts).
+ * The most dedup windows in one shard. All of a cluster's volumes may be clones of one volume, and
+ * so share its shards. New fences retire the windows of deleted volumes (requests.ts).
  */
 export const windowsMax = 20_000;
 /**
- * Runs of settled sequences in all windows of a shard. Above this limit the shard takes only the
- * oldest request of each gateway. Usually a window has one run.
+ * The most runs of finished requests in all windows of a shard; a window usually has one. Above
+ * this limit the shard accepts only the oldest request of each gateway.
  */
 export const settledRunsMax = 32_768;
 /**
- * Changed runs of grains that one shard remembers: 1 TiB. When there are more, it forgets all.
- * Comparisons with snapshots that exist by then take longer, because they read every record.
+ * The most changed runs of grains (1 TiB) that a shard tracks. Beyond that it forgets them all, and
+ * comparisons with existing snapshots take longer because they read every record.
  */
 export const changedRunsMax = 16_384;
 
-/** Windows of one shard, by branch. */
+/** The dedup windows of one shard, by branch. */
 export class Windows {
   readonly #byBranch = new Map<number, Window>();
   readonly #changes = new Map<number, ChangedRuns>();
@@ -53,7 +53,7 @@ export class Windows {
     return this.#byBranch.size;
   }
 
-  /** Whether sequences settle so far out of order that the windows could outgrow a log record. */
+  /** Whether requests finish so far out of order that the windows could outgrow a log record. */
   get isRagged(): boolean {
     return this.#runCount >= settledRunsMax;
   }
@@ -63,16 +63,16 @@ export class Windows {
   }
 
   /**
-   * The newest generation in which a request changed the branch; 0: none did. It is not stored:
-   * after a restart, the branch may have changed in the generation that it had then.
+   * The newest generation in which a request changed the branch, or 0 if none did. It is not
+   * persisted: after a restart, the branch counts as changed in its current generation.
    */
   changedIn(branch: number): number {
     return this.#changes.get(branch)?.newest ?? 0;
   }
 
   /**
-   * Whether a request may have changed the branch in this generation or a later one, in the run of
-   * grains (`grainsPerShardRun`) that has this grain.
+   * Whether the run of grains (`grainsPerShardRun`) that contains `grain` may have changed in
+   * `generation` or later.
    */
   mayHaveChangedSince(branch: number, generation: number, grain: number): boolean {
     const changes = this.#changes.get(branch);
@@ -83,7 +83,7 @@ export class Windows {
     return this.#byBranch.keys();
   }
 
-  /** The request made these changes; null: it was cancelled. */
+  /** Records a request's outcome: the changes that it made, or null if it was cancelled. */
   settle(
     entry: { branch: number; epoch: number; sequence: number; lowWater: number },
     changes: readonly { readonly grain: number }[] | null,
@@ -116,7 +116,7 @@ export class Windows {
     this.#changedRunCount = 0;
   }
 
-  /** Lets a newer attachment write, and begins a newer generation. Neither ever goes back. */
+  /** Advances the branch's attachment epoch and generation. Neither ever decreases. */
   fence(branch: number, epoch: number, generation: number): void {
     const window = this.#byBranch.get(branch);
     const newest = Math.max(window?.generation ?? firstGeneration, generation);
@@ -157,10 +157,7 @@ const runBytes = 4;
 const cancelledBit = 2 ** 15;
 assert(windowSpanMax < cancelledBit);
 
-/**
- * Space for everything else in a record or message with windows: facts, starts, steps of a
- * recovery.
- */
+/** Space for the rest of a record or message with windows: metadata, view starts, merge steps. */
 const besideWindowsBytesMax = 64 * KiB;
 /** Entries in flight when a limit is reached. Each may still add a window or a run. */
 export const entriesLateMax = 1024;
@@ -191,7 +188,7 @@ export function imageOf(windows: Windows): WindowsImage {
   return Buffer.concat(parts).toString("base64");
 }
 
-/** null: the text is malformed. */
+/** Returns null if the image is malformed. */
 export function windowsFrom(image: WindowsImage): Windows | null {
   const bytes = Buffer.from(image, "base64");
   const windows = new Windows();

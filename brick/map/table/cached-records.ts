@@ -19,7 +19,7 @@ export interface TableEntry extends GrainKey {
   bytes: Buffer;
 }
 
-/** About what a cache entry costs besides its bytes. */
+/** The approximate memory overhead of a cache entry, besides the record's bytes. */
 export const entryBytes = 160;
 
 export interface Table extends TableName {
@@ -42,15 +42,15 @@ export interface CachedRecord {
   readonly grain: number;
   readonly generation: number;
   next: CachedRecord | undefined;
-  /** The stored record, well formed; null: the store has none. */
+  /** The encoded record, known to be well formed. Null if there is no record under this key. */
   bytes: Buffer | null;
-  /** It was used since the eviction last passed it. */
+  /** The clock algorithm's reference bit: set on use, cleared by the eviction scan. */
   used: boolean;
-  /** Changed since the last collection. */
+  /** Changed since a checkpoint last collected it. */
   dirty: boolean;
-  /** On its way into the store. */
+  /** A checkpoint is writing it to the key-value store. */
   collecting: boolean;
-  /** Its place among the clean entries. */
+  /** The entry's node in the eviction list, while it is clean. */
   listNode: ListNode<CachedRecord> | null;
 }
 
@@ -124,7 +124,7 @@ export function* cachedIn({ entries }: Bucket): IterableIterator<CachedRecord> {
   }
 }
 
-/** The first cached records, at most `limit`, behind the key `after` and up to `until`. */
+/** The first `limit` cached records with keys after `after`, up to and including `until`. */
 export function firstCached(
   table: Table,
   after: GrainKey | null,
@@ -157,7 +157,7 @@ export function firstCached(
   return kept.sort(compareEntries).slice(0, limit);
 }
 
-/** Adds the records of both sources up to `until`, in order. Memory wins where both have a key. */
+/** Merges stored and cached records up to `until` into `entries`. The cached record wins a tie. */
 export function mergeInto(
   entries: TableEntry[],
   limit: number,
@@ -183,7 +183,7 @@ export function mergeInto(
   }
 }
 
-/** The earlier key; null comes after all others. */
+/** The smaller of two keys. Null sorts after every key. */
 export function earlier(a: GrainKey | null, b: GrainKey | null): GrainKey | null {
   if (a === null || b === null) return a ?? b;
   return compareKeys(a, b) <= 0 ? a : b;

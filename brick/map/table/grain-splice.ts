@@ -12,9 +12,9 @@ import {
 } from "./grain.ts";
 
 /**
- * Writes applied to grain records in their stored form (grain.ts). Most writes are small and meet a
- * grain with many extents; decoding these into objects would cost more than the rest of the write.
- * The records must be well formed.
+ * Applies writes directly to encoded grain records (grain.ts), which must be well formed. Most
+ * writes are small and hit a grain with many extents; decoding those would cost more than the rest
+ * of the write.
  */
 
 export function mappedInRecord(record: Buffer | undefined): number {
@@ -26,11 +26,11 @@ export function mappedInRecord(record: Buffer | undefined): number {
   return sectors;
 }
 
-/** The sectors of the record's chunks that it does not name. Each chunk counts once. */
+/** Counts the sectors of the record's chunks that it no longer references, each chunk once. */
 export function hiddenInRecord(record: Buffer | undefined): number {
   let sectors = 0;
   if (record === undefined) return sectors;
-  // Four bytes of a key tell the few chunks of a grain apart well enough for a count.
+  // Four bytes of the key distinguish a grain's few chunks well enough for an estimate.
   const seen: number[] = [];
   for (let at = recordHeaderBytes; at < record.length; at += extentBytes) {
     const [sectorCount, chunkSectors] = [record[at + 1]!, record[at + 3]!];
@@ -42,13 +42,13 @@ export function hiddenInRecord(record: Buffer | undefined): number {
   return Math.max(0, sectors);
 }
 
-/** Whether both records name the same chunks, at the same sectors and on the same bricks. */
-export function haveSameExtents(one: Buffer, other: Buffer | undefined): boolean {
-  if (one.length !== other?.length) return false;
-  return one.compare(other, recordHeaderBytes, other.length, recordHeaderBytes) === 0;
+/** Whether both records map the same sectors to the same chunks on the same bricks. */
+export function haveSameExtents(record: Buffer, oldRecord: Buffer | undefined): boolean {
+  if (record.length !== oldRecord?.length) return false;
+  return record.compare(oldRecord, recordHeaderBytes, oldRecord.length, recordHeaderBytes) === 0;
 }
 
-/** The record with the extent put in. It shares no memory with the arguments. */
+/** Returns a copy of the record with `extent` written over it. */
 export function overwriteRecord(
   record: Buffer | undefined,
   { op, generation: changedIn }: LastChange,
@@ -62,24 +62,24 @@ export function overwriteRecord(
     writeExtent(made, extent, recordHeaderBytes);
     return made;
   }
-  // The record has the effect of older entries already; they must not cover newer ones.
+  // Entries must be applied in op order, or an old write would cover a newer one.
   assert(op >= recordOp(record), "an entry older than the grain's record");
   let from = recordHeaderBytes;
   while (from < record.length && endAt(record, from) <= first) from += extentBytes;
   let to = from;
   while (to < record.length && record[to]! < end) to += extentBytes;
-  // An extent that is cut at either end stays in part. Both parts may be of the same extent.
+  // Extents overlapped at either end are kept in part. Both remnants may be of one extent.
   const before = to > from && record[from]! < first;
-  const behind = to > from && endAt(record, to - extentBytes) > end;
+  const after = to > from && endAt(record, to - extentBytes) > end;
   const kept = (from - recordHeaderBytes + record.length - to) / extentBytes;
   const generation = Math.max(changedIn, recordGeneration(record));
-  const partCount = kept + 1 + (before ? 1 : 0) + (behind ? 1 : 0);
+  const partCount = kept + 1 + (before ? 1 : 0) + (after ? 1 : 0);
   const made = beginRecord(partCount, { op, generation });
   let at = recordHeaderBytes;
   at += record.copy(made, at, recordHeaderBytes, from);
   if (before) at = copyPart(record, from, record[from]!, first, made, at);
   at = writeExtent(made, extent, at);
-  if (behind) {
+  if (after) {
     const last = to - extentBytes;
     at = copyPart(record, last, end, endAt(record, last), made, at);
   }
@@ -88,7 +88,7 @@ export function overwriteRecord(
   return made;
 }
 
-/** The same record under a newer op. */
+/** Returns a copy of the record with a newer op. */
 export function withOp(record: Buffer, op: number): Buffer {
   const partCount = (record.length - recordHeaderBytes) / extentBytes;
   const made = beginRecord(partCount, { op, generation: recordGeneration(record) });
@@ -104,7 +104,7 @@ function hasChunkAt(record: Buffer, at: number): boolean {
   return record[at + 5] === 0;
 }
 
-/** Sectors [first, end) of the extent at `from`. */
+/** Copies sectors [first, end) of the extent at offset `from` to offset `at` of `into`. */
 function copyPart(
   record: Buffer,
   from: number,

@@ -3,14 +3,14 @@ import { SmallBufferPool } from "../../memory/small-buffers.ts";
 import { readUint64, writeUint64 } from "../../memory/uint64.ts";
 import { type BrickNumber, KiB, sectorsPerGrain } from "../../sizes.ts";
 
-/** Holders named in an extent; more are not needed to find a chunk. */
+/** The most holders that an extent lists. That is enough to find a chunk. */
 export const holdersMax = 8;
 export const keyBytes = 32;
 /** The key of explicit zeros, to which no chunk hashes. Do not write into it. */
 export const zeroKey = Buffer.alloc(keyBytes);
 /**
- * The key of "nothing": sectors that were unmapped in a clone, and hide what its origin has there.
- * It has the same bytes, and is told from `zeroKey` by being another object.
+ * The key of a "nothing" extent: sectors unmapped in a clone, which hide the origin's data. It has
+ * the same bytes as `zeroKey`, so compare the two by identity.
  */
 export const nothingKey = Buffer.alloc(keyBytes);
 
@@ -18,46 +18,45 @@ export const nothingKey = Buffer.alloc(keyBytes);
 export interface Extent {
   readonly firstSector: number;
   readonly sectorCount: number;
-  /** First sector inside the chunk; 0 if there is none. */
+  /** The extent's first sector within the chunk; 0 if there is no chunk. */
   readonly chunkSector: number;
-  /** Sectors of the whole chunk; `sectorCount` if there is none. */
+  /** The length of the whole chunk; `sectorCount` if there is no chunk. */
   readonly chunkSectors: number;
-  /** `zeroKey`: explicit zeros, which only an overlay has. `nothingKey`: they hide the origin. */
+  /** The chunk's key, `zeroKey` (an unmap in an overlay) or `nothingKey` (hides the origin). */
   readonly key: Buffer;
   /** The bricks that are known to have stored the chunk, at most `holdersMax`. */
   readonly holders: readonly BrickNumber[];
-  /** The domain of the key that encrypts the chunk (crypt/); absent: it is not encrypted. */
+  /** The domain of the chunk's encryption key (crypt/). Absent if the chunk is not encrypted. */
   readonly keyDomain?: number | undefined;
 }
 
-/** What a record says of its last change. */
+/** Identifies the last change to a record. */
 export interface LastChange {
-  /** The entry that made it. */
+  /** The op of the log entry that made the change. */
   readonly op: number;
-  /** The branch's generation when the content last changed; 0 in a change that leaves it alone. */
+  /**
+   * The branch's generation when the content last changed; 0 in a change that keeps the content.
+   */
   readonly generation: number;
 }
 
 /**
- * The map record of one grain, with the effect of every entry up to its `op`. The extents are in
- * order and do not overlap. Sectors between them read as the origin has them, or as zeros; in an
- * overlay, the base record decides.
+ * The map record of one grain, reflecting every entry up to `op`. Extents are sorted and do not
+ * overlap. Gaps read as the origin's data, or as zeros; in an overlay, the base record fills them.
  */
 export interface Grain extends LastChange {
   readonly extents: readonly Extent[];
-  /** Only in an overlay: new holders of chunks that the base record may name. */
+  /** Only in an overlay: new holders for chunks that the base record may reference. */
   readonly moved?: readonly MovedChunk[];
 }
 
-/** A chunk that is on other bricks than older extents say. */
+/** A chunk whose holders differ from those listed in older extents. */
 export interface MovedChunk {
   readonly key: Buffer;
   readonly holders: readonly BrickNumber[];
 }
 
-/**
- * At most this many are kept, the newest. Garbage collection finds the holders of the others again.
- */
+/** A record keeps this many of the newest moved chunks. GC finds the others' holders again. */
 export const movedMax = sectorsPerGrain;
 
 /**
@@ -79,7 +78,7 @@ export function unmapSectors(
   return replaceSectors(grain, lastChange, firstSector, sectorCount, put);
 }
 
-/** Names new holders in every extent of the chunk. The content stays the same. */
+/** Replaces the holder list in every extent of the chunk. The content stays the same. */
 export function rehint(grain: Grain, op: number, { key, holders }: MovedChunk): Grain {
   assert(op >= grain.op && holders.length <= holdersMax && !key.equals(zeroKey));
   const extents = grain.extents.map((extent) =>
@@ -88,14 +87,14 @@ export function rehint(grain: Grain, op: number, { key, holders }: MovedChunk): 
   return { ...grain, op, extents };
 }
 
-/** The same in an overlay, which must remember it for the extents of the base record. */
+/** Like `rehint`, but for an overlay, which also remembers the move for the base record. */
 export function rehintOverlay(grain: Grain | undefined, op: number, chunk: MovedChunk): Grain {
   const rehinted = rehint(grain ?? { op, generation: 0, extents: [] }, op, chunk);
   const others = (rehinted.moved ?? []).filter(({ key }) => !key.equals(chunk.key));
   return { ...rehinted, moved: [...others, chunk].slice(-movedMax) };
 }
 
-/** Extents with others in place of the sectors that these have. */
+/** Lays the extents `above` over the extents `below`. Where they overlap, `above` wins. */
 export function layOver(below: readonly Extent[], above: readonly Extent[]): readonly Extent[] {
   let extents = below;
   for (const extent of above) {
@@ -104,7 +103,7 @@ export function layOver(below: readonly Extent[], above: readonly Extent[]): rea
   return extents;
 }
 
-/** Extents with gaps in place of the sectors that the others have. */
+/** Removes from `all` the sectors that `others` cover. */
 export function withoutSectorsOf(
   all: readonly Extent[],
   others: readonly Extent[],
@@ -116,7 +115,7 @@ export function withoutSectorsOf(
   return extents;
 }
 
-/** The base record with the overlay's changes, which a newer base record has already. */
+/** Applies an overlay record to a base record, unless the base record is at least as new. */
 export function overlayOver(base: Grain | undefined, overlay: Grain): Grain {
   if (base !== undefined && base.op >= overlay.op) return base;
   let below = base ?? { op: 0, generation: 0, extents: [] };
@@ -131,7 +130,7 @@ export function overlayOver(base: Grain | undefined, overlay: Grain): Grain {
   return { op: overlay.op, generation, extents };
 }
 
-/** The same record as an overlay has it that replaces the whole record of the base. */
+/** Fills the gaps with explicit zeros, so that as an overlay it replaces the whole base record. */
 export function asWhole(grain: Grain): Grain {
   const { op, generation } = grain;
   const extents = layOver([emptyExtent(zeroKey, 0, sectorsPerGrain)], grain.extents);
@@ -146,9 +145,8 @@ export function mappedSectors(grain: Grain | undefined): number {
 }
 
 /**
- * Whether the extent names a chunk. The others always have the object `zeroKey` or `nothingKey`
- * itself as their key. Comparing the bytes of every key in a record would be most of the cost of a
- * small write.
+ * Whether the extent references a chunk. Other extents always use the `zeroKey` or `nothingKey`
+ * object itself, because comparing the bytes of every key would dominate the cost of a small write.
  */
 export function hasChunk({ key }: Pick<Extent, "key">): boolean {
   return key !== zeroKey && key !== nothingKey;
@@ -169,7 +167,7 @@ export function isChunkExtent(extent: Extent): boolean {
   );
 }
 
-/** The place of some sectors inside a chunk. */
+/** The position of a range of sectors within a chunk. */
 export interface ChunkPart {
   readonly chunkSector: number;
   /** Sectors of the whole chunk. */
@@ -190,7 +188,7 @@ function emptyExtent(key: Buffer, firstSector: number, sectorCount: number): Ext
   return { firstSector, sectorCount, ...chunk };
 }
 
-/** The grain with `put` in place of a range of sectors; null: they become a gap. */
+/** Replaces a range of the grain's sectors with `put`, or with a gap if `put` is null. */
 export function replaceSectors(
   grain: Grain | undefined,
   { op, generation: changedIn }: LastChange,
@@ -201,7 +199,7 @@ export function replaceSectors(
   if (grain === undefined) {
     return { op, generation: changedIn, extents: put === null ? [] : [put] };
   }
-  // The record has the effect of older entries already; they must not cover newer ones.
+  // Entries must be applied in op order, or an old write would cover a newer one.
   assert(op >= grain.op, "an entry older than the grain's record");
   const generation = Math.max(changedIn, grain.generation);
   const extents = splice(grain.extents, firstSector, sectorCount, put);
@@ -240,7 +238,7 @@ function part(extent: Extent, first: number, end: number): Extent {
   return { ...extent, firstSector: first, sectorCount, chunkSector };
 }
 
-/** Adjacent unmapped sectors become one extent, so that many small unmaps leave one. */
+/** Appends an extent, coalescing adjacent unmapped ranges so that small unmaps do not pile up. */
 function append(extents: Extent[], extent: Extent): void {
   const { key } = extent;
   const last = extents[extents.length - 1];
@@ -278,14 +276,14 @@ const formChunk = 0;
 const formZeros = 1;
 const formMoved = 2;
 const formNothing = 3;
-/** The length of an extent, here and in messages. */
+/** The size of an encoded extent, in records and in messages. */
 export const extentBytes = 56;
 const partCountMax = sectorsPerGrain + movedMax;
 export const grainRecordBytesMax = recordHeaderBytes + partCountMax * extentBytes;
 /** Records stay in memory until the grain changes again. About ten of them share a buffer. */
 const recordMemory = new SmallBufferPool(8 * KiB);
 
-/** A record with its header, and space for this many extents and moved chunks. */
+/** Allocates a record for `partCount` extents and moved chunks, and writes its header. */
 export function beginRecord(partCount: number, { op, generation }: LastChange): Buffer {
   assert(partCount <= partCountMax);
   const out = recordMemory.take(recordHeaderBytes + partCount * extentBytes);
@@ -315,7 +313,7 @@ export function encodeGrain(grain: Grain): Buffer {
   return out;
 }
 
-/** null: malformed. The extents' keys are slices of the bytes. */
+/** Returns null if the record is malformed. The extents' keys are slices of `bytes`. */
 export function decodeGrain(bytes: Buffer): Grain | null {
   if (bytes.length < recordHeaderBytes || bytes[0] !== recordVersion || bytes[1] !== 0) return null;
   const count = bytes.readUInt16BE(2);
@@ -342,7 +340,7 @@ function writeMoved(out: Buffer, { key, holders }: MovedChunk, at: number): numb
   return at + extentBytes;
 }
 
-/** The moved chunks, which are the first `count` parts of a record; null: malformed. */
+/** Decodes the moved chunks, the first `count` parts of a record. Null if they are malformed. */
 function readMoved(bytes: Buffer, count: number): MovedChunk[] | null {
   const moved: MovedChunk[] = [];
   for (let at = recordHeaderBytes; moved.length < count; at += extentBytes) {
@@ -371,7 +369,7 @@ export function writeExtent(out: Buffer, extent: Extent, at: number): number {
   return at + extentBytes;
 }
 
-/** `count` extents from `at` on; null: they are malformed, out of order or overlap. */
+/** Decodes `count` extents at `at`. Null if they are malformed, out of order or overlapping. */
 export function readExtents(bytes: Buffer, at: number, count: number): Extent[] | null {
   const extents: Extent[] = [];
   let sector = 0;
@@ -404,7 +402,7 @@ function readExtent(bytes: Buffer, at: number): Extent | null {
   return { ...extent, key: form === formZeros ? zeroKey : nothingKey };
 }
 
-/** Adds the key domain, if there is one. Most objects stay smaller without the member. */
+/** Adds `keyDomain` only if it is set, which keeps most objects smaller. */
 export function withKeyDomain<T extends object>(
   of: T,
   keyDomain: number | undefined,
@@ -438,7 +436,7 @@ export function writeHolders(out: Buffer, holders: readonly BrickNumber[], at: n
   return at + holdersMax * 2;
 }
 
-/** null: a holder follows an empty place. */
+/** Returns null if the list is malformed: a holder follows an empty slot. */
 export function readHolders(bytes: Buffer, at: number): BrickNumber[] | null {
   const holders: BrickNumber[] = [];
   for (let index = 0; index < holdersMax; index += 1) {

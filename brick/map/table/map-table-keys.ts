@@ -1,9 +1,9 @@
 import { assert } from "../../assert.ts";
 
 /**
- * The place of a record. The present record of a grain is under the branch itself, with generation
- * 0. As the grain was before a generation first changed it, it is a past record: under the number
- * `pastBranch(branch)`, with that generation.
+ * The key of a map record. A grain's current record is stored under its branch, with generation 0.
+ * A past record holds the grain as it was before some generation first changed it, and is stored
+ * under `pastBranch(branch)` with that generation.
  */
 export interface GrainKey {
   branch: number;
@@ -44,7 +44,7 @@ export const tablePrefixBytes = 8;
 const recordKeyBytes = 24;
 export const uint32Max = 2 ** 32 - 1;
 const uint48Max = 2 ** 48 - 1;
-/** Behind a table's prefix this sorts after all its records. */
+/** Appended to a table's prefix, this sorts after all of the table's records. */
 export const aboveRecords = Buffer.alloc(recordKeyBytes - tablePrefixBytes + 1, 0xff);
 export const recordsEnd = Buffer.from([keyPrefix, stateByte]);
 

@@ -51,7 +51,7 @@ const optionsDefault: MapTableOptions = {
   cacheBytesMax: 32 * 1024 * 1024,
 };
 
-/** One sweep looks at this many tables. */
+/** The most tables that one call of `sweep` checks. */
 const sweepTablesMax = 16;
 /** Up to this many grains are read key by key: opening an iterator costs as much as eight reads. */
 const singlesMax = 8;
@@ -83,7 +83,7 @@ export class MapTable {
   #dirtyBytes = 0;
   #collecting: CachedRecord[] = [];
   #collectingBytes = 0;
-  /** The order of eviction, by the clock algorithm: a used entry goes to the end once. */
+  /** The eviction order, by the clock algorithm: a used entry gets a second chance at the end. */
   readonly #clean = new LinkedSet<CachedRecord>();
   #cleanBytes = 0;
   #uncachedDirty = new Map<string, UncachedChange>();
@@ -123,7 +123,7 @@ export class MapTable {
     return entry.bytes ?? undefined;
   }
 
-  /** null removes the record. Kept in memory until it is collected. */
+  /** Writes a record, or removes it if `grain` is null. The next checkpoint persists the change. */
   put(
     kind: TableKind,
     shard: number,
@@ -158,9 +158,9 @@ export class MapTable {
   }
 
   /**
-   * At most `limit` records behind the key `after` (null: from the start), in order of their keys,
-   * up to `last` (null: to the end). `next` is where the following call goes on; null: there are no
-   * more. Changes between two calls may or may not be seen.
+   * Returns up to `limit` records in key order, after `after` (null: from the start) and up to
+   * `last` (null: to the end). `next` is the cursor for the following call, or null at the end.
+   * Changes between two calls may or may not be seen.
    */
   scan(
     kind: TableKind,
@@ -181,7 +181,7 @@ export class MapTable {
       const want = limit - entries.length;
       const start = position === null ? prefix : keyAfter(keyIn(prefix, position));
       const stored = this.#store().range(start, end, want);
-      // Each source is known up to a key; null: to its end.
+      // The stored and the cached page are each complete only up to some key (null: to the end).
       const storedTo = stored.length < want ? last : parseKey(stored.at(-1)![0]);
       const changed = table === undefined ? [] : firstCached(table, position, storedTo, want);
       const changedTo = changed.length < want ? last : keyOf(changed.at(-1)!);
@@ -195,7 +195,7 @@ export class MapTable {
     return { entries, next: { branch, grain, generation } };
   }
 
-  /** The present records of `count` grains of a branch, in order, as far as there are any. */
+  /** The current records that exist for `count` grains of a branch, in order. */
   lookup(
     shard: number,
     incarnation: number,
@@ -248,7 +248,7 @@ export class MapTable {
       }
       if (page.next === null) break;
       after = page.next;
-      // A grain may have thousands of other past records.
+      // Skip ahead: a grain may have thousands of other past records.
       if (after.grain === found.at(-1)?.grain) after = before(after.grain + 1);
       else if (after.generation < generation) after = before(after.grain);
     }
@@ -289,9 +289,7 @@ export class MapTable {
     this.#putUncached(noteKey(name), bytes);
   }
 
-  /**
-   * All changes that the store does not have yet, for one batch. Call `collected` when it has them.
-   */
+  /** Returns all unpersisted changes as one batch. Call `collected` once the store has them. */
   collect(): Iterable<KvChange> {
     for (const entry of this.#dirty) {
       if (!entry.dirty) continue;
@@ -309,7 +307,7 @@ export class MapTable {
     return changesOf(this.#collecting, records, [...this.#uncachedCollecting.values()]);
   }
 
-  /** The key-value store has the batch that was collected last. */
+  /** Call when the key-value store has written the last collected batch. */
   collected(): void {
     for (const entry of this.#collecting) {
       entry.collecting = false;
@@ -321,16 +319,16 @@ export class MapTable {
     this.#uncachedCollecting = new Map();
   }
 
-  /** Memory of changes that the store does not have yet. */
+  /** The memory used by changes that are not persisted yet. */
   get dirtyBytes(): number {
     const uncachedCount = this.#uncachedDirty.size + this.#uncachedCollecting.size;
     return this.#dirtyBytes + this.#collectingBytes + uncachedCount * entryBytes;
   }
 
   /**
-   * Removes up to `limit` records of tables that `isLive` refuses, and returns how many. Each call
-   * looks at the next few tables. The removals are collected like other changes, so a table is
-   * still there if the log record that ended it is lost.
+   * Removes up to `limit` records of tables that are not live, and returns the count. Each call
+   * checks the next few tables. The removals are persisted by a checkpoint like other changes, so a
+   * table survives if the log record that discarded it is lost.
    */
   sweep(isLive: (shard: number, incarnation: number) => boolean, limit: number): number {
     for (const table of this.#tables.values()) {
@@ -339,7 +337,7 @@ export class MapTable {
     const kv = this.#store();
     let from = this.#sweepFrom ?? Buffer.from([keyPrefix]);
     let removed = 0;
-    for (let looks = 0; looks < sweepTablesMax && removed < limit; looks += 1) {
+    for (let checked = 0; checked < sweepTablesMax && removed < limit; checked += 1) {
       const first = kv.range(from, recordsEnd, 1)[0]?.[0];
       if (first === undefined) {
         this.#sweepFrom = null;
