@@ -1,54 +1,54 @@
 import type { GcOptions } from "./gc-options.ts";
 
 /**
- * Data released in one epoch may be swept when the second epoch after it is marked. By then no
- * shard has marked it in two whole epochs.
+ * Data released in one GC epoch can be swept once the second epoch after it has been marked. By
+ * then it has gone unmarked for two full epochs.
  */
 export const epochsToWait = 2;
 
-/** A brick with little headroom asks for epochs when this share of it was released. */
+/** A brick requests GC epochs when the released bytes reach this fraction of its headroom. */
 const headroomShare = 1 / 8;
-/** With a smaller share of the capacity as headroom, expired snapshots are collected soon. */
+/** Below this ratio of headroom to capacity, expired snapshots trigger a collection at once. */
 const tightShare = 1 / 4;
-/** This share of the usual amount is enough to join in epochs that other bricks have asked for. */
+/** This fraction of the usual garbage threshold is enough to join another brick's epochs. */
 const joiningShare = 1 / 2;
 
 export interface GarbageView {
   readonly nowMs: number;
   readonly gcEpoch: number;
   readonly marked: number;
-  /** Whether this brick may sweep by the present marks. */
+  /** Whether the current marks allow this brick to sweep. */
   readonly maySweep: boolean;
-  /** Mapped bytes overwritten and unmapped since the start. */
+  /** Mapped bytes overwritten or unmapped since this brick started. */
   readonly releasedBytes: number;
   readonly capacityBytes: number;
-  /** What hosts may still write here before a sweep has to return space. */
+  /** Bytes that hosts can still write to this brick before a sweep must free space. */
   readonly headroomBytes: number;
-  /** Hosts wait for garbage collection, at this brick or another one, or soon will. */
+  /** Hosts are waiting for garbage collection on some brick, or soon will be. */
   readonly isShort: boolean;
 }
 
 /**
- * Decides when a brick asks for epochs of garbage collection, and when it sweeps (docs/garbage.md).
+ * Decides when a brick requests garbage collection epochs, and when it sweeps (docs/garbage.md).
  */
 export class EpochDemand {
   readonly #options: GcOptions;
-  /** The newest epoch that this brick wants; null: not known before the first update. */
+  /** The newest epoch that this brick needs. Null before the first update. */
   #wantedEpoch: number | null = null;
-  /** The bytes released since the start, when epochs were last asked for. */
+  /** The value of `GarbageView.releasedBytes` at the last request for epochs. */
   #releasedBytes = 0;
-  /** The newest epoch at an update. */
+  /** The GC epoch at the last update. */
   #seenEpoch = 0;
-  /** Released bytes that epochs were asked for, and that no sweep has freed yet. */
+  /** Released bytes for which epochs were requested, and which no sweep has freed yet. */
   #waitingBytes = 0;
-  /** The part of them that the next sweep will not find. */
+  /** The part of `#waitingBytes` that was released too late for the next sweep. */
   #afterSweepBytes = 0;
   #askedMs = 0;
-  /** Snapshots or moments have expired since epochs were last asked for. */
+  /** Snapshots or recovery points have expired since the last request for epochs. */
   #hasExpired = false;
   /** Epochs up to this one are urgent, however much space is free. */
   #hurriedTo = 0;
-  /** This brick has last swept by the marks of this epoch. */
+  /** The epoch whose marks this brick's last sweep used. */
   #sweptEpoch = 0;
 
   constructor(options: GcOptions) {
@@ -56,8 +56,8 @@ export class EpochDemand {
   }
 
   /**
-   * An operator has released data, which this epoch is the last one to mark, and may be waiting for
-   * their space.
+   * Requests urgent epochs: an operator has deleted data and may be waiting for the space.
+   * `gcEpoch` is the last epoch that marks that data.
    */
   noteRelease(gcEpoch: number): void {
     if (this.#wantedEpoch === null) return;
@@ -65,22 +65,22 @@ export class EpochDemand {
     this.#hurriedTo = this.#wantedEpoch;
   }
 
-  /** Old snapshots or moments are gone. Only the next marking finds how much that has released. */
+  /** Snapshots or recovery points expired. Only the next mark phase shows how much that frees. */
   noteExpiry(): void {
     this.#hasExpired = true;
   }
 
   /**
-   * Whether to sweep by the marks of this epoch. One sweep is enough for all epochs that were asked
-   * for, so it waits for the newest. It doesn't wait that long for a destroyed volume: the newest
-   * epoch may be minutes away. Even without a demand of its own, a brick sweeps after two epochs,
-   * and in any case after four.
+   * Whether to sweep using the marks of epoch `marked`. One sweep serves all requested epochs, so
+   * it normally waits for the newest. A deleted volume does not wait, because that epoch may be
+   * minutes away. A brick with no request of its own sweeps every two epochs, and any brick every
+   * four.
    */
   isSweepDue(marked: number, isShort: boolean): boolean {
     const isReached = (epoch: number) => epoch > this.#sweptEpoch && marked >= epoch;
     if (isShort || isReached(this.#hurriedTo) || isReached(this.#wantedEpoch ?? 0)) return true;
     const passed = marked - this.#sweptEpoch;
-    return passed >= (this.#isComing() ? 2 * epochsToWait : epochsToWait);
+    return passed >= (this.#isSweepPending() ? 2 * epochsToWait : epochsToWait);
   }
 
   noteSwept(marked: number): void {
@@ -89,36 +89,36 @@ export class EpochDemand {
     this.#afterSweepBytes = 0;
   }
 
-  /** The epoch to ask the leader for; undefined: there is not enough garbage. */
+  /** The epoch to request from the leader, or undefined if there is too little garbage. */
   update(view: GarbageView): { wantedEpoch: number; urgent: boolean } | undefined {
     const { gcEpoch, marked, releasedBytes, nowMs, capacityBytes, headroomBytes, isShort } = view;
     const released = releasedBytes - this.#releasedBytes;
     const isAny = released > 0 || this.#hasExpired;
     const urgent = isShort || this.#hurriedTo > gcEpoch;
     const waited = nowMs - this.#askedMs >= this.#options.idleMs;
-    // Each collection marks and visits all live data, so much garbage at a time is cheaper.
+    // Each collection visits all live data, so it is cheaper to let garbage accumulate.
     const worthBytes = Math.min(
       this.#options.releasedShare * capacityBytes,
       headroomShare * Math.max(1, headroomBytes),
     );
     const isWorthIt = (share: number) => released >= share * worthBytes;
     const isTight = headroomBytes < tightShare * capacityBytes;
-    // After a start, the amount released before is unknown.
+    // After a restart, the amount released earlier is unknown, so collect once.
     const isFirst = this.#wantedEpoch === null;
-    // Garbage released before an epoch began is found by that epoch and the next. Joining in asks
-    // for only one more epoch, which the other bricks want as well.
+    // Garbage released before an epoch began is found after that epoch and the next. So joining
+    // costs only one more epoch, which the other bricks need anyway.
     const hasBegun = gcEpoch > this.#seenEpoch;
     this.#seenEpoch = gcEpoch;
-    // Joining an epoch of its own demand would only delay this brick's sweep, unless no garbage
-    // waits for it.
+    // Joining an epoch that this brick requested itself would only delay its own sweep, unless no
+    // garbage is waiting for that sweep.
     const isOthers = gcEpoch > (this.#wantedEpoch ?? 0);
     const joins = hasBegun && isWorthIt(joiningShare) && (isOthers || this.#waitingBytes === 0);
-    // Marking without end would take the time that sweeps need, so only waiting hosts get that.
-    const more = this.#isComing()
+    // Continuous marking would starve the sweeps, so allow it only while hosts are waiting.
+    const more = this.#isSweepPending()
       ? isShort && isAny
       : isWorthIt(1) || (isAny && urgent) || (this.#hasExpired && isTight);
     if (isFirst || joins || more || (isAny && waited)) {
-      const isSweeping = this.#isComing() && marked >= this.#wantedEpoch!;
+      const isSweeping = this.#isSweepPending() && marked >= this.#wantedEpoch!;
       this.#want(joins && !isFirst ? gcEpoch - 1 : gcEpoch);
       this.#waitingBytes += released;
       if (isSweeping) this.#afterSweepBytes += released;
@@ -126,15 +126,15 @@ export class EpochDemand {
       this.#askedMs = nowMs;
       this.#hasExpired = false;
     }
-    // The other bricks may sweep now, but this one was away during one of the epochs.
-    const missed = marked >= this.#wantedEpoch! && this.#isComing();
+    // The other bricks may sweep now, but this one was down during an epoch and needs two more.
+    const missed = marked >= this.#wantedEpoch! && this.#isSweepPending();
     if (missed && !view.maySweep) this.#want(gcEpoch);
     if (this.#wantedEpoch! <= gcEpoch) return undefined;
     return { wantedEpoch: this.#wantedEpoch!, urgent };
   }
 
-  /** Whether a sweep that epochs were asked for is still to come. */
-  #isComing(): boolean {
+  /** Whether this brick has requested epochs for a sweep that has not run yet. */
+  #isSweepPending(): boolean {
     return this.#sweptEpoch < (this.#wantedEpoch ?? 0);
   }
 

@@ -1,20 +1,20 @@
 import type { ClusterState } from "../../cluster/cluster-state.ts";
 import { epochsToWait } from "./epoch-demand.ts";
 
-/** The least time that a round takes, with the leader's steps between its parts. */
+/** The minimum duration of a GC round, including the leader's steps between its phases. */
 const roundMsMin = 1500;
 
-/** What a brick has done since its start, in bytes. Both only grow. */
+/** A brick's cumulative garbage counters since it started, in bytes. */
 export interface GarbageTotals {
-  /** Overwritten or unmapped in its map replicas. */
+  /** Bytes overwritten or unmapped in the brick's map replicas. */
   readonly releasedBytes: number;
   readonly sweptBytes: number;
 }
 
 /**
- * Estimates how much garbage waits for a brick's sweep, and how long it has to wait. Released bytes
- * may turn out to be needed by a snapshot or by another volume. So each sweep also writes off what
- * it would have found by then.
+ * Estimates how much garbage awaits a brick's sweep, and how long a GC round takes. Released bytes
+ * may still be used by a snapshot or another volume, so each sweep also writes off the bytes that
+ * were old enough to be swept but were not.
  */
 export class GarbageLedger {
   /** What the last sweep has freed. */
@@ -22,10 +22,10 @@ export class GarbageLedger {
   /** Released bytes that were swept or written off up to the last sweep. */
   #settledBytes = 0;
   #sweptBytes = 0;
-  /** The bytes released before an epoch began, for epochs that may still be asked about. */
+  /** By recent epoch: the total of released bytes when that epoch began. */
   readonly #releasedBefore = new Map<number, number>();
   #epoch = 0;
-  /** When the present epoch began; null: it is marked. */
+  /** When the current epoch began, or null once its marking has finished. */
   #markingSinceMs: number | null = null;
   #markMs = 0;
   #sweepMs = 0;
@@ -44,7 +44,7 @@ export class GarbageLedger {
     this.#markingSinceMs = null;
   }
 
-  /** A sweep by the marks of this epoch has ended, and took `sweepMs`. */
+  /** Records a completed sweep that used the marks of epoch `marked`. */
   noteSwept(marked: number, totals: GarbageTotals, sweepMs: number): void {
     const foundBytes = totals.releasedBytes - this.unsweptBytes(totals);
     const dueBytes = this.#releasedBefore.get(marked - epochsToWait + 1) ?? 0;
@@ -58,7 +58,9 @@ export class GarbageLedger {
     return Math.max(0, releasedBytes - this.#settledBytes - (sweptBytes - this.#sweptBytes));
   }
 
-  /** Marking and sweeping overlap, so the longer one counts. It grows while marking is stuck. */
+  /**
+   * Marking and sweeping overlap, so a round takes the longer of the two. Grows if marking stalls.
+   */
   roundMs(nowMs: number): number {
     const markingMs = nowMs - (this.#markingSinceMs ?? nowMs);
     return Math.max(roundMsMin, markingMs, this.#markMs, this.#sweepMs);

@@ -1,15 +1,17 @@
 import { MiB } from "../../sizes.ts";
 
 export interface GcOptions {
-  /** A brick asks for epochs when this share of its capacity was overwritten or unmapped. */
+  /** A brick requests GC epochs once this fraction of its capacity is overwritten or unmapped. */
   readonly releasedShare: number;
-  /** It also does so when anything was, and this much time has passed since it last asked. */
+  /** It also requests them for any amount of garbage, this long after its last request. */
   readonly idleMs: number;
-  /** The cleaning of segments reads at most this much while most of the space is free. */
+  /** The segment cleaner's read rate limit while most of the space is free. */
   readonly cleaningBytesPerSecond: number;
-  /** The same when the log is nearly used up. The limit rises from one to the other. */
+  /**
+   * The cleaner's rate limit when the log is nearly full. In between, the limit rises gradually.
+   */
   readonly cleaningUrgentBytesPerSecond: number;
-  /** Map records, or chunks of the index, for one step of marking or sweeping. */
+  /** Map records per step of marking, and index entries per step of sweeping. */
   readonly markPageRecords: number;
   readonly sweepStepChunks: number;
   readonly pauseMs: number;

@@ -22,15 +22,15 @@ import { Sweeper } from "./sweep.ts";
 import { VisibleSpace } from "./visible-space.ts";
 
 /**
- * While there is nothing to mark or sweep, this is the pause: when space is wanted, and at ease.
+ * The poll intervals while there is nothing to mark or sweep: when space is short, and normally.
  */
 const urgentIdleMs = 100;
 const idleMs = 1000;
-/** From this urgency on, epochs follow one another at once. */
+/** At this urgency or above, epochs run back to back. */
 const shortUrgency = 1 / 2;
 /**
- * Writes wait at most this long for a full brick to look for garbage. Initiators give a command up
- * after some minutes, and an answer of "no space" tells them more.
+ * The longest that writes wait for a full brick to collect garbage. Initiators time a command out
+ * after a few minutes, and a "no space" error is more useful to them.
  */
 const reclaimingMsMax = 60_000;
 
@@ -41,21 +41,22 @@ interface GcDeps {
   readonly map: MapService;
   readonly store: Store;
   state(): ClusterState;
-  /** Sends a keepalive now: it has something that the leader waits for. */
+  /** Sends a keepalive at once, because it carries news that the leader is waiting for. */
   nudge(): void;
-  /** The map names this chunk, and no brick has it. */
+  /** Reports a chunk that the map references but no brick has. */
   suspect(key: Buffer): void;
-  /** Hidden bytes in all copies, as counted in the shards led here. */
+  /** Overwritten bytes of chunks still partly in use, over all copies, in the shards led here. */
   hiddenBytes(): number;
-  /** Whether that count covers all those shards. */
+  /** Whether `hiddenBytes` already covers all shards led here. */
   isHiddenCounted(): boolean;
   readonly options?: Partial<GcOptions>;
 }
 
 /**
- * One brick's part in garbage collection (docs/garbage.md). It marks the chunks that the shards led
- * here refer to, on the bricks that hold them. It keeps its own chunks that others mark, sweeps the
- * rest, and cleans the segments of its log.
+ * Chunks are immutable and may be shared, so an overwrite cannot free them directly. A distributed
+ * mark and sweep does (docs/garbage.md), and this is one brick's part in it. The brick marks the
+ * chunks that its shards reference, on the bricks that hold them. It sweeps its own unmarked
+ * chunks, and cleans the segments of its log.
  */
 export class Gc {
   readonly #deps: GcDeps;
@@ -69,12 +70,12 @@ export class Gc {
   readonly #stall = new StallWatch();
   #seen: ClusterState | null = null;
   #wasFull = false;
-  /** Until this epoch is swept, or this time has come, there may be uncounted garbage. */
+  /** There may be uncounted garbage until this epoch is swept or this deadline passes. */
   #reclaiming = { epoch: 0, untilMs: 0 };
   #closed = false;
   /** Steps that may still use the store. */
   readonly #running = new Set<Promise<unknown>>();
-  /** When each kind of work goes on. */
+  /** The timer for the next step of each background loop. */
   readonly #timers = new Map<() => Promise<number>, TimerHandle>();
 
   constructor(deps: GcDeps) {
@@ -112,17 +113,17 @@ export class Gc {
     return this.#visibleSpace.addTo(this.#deps.map.mappedBytes());
   }
 
-  /** Branches of which `dataBytes` is only a guess yet. */
+  /** Branches whose `dataBytes` is still an estimate. */
   guessedBranches(): number[] {
     return this.#visibleSpace.guessed();
   }
 
-  /** What the past of volumes takes in the shards led here. */
+  /** The space used by snapshots and recovery points in the shards led here. */
   pastSpace(): PastCount {
     return this.#pastSpace.counted();
   }
 
-  /** This brick has last swept by the marks of this epoch. */
+  /** The epoch whose marks this brick's last sweep used. */
   get sweptEpoch(): number {
     return this.#sweeper.sweptEpoch;
   }
@@ -134,17 +135,17 @@ export class Gc {
     this.#seen = state;
     if (release === "deleted") this.#pastSpace.noteChange();
     if (release === "expired") this.#noteExpiry(state.gcEpoch);
-    // Surplus copies are marked once more: by the walk that removes them from the map.
+    // Surplus copies are marked one last time, by the walk that removes them from the map.
     else if (release !== null) this.#reclaim(state.gcEpoch + (release === "surplus" ? 1 : 0));
   }
 
-  /** The epoch to ask the leader for, if any. */
+  /** The epoch to request from the leader, if any. */
   garbage(): { wantedEpoch: number; urgent: boolean } | undefined {
     const { map, store } = this.#deps;
     const state = this.#deps.state();
     if (state.version === 0) return undefined;
     const maySweep = this.#sweeper.dropBefore() !== null;
-    // Chunks are split only when their holders know by marks that they are not shared.
+    // A chunk can be split only once marks have shown its holders that it is not shared.
     const isAnyHidden = this.#stall.isStalled || this.#estimate().hiddenBytes > 0;
     const areSplitsDue = isAnyHidden && slackOf(state) < splitSlackMax;
     return this.#demand.update({
@@ -159,7 +160,7 @@ export class Gc {
     });
   }
 
-  /** What the other bricks must know of this one's space. */
+  /** This brick's space pressure, as reported to the other bricks. */
   pressure(): SpacePressure {
     const { store } = this.#deps;
     const { gauge } = store;
@@ -175,7 +176,7 @@ export class Gc {
     };
   }
 
-  /** Resolves when it no longer uses the store. */
+  /** Resolves once no background step uses the store any more. */
   async close(): Promise<void> {
     this.#closed = true;
     for (const timer of this.#timers.values()) timer.cancel();
@@ -199,7 +200,7 @@ export class Gc {
     };
   }
 
-  /** This brick's part of the cluster's garbage, if that is spread like the data. */
+  /** Estimates this brick's part of the cluster's garbage, assuming it is spread like the data. */
   #estimate(): GarbageEstimate {
     const own = this.#ownGarbage();
     const { released, hidden } = garbageShares(this.#deps.state(), this.#deps.self, own);
@@ -210,14 +211,14 @@ export class Gc {
     };
   }
 
-  /** Collects at once whatever this epoch is the last one to mark. */
+  /** Urgently collects the data that `epoch` is the last to mark. */
   #reclaim(epoch: number): void {
     this.#demand.noteRelease(epoch);
     this.#reclaiming = { epoch: epoch + epochsToWait, untilMs: this.#nowMs() + reclaimingMsMax };
     if (this.#wasFull) this.#deps.nudge();
   }
 
-  /** Moments may expire every second, so they do not make hosts wait any longer than at first. */
+  /** Recovery points may expire every second, so an expiry never extends the wait of hosts. */
   #noteExpiry(epoch: number): void {
     this.#demand.noteExpiry();
     if (this.#nowMs() >= this.#reclaiming.untilMs || !this.#wasFull) return;
@@ -225,7 +226,7 @@ export class Gc {
     this.#reclaiming.epoch = epoch + epochsToWait;
   }
 
-  /** A brick that has become full looks for garbage once more, before hosts are refused. */
+  /** A brick that becomes full runs one more collection before it refuses writes. */
   #isReclaiming(): boolean {
     const { store } = this.#deps;
     const state = this.#deps.state();
@@ -237,7 +238,7 @@ export class Gc {
     return this.sweptEpoch < epoch && this.#nowMs() < untilMs;
   }
 
-  /** How badly garbage collection is needed: 0 not at all, 1 hosts wait for it at some brick. */
+  /** The urgency of garbage collection, from 0 (none) to 1 (hosts wait for it on some brick). */
   #urgency(): number {
     const { gauge } = this.#deps.store;
     const isAwaited = Object.values(this.#deps.state().bricks).some(
@@ -257,7 +258,7 @@ export class Gc {
   }
 
   async #mark(): Promise<number> {
-    if (!(await this.#marks.step())) return this.#lookAgainMs();
+    if (!(await this.#marks.step())) return this.#pollMs();
     this.#deps.nudge();
     return this.#options.pauseMs;
   }
@@ -271,7 +272,7 @@ export class Gc {
       this.#ledger.noteSwept(this.sweptEpoch, this.#totals(), this.#nowMs() - begunMs);
     }
     this.#watchForStall();
-    return this.#lookAgainMs();
+    return this.#pollMs();
   }
 
   #watchForStall(): void {
@@ -287,11 +288,11 @@ export class Gc {
     });
   }
 
-  #lookAgainMs(): number {
+  #pollMs(): number {
     return this.#urgency() >= shortUrgency ? urgentIdleMs : idleMs;
   }
 
-  /** Repeats the action for ever, each time after the pause that it returned. */
+  /** Runs the action in a loop until closed, pausing for the time that each run returns. */
   async #repeat(action: () => Promise<number>): Promise<void> {
     if (this.#closed) return;
     const delayMs = await this.#untilDone(action());
@@ -300,7 +301,7 @@ export class Gc {
     this.#timers.set(action, timer);
   }
 
-  /** Keeps the store open until the work has ended. */
+  /** Makes `close` wait for this promise, which keeps the store open. */
   async #untilDone<T>(running: Promise<T>): Promise<T> {
     this.#running.add(running);
     const result = await running;

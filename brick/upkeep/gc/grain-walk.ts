@@ -10,12 +10,12 @@ import { restMs } from "./pace.ts";
 
 const pageRecords = 256;
 const pauseMs = 2;
-/** The most that counting takes of a brick's time. */
+/** The largest fraction of a brick's time that space accounting may use. */
 const timeShare = 0.02;
 /** The last key of a branch. */
 const lastOf = (branch: number) => ({ branch, grain: 2 ** 48 - 1, generation: liveGeneration });
 
-/** What it takes to count what the shards led here hold. */
+/** What the space-accounting walks need from the brick. */
 export interface CountDeps {
   readonly host: Host;
   replicas(): Iterable<Replica>;
@@ -27,7 +27,7 @@ export function isLed(deps: Pick<CountDeps, "isClosed">, replica: Replica): bool
   return leads(replica) && !deps.isClosed();
 }
 
-/** Takes the records of a branch, grain by grain, while the shard is led here. */
+/** Calls `take` with each grain's records in a branch. Stops if the shard is no longer led here. */
 export async function eachGrain(
   deps: Pick<CountDeps, "host" | "isClosed">,
   replica: Replica,

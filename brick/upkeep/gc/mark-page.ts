@@ -16,13 +16,13 @@ interface Marked {
   readonly key: Buffer;
   readonly holders: Set<BrickNumber>;
   copies: number;
-  /** Bricks that are to have it in any case. */
+  /** Bricks that must hold the chunk because of a pinned copy. */
   readonly pins: Set<BrickNumber>;
-  /** Bricks that have it, and keep it in this epoch. */
+  /** Bricks that confirmed that they have the chunk and will keep it in this epoch. */
   readonly having: BrickNumber[];
-  /** Holders in the map that do not have it. */
+  /** Bricks that the map lists as holders, but that lack the chunk. */
   readonly lacking: BrickNumber[];
-  /** The record that named it first, and whether another one of the page names it too. */
+  /** The first record to reference the chunk. `isShared`: another record of the page does too. */
   readonly namedBy: object | null;
   isShared: boolean;
 }
@@ -31,15 +31,15 @@ interface Marked {
 export interface Correction {
   readonly key: Buffer;
   readonly holders: readonly BrickNumber[];
-  /** Copies that the map will no longer name, so that a sweep removes them. */
+  /** The number of surplus copies dropped from the holder list, for a later sweep to remove. */
   readonly surplus: number;
 }
 
 /**
- * Chunks that a shard refers to, and the bricks that keep them. First the holders in the map are
- * asked. These are only hints, so where fewer bricks have the chunk than the volume wants copies,
- * every other brick is asked as well. A brick that was away sweeps nothing in this epoch, so it
- * need not be asked.
+ * One batch of a shard's chunks during marking, and the bricks found to hold them. The holders
+ * listed in the map are asked first. Those lists are only hints, so if too few copies turn up,
+ * every other brick is asked too. A brick that was down during this epoch does not sweep, and is
+ * skipped.
  */
 export class MarkPage {
   readonly source: MarkSource;
@@ -82,31 +82,29 @@ export class MarkPage {
   }
 
   /** The keys that each holder must keep. Bricks that will not sweep are left out. */
-  byHolder(state: ClusterState, isMeant = (_: Marked) => true): Map<BrickNumber, Buffer[]> {
-    const questions = new Map<BrickNumber, Buffer[]>();
+  byHolder(state: ClusterState, matches = (_: Marked) => true): Map<BrickNumber, Buffer[]> {
+    const keysByBrick = new Map<BrickNumber, Buffer[]>();
     for (const marked of this.#marked.values()) {
-      if (!isMeant(marked)) continue;
+      if (!matches(marked)) continue;
       const { key, holders } = marked;
-      for (const brick of holders) if (isSteady(state, brick)) ask(questions, brick, key);
+      for (const brick of holders) if (isSteady(state, brick)) addKey(keysByBrick, brick, key);
     }
-    return questions;
+    return keysByBrick;
   }
 
-  /**
-   * The keys of which too few copies were found, for each brick that sweeps and was not asked yet.
-   */
+  /** The keys with too few confirmed copies, for each sweeping brick that was not asked yet. */
   byOtherBrick(state: ClusterState): Map<BrickNumber, Buffer[]> {
-    const questions = new Map<BrickNumber, Buffer[]>();
+    const keysByBrick = new Map<BrickNumber, Buffer[]>();
     const bricks = Object.values(state.bricks).map(({ number }) => number);
     const steady = bricks.filter((brick) => isSteady(state, brick));
     for (const { key, holders, copies, having } of this.#marked.values()) {
       if (having.length >= copies) continue;
-      for (const brick of steady) if (!holders.has(brick)) ask(questions, brick, key);
+      for (const brick of steady) if (!holders.has(brick)) addKey(keysByBrick, brick, key);
     }
-    return questions;
+    return keysByBrick;
   }
 
-  /** The keys that several records of the page name, by holder. */
+  /** The keys that several records of the page reference, by holder. */
   sharedByHolder(state: ClusterState): Map<BrickNumber, Buffer[]> {
     return this.byHolder(state, ({ isShared }) => isShared);
   }
@@ -121,15 +119,15 @@ export class MarkPage {
   }
 
   /**
-   * Holders that the map should name instead; call this when all bricks have answered. Chunks with
-   * too few copies found are left out: the others may be on bricks that were not asked. Of more
-   * copies than are wanted, only those at pinned bricks and the best placed ones are named.
+   * Corrected holder lists for the map. Call once all bricks have answered. Under-replicated chunks
+   * are normally skipped, because bricks that were not asked may have copies. An over-replicated
+   * chunk keeps only its pinned and best-placed copies.
    */
   corrections(state: ClusterState): Correction[] {
     const found: Correction[] = [];
     for (const { key, holders, copies, pins, having, lacking } of this.#marked.values()) {
       if (having.length < copies) {
-        // A full brick cannot fetch what it lacks. Once it is not named, repair finds another one.
+        // A full brick cannot refetch the chunk. Unlist it, so that repair picks another brick.
         const full = lacking.filter((brick) => isFull(state, brick));
         if (full.length === 0 || having.length === 0 || isSomeBrickAway(state)) continue;
         const named = new Set([...having, ...holders].filter((brick) => !full.includes(brick)));
@@ -149,9 +147,9 @@ export class MarkPage {
           .order(key)
           .filter((brick) => staying.includes(brick) && !onPin.includes(brick));
         const named = [...onPin, ...spreadOverDomains(state, onPin, others)].slice(0, wanted);
-        // A pinned brick that is away has its copy still, and needs no other one when it returns.
+        // A pinned brick that is down still has its copy, so keep it listed for its return.
         named.push(...away.filter((brick) => pins.has(brick)));
-        // So has the only brick in another failure domain.
+        // Also keep a down brick listed if it has the only copy in another failure domain.
         if (areTogether(state, named, copies)) named.push(...inOtherDomains(state, named, away));
         found.push({ key, holders: named, surplus: staying.length - wanted });
         continue;
@@ -163,9 +161,8 @@ export class MarkPage {
   }
 
   /**
-   * Chunks with too few copies, by the named bricks that lack them; call this when all bricks have
-   * answered. Empty while a brick that may have copies could not be asked: a reboot must not cause
-   * copies.
+   * Under-replicated chunks, by the listed holders that lack them. Call once all bricks have
+   * answered. Empty if any brick could not be asked, because a reboot must not trigger copying.
    */
   shortfalls(state: ClusterState): Map<BrickNumber, Buffer[]> {
     const short = new Map<BrickNumber, Buffer[]>();
@@ -174,13 +171,13 @@ export class MarkPage {
       if (having.length === 0) continue;
       const able = lacking.filter((brick) => !isFull(state, brick));
       for (const brick of able.slice(0, Math.max(0, copies - having.length))) {
-        ask(short, brick, key);
+        addKey(short, brick, key);
       }
     }
     return short;
   }
 
-  /** Chunks that no brick has, if all could be asked; call this when they have answered. */
+  /** Chunks that no brick has. Call once all have answered. Empty if any could not be asked. */
   unfound(state: ClusterState): Buffer[] {
     if (isSomeBrickAway(state)) return [];
     return [...this.#marked.values()].flatMap(({ key, having }) =>
@@ -196,9 +193,9 @@ export function isSomeBrickAway(state: ClusterState): boolean {
   );
 }
 
-function ask(questions: Map<BrickNumber, Buffer[]>, brick: BrickNumber, key: Buffer): void {
-  const keys = questions.get(brick);
-  if (keys === undefined) questions.set(brick, [key]);
+function addKey(keysByBrick: Map<BrickNumber, Buffer[]>, brick: BrickNumber, key: Buffer): void {
+  const keys = keysByBrick.get(brick);
+  if (keys === undefined) keysByBrick.set(brick, [key]);
   else keys.push(key);
 }
 

@@ -23,7 +23,7 @@ import { restMs, timeShareAt } from "./pace.ts";
 import { UnreadRecords } from "./unread-records.ts";
 
 const markTimeoutMs = 2000;
-/** A brick that has not answered is asked again after this. */
+/** The delay before retrying a brick that did not answer. */
 const retryMs = 100;
 
 export interface MarkCounters {
@@ -31,15 +31,15 @@ export interface MarkCounters {
   marks: number;
   /** Keys sent to all other bricks, because too few holders had them. */
   broadcasts: number;
-  /** Runs of grains of branches that nobody reads, removed from the map. */
+  /** Runs of grains removed from the map because their branch has no readers. */
   droppedRuns: number;
-  /** Other map records that nobody reads, removed one by one. */
+  /** Other unread map records, removed individually. */
   droppedRecords: number;
   /** Map records whose holders were corrected. */
   corrections: number;
   /** The corrections that left out surplus copies. */
   trims: number;
-  /** Keys with too few copies, told to holders that lack them. */
+  /** Under-replicated keys reported to the holders that lack them. */
   shortfalls: number;
   walks: number;
 }
@@ -54,14 +54,14 @@ interface MarkDeps {
   state(): ClusterState;
   isClosed(): boolean;
   suspect(key: Buffer): void;
-  /** How badly garbage collection is needed, from 0 to 1. */
+  /** The urgency of garbage collection, from 0 to 1. */
   urgency(): number;
 }
 
 /**
- * Marks every chunk that the shards led here refer to: those of pending entries first, then those
- * of the map records. Entries proposed after the walk has begun need no mark in this epoch
- * (docs/garbage.md). When the view changes, the next primary walks the shard again.
+ * The mark phase: marks every chunk that the shards led here reference, first in pending entries
+ * and then in map records. Entries proposed after the walk began need no mark in this epoch
+ * (docs/garbage.md). After a view change, the new primary walks the shard again.
  */
 export class MarkWalk {
   readonly counters: MarkCounters = {
@@ -84,7 +84,7 @@ export class MarkWalk {
     this.#unread = new UnreadRecords(deps.host.clock, deps.state);
   }
 
-  /** The present epoch, if the shard was marked in it and this view, and that is still news. */
+  /** The current epoch, if the shard was marked in it in this view and the epoch is still open. */
   markedIn(shard: number, view: number): number | undefined {
     const done = this.#done.get(shard);
     const state = this.#deps.state();
@@ -131,13 +131,13 @@ export class MarkWalk {
       const unread: TableEntry[] = [];
       for (const [at, entry] of entries.entries()) {
         const isRead = this.#unread.isRead(replica, entry);
-        // Most answers are there at once, and a walk may look at millions of records.
+        // Await only when needed: most answers are immediate, and a walk may scan millions.
         if (isRead === true || (isRead !== false && (await isRead))) this.#add(page, entry);
         else unread.push(entry);
         const following = entries[at + 1];
         if (following === undefined) break;
         if (page.size < markKeysMax && isPresentRecord(following) === isPresent) continue;
-        // These records have many small extents, or the past ones begin: the rest is another page.
+        // End the page here: it has reached its key limit, or the past records begin.
         after = entry;
         break;
       }
@@ -146,7 +146,7 @@ export class MarkWalk {
       this.counters.droppedRuns += runs;
       this.counters.droppedRecords += records;
       const marked = this.#mark(replica, walk, page);
-      // Waiting for the other bricks does not count as work of this one.
+      // Time spent waiting for other bricks does not count towards this brick's duty cycle.
       const workMs = host.clock.nowMs() - begunMs;
       if (!(await marked)) return false;
       this.#correct(replica, walk, page, entries);
@@ -159,7 +159,7 @@ export class MarkWalk {
 
   #add(page: MarkPage, entry: TableEntry): void {
     const copies = this.#unread.copiesOf(entry.branch);
-    // Its last reader has just been deleted. The next walk drops it.
+    // The record's last reader was just deleted. The next walk drops the record.
     if (copies === null) return;
     const pins = this.#unread.pinsOf(entry);
     for (const extent of entry.value.extents) {
@@ -169,7 +169,7 @@ export class MarkWalk {
     }
   }
 
-  /** Names the bricks in the map that were found to have the chunks. */
+  /** Corrects the map's holder lists to the bricks that were found to have the chunks. */
   #correct(
     replica: Replica,
     { epoch }: { epoch: number },
@@ -191,7 +191,7 @@ export class MarkWalk {
     }
   }
 
-  /** Tells every brick that might sweep to keep these chunks; false: the view has ended. */
+  /** Tells every brick that might sweep to keep these chunks. False if the walk is obsolete. */
   async #mark(
     replica: Replica,
     walk: { view: number; epoch: number },
@@ -219,7 +219,7 @@ export class MarkWalk {
     return this.#isCurrent(replica, walk);
   }
 
-  /** Tells bricks of chunks that they lack. One whose log was damaged may not know of its loss. */
+  /** Tells bricks which chunks they lack. A brick with a damaged log may not know what it lost. */
   #tellShortfalls(page: MarkPage): void {
     for (const [brick, keys] of page.shortfalls(this.#deps.state())) {
       for (let from = 0; from < keys.length; from += healKeysMax) {
@@ -230,7 +230,7 @@ export class MarkWalk {
     }
   }
 
-  /** A page marks each chunk once, so its holders would not notice that several grains name it. */
+  /** Reports shared chunks to their holders, which cannot tell: a page marks each chunk once. */
   #tellShared(page: MarkPage, gcEpoch: number): void {
     for (const [brick, all] of page.sharedByHolder(this.#deps.state())) {
       for (let from = 0; from < all.length; from += markKeysMax) {
@@ -241,7 +241,7 @@ export class MarkWalk {
     }
   }
 
-  /** Asks until the brick answers, or will not sweep in this epoch anyway. */
+  /** Retries the marks until the brick answers, or is known not to sweep in this epoch. */
   async #ask(
     replica: Replica,
     walk: { view: number; epoch: number },
@@ -261,7 +261,7 @@ export class MarkWalk {
     }
   }
 
-  /** Which of the keys the brick has, and keeps; null: no answer. */
+  /** Resolves to which of the keys the brick has and will keep, or null if it did not answer. */
   #sendMarks(brick: BrickNumber, marks: ChunkMarks): Promise<boolean[] | null> {
     const { calls, self, store } = this.#deps;
     if (brick === self) return store.chunks.protectMany(marks);

@@ -1,33 +1,33 @@
-/** With this share of its log unwritten, the segment cleaner is at ease. */
+/** While at least this fraction of the log is unwritten, cleaning is not urgent. */
 const unwrittenShareAtEase = 3 / 4;
-/** The share of its time that a brick spends on garbage: at ease, and when hosts wait for it. */
+/** The fraction of a brick's time spent on GC: normally, and when hosts are waiting for it. */
 const timeShareAtEase = 0.1;
 const timeShareShort = 0.8;
 /**
- * Segments are cleaned that have at most this share of live bytes. It rises from the first figure
- * to the second as the log fills. Fuller segments are left as long as possible: more of them dies
- * meanwhile, and less is copied.
+ * A segment is cleaned if at most this fraction of it is live. The threshold rises from the first
+ * value to the second as the log fills. Cleaning fuller segments is put off as long as possible,
+ * because more of their data dies meanwhile and less must be copied.
  */
 const liveShareAtEase = 0.25;
 const liveShareFilled = 0.5;
-/** Shortly before writers have to wait for the cleaner, and while they do. */
+/** The thresholds shortly before writes have to wait for the cleaner, and while they wait. */
 const liveShareAhead = 0.9;
 const liveShareAwaited = 0.995;
-/** The longest rest: a step may seem to have taken a minute when the process was frozen. */
+/** Caps the pause after a step, which may seem to have taken a minute if the process was frozen. */
 export const restMsMax = 1000;
 
 /** The state of a log, as the segment cleaner sees it; in bytes. */
 export interface LogFill {
   readonly capacityBytes: number;
   readonly unwrittenBytes: number;
-  /** With less unwritten than this, writers wait for the cleaner. */
+  /** When less than this is unwritten, writes wait for the cleaner. */
   readonly bandBytes: number;
 }
 
-/** The cleaner goes to full speed this many bands before the end. */
+/** The cleaner runs at full speed once less than this multiple of `bandBytes` is unwritten. */
 const aheadBands = 1.5;
 
-/** How badly the log needs cleaning: 0 at ease, 1 when writers wait for it or soon will. */
+/** The urgency of cleaning, from 0 (none) to 1 (writes are waiting for it, or soon will be). */
 export function cleaningUrgencyAt({ capacityBytes, unwrittenBytes, bandBytes }: LogFill): number {
   const aheadBytes = aheadBands * bandBytes;
   if (unwrittenBytes < aheadBytes) return 1;
@@ -41,18 +41,18 @@ export function timeShareAt(urgency: number): number {
   return timeShareAtEase + (timeShareShort - timeShareAtEase) * urgency ** 2;
 }
 
-/** The largest live share of a segment to clean. */
+/** The highest fraction of live bytes at which a segment is still cleaned. */
 export function liveShareMaxAt(urgency: number, isAwaited = false): number {
   if (urgency === 1) return isAwaited ? liveShareAwaited : liveShareAhead;
   return liveShareAtEase + (liveShareFilled - liveShareAtEase) * urgency ** 2;
 }
 
-/** Cleaning frees this many bytes for each byte written, until the brick is at ease. */
+/** The cleaner aims to free this many bytes for each byte written. */
 const freedPerWritten = 2;
 
 /**
- * How fast segments are cleaned. It is fast when the brick is short of space, or much is written.
- * Otherwise reads would be slowed for space that nobody needs yet.
+ * The cleaner's rate limit. It is high only when space is short or the write load is heavy, because
+ * cleaning slows down reads.
  */
 export function cleaningBytesPerSecond(
   { atEase, short }: { atEase: number; short: number },
@@ -61,14 +61,14 @@ export function cleaningBytesPerSecond(
 ): number {
   const most = atEase * (short / atEase) ** urgency;
   if (urgency === 1) return most;
-  // Only the dead part of what is read becomes free.
+  // Cleaning a segment reads all of it, but frees only its dead part.
   const needed = (freedPerWritten * writtenBytesPerSecond) / (1 - liveShareMaxAt(urgency));
   return Math.min(most, Math.max(atEase, needed));
 }
 
 /**
- * How long to rest after a step of `workMs`, so that all steps together take `share` of the time.
- * When the processor is busy, steps take longer, and so do the rests.
+ * How long to pause after a step of `workMs` to keep a duty cycle of `share`. When the CPU is busy,
+ * steps take longer, and so do the pauses.
  */
 export function restMs(workMs: number, share: number, pauseMs: number): number {
   return Math.min(restMsMax, Math.max(pauseMs, workMs * (1 / share - 1)));

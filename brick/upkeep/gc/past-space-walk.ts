@@ -7,14 +7,14 @@ import { PastSpace } from "./past-space.ts";
 
 /** The pause between two walks. */
 const everyMs = 60_000;
-const lookEveryMs = 2000;
+const pollEveryMs = 2000;
 
 export interface PastCount {
   readonly shards: readonly number[];
   readonly branches: ReadonlyMap<number, PastSpace>;
 }
 
-/** Counts again and again what the past of volumes takes in the shards led here. */
+/** Periodically counts the space that snapshots and recovery points use in the shards led here. */
 export class PastSpaceWalk {
   readonly #deps: CountDeps;
   readonly #branches = new Branches();
@@ -26,7 +26,7 @@ export class PastSpaceWalk {
     this.#deps = deps;
   }
 
-  /** An operator has changed who reads the past, and will look at the counts soon. */
+  /** Schedules a recount now: an operator has deleted something and will check the figures soon. */
   noteChange(): void {
     this.#dueMs = Number.NEGATIVE_INFINITY;
   }
@@ -47,10 +47,10 @@ export class PastSpaceWalk {
     return { shards, branches };
   }
 
-  /** Walks all shards led here if that is due; returns how long to wait then. */
+  /** Walks all shards led here if a count is due. Returns the delay until the next call. */
   async step(): Promise<number> {
     const { clock } = this.#deps.host;
-    if (clock.nowMs() < this.#dueMs) return lookEveryMs;
+    if (clock.nowMs() < this.#dueMs) return pollEveryMs;
     this.#dueMs = Number.POSITIVE_INFINITY;
     const branches = this.#branches.pastRead(this.#deps.state());
     for (const replica of this.#deps.replicas()) {
@@ -63,7 +63,7 @@ export class PastSpaceWalk {
       else this.#counted.delete(replica.shard);
     }
     this.#dueMs = Math.min(this.#dueMs, clock.nowMs() + everyMs);
-    return lookEveryMs;
+    return pollEveryMs;
   }
 
   async #count(replica: Replica, branch: number): Promise<PastSpace> {
@@ -76,7 +76,7 @@ export class PastSpaceWalk {
       const present = table.lookup(shard, facts.incarnation, branch, grain, 1);
       add([...past, ...present.map((found) => ({ ...found, branch, generation: 0 }))]);
     });
-    // What a volume has now is not its past.
+    // The current records of a live volume do not count as snapshot space.
     if (this.#branches.isWritten(this.#deps.state(), branch)) return space;
     await eachGrain(this.#deps, replica, branch, (present) => {
       const { grain } = present[0]!;

@@ -6,15 +6,15 @@ import { hasChunk } from "../../map/table/grain.ts";
 import { sectorBytes } from "../../sizes.ts";
 
 /**
- * The bytes that are kept only for what a branch held in the past, one copy of each. That includes
- * the overwritten parts of chunks that are still in use, which a split can free. A chunk that
- * several grains share is counted for each of them.
+ * The bytes kept only for a branch's history, counting one copy of each. This includes overwritten
+ * parts of chunks that are still in use, which a split can free. A chunk shared by several grains
+ * is counted for each of them.
  */
 export class PastSpace {
   bytes = 0;
-  /** What only the recovery points of a journal read. */
+  /** The bytes that only the journal's recovery points reference. */
   recoveryPointBytes = 0;
-  /** By generation, what only the snapshot at that point reads: its deletion frees this. */
+  /** By generation, the bytes unique to that snapshot. Deleting the snapshot frees them. */
   readonly snapshotBytes = new Map<number, number>();
 
   add({ bytes, recoveryPointBytes, snapshotBytes }: PastSpace): void {
@@ -27,7 +27,7 @@ export class PastSpace {
     this.snapshotBytes.set(generation, (this.snapshotBytes.get(generation) ?? 0) + bytes);
   }
 
-  /** Adds a grain, whose past records and present one these are. */
+  /** Counts one grain, given its current record and all its past records. */
   addGrain(
     branches: Branches,
     state: ClusterState,
@@ -57,7 +57,7 @@ export class PastSpace {
   }
 }
 
-/** Sectors of a chunk. The points that may read them are above `after`, up to `upTo`. */
+/** A range of a chunk's sectors, visible to snapshots of the generations in (`after`, `upTo`]. */
 interface ChunkPart {
   readonly first: number;
   readonly end: number;
@@ -65,7 +65,7 @@ interface ChunkPart {
   readonly upTo: number;
 }
 
-/** Cuts overlapping parts of one chunk, so that each sector is counted once. */
+/** Splits overlapping parts of one chunk, so that each sector is counted once. */
 function disjointParts(parts: readonly ChunkPart[]): readonly ChunkPart[] {
   if (parts.length === 1) return parts;
   const cuts = [...new Set(parts.flatMap(({ first, end }) => [first, end]))].sort((a, b) => a - b);

@@ -1,18 +1,18 @@
 import { type ClusterState, keptVolumes } from "../../cluster/cluster-state.ts";
 
 /**
- * How a change of the cluster state has released data, which no entry of the map tells:
+ * How a change of the cluster state released data, without any entry in the map's log:
  *
- * - `expired`: a schedule or a journal has dropped old points, as it does all the time;
- * - `deleted`: an operator, or the lack of space, has removed something, and its space is awaited;
- * - `surplus`: a volume wants fewer copies.
+ * - `expired`: routine retention dropped scheduled snapshots or recovery points;
+ * - `deleted`: an operator or a lack of space removed something, so the space is needed soon;
+ * - `surplus`: a volume's number of copies was reduced.
  */
 export type Release = "expired" | "deleted" | "surplus";
 
-/** Those that ask more of garbage collection come first. */
+/** Ordered by how much garbage collection each needs, the most first. */
 const byWeight: readonly Release[] = ["surplus", "deleted", "expired"];
 
-/** The weightiest release of the change; null: it has released nothing. */
+/** The most significant release between two cluster states, or null if nothing was released. */
 export function releaseBetween(before: ClusterState, after: ClusterState): Release | null {
   const releases = [
     releaseOfVolumes(before, after),

@@ -1,27 +1,27 @@
 /**
- * A brick only estimates its hidden bytes, as its share of the cluster's. If they really lie on
- * other bricks, or cannot be split off, it would hold writes back for ever, waiting for space that
- * never returns. This watch notices that. The brick then stops counting on hidden bytes, and so
- * reports that it is full (docs/space.md).
+ * A brick estimates its hidden bytes (overwritten parts of chunks still in use) as its share of the
+ * cluster's. If they are really on other bricks, or cannot be split off, it would block writes
+ * forever while waiting for that space. This watch detects such a stall. The brick then stops
+ * counting on hidden bytes, and reports that it is full (docs/space.md).
  */
 
-/** Writes have waited in vain after this long, and after so many rounds of garbage collection. */
+/** A stall is declared after both this time and this many GC rounds without any space freed. */
 export const stallMsMin = 60_000;
 const stallRounds = 4;
-/** Writes hardly move once the headroom is below this share of a step of the reserve. */
+/** Writes count as blocked when the headroom is below this fraction of one reserve step. */
 const blockedSteps = 1 / 8;
 
 export interface StallView {
   readonly nowMs: number;
-  /** What hosts may still write here before a sweep has to return space. */
+  /** Bytes that hosts can still write to this brick before a sweep must free space. */
   readonly headroomBytes: number;
   /** One step of the reserve. */
   readonly stepBytes: number;
-  /** What sweeps have dropped here since the start. */
+  /** Bytes that sweeps have freed since this brick started. */
   readonly sweptBytes: number;
   /** How long a round of garbage collection takes. */
   readonly roundMs: number;
-  /** Splits may be waiting for that brick, so their absence proves nothing. */
+  /** Splits may be waiting for a brick that is down, so a lack of progress is not yet a stall. */
   readonly isSomeBrickAway: boolean;
 }
 
@@ -29,7 +29,7 @@ export class StallWatch {
   /** True from a stall until the brick has space for new data even with its hidden bytes. */
   isStalled = false;
   #sweptBytes = 0;
-  /** Since when the brick is blocked, and no space has returned; null: it is not. */
+  /** Since when writes have been blocked with no space freed, or null if they are not. */
   #sinceMs: number | null = null;
 
   update(view: StallView): void {

@@ -24,7 +24,7 @@ const cleaningStepBytes = 1 * MiB;
 const busyMs = 50;
 /** While no segment is worth cleaning, the cleaning waits this long. */
 const idleMs = 500;
-/** The same while the log is nearly used up, and being written. */
+/** The shorter wait that applies while the log is nearly full and being written. */
 const urgentIdleMs = 100;
 /** The write rate is measured over about this time. */
 const burstMs = 1500;
@@ -37,20 +37,20 @@ interface SweepDeps {
   replicas(): Iterable<Replica>;
   state(): ClusterState;
   isClosed(): boolean;
-  /** How badly garbage collection is needed, from 0 to 1. */
+  /** The urgency of garbage collection, from 0 to 1. */
   urgency(): number;
 }
 
 /** Drops chunks that no shard has marked for two epochs, and cleans the segments that held them. */
 export class Sweeper {
-  /** This brick has last swept by the marks of this epoch. */
+  /** The epoch whose marks this brick's last sweep used. */
   sweptEpoch = 0;
   /** The last sweep dropped chunks last protected before this epoch, except pinned ones. */
   #sweptBefore: number | null = null;
   #isSweeping = false;
   /** The cleaner is in the middle of a segment. */
   #isCleaning = false;
-  /** What is written into the log, except by the cleaning; the total when last measured. */
+  /** The log's write rate, excluding the cleaner, and the byte total at the last measurement. */
   readonly #written = new Throughput(burstMs);
   #writtenBytes = 0;
   readonly #deps: SweepDeps;
@@ -59,12 +59,12 @@ export class Sweeper {
     this.#deps = deps;
   }
 
-  /** Chunks last protected before this epoch may be dropped now; null: none may. */
+  /** Chunks last protected before the returned epoch may be dropped now. Null if none may. */
   dropBefore(): number | null {
     const { store, self } = this.#deps;
     const state = this.#deps.state();
     const before = sweepBefore(state, self, store.superblock.boot);
-    // Other bricks know of newer epochs than this state, so stamps do not reach back far enough.
+    // Other bricks are at a newer epoch than this state, so the stamps do not reach back enough.
     if (before === null || store.stamps.newestEpoch > state.gc.marked + 1) return null;
     return before;
   }
@@ -84,7 +84,7 @@ export class Sweeper {
     const { marked } = this.#deps.state().gc;
     if (marked <= this.sweptEpoch || this.dropBefore() === null) return false;
     if (store.postponesCheckpoints) return false;
-    // Only chunks in the index are swept: after this checkpoint, all that are old enough.
+    // The sweep sees only indexed chunks. This checkpoint indexes all that are old enough.
     store.checkpoint();
     await store.checkpointed();
     const sweptBefore = this.dropBefore();
@@ -108,7 +108,7 @@ export class Sweeper {
     return true;
   }
 
-  /** Says which chunks to keep at this moment; null: nothing may be dropped. */
+  /** The rules for which chunks to keep right now, or null if nothing may be dropped. */
   #rules(): SweepRules | null {
     const { store } = this.#deps;
     const before = this.dropBefore();
@@ -153,7 +153,7 @@ export class Sweeper {
     if (urgency === 0 && store.queuedBytes > 0) return busyMs;
     // The sweep may soon drop what would be copied now.
     if (urgency < 1 && this.#isSweeping) return busyMs;
-    // Segments that have died by themselves cost only a checkpoint.
+    // Segments with no live data left need no copying, only a checkpoint.
     if (urgency === 1 && !this.#isCleaning && upkeep.hasEmptySegment()) {
       store.checkpoint();
       if ((await upkeep.recycle()) > 0) return 0;
@@ -175,7 +175,7 @@ export class Sweeper {
     return Math.max(options.pauseMs, (step.readBytes / bytesPerSecond) * 1000);
   }
 
-  /** The rate up to the previous call. What was written since is counted from now on. */
+  /** Returns the write rate up to the previous call, then records the bytes written since. */
   #writtenPerSecond(): number {
     const { host, store } = this.#deps;
     const nowMs = host.clock.nowMs();

@@ -28,17 +28,17 @@ export class UnreadRecords {
     this.#state = state;
   }
 
-  /** The most copies that any reader of the branch wants; null: nobody reads it. */
+  /** The highest number of copies that any reader of the branch needs. Null if it has no reader. */
   copiesOf(branch: number): number | null {
     return this.#branches.copiesOf(this.#state(), branch);
   }
 
-  /** The bricks that keep the record's chunks because they are the pinned brick of a volume. */
+  /** The bricks that must keep the record's chunks because they hold a pinned copy. */
   pinsOf(entry: TableEntry): BrickNumber[] {
     return pinsOfRecord(this.#branches, this.#state(), entry).map(({ brick }) => brick);
   }
 
-  /** Whether the record is read. Only if that depends on clones, the answer may take a while. */
+  /** Whether the record has a reader. Returns a promise only if clones have to be checked. */
   isRead(replica: Replica, entry: TableEntry): boolean | Promise<boolean> {
     const readers = readersOfRecord(this.#branches, this.#state(), entry);
     if (typeof readers === "boolean") return readers;
@@ -58,14 +58,14 @@ export class UnreadRecords {
   }
 
   /**
-   * Removes records that nobody reads, and returns how many entries that took. Of a branch that is
-   * not read at all, whole runs of grains go at a time: other records there are garbage as well.
+   * Proposes to remove unread records, and returns the counts. If a branch has no readers at all,
+   * whole runs of grains are unmapped at once, since their other records are garbage too.
    */
   drop(replica: Replica, unread: readonly TableEntry[]): { runs: number; records: number } {
     const runs = new Map<string, { branch: number; grain: number; grainCount: number }>();
     const keys = new Map<number, DroppedKey[]>();
     for (const { branch, grain, generation, value } of unread) {
-      // This tombstone is needed while a brick of the shard is away.
+      // Keep the tombstone while a brick of the shard is down and expected back.
       if (value.extents.length === 0 && isReturnAwaited(replica.view!)) continue;
       if (isPastBranch(branch) || this.copiesOf(branch) !== null) {
         const dropped = keys.get(branch);

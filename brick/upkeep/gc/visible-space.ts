@@ -6,20 +6,20 @@ import type { Replica } from "../../map/replica/replica-state.ts";
 import { sectorBytes } from "../../sizes.ts";
 import { type CountDeps, eachGrain, isLed } from "./grain-walk.ts";
 
-/** A new clone is counted after this, and each one again after the longer time. */
-const lookEveryMs = 2_000;
+/** How often to check for new clones to count, and how often to recount each clone. */
+const pollEveryMs = 2_000;
 const countEveryMs = 60_000;
 
 /**
- * Counts how much data there is in clones, and in volumes that were rolled back, in the shards led
- * here. Their own branch has only what was written since; the rest is what their origins have there
- * and they don't hide.
+ * Counts the data visible in clones and rolled-back volumes, in the shards led here. Their own
+ * branch holds only what was written since. The rest is origin data that they have not overwritten
+ * or unmapped.
  */
 export class VisibleSpace {
   readonly #deps: CountDeps;
   /** By shard and branch: bytes, and when they were counted. */
   readonly #counted = new Map<string, { readonly bytes: number; readonly atMs: number }>();
-  /** By shard and origins: sectors. Only garbage collection changes them. */
+  /** Cached sector counts by shard and origins. Only garbage collection changes them. */
   readonly #origins = new Map<string, number>();
   #marked = 0;
 
@@ -28,8 +28,8 @@ export class VisibleSpace {
   }
 
   /**
-   * Corrects the mapped bytes of branches by what they see at their origins. A new clone that is
-   * still to be counted has about as much as its origin has now.
+   * Adds the data that each clone sees in its origins to its mapped bytes. A clone that has not
+   * been counted yet is estimated at its origin's current size.
    */
   addTo(mapped: Map<number, number>): Map<number, number> {
     for (const { branch, origins } of keptVolumes(this.#deps.state())) {
@@ -48,8 +48,8 @@ export class VisibleSpace {
   }
 
   /**
-   * Branches of which `addTo` has only guessed something. After a start that may be far too much,
-   * because their origins have grown since.
+   * Branches for which `addTo` used an estimate. After a restart that may be far too high, because
+   * their origins have grown since they were cloned.
    */
   guessed(): number[] {
     const led = [...this.#deps.replicas()].filter(({ role }) => role.is === "primary");
@@ -59,13 +59,13 @@ export class VisibleSpace {
       .filter((branch) => led.some(({ shard }) => !this.#counted.has(`${shard}/${branch}`)));
   }
 
-  /** Counts what is due; returns how long to wait then. */
+  /** Recounts the clones that are due. Returns the delay until the next call. */
   async step(): Promise<number> {
     const { clock } = this.#deps.host;
     const { marked } = this.#deps.state().gc;
     if (marked !== this.#marked) this.#origins.clear();
     this.#marked = marked;
-    // What comes from a backup grows all the time, and `addTo` knows its size without a count.
+    // Skip volumes being restored: they keep growing, and `addTo` knows their size anyway.
     const volumes = keptVolumes(this.#deps.state()).filter(
       ({ origins, restore }) => origins.length > 0 && restore === undefined,
     );
@@ -87,17 +87,17 @@ export class VisibleSpace {
     }
     for (const name of this.#counted.keys()) if (!current.has(name)) this.#counted.delete(name);
     for (const name of this.#origins.keys()) if (!known.has(name)) this.#origins.delete(name);
-    return lookEveryMs;
+    return pollEveryMs;
   }
 
-  /** The sectors with data that a reader finds who looks at these points, the nearest first. */
+  /** Counts the mapped sectors visible through this stack of points, topmost first. */
   async #count(replica: Replica, points: readonly Point[]): Promise<number> {
     const [nearest, ...others] = points;
     if (nearest === undefined) return 0;
     const name = nameOf(replica, points);
     const known = this.#origins.get(name);
     if (known !== undefined) return known;
-    // What the other points have, and the difference that this one makes.
+    // Count the lower points first, then add the difference that the topmost one makes.
     let sectors = await this.#count(replica, others);
     const compare = (grain: number) => {
       sectors += sectorsIn(replica, points, grain) - sectorsIn(replica, others, grain);

@@ -18,29 +18,29 @@ import { findMissing, type SoughtChunk } from "./chunk-search.ts";
 import { LossTally, type LostGrain } from "./loss-tally.ts";
 
 /**
- * When every copy of a chunk is damaged or gone, the operator must learn which volumes and
- * snapshots lack which bytes. A brick that finds such a chunk cannot tell: only the address map
- * knows whether anybody reads it, and the map cannot be searched by chunk.
+ * When every copy of a chunk is damaged or gone, the operator must learn which bytes of which
+ * volumes and snapshots are lost. The brick that notices cannot tell: only the address map knows a
+ * chunk's readers, and the map has no index by chunk.
  *
- * So that brick asks for a round of audits, through the cluster state. The loss of a brick asks for
- * one as well. In a round each primary walks its shard, and asks the bricks for every chunk. It
- * notes in the cluster state what nobody has, and who reads it. From then on it looks at those
- * grains alone, every few seconds. So the record shrinks as they are overwritten, as snapshots are
- * deleted, or as a copy turns up. A new primary of a shard with losses walks it again.
+ * So that brick requests an audit round through the cluster state, as does the loss of a brick. In
+ * a round, each primary walks its shard and checks that some brick has every chunk. It records the
+ * lost chunks and their readers in the cluster state, then rechecks only those grains every few
+ * seconds. The record shrinks as grains are overwritten, snapshots are deleted, or a copy turns up.
+ * A new primary walks a shard with losses again.
  */
 
 const pageRecords = 256;
-/** The pause after each page, and after as many look-ups: about a tenth of the time is work. */
+/** The pause after each page of records or look-ups, for a duty cycle of about 10%. */
 const pauseMs = 10;
 const idleMs = 500;
-/** Known losses are looked at this often, and a page that waits for a brick is tried again. */
-const lookAgainMs = 5000;
-/** A shard with more losses than are kept is walked again after this. */
+/** The interval for rechecking known losses, and for retrying a page that waits for a brick. */
+const recheckMs = 5000;
+/** A shard with more lost grains than can be tracked is walked again after this time. */
 const walkAgainMs = 60_000;
-/** Lost grains that are kept of a shard, and of one branch in it. */
+/** The most lost grains tracked per shard, and per branch in a shard. */
 const grainsMax = 4096;
 const branchGrainsMax = 1024;
-/** The scrub and garbage collection meet a lost chunk again and again: one audit is enough. */
+/** The scrub and GC report a lost chunk repeatedly. Repeats within this time are ignored. */
 const suspectedKeptMs = 3_600_000;
 const suspectedKeysMax = 65_536;
 
@@ -65,13 +65,13 @@ interface AuditDeps {
 /** One walk through a shard, and what it has found. It lasts while this brick leads the shard. */
 interface Walk {
   readonly round: number;
-  /** The walk goes on behind this key. */
+  /** The key after which the walk continues. */
   after: GrainKey | null | "ended";
   resumeAtMs: number;
   endedMs: number;
   /** Chunks that no brick has, by name. */
   readonly lostKeys: Map<string, Buffer>;
-  /** Those among them that nobody reads. */
+  /** The lost chunks that no volume or snapshot reads. */
   unreadKeys: ReadonlySet<string>;
   readonly grains: LostGrain[];
   isPartial: boolean;
@@ -83,7 +83,7 @@ export class Audit {
   readonly #walks = new Map<number, Walk>();
   readonly #suspected = new Set<string>();
   #suspectedSinceMs = 0;
-  /** Counts suspicions, and those for which a round has begun. */
+  /** Counts the chunks reported as missing, and how many of them an audit round has covered. */
   #suspicions = 0;
   #suspicionsTold = 0;
   #closed = false;
@@ -95,7 +95,7 @@ export class Audit {
     repeatSteps(deps.host.clock, { ...work, pauseMs: idleMs, step: () => this.#askForRound() });
   }
 
-  /** No brick seems to have this chunk. It may be garbage. */
+  /** Reports a chunk that no brick seems to have. It may just be garbage. */
   suspect(key: Buffer): void {
     const nowMs = this.#deps.host.clock.nowMs();
     const isOld = nowMs - this.#suspectedSinceMs >= suspectedKeptMs;
@@ -106,12 +106,12 @@ export class Audit {
     this.#suspected.add(name);
   }
 
-  /** Whether this brick has a suspicion that the cluster state does not know yet. */
+  /** Whether a chunk was reported missing and no audit round has been started for it yet. */
   get isSuspicious(): boolean {
     return this.#suspicionsTold < this.#suspicions;
   }
 
-  /** Whether the chunk is lost, and nobody reads it in the shard: repair need not wait for it. */
+  /** Whether the chunk is lost and has no reader in the shard, so that repair can skip it. */
   isWrittenOff(shard: number, key: Buffer): boolean {
     const unread = this.#walks.get(shard)?.unreadKeys;
     return unread !== undefined && unread.size > 0 && unread.has(keyName(key));
@@ -128,7 +128,7 @@ export class Audit {
     return true;
   }
 
-  /** One page of one shard, or one look at its losses; false when nothing is due. */
+  /** Scans one page of a shard, or rechecks its known losses. False if nothing is due. */
   async #step(): Promise<boolean> {
     const { host, map } = this.#deps;
     const led = map.led();
@@ -145,7 +145,7 @@ export class Audit {
     return false;
   }
 
-  /** null: there is nothing to do in the shard. A walk is finished before the next one begins. */
+  /** The shard's walk, or null if it needs no audit. A walk finishes before the next one starts. */
   #walkOf(shard: number): Walk | null {
     const { round, shards } = auditOf(this.#deps.state());
     const noted = shards[shard];
@@ -175,7 +175,7 @@ export class Audit {
     }
     const { missing, isCertain } = await findMissing(calls, state, chunks);
     if (!isCertain) {
-      walk.resumeAtMs = host.clock.nowMs() + lookAgainMs;
+      walk.resumeAtMs = host.clock.nowMs() + recheckMs;
       return;
     }
     for (const { key, at } of missing) noteLost(walk, key, at);
@@ -184,7 +184,7 @@ export class Audit {
     walk.endedMs = host.clock.nowMs();
   }
 
-  /** Brings the cluster state's record in line with what is still lost, and still read. */
+  /** Updates the cluster state's loss record to the chunks that are still lost and still read. */
   async #report(replica: Replica, walk: Walk): Promise<void> {
     const { host, calls, submit } = this.#deps;
     const known = [...walk.lostKeys.values()].map((key) => ({ key, holders: [] }));
@@ -204,10 +204,10 @@ export class Audit {
     if (!isDeepStrictEqual(noted, expected)) {
       await submit({ type: "noteAudit", shard, view: replica.view!.view, round, loss });
     }
-    walk.resumeAtMs = host.clock.nowMs() + lookAgainMs;
+    walk.resumeAtMs = host.clock.nowMs() + recheckMs;
   }
 
-  /** null: this brick leads the shard no more. */
+  /** Tallies the losses by reader. Resolves to null if this brick no longer leads the shard. */
   async #tally(replica: Replica, { lostKeys, grains }: Walk): Promise<LossTally | null> {
     const tally = new LossTally(replica, lostKeys);
     let lookups = 0;

@@ -9,13 +9,13 @@ const askTimeoutMs = 3000;
 
 export interface SoughtChunk {
   readonly key: Buffer;
-  /** The bricks that the map names. */
+  /** The holders listed in the map. */
   readonly holders: readonly BrickNumber[];
 }
 
 /**
- * The chunks that no answering brick has. The holders are asked first, and all bricks for what they
- * lack. `isCertain`: every brick that may hold chunks has answered, so these are lost.
+ * Finds the chunks that no responding brick has. It asks the listed holders first, then all bricks
+ * for the rest. `isCertain` means that every possible holder answered, so those chunks are lost.
  */
 export async function findMissing<Chunk extends SoughtChunk>(
   calls: Calls,
@@ -23,7 +23,7 @@ export async function findMissing<Chunk extends SoughtChunk>(
   chunks: readonly Chunk[],
 ): Promise<{ missing: Chunk[]; isCertain: boolean }> {
   const missing = new Set(chunks);
-  // A brick that has never taken part has nothing.
+  // A brick that is still joining holds no chunks.
   const bricks = Object.values(state.bricks)
     .filter((brick) => mayHoldChunks(brick) && brick.status !== "joining")
     .map(({ number }) => number);

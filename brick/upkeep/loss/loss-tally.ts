@@ -25,7 +25,7 @@ export interface LostGrain {
 }
 
 interface Tally {
-  /** By their text: many snapshots lack the same. */
+  /** Lost ranges, keyed by their text to remove duplicates: many snapshots lack the same bytes. */
   readonly present: Map<string, ByteRange>;
   readonly past: Map<string, ByteRange>;
   readonly generations: Set<number>;
@@ -33,11 +33,11 @@ interface Tally {
 }
 
 /**
- * Finds out which volumes and snapshots lack which bytes. It looks each grain up as the reader
- * would, so what a volume has overwritten, or a clone has covered, does not count.
+ * Works out which bytes of which volumes and snapshots are lost. It reads each grain as the reader
+ * would, so data that a volume has overwritten or a clone has shadowed does not count.
  */
 export class LossTally {
-  /** The lost chunks that somebody reads, by name. */
+  /** The keys of the lost chunks that still have a reader. */
   readonly readKeys = new Set<string>();
   readonly #replica: Replica;
   readonly #lostKeys: ReadonlyMap<string, unknown>;
@@ -97,9 +97,9 @@ export class LossTally {
 }
 
 /**
- * Where the reader looks for the grain. For a journal that is the first recovery point which can
- * have read the record: if that one does not, no later one does. null: there is no such recovery
- * point.
+ * The points through which the reader sees the grain. For a journal, only the first recovery point
+ * after the record's change is checked: if it does not read the record, no later one does. Returns
+ * null if there is no such recovery point.
  */
 function pointsOf({ points, recoveryPoints }: Reader, lost: LostGrain): readonly Point[] | null {
   if (recoveryPoints === undefined || points[0]!.branch !== lost.branch) return points;

@@ -1,8 +1,8 @@
 import type { GrainKey } from "../../map/table/map-table-keys.ts";
 
-/** The next survey after something could not be fetched, or an entry was missed. */
+/** The delay before the next scan if a fetch failed, or a write missed the pinned brick. */
 export const retryMs = 2000;
-/** The same while the pinned brick is away or full: it only counts what the pinned brick lacks. */
+/** The scan interval while the pinned brick is down or full. Such a scan only counts. */
 export const awayLookMs = 300_000;
 
 /** How much of a volume's data its pinned brick has and lacks, in one shard. */
@@ -12,47 +12,47 @@ export interface PinShare {
 }
 
 /**
- * Brings the pinned bricks of volumes up to date in one shard. As for repair, two kinds of walk
- * alternate: a survey counts what the pinned bricks lack, and the next walk has them fetch it. This
- * goes on until a survey finds nothing.
+ * The state of catching up one shard's pinned copies. As in repair, two passes alternate: a scan
+ * counts the chunks that the pinned bricks lack, and a fetch pass copies them there. This repeats
+ * until a scan finds nothing.
  */
 export class PinWalk {
-  /** The view, the volumes and the pinned bricks for which the present walk is made. */
+  /** Identifies the view, volumes and pinned bricks that the current walk applies to. */
   purpose = "";
-  /** The walk goes on behind this key. */
+  /** The key after which the walk continues. */
   after: GrainKey | null = null;
-  /** false: it is a survey. */
+  /** True during the fetch pass, false during the scan. */
   isFetching = false;
-  #surveyedPurpose = "";
+  #scannedPurpose = "";
   #resumeAtMs = 0;
-  /** What the last survey found, by volume, and what was fetched since. */
+  /** By volume: the last scan's counts, adjusted for what has been fetched since. */
   #shares = new Map<string, PinShare>();
-  /** What the present survey has found so far. */
+  /** The counts of the scan in progress. */
   #found = new Map<string, PinShare>();
-  /** Volumes of which data were committed without their pinned bricks since the survey began. */
+  /** Volumes with writes that committed without their pinned brick since the scan began. */
   #missed = new Set<string>();
-  /** When these are to be looked for. */
+  /** When to rescan for the missed writes. */
   #missedDueMs = Number.POSITIVE_INFINITY;
-  /** Pinned bricks that take data lack some. */
+  /** The scan found chunks missing on a pinned brick that can accept data. */
   #canFetch = false;
-  /** Not everything could be fetched. */
+  /** A fetch of this pass failed. */
   #failed = false;
 
-  /** Begins a new survey if the purpose has changed. */
+  /** Starts a new scan if the purpose has changed. */
   setPurpose(purpose: string): void {
     if (this.purpose === purpose) return;
     this.purpose = purpose;
     this.#resumeAtMs = 0;
-    this.#beginSurvey();
+    this.#beginScan();
   }
 
   isDue(nowMs: number): boolean {
     return this.#resumeAtMs <= nowMs;
   }
 
-  /** null: it is not known yet. */
+  /** The volume's progress in this shard, or null if no scan has finished yet. */
   shareOf(volume: string): PinShare | null {
-    if (this.#surveyedPurpose !== this.purpose) return null;
+    if (this.#scannedPurpose !== this.purpose) return null;
     return this.#shares.get(volume) ?? { doneBytes: 0, leftBytes: 0 };
   }
 
@@ -70,7 +70,7 @@ export class PinWalk {
     this.#canFetch = false;
   }
 
-  /** Counts what a survey has found. */
+  /** Counts a chunk that the scan found on the pinned brick, or missing from it. */
   note(volume: string, bytes: number, isThere: boolean, isPinOpen: boolean): void {
     add(this.#found, volume, isThere ? bytes : 0, isThere ? 0 : bytes);
     if (!isThere && isPinOpen) this.#canFetch = true;
@@ -81,7 +81,7 @@ export class PinWalk {
     else for (const volume of volumes) add(this.#shares, volume, bytes, -bytes);
   }
 
-  /** An entry has committed whose data are not at the volume's pinned brick. */
+  /** Records that a write committed without a copy on the volume's pinned brick. */
   noteMissed(volume: string, isPinOpen: boolean, nowMs: number): void {
     this.#missed.add(volume);
     const dueMs = nowMs + (isPinOpen ? retryMs : awayLookMs);
@@ -93,11 +93,11 @@ export class PinWalk {
   finish(nowMs: number): void {
     if (this.isFetching) {
       this.#resumeAtMs = this.#failed ? nowMs + retryMs : nowMs;
-      this.#beginSurvey();
+      this.#beginScan();
       return;
     }
     this.#shares = this.#found;
-    this.#surveyedPurpose = this.purpose;
+    this.#scannedPurpose = this.purpose;
     this.after = null;
     if (this.#canFetch) {
       this.isFetching = true;
@@ -106,11 +106,11 @@ export class PinWalk {
     }
     const isShort = [...this.#shares.values()].some(({ leftBytes }) => leftBytes > 0);
     const againMs = isShort ? nowMs + awayLookMs : Number.POSITIVE_INFINITY;
-    // The survey may have passed the grains of entries that it missed.
+    // Rescan for missed writes too: the scan may already have passed their grains.
     this.#resumeAtMs = Math.min(againMs, this.#missedDueMs);
   }
 
-  #beginSurvey(): void {
+  #beginScan(): void {
     this.after = null;
     this.isFetching = false;
   }

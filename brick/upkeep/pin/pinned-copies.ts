@@ -20,9 +20,9 @@ import { PinWalk } from "./pin-walk.ts";
 
 /** The pause between two steps of a walk. */
 const pauseMs = 4;
-/** While no walk is due, this is the pause. */
+/** The poll interval while no walk is due. */
 const idleMs = 500;
-/** Chunks that the primary has fetched at a time. */
+/** The most chunk fetches that one primary keeps in flight. */
 const fetchesInFlightMax = 8;
 
 /** How much of a volume its pinned brick has, as far as the shards led here tell. */
@@ -30,7 +30,7 @@ export interface PinProgress {
   readonly volume: string;
   readonly doneBytes: number;
   readonly leftBytes: number;
-  /** Shards in which this was counted, and those of which the pinned brick has everything. */
+  /** The shards that have been counted, and those for which the pinned copy is complete. */
   readonly counted: readonly number[];
   readonly complete: readonly number[];
 }
@@ -51,10 +51,9 @@ interface Fetch {
 }
 
 /**
- * Sees to it that the pinned bricks of volumes (pins.ts) have every chunk that the shards led here
- * map. A pinned brick takes its copies as they are written. So this only finds what was written
- * before the volume had that pinned brick, or while the pinned brick was away or full, and has the
- * pinned brick fetch it.
+ * Keeps pinned copies (pins.ts) complete for the shards led here. A pinned brick normally gets its
+ * chunks as they are written. This finds the chunks written before the volume was pinned, or while
+ * that brick was down or full, and has the brick fetch them.
  */
 export class PinnedCopies {
   /** Chunk bytes that pinned bricks have fetched. They do not count as repair: no copy was lost. */
@@ -95,7 +94,7 @@ export class PinnedCopies {
         if (share === null) continue;
         const known = found.get(uuid);
         const { counted = [], complete = [], doneBytes = 0, leftBytes = 0 } = known ?? {};
-        // Without a whole replica of the map, the chunks alone are of no use.
+        // The pinned brick also needs a complete map replica, or its chunks are of no use.
         const isWhole = walk.isComplete(uuid) && replica.view!.members.includes(pin!);
         found.set(uuid, {
           volume: uuid,
@@ -109,9 +108,7 @@ export class PinnedCopies {
     return [...found.values()];
   }
 
-  /**
-   * A gateway did not wait for the pinned brick, because that was away or full, or seemed to be.
-   */
+  /** Notices writes that skipped the pinned brick because it was, or seemed, down or full. */
   #committed(replica: Replica, entry: Entry): void {
     const walk = this.#walks.get(replica.shard);
     if (walk === undefined || replica.role.is !== "primary") return;
@@ -126,7 +123,7 @@ export class PinnedCopies {
     }
   }
 
-  /** One page of a walk that is due; false when none is. */
+  /** Processes one page of a walk that is due. False if none is due. */
   async #step(): Promise<boolean> {
     const state = this.#deps.state();
     const nowMs = this.#deps.host.clock.nowMs();
@@ -136,12 +133,12 @@ export class PinnedCopies {
       await this.#page(replica, walk);
       return true;
     }
-    // The speed is measured anew when there is something to copy again.
+    // Reset the measured rate, so that idle time does not count towards the next copy.
     this.#copying = new Throughput();
     return false;
   }
 
-  /** null: no volume of the shard has a pinned brick. */
+  /** The shard's walk, or null if none of its volumes has a pinned copy. */
   #walkOf(state: ClusterState, replica: Replica): PinWalk | null {
     const { shard } = replica;
     if (volumesWithPin(state, shard).length === 0) {
@@ -160,7 +157,7 @@ export class PinnedCopies {
     const isCurrent = () => !this.#closed && purposeOf(this.#deps.state(), replica) === purpose;
     const next = await walkPage(replica, walk.after, {
       inFlightMax: fetchesInFlightMax,
-      plan: (entries) => entries.flatMap((entry) => this.#lookAt(entry, walk)),
+      plan: (entries) => entries.flatMap((entry) => this.#planFetches(entry, walk)),
       mayGoOn: isCurrent,
       carryOut: (fetch) => this.#carryOut(replica, walk, fetch),
     });
@@ -169,8 +166,8 @@ export class PinnedCopies {
     if (next === null && isCurrent()) walk.finish(this.#deps.host.clock.nowMs());
   }
 
-  /** What pinned bricks are to fetch of the record. A survey only counts it. */
-  #lookAt(entry: TableEntry, walk: PinWalk): Fetch[] {
+  /** Plans the fetches for the record's chunks that pinned bricks lack. A scan only counts them. */
+  #planFetches(entry: TableEntry, walk: PinWalk): Fetch[] {
     const state = this.#deps.state();
     const pins = pinsOfRecord(this.#branches, state, entry);
     if (pins.length === 0) return [];
@@ -207,13 +204,12 @@ export class PinnedCopies {
     const moved = await this.#mover.relocate(replica, entry, to);
     this.copiedBytes += moved.bytes;
     walk.noteFetched(volumes, bytes, moved.done);
-    // The pinned brick may have had the chunk already. Then less was fetched than there is less to
-    // do.
+    // Measure progress, not transferred bytes: the pinned brick may have had the chunk already.
     if (moved.done) this.#copying.add(this.#deps.host.clock.nowMs(), bytes * volumes.length);
   }
 }
 
-/** What a walk is for. When it changes, the pinned bricks are looked at again. */
+/** A fingerprint of the walk's inputs. When it changes, the pinned copies are scanned again. */
 function purposeOf(state: ClusterState, { shard, view }: Replica): string {
   const volumes = volumesWithPin(state, shard).map(({ uuid, branch, pin }) => {
     return `${uuid}/${branch}@${pin}${isPinOpen(state, pin!) ? "" : "-"}`;
@@ -221,11 +217,11 @@ function purposeOf(state: ClusterState, { shard, view }: Replica): string {
   return `${view?.view}:${volumes.join()}`;
 }
 
-/** The pinned copies to which the chunks belong that the entry names. */
+/** The pinned copies that need the chunks of this entry. */
 function pinsOfEntry(branches: Branches, state: ClusterState, entry: Entry): PinnedCopy[] {
   const { branch, epoch, generation } = entry;
-  // What a gateway writes belongs to its generation. The shard's own entries change the holders of
-  // records of any age.
+  // A gateway's write belongs to its generation. An upkeep entry may change the holders of a record
+  // of any age.
   const after = epoch > 0 ? generation : 0;
   const upTo = isPastBranch(branch) ? generation : liveGeneration;
   return branches.pinsBetween(state, ownBranch(branch), after, upTo);

@@ -10,7 +10,7 @@ import type { Extent } from "../../map/table/grain.ts";
 import type { BrickNumber } from "../../sizes.ts";
 import type { Relocation } from "./chunk-mover.ts";
 
-/** The bricks that grow and can take chunks now, as text; "": none. */
+/** The growing bricks that can accept chunks now, as a comma-separated list (empty if none). */
 export function growingBricks(state: ClusterState): string {
   return Object.values(state.bricks)
     .filter(({ number }) => isFilling(state, number))
@@ -24,10 +24,10 @@ function isFilling(state: ClusterState, number: BrickNumber): boolean {
 }
 
 /**
- * Moves one copy of an extent's chunk to a growing brick, if the chunk's key places it there; null:
- * it stays. `lasting` depends on the bricks' capacities alone, so a moved chunk is not moved again
- * while the bricks are the same. The copies stay in as many failure domains as before. Chunks that
- * lack copies are left to repair. `pins` keep theirs in any case.
+ * Plans to move one copy of a chunk to a growing brick, if placement by key puts it there. Returns
+ * null if the chunk stays. `lasting` depends only on capacities, so a chunk is not moved twice for
+ * the same set of bricks. A move never reduces the number of failure domains or takes a copy from
+ * `pins`. Under-replicated chunks are left to repair.
  */
 export function planMove(
   state: ClusterState,

@@ -13,11 +13,11 @@ import type { ChunkMover, Relocation } from "./chunk-mover.ts";
 
 /** The pause between two steps of a walk. */
 const pauseMs = 20;
-/** While there is nothing to move, this is the pause. */
+/** The poll interval while there is nothing to move. */
 const idleMs = 1000;
 /** Chunks that one brick moves at a time. */
 export const movesInFlightMax = 2;
-/** Initiators count as quiet when this brick has served none for this long. */
+/** The brick counts as idle once it has served no initiator for this long. */
 export const quietAfterMs = 10_000;
 /** A walk that could not move everything is repeated after this. */
 const retryMs = 30_000;
@@ -37,7 +37,7 @@ interface BalanceDeps {
   /** The replicas led here. */
   readonly led: () => readonly Replica[];
   copiesOf(state: ClusterState, branch: number): number;
-  /** Bricks that keep the record's chunks in any case. */
+  /** The bricks that must keep the record's chunks because they hold a pinned copy. */
   pinsOf(state: ClusterState, entry: TableEntry): readonly BrickNumber[];
   /** Whether every shard led here has all its copies. Repair goes first. */
   isInOrder(): boolean;
@@ -46,7 +46,7 @@ interface BalanceDeps {
   moved(bytes: number): void;
 }
 
-/** Moves chunks of the shards led here to bricks that were added with much space, at a low rate. */
+/** Rebalancing: slowly moves chunks of the shards led here to added bricks with free space. */
 export class Balance {
   readonly #deps: BalanceDeps;
   readonly #walks = new Map<number, Walk>();
@@ -68,7 +68,7 @@ export class Balance {
     const mode = state().rebalance;
     if (this.#closed || mode === "off") return false;
     if (growingBricks(state()) === "" || !isInOrder()) return false;
-    // Hosts would not fall quiet: they wait for the space that the moves free.
+    // If a brick is full, do not wait for idle time: hosts need the space that the moves free.
     const isAwaited = Object.values(state().bricks).some(({ full }) => full);
     return mode === "on" || isAwaited || host.clock.nowMs() - busyMs() >= quietAfterMs;
   }

@@ -19,16 +19,16 @@ const copyTimeoutMs = 10_000;
 const askTimeoutMs = 3000;
 const rehintTimeoutMs = 2000;
 
-/** A chunk that is to be on other bricks, and to be named there in the map. */
+/** A plan to copy a chunk to other bricks and update its holder list in the map. */
 export interface Relocation {
   readonly key: Buffer;
-  /** Bricks that are to get a copy; none: there are enough, but the map does not name them all. */
+  /** Bricks that get a new copy. Empty if there are enough copies and only the map must change. */
   readonly targets: readonly BrickNumber[];
   /** Bricks that have it, the best first. */
   readonly sources: readonly BrickNumber[];
   /** Holders that stay. */
   readonly kept: readonly BrickNumber[];
-  /** With the targets there are enough copies. The other holders need not be named any more. */
+  /** True if the targets complete the copies, so that the other holders can be unlisted. */
   readonly full: boolean;
   readonly urgency: CopyUrgency;
 }
@@ -45,7 +45,7 @@ interface MoverDeps {
   readonly state: () => ClusterState;
 }
 
-/** Has target bricks copy a chunk, and then names them in the map. */
+/** Has the target bricks copy a chunk, and then lists them as its holders in the map. */
 export class ChunkMover {
   readonly #deps: MoverDeps;
 
@@ -54,7 +54,7 @@ export class ChunkMover {
   }
 
   async relocate(replica: Replica, entry: TableEntry, to: Relocation): Promise<Relocated> {
-    // Taken before the first question: the chunk is protected on the named bricks since this epoch.
+    // Read before the first request: the listed bricks protect the chunk from this epoch on.
     const { gcEpoch } = this.#deps.state();
     const copied = await Promise.all(to.targets.map((target) => this.#copy(target, to, gcEpoch)));
     const made = to.targets.filter((_, at) => copied[at] !== null);
@@ -66,7 +66,7 @@ export class ChunkMover {
     const complete = kept.length === to.kept.length && made.length === to.targets.length;
     const enough = to.full && complete;
     const holders = new Set([...kept, ...made]);
-    // Until enough copies stay, bricks that leave are still named: reads may need them.
+    // Until there are enough lasting copies, keep the leaving bricks listed: reads may need them.
     const others = enough ? [] : await this.#protect(to.sources, to.key, gcEpoch);
     for (const source of others ?? []) holders.add(source);
     const named = [...holders].slice(0, holdersMax);
@@ -75,8 +75,8 @@ export class ChunkMover {
   }
 
   /**
-   * The bricks that have the chunk, which each now keeps like one stored in that epoch. A brick
-   * that is away counts as having it. null: a brick did not answer.
+   * Has the bricks protect the chunk from GC as of `gcEpoch`, and returns those that have it. A
+   * brick that is down counts as having it. Returns null if a reachable brick did not answer.
    */
   async #protect(
     bricks: readonly BrickNumber[],
@@ -100,7 +100,7 @@ export class ChunkMover {
     });
   }
 
-  /** The bytes that the target has fetched; null: it has no copy. */
+  /** Resolves to the bytes that the target fetched, or null if it did not get a copy. */
   #copy(
     target: BrickNumber,
     { key, sources, urgency }: Relocation,

@@ -4,14 +4,11 @@ import { MiB } from "../../sizes.ts";
 
 /** The bandwidth that a brick spends on copies of chunks. */
 export interface CopyRates {
-  /**
-   * Repair and pinned bricks may always use this, however busy initiators are, so that they end
-   * some day.
-   */
+  /** The rate guaranteed to repair and pinned copies under any host load, so that they finish. */
   readonly floorBytesPerSecond: number;
-  /** The most for all copies, while nothing else waits for the log. */
+  /** The limit for all copies together, reached only while the log is otherwise idle. */
   readonly ceilingBytesPerSecond: number;
-  /** The most for copies that only balance; they count towards the ceiling too. */
+  /** The limit for rebalancing, which also counts towards the ceiling. */
   readonly gentleBytesPerSecond: number;
 }
 
@@ -26,13 +23,13 @@ export const copyBurstBytes = 1 * MiB;
 assert(copyBurstBytes >= chunkBytesMax);
 
 /**
- * The most urgent first. Repair restores lost copies. Then come full copies at the pinned bricks of
- * volumes. Balance only moves chunks, and waits for both and for initiators.
+ * In order of priority. Repair restores lost copies. Completing pinned copies comes next.
+ * Rebalancing only moves chunks, and yields to both and to host I/O.
  */
 export const copyUrgencies = ["repair", "pin", "balance"] as const;
 export type CopyUrgency = (typeof copyUrgencies)[number];
 
-class Allowance {
+class TokenBucket {
   readonly #bytesPerSecond: number;
   #bytes = copyBurstBytes;
   #asOfMs: number;
@@ -45,34 +42,34 @@ class Allowance {
 
   /** How long until this much may be taken, in whole milliseconds; 0: now. */
   waitMs(nowMs: number, bytes: number): number {
-    this.#grow(nowMs);
+    this.#refill(nowMs);
     return Math.max(0, Math.ceil(((bytes - this.#bytes) / this.#bytesPerSecond) * 1000));
   }
 
   /** A negative amount gives bytes back. Taking more than there is delays later copies. */
   take(nowMs: number, bytes: number): void {
-    this.#grow(nowMs);
+    this.#refill(nowMs);
     this.#bytes = Math.max(-copyBurstBytes, Math.min(copyBurstBytes, this.#bytes - bytes));
   }
 
-  #grow(nowMs: number): void {
+  #refill(nowMs: number): void {
     const grown = (Math.max(0, nowMs - this.#asOfMs) / 1000) * this.#bytesPerSecond;
     this.#asOfMs = nowMs;
     this.#bytes = Math.min(copyBurstBytes, this.#bytes + grown);
   }
 }
 
-/** When a brick may make the next copy. It takes a whole chunk's bytes, and returns the rest. */
+/** Rate-limits a brick's chunk copies. A copy reserves a full-size chunk and refunds the rest. */
 export class CopyBudget {
-  readonly #floor: Allowance;
-  readonly #ceiling: Allowance;
-  readonly #gentle: Allowance;
+  readonly #floor: TokenBucket;
+  readonly #ceiling: TokenBucket;
+  readonly #gentle: TokenBucket;
 
   constructor(rates: CopyRates, nowMs: number) {
     assert(rates.floorBytesPerSecond <= rates.ceilingBytesPerSecond);
-    this.#floor = new Allowance(rates.floorBytesPerSecond, nowMs);
-    this.#ceiling = new Allowance(rates.ceilingBytesPerSecond, nowMs);
-    this.#gentle = new Allowance(rates.gentleBytesPerSecond, nowMs);
+    this.#floor = new TokenBucket(rates.floorBytesPerSecond, nowMs);
+    this.#ceiling = new TokenBucket(rates.ceilingBytesPerSecond, nowMs);
+    this.#gentle = new TokenBucket(rates.gentleBytesPerSecond, nowMs);
   }
 
   /** How long the next copy has to wait; 0: it may begin. */
@@ -81,7 +78,7 @@ export class CopyBudget {
     const floorMs = this.#floor.waitMs(nowMs, chunkBytesMax);
     if (urgency !== "balance") return logIsQuiet ? ceilingMs : Math.max(ceilingMs, floorMs);
     const gentleMs = Math.max(this.#gentle.waitMs(nowMs, chunkBytesMax), ceilingMs);
-    return logIsQuiet ? gentleMs : Math.max(gentleMs, busyLookMs);
+    return logIsQuiet ? gentleMs : Math.max(gentleMs, busyRetryMs);
   }
 
   take(nowMs: number, urgency: CopyUrgency, bytes: number): void {
@@ -91,5 +88,5 @@ export class CopyBudget {
   }
 }
 
-/** A copy that waits for a quiet log tries again after this. */
-const busyLookMs = 20;
+/** The retry delay for a copy that is waiting for the log to become idle. */
+const busyRetryMs = 20;

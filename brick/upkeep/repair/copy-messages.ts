@@ -29,7 +29,7 @@ export function encodeChunkCopy({ key, sources, gcEpoch, urgency }: CopyRequest)
   return [body];
 }
 
-/** null: malformed. */
+/** Returns null if the request is malformed. */
 export function decodeChunkCopy(body: Buffer): CopyRequest | null {
   if (body.length < headBytes || body.length !== headBytes + 2 * body[0]!) return null;
   const urgency = copyUrgencies[body[1]!];
@@ -41,7 +41,7 @@ export function decodeChunkCopy(body: Buffer): CopyRequest | null {
   return { key, sources, gcEpoch: body.readUInt32BE(4), urgency };
 }
 
-/** The reply: done[1] zero[3] bytesCopied[4]. `bytes` null: there is no copy. */
+/** The reply: done[1] zero[3] bytesCopied[4]. `bytes` is null if the copy failed. */
 export function encodeChunkCopyReply(bytes: number | null): Buffer[] {
   const answer = Buffer.alloc(8);
   answer[0] = bytes === null ? 0 : 1;

@@ -8,9 +8,11 @@ import { CopyBudget, type CopyRates, copyRatesDefault, copyUrgencies } from "./c
 import { type CopyRequest, decodeChunkCopy, encodeChunkCopyReply } from "./copy-messages.ts";
 import { fetchChunk } from "./fetch-chunk.ts";
 
-/** Copies that may wait for the budget. Further requests are refused, and come again later. */
+/**
+ * The queue limit for copies that wait for the budget. Further requests are refused and retried.
+ */
 export const copiesQueuedMax = 1024;
-/** After this nobody waits for the answer any more (`copyTimeoutMs`). */
+/** Queued requests expire after this time, when the caller has timed out (`copyTimeoutMs`). */
 const queuedMsMax = 10_000;
 
 interface Queued {
@@ -54,7 +56,7 @@ export class CopyService {
       const request = decodeChunkCopy(body);
       if (request === null) return;
       deps.store.stamps.advanceTo(request.gcEpoch);
-      this.#ask(request, (bytes) => reply(encodeChunkCopyReply(bytes)));
+      this.#enqueue(request, (bytes) => reply(encodeChunkCopyReply(bytes)));
     });
   }
 
@@ -62,7 +64,7 @@ export class CopyService {
     this.#closed = true;
   }
 
-  #ask(request: CopyRequest, answer: (bytes: number | null) => void): void {
+  #enqueue(request: CopyRequest, answer: (bytes: number | null) => void): void {
     const { store, host } = this.#deps;
     const queue = this.#queues[request.urgency];
     if (store.chunks.protect(request.key)) {
@@ -77,7 +79,7 @@ export class CopyService {
     if (!this.#pumping) this.#pump();
   }
 
-  /** Begins the copies that the budget allows, and runs again for the rest. */
+  /** Starts the copies that the budget allows, and reschedules itself for the rest. */
   #pump(): void {
     const { host, store } = this.#deps;
     this.#pumping = false;
@@ -106,7 +108,7 @@ export class CopyService {
     }
   }
 
-  /** The bytes fetched and stored; null: no source has the chunk, or there is no space. */
+  /** Resolves to the bytes stored, or null if no source has the chunk or there is no space. */
   async #fetchAndKeep({ key, sources }: CopyRequest): Promise<number | null> {
     const { calls, store } = this.#deps;
     if (store.chunks.protect(key)) return 0;

@@ -6,7 +6,7 @@ import type { BrickNumber } from "../../sizes.ts";
 
 const getTimeoutMs = 3000;
 
-/** The chunk from another brick, with its hash checked. "without": that brick has no good copy. */
+/** Fetches and verifies a chunk. "without": the brick has no good copy. "away": no answer. */
 export function fetchChunk(
   calls: Calls,
   key: Buffer,

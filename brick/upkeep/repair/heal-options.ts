@@ -1,11 +1,11 @@
 import { MiB } from "../../sizes.ts";
 
 export interface HealOptions {
-  /** Damaged chunks that may wait for repair. The next scrub finds the others again. */
+  /** The queue limit for damaged chunks. The next scrub finds those that did not fit. */
   readonly queueKeysMax: number;
-  /** The most that this brick fetches to replace damaged chunks. */
+  /** The rate limit for fetching replacements of damaged chunks. */
   readonly healBytesPerSecond: number;
-  /** When a brick that may have the chunk is away, the next try is after this. */
+  /** The retry delay when a brick that may have the chunk is down. */
   readonly healRetryMs: number;
   /** Everything stored is verified once in this time, within the two limits below. */
   readonly scrubPeriodMs: number;

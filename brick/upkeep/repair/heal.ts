@@ -23,12 +23,11 @@ interface HealDeps {
   readonly self: BrickNumber;
   readonly store: Store;
   readonly state: () => ClusterState;
-  /** No brick has a good copy of this chunk. Only the map can tell whether that matters. */
+  /** Reports that no brick has a good copy. Only the map can tell whether the chunk is needed. */
   suspect(key: Buffer): void;
   readonly options?: Partial<HealOptions>;
 }
 
-/** Steps of the scrub a second. */
 const scrubStepsPerSecond = 1;
 
 /**
@@ -68,7 +67,7 @@ export class Heal {
     return this.#queue.size;
   }
 
-  /** The chunk is damaged here, or lost. */
+  /** Queues a chunk that is damaged or missing on this brick for repair. */
   noteDamaged(key: Buffer): void {
     this.notedCount += 1;
     const name = keyName(key);
@@ -84,7 +83,7 @@ export class Heal {
     await Promise.all(this.#running);
   }
 
-  /** Repeats the action, each time after the pause that it returned; null ends this. */
+  /** Runs the action in a loop, pausing for the time that each run returns. Null ends the loop. */
   #repeat(action: () => Promise<number | null>): void {
     if (this.#closed) return;
     const running = action();
@@ -102,7 +101,7 @@ export class Heal {
     for (const [name, { key, atMs }] of this.#queue) {
       nextMs = Math.min(nextMs, atMs);
       if (atMs > nowMs) continue;
-      // It stays in the queue meanwhile, so that status knows of it.
+      // The chunk stays queued during the fetch, so that status reports still count it.
       const healed = await this.#heal(key);
       this.#queue.delete(name);
       if (healed === "later") {
@@ -115,7 +114,7 @@ export class Heal {
     return this.#isHealing ? nextMs - nowMs : null;
   }
 
-  /** The bytes fetched; "later": a brick that may have the chunk is away. */
+  /** Resolves to the bytes fetched, or "later" if the chunk has to be retried. */
   async #heal(key: Buffer): Promise<number | "later"> {
     const { calls, self, store, state } = this.#deps;
     if (store.chunks.has(key)) return 0;
@@ -129,7 +128,7 @@ export class Heal {
       else if (bytes !== "without") return this.#replace(key, bytes);
     }
     if (isSomeBrickAway) return "later";
-    // The medium may return another time what it refused once.
+    // The read error may have been transient, so try the local copy once more.
     if (!(await store.chunks.recheck(key))) this.#deps.suspect(key);
     return 0;
   }
@@ -156,7 +155,7 @@ export class Heal {
       if (!(error instanceof DiskError)) host.crash(error);
       host.log(`scrub: ${error.message}`);
     }
-    // A brick that takes no writes makes no checkpoints by itself.
+    // Save the scrub's position: a brick without writes would never checkpoint.
     if (host.clock.nowMs() - this.#scrubSavedMs >= this.#options.scrubSaveEveryMs) {
       this.#scrubSavedMs = host.clock.nowMs();
       store.checkpoint();

@@ -5,9 +5,9 @@ import { mayHoldChunks } from "../../cluster/placement.ts";
 import type { BrickNumber } from "../../sizes.ts";
 
 /**
- * A brick that was started from an older copy of its folder does not know which chunks it lacks.
- * The marks of garbage collection tell it, and it then fetches them (heal.ts). Its queue is
- * limited, so it asks for one epoch after the other, until one has found nothing missing.
+ * A brick started from an older copy of its folder does not know which chunks it lacks. GC marks
+ * reveal them, and the brick then fetches them (heal.ts). The heal queue is bounded, so the brick
+ * keeps requesting GC epochs until one finds nothing missing.
  */
 export class Refill {
   readonly #self: BrickNumber;
@@ -18,7 +18,7 @@ export class Refill {
     this.#self = self;
   }
 
-  /** The epoch to ask for at once; "done": nothing is missing; null: there is nothing to do now. */
+  /** Returns the epoch to request, "done" if nothing is missing, or null if it must wait. */
   update(
     state: ClusterState,
     heal: { notedCount: number; queuedCount: number },
@@ -28,13 +28,13 @@ export class Refill {
     const round = this.#round;
     if (round !== null) {
       if (state.gc.marked < round.epoch) return round.epoch;
-      // Marks tell of missing chunks only while no brick is away.
+      // Marks reveal missing chunks only if every brick was up throughout the epoch.
       const wereAllAsked = holders.every(
         ({ number }) => isSteady(state, number) && state.gc.steady[number]!.since <= round.epoch,
       );
       if (wereAllAsked && heal.notedCount === round.notedCount) return "done";
     }
-    // What a full brick cannot fetch is copied to other bricks, after the next marks.
+    // A full brick cannot drain its queue. Those chunks go to other bricks after the next marks.
     const isIdle = heal.queuedCount === 0 || brickOf(state, this.#self)!.full;
     const mayBegin = isIdle && holders.every((brick) => isReachable(brick));
     this.#round = mayBegin ? { epoch: state.gcEpoch + 1, notedCount: heal.notedCount } : null;

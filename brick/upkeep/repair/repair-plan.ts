@@ -22,7 +22,7 @@ export interface RepairTask {
   readonly key: Buffer;
   readonly grain: number;
   readonly chunkBytes: number;
-  /** Copies that can be read now. The fewer there are, the more urgent it is. */
+  /** The number of readable copies. The fewer there are, the more urgent the repair. */
   readonly living: number;
   /** Holders that stay. */
   readonly kept: readonly BrickNumber[];
@@ -30,25 +30,23 @@ export interface RepairTask {
   readonly sources: readonly BrickNumber[];
   /** Bricks that are to get a copy. */
   readonly targets: readonly BrickNumber[];
-  /**
-   * With the targets there are enough copies. Otherwise the rest waits for more bricks with space.
-   */
+  /** True if the targets complete the copies. Otherwise the rest waits for bricks with space. */
   readonly full: boolean;
-  /** A copy was lost or never made; false: it only moves, as from a draining brick. */
+  /** True if a copy was lost or never made. False if it only moves, as from a draining brick. */
   readonly lost: boolean;
-  /** The leaving brick whose copy is replaced; 0: none, the copy was never made. */
+  /** The leaving brick whose copy is replaced, or 0 if the copy was never made. */
   readonly from: BrickNumber;
 }
 
-/** Whether copies on the brick count: it is neither draining nor gone for good. */
+/** Whether the brick's copies count towards redundancy: it is not draining, failed or removed. */
 function stays(state: ClusterState, number: BrickNumber): boolean {
   const status = brickOf(state, number)?.status;
   return status === "up" || status === "down" || status === "joining";
 }
 
 /**
- * What copies may be missing for, as text: bricks that drain or are lost, and volumes that want
- * more copies than before. "": nothing. When it changes, repair walks begin again.
+ * A fingerprint of the reasons why copies may be missing: draining or lost bricks, and volumes
+ * whose number of copies was raised. Empty if there are none. Repair walks restart when it changes.
  */
 export function repairCause(state: ClusterState): string {
   const leaving = Object.values(state.bricks)
@@ -59,8 +57,8 @@ export function repairCause(state: ClusterState): string {
 }
 
 /**
- * A text that changes when copies may have to move to another failure domain; repair walks then
- * begin again. It lists the bricks of each domain and, if only few domains take copies, those.
+ * A fingerprint that changes when copies may have to move to another failure domain, which restarts
+ * repair walks. It lists each domain's bricks, and the domains that accept copies if those are few.
  */
 export function spreadCause(state: ClusterState): string {
   const { of, isShared } = domainsOf(state);
@@ -82,20 +80,20 @@ export function maySpread(
   if (!domainsOf(state).isShared) return false;
   const staying = holders.filter((brick) => stays(state, brick));
   if (!areTogether(state, staying, copies)) return false;
-  const open = Object.values(state.bricks).flatMap((one) => (takesNew(one) ? one.number : []));
+  const open = Object.values(state.bricks).flatMap((brick) => (takesNew(brick) ? brick.number : []));
   return inOtherDomains(state, staying, open).length > 0;
 }
 
-/** Whether copies on the brick no longer count. */
+/** Whether the brick is draining or gone, so that its copies no longer count. */
 export function leaves(state: ClusterState, number: BrickNumber): boolean {
   return !stays(state, number);
 }
 
 /**
- * A task for each chunk of the grain for which some extent names too few bricks, or bricks in too
- * few failure domains. `pins` keep their copies in any case. Extents of one chunk may name
- * different bricks, because copying sectors copies the holders as they are. The union of these
- * bricks counts, and repair then names the same bricks in all extents.
+ * Plans a task for each chunk of the grain that some extent lists on too few bricks or failure
+ * domains. `pins` always keep their copies. Extents of one chunk may list different holders,
+ * because copied sectors inherit their holder list. Repair counts the union, and writes it to all
+ * of them.
  */
 export function planRepairs(
   state: ClusterState,
@@ -122,7 +120,7 @@ export function planRepairs(
   return tasks;
 }
 
-/** The extents of a grain that name the same chunk are together. */
+/** Groups a grain's extents by the chunk that they reference. */
 export function extentsByChunk(extents: readonly Extent[]): Iterable<readonly Extent[]> {
   const byKey = new Map<string, Extent[]>();
   for (const extent of extents) {
@@ -135,7 +133,7 @@ export function extentsByChunk(extents: readonly Extent[]): Iterable<readonly Ex
   return byKey.values();
 }
 
-/** The extents together name enough copies. Nothing is copied; only the map changes. */
+/** Plans a map-only repair: together the extents already list enough copies. */
 function planNaming(state: ClusterState, grain: number, extent: Extent): RepairTask {
   const { key, holders } = extent;
   const kept = holders.filter((brick) => stays(state, brick));
@@ -162,9 +160,9 @@ function planSpread(
   const missing = copies - domainCount(state, task.kept);
   const targets = apart.slice(0, Math.min(missing, domainCount(state, apart)));
   const onPin = task.kept.filter((brick) => pins.includes(brick));
-  // The key decides who gives a copy up, so that all bricks of the domain get space back.
+  // The key decides which brick gives up its copy, so that the freed space is spread evenly.
   const ranked = new Set([...placement.order(key), ...sources, ...task.kept]);
-  const others = [...ranked].filter((one) => task.kept.includes(one) && !onPin.includes(one));
+  const others = [...ranked].filter((brick) => task.kept.includes(brick) && !onPin.includes(brick));
   const keptCount = Math.max(
     copies - targets.length,
     onPin.length + domainCount(state, task.kept) - domainCount(state, onPin),
@@ -174,8 +172,8 @@ function planSpread(
 }
 
 /**
- * The repair of one extent; null: it has its copies; "stuck": it lacks some, but nothing can be
- * done now. A brick that is down still counts, because its chunks come back with it.
+ * Plans the repair of one extent. Returns null if it has enough copies, or "stuck" if it cannot be
+ * repaired now. A brick that is down still counts, because its chunks return with it.
  */
 export function planExtent(
   state: ClusterState,

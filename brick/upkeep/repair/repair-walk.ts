@@ -2,15 +2,15 @@ import type { GrainKey } from "../../map/table/map-table-keys.ts";
 import type { BrickNumber } from "../../sizes.ts";
 import type { RepairTask } from "./repair-plan.ts";
 
-/** A walk that could not do everything is repeated after this. */
+/** The delay before repeating a walk that could not repair everything. */
 export const retryMs = 2000;
-/** When there was nothing that it could try, it is repeated after this. */
+/** The delay before repeating a walk that found nothing it could attempt. */
 export const stuckRetryMs = 30_000;
 
-/** Sets of holders that are kept for a shard; beyond that, any brick may be the last holder. */
+/** The most holder sets tracked per shard. Beyond that, any brick may hold a last copy. */
 const thinSetsMax = 256;
 
-/** What is to be copied in one shard. */
+/** One shard's repair backlog. */
 class Shortage {
   /** Extents by the number of copies that they have left. */
   readonly extents = new Map<number, number>();
@@ -24,49 +24,46 @@ class Shortage {
 }
 
 /**
- * The repair of one shard alternates between two kinds of walk. A survey copies nothing; it counts
- * the extents that are short of copies, by how many they have left. A mending walk then repairs
- * those with the fewest left. This goes on until a survey finds nothing. So the data nearest to
- * loss is repaired first.
+ * The state of one shard's repair, in which two passes alternate. A scan counts the
+ * under-replicated extents by the number of copies left. A repair pass then copies those with the
+ * fewest. This repeats until a scan finds nothing, so the data closest to loss is repaired first.
  */
 export class RepairWalk {
-  /** The purpose for which a survey last found nothing to repair; "": none. */
+  /** The `purpose` of the last scan that found nothing to repair; empty if there was none. */
   cleanPurpose = "";
-  /** The purpose for which a survey was last completed; "": none. */
+  /** The `purpose` of the last completed scan; empty if there was none. */
   surveyedPurpose = "";
-  /** The view, and the bricks that leave, for which the present walk is made. */
+  /** Identifies the view and the leaving bricks that the current walk applies to. */
   purpose = "";
-  /** The walk goes on behind this key. */
+  /** The key after which the walk continues. */
   after: GrainKey | null = null;
   resumeAtMs = 0;
-  /** A mending walk repairs extents with at most this many copies left; null: it is a survey. */
+  /** The repair pass handles extents with at most this many copies left. Null during a scan. */
   livingMax: number | null = null;
-  /** What the last survey found, without what was repaired since. */
+  /** The backlog found by the last scan, less what has been repaired since. */
   #short = new Shortage();
   /** Extents that cannot be repaired until more bricks are up, or have space. */
   #stuck = 0;
-  /** The holders of chunks with too few copies or a single one, each set once, by its text. */
+  /** The distinct holder sets of chunks that are under-replicated or have a single copy. */
   #thin = new Map<string, readonly BrickNumber[]>();
   #foundThin = new Map<string, readonly BrickNumber[]>();
-  /** What the present survey has found so far. */
+  /** The backlog found so far by the scan in progress. */
   #found = new Shortage();
   #foundStuck = 0;
-  /**
-   * Entries committed with too few copies since the survey began. It may have passed their grains.
-   */
+  /** Counts entries committed under-replicated since the scan began, which it may have missed. */
   #missed = 0;
-  /** The mending walk could not repair everything. */
+  /** The repair pass could not repair everything. */
   #failed = false;
 
-  /** Begins a new survey if the purpose has changed. */
+  /** Starts a new scan if the purpose has changed. */
   setPurpose(purpose: string): void {
     if (this.purpose === purpose) return;
     this.purpose = purpose;
     this.resumeAtMs = 0;
-    this.#beginSurvey();
+    this.#beginScan();
   }
 
-  /** The smallest goes first. Surveys go before all mending: only they know what is most urgent. */
+  /** Lower values run first. Scans precede all repairs, because they find what is most urgent. */
   get urgency(): number {
     return this.livingMax ?? -1;
   }
@@ -91,12 +88,12 @@ export class RepairWalk {
     return this.#short.bytes;
   }
 
-  /** Some chunk may be on these bricks alone. */
+  /** Sets of bricks that may hold the only copies of some chunk. */
   get thinHolders(): Iterable<readonly BrickNumber[]> {
     return this.#thin.values();
   }
 
-  /** A survey has met a chunk with too few copies or a single one, or an entry has named one. */
+  /** Records the holders of a chunk that is under-replicated or has a single copy. */
   noteThin(holders: readonly BrickNumber[]): void {
     for (const sets of [this.#thin, this.#foundThin]) {
       const set = sets.size < thinSetsMax ? holders : [];
@@ -119,13 +116,13 @@ export class RepairWalk {
     this.#missed = 0;
   }
 
-  /** Counts what a survey has found. */
+  /** Counts an under-replicated extent that the scan found. */
   noteShort(task: RepairTask | "stuck"): void {
     if (task === "stuck") this.#foundStuck += 1;
     else this.#found.add(task, 1);
   }
 
-  /** Notes whether a mending walk could carry out the task. */
+  /** Records whether the repair pass completed the task. */
   noteMended(task: RepairTask, done: boolean): void {
     if (done) this.#short.add(task, -1);
     else this.#failed = true;
@@ -134,9 +131,9 @@ export class RepairWalk {
   /** Call this when the walk has reached the end of the shard. */
   finish(nowMs: number): void {
     if (this.livingMax !== null) {
-      // The next survey finds what is short now.
+      // Scan again to find what is still under-replicated.
       this.resumeAtMs = this.#failed ? nowMs + retryMs : nowMs;
-      this.#beginSurvey();
+      this.#beginScan();
       return;
     }
     this.#short = this.#found;
@@ -151,16 +148,16 @@ export class RepairWalk {
     }
     if (this.#stuck === 0 && this.#missed === 0) this.cleanPurpose = this.purpose;
     this.resumeAtMs = nowMs + (this.#missed > 0 ? retryMs : stuckRetryMs);
-    this.#beginSurvey();
+    this.#beginScan();
   }
 
-  #beginSurvey(): void {
+  #beginScan(): void {
     this.after = null;
     this.livingMax = null;
   }
 }
 
-/** Adds to the count of a key; keys that fall to 0 go. */
+/** Adds to a key's count, and deletes the key when the count reaches 0. */
 function addTo<Key>(counts: Map<Key, number>, key: Key, by: number): void {
   const count = (counts.get(key) ?? 0) + by;
   if (count > 0) counts.set(key, count);

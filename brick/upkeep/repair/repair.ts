@@ -33,7 +33,7 @@ import { copiedBytes, RepairWalk } from "./repair-walk.ts";
 
 /** The pause between two steps of a walk. */
 const pauseMs = 4;
-/** While no walk is due, this is the pause. */
+/** The poll interval while no walk is due. */
 const idleMs = 500;
 /** Chunks that one brick repairs at a time. */
 export const copiesInFlightMax = 8;
@@ -51,22 +51,24 @@ export interface RepairProgress {
   readonly short: number;
   /** Extents among them that cannot be repaired until more bricks are up, or have space. */
   readonly stuck: number;
-  /** Bytes that are still to be copied, and the present speed; 0: none, or not known yet. */
+  /**
+   * Bytes still to copy, and the current rate. Each is 0 if there is none or it is not known yet.
+   */
   readonly leftBytes: number;
   readonly bytesPerSecond: number;
   /** The speed at which chunks move to growing bricks. */
   readonly fillBytesPerSecond: number;
-  /** Shards whose shortage was not counted since a brick last left or was lost. */
+  /** The number of shards not scanned since a brick last began to leave or was lost. */
   readonly uncounted: number;
   /** What was copied for each leaving brick since this brick started, and what is left. */
   readonly moves: readonly DataMove[];
-  /** Sets of bricks that alone hold a chunk with one copy, too few, or in too few domains. */
+  /** Holder sets of chunks that have one copy, too few copies, or too few failure domains. */
   readonly thinHolders: readonly (readonly BrickNumber[])[];
 }
 
-/** How far copies are made in place of those on a leaving brick, in the shards led here. */
+/** The progress of replacing one leaving brick's copies, in the shards led here. */
 export interface DataMove {
-  /** 0: they were never made, because too few bricks were up. */
+  /** The leaving brick, or 0 for copies that were never made because too few bricks were up. */
   readonly brick: BrickNumber;
   readonly doneBytes: number;
   readonly leftBytes: number;
@@ -87,10 +89,10 @@ interface RepairDeps {
 }
 
 /**
- * Keeps every mapped chunk of the shards led here in enough copies on bricks that stay, in as many
- * failure domains as it can. It walks the map records, has other bricks make the missing copies,
- * and names these in the map. Its only memory is the map itself, so the next primary of a shard
- * finds what is left to do. A brick that merely reboots causes no copies.
+ * Restores redundancy when bricks fail or drain. For the shards led here, it keeps every chunk in
+ * enough copies, in as many failure domains as possible. It walks the map records, has other bricks
+ * make the missing copies, and lists those in the map. The map is its only persistent state, so a
+ * new primary finds the remaining work. A brick that merely reboots causes no copying.
  */
 export class Repair {
   readonly counters: RepairCounters = { repairBytes: 0, rebalanceBytes: 0 };
@@ -100,7 +102,7 @@ export class Repair {
   readonly #service: CopyService;
   readonly #walks = new Map<number, RepairWalk>();
   #copying = new Throughput();
-  /** The same for chunks moved to growing bricks. */
+  /** The rate at which chunks move to growing bricks. */
   readonly #filling = new Throughput();
   /** Bytes copied since a brick began to leave, by brick. */
   readonly #copied = new Map<BrickNumber, number>();
@@ -142,8 +144,8 @@ export class Repair {
   }
 
   /**
-   * Shards led here that no walk has found complete since a brick last left or was lost, or a
-   * volume was given more copies. `endisk status` shows them as the rest of a repair.
+   * Counts the shards led here that have not been found fully replicated since a brick left or was
+   * lost, or a volume's copies were raised. `endisk status` shows them as repair still to do.
    */
   restoringShards(): number {
     const state = this.#deps.state();
@@ -151,7 +153,7 @@ export class Repair {
     return this.#ledWithout(state, causeOf(state), (walk) => walk.cleanPurpose);
   }
 
-  /** Counts the shards led here for which that purpose has another cause. */
+  /** Counts the shards led here whose walk, as read by `purposeOfWalk`, was not for `cause`. */
   #ledWithout(
     { shards }: ClusterState,
     cause: string,
@@ -167,7 +169,7 @@ export class Repair {
     return count;
   }
 
-  /** Shards to be led here that may still need chunks on bricks that leave. */
+  /** The shards assigned to this primary that may still depend on chunks on leaving bricks. */
   pendingShards(): number[] {
     const state = this.#deps.state();
     const pending: number[] = [];
@@ -202,7 +204,7 @@ export class Repair {
       doneBytes: this.#copied.get(brick) ?? 0,
       leftBytes: leftOf.get(brick) ?? 0,
     }));
-    const uncounted = this.#ledWithout(state, causeOf(state), (one) => one.surveyedPurpose);
+    const uncounted = this.#ledWithout(state, causeOf(state), (walk) => walk.surveyedPurpose);
     const nowMs = this.#deps.host.clock.nowMs();
     const bytesPerSecond = this.#copying.bytesPerSecond(nowMs);
     const fillBytesPerSecond = this.#filling.bytesPerSecond(nowMs);
@@ -219,8 +221,8 @@ export class Repair {
   }
 
   /**
-   * A gateway that does not know yet which bricks leave may place a chunk there, and the entry may
-   * commit after the walk has passed its grain. Then the shard needs another walk.
+   * A gateway with a stale cluster state may place a chunk on a leaving brick, and the entry may
+   * commit after the walk has passed its grain. The shard then needs another walk.
    */
   #committed(replica: Replica, entry: Entry): void {
     if (entry.epoch > 0) this.#committedMs = this.#deps.host.clock.nowMs();
@@ -244,17 +246,17 @@ export class Repair {
     return Math.max(this.#served.lastServedMs(), this.#committedMs);
   }
 
-  /** The copies that the branch's readers want; 0: there are none. */
+  /** The number of copies that the branch's readers need, or 0 if it has no readers. */
   #copiesOf(state: ClusterState, branch: number): number {
     return this.#branches.copiesOf(state, branch, 0) ?? 0;
   }
 
-  /** The bricks that keep the record's chunks because they are the pinned brick of a volume. */
+  /** The bricks that must keep the record's chunks because they hold a pinned copy. */
   #pinsOf(state: ClusterState, entry: TableEntry): BrickNumber[] {
     return pinsOfRecord(this.#branches, state, entry).map(({ brick }) => brick);
   }
 
-  /** One page of the most urgent walk; false when none is due. */
+  /** Processes one page of the most urgent walk. False if none is due. */
   async #step(): Promise<boolean> {
     const state = this.#deps.state();
     const nowMs = this.#deps.host.clock.nowMs();
@@ -299,14 +301,14 @@ export class Repair {
       inFlightMax: copiesInFlightMax,
       plan: (entries) => this.#tasksIn(replica.shard, entries, walk),
       mayGoOn: isCurrent,
-      carryOut: ({ entry, task }) => this.#mend(replica, walk, entry, task),
+      carryOut: ({ entry, task }) => this.#repair(replica, walk, entry, task),
     });
     if (next === "cut") return;
     walk.after = next;
     if (next === null && isCurrent()) walk.finish(this.#deps.host.clock.nowMs());
   }
 
-  /** What a mending walk is to do about these records. A survey only counts it. */
+  /** Plans the repair tasks for these records. A scan only counts them. */
   #tasksIn(
     shard: number,
     entries: readonly TableEntry[],
@@ -332,7 +334,7 @@ export class Repair {
     return tasks;
   }
 
-  async #mend(
+  async #repair(
     replica: Replica,
     walk: RepairWalk,
     entry: TableEntry,
@@ -346,14 +348,14 @@ export class Repair {
     else this.counters.rebalanceBytes += bytes;
     walk.noteMended(task, done);
     if (!done) return;
-    // The rate of a job before this one says nothing about it.
+    // A new repair job starts with a new rate measurement.
     if (this.#copied.size === 0) this.#copying = new Throughput();
     this.#copying.add(this.#deps.host.clock.nowMs(), copiedBytes(task));
     this.#copied.set(task.from, (this.#copied.get(task.from) ?? 0) + copiedBytes(task));
   }
 }
 
-/** Tells the walk of chunks that too few bricks or failure domains hold, or a single brick. */
+/** Records the chunks that are on a single brick, too few bricks or too few failure domains. */
 function noteThin(
   walk: RepairWalk,
   state: ClusterState,
@@ -362,13 +364,13 @@ function noteThin(
 ): void {
   for (const { holders } of chunks) {
     const left = holders.filter((brick) => !isGone(state, brick));
-    // What no brick holds is the audit's matter.
+    // A chunk with no holder left is lost, which the audit reports.
     const isThin = left.length < Math.max(2, copies) || areTogether(state, left, copies);
     if (left.length > 0 && isThin) walk.noteThin(left.sort((a, b) => a - b));
   }
 }
 
-/** What a walk is for. When it changes, the walk begins again. */
+/** A fingerprint of the walk's inputs. When it changes, the walk restarts. */
 function purposeOf(state: ClusterState, view: number | undefined): string {
   return `${view}:${causeOf(state)}`;
 }

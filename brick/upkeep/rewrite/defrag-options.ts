@@ -4,15 +4,15 @@ import { MiB } from "../../sizes.ts";
 export interface DefragOptions {
   /** A grain in at least this many chunks is rewritten. */
   readonly chunksMin: number;
-  /** So is a grain whose chunks have at least this many sectors that nothing reads any more. */
+  /** A grain is also rewritten if its chunks have at least this many unreferenced sectors. */
   readonly wasteSectorsMin: number;
   /** A shard is idle when no gateway has changed it for this long. */
   readonly idleMs: number;
-  /** The least time between the beginnings of two walks through a shard. */
+  /** The minimum interval between the starts of two walks through a shard. */
   readonly walkEveryMs: number;
-  /** The most that one brick rewrites while its gateway is idle. */
+  /** A brick's rewrite rate limit while its gateway is idle. */
   readonly bytesPerSecond: number;
-  /** The most that it rewrites while its gateway serves initiators. */
+  /** A brick's rewrite rate limit while its gateway serves initiators. */
   readonly busyBytesPerSecond: number;
 }
 

@@ -18,7 +18,7 @@ import { ShardWalk } from "./shard-walk.ts";
 
 /** The pause between two steps of a walk. */
 const pauseMs = 20;
-/** While no walk is due, this is the pause. */
+/** The poll interval while no walk is due. */
 const idleMs = 1000;
 /** Grains that one brick rewrites at a time. */
 const grainsInFlightMax = 2;
@@ -35,9 +35,9 @@ interface DefragDeps extends RewriterDeps {
 }
 
 /**
- * Packs grains that small writes have scattered over many chunks (rewrite-plan.ts), in shards that
- * are led here and idle. Its only memory is the map, so the next primary of a shard finds what is
- * left to do.
+ * Defragmentation: packs grains that small writes have scattered over many chunks
+ * (rewrite-plan.ts), in idle shards led here. The map is its only persistent state, so a new
+ * primary finds the remaining work.
  */
 export class Defrag {
   readonly #deps: DefragDeps;
@@ -75,9 +75,9 @@ export class Defrag {
     return this.#deps.host.clock.nowMs();
   }
 
-  /** One page of a walk that is due; false when none is. */
+  /** Processes one page of a walk that is due. False if none is due. */
   async #step(): Promise<boolean> {
-    // Polled regularly, so that old traffic is not taken for new.
+    // Poll the traffic counter on every step, so that old traffic is not mistaken for new.
     this.#served.lastServedMs();
     const { map, isInOrder, state } = this.#deps;
     if (slackOf(state()) < packSlackMin || !isInOrder()) return false;
@@ -130,7 +130,7 @@ export class Defrag {
     const volumes = new Map<number, VolumeRecord>();
     for (const volume of Object.values(state.volumes)) volumes.set(volume.branch, volume);
     return entries.flatMap(({ branch, grain, value: { extents } }) => {
-      // Past records and grains to hand off are under branch numbers that no volume has.
+      // This also skips past records and handoffs, whose branch numbers belong to no volume.
       const volume = volumes.get(branch);
       if (volume === undefined || extents.length < 2) return [];
       // Data under a retired key will never be read again.

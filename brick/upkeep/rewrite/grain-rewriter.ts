@@ -30,11 +30,11 @@ const storeTimeoutMs = 10_000;
 /** After this the map change is no longer waited for. It may still commit. */
 const commitTimeoutMs = 10_000;
 const viewCheckMs = 100;
-/** While hosts are changing the grain, its naming is tried so often, with this pause. */
+/** Attempts to update the map while hosts keep changing the grain, and the pause between them. */
 const namingTriesMax = 10;
 const namingPauseMs = 5;
 
-/** "stale": the new chunks were stored too long ago to be named (docs/garbage.md). */
+/** "stale": the new chunks were stored so long ago that GC may drop them (docs/garbage.md). */
 type Outcome = "named" | "stale" | "not_now";
 
 export interface RewriteCounters {
@@ -42,7 +42,7 @@ export interface RewriteCounters {
   grains: number;
   /** Bytes of the new chunks, one copy of each. */
   bytes: number;
-  /** Grains that were being changed all the time, or whose chunks were stored too long ago. */
+  /** Grains skipped because they kept changing, or because their new chunks became stale. */
   refused: number;
   /** Grains that could not be read or stored. */
   failed: number;
@@ -56,10 +56,10 @@ export interface RewriterDeps {
   readonly state: () => ClusterState;
 }
 
-/** Where the new chunks of a grain must lie. */
+/** How many copies a grain's new chunks need, and where. */
 export interface Redundancy {
   readonly copies: number;
-  /** Each of these must get a copy: a volume's pinned brick must not lose what it has. */
+  /** Bricks that must each get a copy, so that their pinned copies stay complete. */
   readonly pins: readonly BrickNumber[];
 }
 
@@ -85,7 +85,7 @@ export class GrainRewriter {
   readonly #writer: ChunkWriter;
   readonly #branches = new Branches();
 
-  /** Chunks for `upkeep` may use the reserve. */
+  /** With the purpose `upkeep`, the new chunks may use the space reserve. */
   constructor(deps: RewriterDeps, purpose: "new" | "upkeep") {
     const { host, calls, self, state } = deps;
     this.#deps = deps;
@@ -96,7 +96,7 @@ export class GrainRewriter {
       self,
       state,
       options: volumeOptionsDefault,
-      // Kept apart from what initiators cause.
+      // Separate statistics, so that rewrites do not count as host I/O.
       stats: new VolumeStats(new StageTimes(host.clock)),
       hooks: noHooks,
       health: new BrickLatency(volumeOptionsDefault.hedgeMs),
@@ -114,7 +114,7 @@ export class GrainRewriter {
     return { replica, branches: this.#branches, state: this.#deps.state, branch, grain };
   }
 
-  /** What the readers of these records of the branch want. */
+  /** The copies and pinned bricks that the readers of these records need. */
   redundancyOf(branch: number, records: readonly Omit<TableEntry, "bytes">[]): Redundancy {
     const state = this.#deps.state();
     const all = records.flatMap((entry) => pinsOfRecord(this.#branches, state, entry));
@@ -122,10 +122,10 @@ export class GrainRewriter {
     return { copies: Math.max(this.#branches.copiesOf(state, branch) ?? 0, pins.length), pins };
   }
 
-  /** Resolves to whether the map names the new chunks now. */
+  /** Resolves to true if the map now references the new chunks. */
   async rewrite(task: RewriteTask): Promise<boolean> {
-    // A brick that is short of space may hold chunks back for two epochs. Storing them again only
-    // protects them, and without that their space would have been taken in vain.
+    // A brick short of space may delay a store for two epochs, making the chunks stale. Retry once:
+    // that only renews their GC protection, and otherwise their space would be wasted.
     let outcome = await this.#try(task);
     if (outcome === "stale") outcome = await this.#try(task);
     return outcome === "named";
@@ -141,7 +141,7 @@ export class GrainRewriter {
       counters.failed += 1;
       return "not_now";
     }
-    const outcome = await this.#name(task.at, stored, gcEpoch);
+    const outcome = await this.#updateMap(task.at, stored, gcEpoch);
     if (outcome !== "named") {
       counters.refused += 1;
       return outcome;
@@ -156,7 +156,7 @@ export class GrainRewriter {
     return "named";
   }
 
-  /** Steps 1 and 2: reads the old chunks and stores the new ones; null: that failed. */
+  /** Steps 1 and 2: reads the old chunks and stores the new ones. Null if either fails. */
   async #copy(task: RewriteTask, sources: readonly Source[]): Promise<StoredChunk[] | null> {
     const memory = new LentMemory();
     const old = await this.#read(sources, memory);
@@ -170,7 +170,7 @@ export class GrainRewriter {
     return stored;
   }
 
-  /** The verified bytes by key, which `memory` holds; null: a chunk cannot be read now. */
+  /** Reads and verifies the chunks into `memory`, by key. Null if any cannot be read now. */
   async #read(sources: readonly Source[], memory: LentMemory): Promise<Map<string, Buffer> | null> {
     const found = new Map<string, Buffer>();
     const reads = sources.map(({ key, holders }) => {
@@ -189,7 +189,7 @@ export class GrainRewriter {
     return (await Promise.all(reads)).includes(false) ? null : found;
   }
 
-  /** Stores each chunk in as many copies as its readers want, never fewer; null: not now. */
+  /** Stores each chunk with all its copies, never degraded. Null if that is not possible now. */
   async #store(
     { at: { branch, grain }, chunks, copies, pins }: RewriteTask,
     contents: readonly Buffer[],
@@ -224,8 +224,8 @@ export class GrainRewriter {
     return areStored ? stored : null;
   }
 
-  /** Step 3: has the map name the new chunks, and waits for the commit. */
-  async #name(at: GrainInShard, chunks: readonly StoredChunk[], gcEpoch: number): Promise<Outcome> {
+  /** Step 3: points the map at the new chunks, and waits for the commit. */
+  async #updateMap(at: GrainInShard, chunks: readonly StoredChunk[], gcEpoch: number): Promise<Outcome> {
     const { clock } = this.#deps.host;
     const { replica, branch, grain } = at;
     for (let tries = 1; tries <= namingTriesMax && isLeadConfirmed(replica); tries += 1) {
@@ -236,14 +236,14 @@ export class GrainRewriter {
       const outcome = proposeRewrite(replica, rewrite, gcEpoch, () => resolve("named"));
       if (outcome === "stale") return outcome;
       if (outcome === "proposed") {
-        // An entry whose view ends is never reported as committed.
+        // If the view ends, the commit callback never runs, so poll for that.
         const { view } = replica;
         const untilMs = clock.nowMs() + commitTimeoutMs;
-        const look = () => {
+        const checkView = () => {
           if (replica.view?.view !== view?.view || clock.nowMs() >= untilMs) resolve("not_now");
-          else timer = clock.after(viewCheckMs, look);
+          else timer = clock.after(viewCheckMs, checkView);
         };
-        let timer = clock.after(viewCheckMs, look);
+        let timer = clock.after(viewCheckMs, checkView);
         return promise.finally(() => timer.cancel());
       }
       await pauseFor(clock, namingPauseMs);
@@ -251,7 +251,7 @@ export class GrainRewriter {
     return "not_now";
   }
 
-  /** The gateway's cache still names the old chunks, which will be swept. */
+  /** Invalidates the grain in the gateway's cache, which still references the old chunks. */
   #tellGateway({ branch, grain }: GrainInShard): void {
     const state = this.#deps.state();
     const attachment = state.attachments[this.#branches.writerOf(state, branch) ?? ""];

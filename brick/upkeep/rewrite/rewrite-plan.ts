@@ -8,14 +8,14 @@ import { keyName } from "../../store/index/chunk-index.ts";
 import type { DefragOptions } from "./defrag-options.ts";
 
 /**
- * Small writes leave a grain in two bad shapes. A large chunk stays as long as one of its sectors
- * is read, and its overwritten, *hidden* sectors waste space. And a grain in many small chunks is
- * slow to read. A rewrite mends either by copying sectors into new chunks:
+ * Small writes cause two problems. A large chunk is kept as long as any of its sectors is in use,
+ * so its overwritten (*hidden*) sectors waste space. And a grain spread over many small chunks is
+ * slow to read. A rewrite fixes either by copying sectors into new chunks:
  *
- * - a *split* keeps what is still read of a chunk, in pieces, and frees the rest;
- * - a *pack* puts what the volume has now into one chunk.
+ * - a *split* copies a chunk's live sectors into smaller chunks, and frees the rest;
+ * - a *pack* copies the grain's current data into one chunk.
  *
- * Every sector keeps its place in the grain, and all records of the grain, present and past, move
+ * Every sector keeps its position in the grain, and all the grain's records, current and past, move
  * to the new chunks together. So snapshots store nothing twice, and ciphertext stays valid.
  */
 
@@ -24,7 +24,7 @@ export interface SectorRun {
   readonly sectorCount: number;
 }
 
-/** A chunk at its place in a grain, which is the run. It may reach beyond the grain's ends. */
+/** An existing chunk and its position in a grain. It may extend beyond the grain's ends. */
 export interface Source extends SectorRun {
   readonly key: Buffer;
   readonly holders: readonly BrickNumber[];
@@ -33,7 +33,7 @@ export interface Source extends SectorRun {
   readonly isRead: Uint8Array;
 }
 
-/** A chunk to be made. Sectors that none of its parts covers are zeros that no record names. */
+/** A planned chunk. Sectors outside its parts are zero padding that no record references. */
 export interface NewChunk extends SectorRun {
   readonly keyDomain: number | undefined;
   readonly parts: readonly (SectorRun & { readonly source: Source })[];
@@ -62,7 +62,7 @@ export function sourcesOf(records: readonly (readonly Extent[])[]): Map<string, 
   return sources;
 }
 
-/** A grain may have the same chunk at several places. Each of them is a source of its own. */
+/** A chunk may appear at several positions in a grain. Each position is a separate source. */
 function sourceName(key: Buffer, firstSector: number): string {
   return `${keyName(key)}${firstSector}`;
 }
@@ -71,15 +71,15 @@ function sourceNameOf({ key, firstSector, chunkSector }: Extent): string {
   return sourceName(key, firstSector - chunkSector);
 }
 
-/** What the log takes for these chunks, one copy of each. */
+/** The log space that one copy of each of these chunks takes. */
 export function logBytesOf(chunks: readonly SectorRun[]): number {
   return chunks.reduce((sum, run) => sum + recordBytesInBatch(run.sectorCount * sectorBytes), 0);
 }
 
 /**
- * The pieces that keep what is read of the source. They are as long as the writes that have hidden
- * the rest seem to be, and at least 4 KiB. The next such write then replaces a whole piece, so no
- * byte is split twice.
+ * Plans the pieces that keep the source's live sectors. Their size matches the apparent size of the
+ * overwrites, and is at least 4 KiB. The next such write then replaces a whole piece, so no byte is
+ * split twice.
  */
 export function planSplit(source: Source): NewChunk[] {
   const runs = runsOf(source.keyDomain === undefined ? source : inWholeUnits(source));
@@ -101,7 +101,7 @@ export function planSplit(source: Source): NewChunk[] {
   });
 }
 
-/** An encryption unit that lies wholly in the chunk can only be decrypted as a whole (xts.ts). */
+/** Rounds the live sectors out to encryption units, which decrypt only as a whole (xts.ts). */
 function inWholeUnits(source: Source): Source {
   const isRead = source.isRead.slice();
   const firstUnit = Math.ceil(source.firstSector / unitSectors) * unitSectors - source.firstSector;
@@ -112,7 +112,7 @@ function inWholeUnits(source: Source): Source {
   return { ...source, isRead };
 }
 
-/** The sectors of the grain at which the source is read. */
+/** The runs of the source's live sectors, as positions in the grain. */
 function runsOf({ firstSector, isRead }: Source): SectorRun[] {
   const runs: SectorRun[] = [];
   for (let from = isRead.indexOf(1); from >= 0; ) {
@@ -128,9 +128,9 @@ function runsOf({ firstSector, isRead }: Source): SectorRun[] {
 const holeShare = 4;
 
 /**
- * Plans to put the present record's data into one chunk, from its first mapped sector to its last;
- * null: it stays as it is. `sources` are those of all the grain's records. What only past records
- * read of the old chunks is split off, so that none of these is needed afterwards.
+ * Plans to pack the current record's data into one chunk, from its first mapped sector to its last.
+ * Returns null if the grain should stay as it is. `sources` must cover all the grain's records.
+ * Sectors that only past records read are split off, so that the old chunks can be freed.
  */
 export function planPack(
   present: readonly Extent[],
@@ -166,8 +166,8 @@ export function planPack(
 }
 
 /**
- * The bytes of the planned chunk; null: an old chunk has another length than the map says. The
- * caller must give the memory back.
+ * Assembles the planned chunk's bytes, which the caller must return with `giveBack`. Returns null
+ * if an old chunk's length disagrees with the map.
  */
 export function contentOf(chunk: NewChunk, bytesOf: (key: Buffer) => Buffer): Buffer | null {
   const isFitting = ({ source }: NewChunk["parts"][number]) =>
@@ -184,9 +184,9 @@ export function contentOf(chunk: NewChunk, bytesOf: (key: Buffer) => Buffer): Bu
 }
 
 /**
- * The extents with every sector that was copied at its new place; null: none was. Chunks never
- * change, so this is right for any record of the grain, also one written since the plan was made.
- * A sector that is in two new chunks moves to the later one.
+ * Points every copied sector of the extents at its new chunk. Returns null if none was copied.
+ * Chunks are immutable, so this is valid for any record of the grain, even one written after the
+ * plan was made. A sector that is in two new chunks moves to the later one.
  */
 export function repointed(
   extents: readonly Extent[],
@@ -214,7 +214,7 @@ function isFrom(extent: Extent, source: Source): boolean {
   return isThere && extent.keyDomain === source.keyDomain && extent.key.equals(source.key);
 }
 
-/** Adds the extent, or extends the last one if it goes on in the same chunk. */
+/** Appends the extent, or extends the last one if they are contiguous in the same chunk. */
 function addJoined(extents: Extent[], next: Extent): void {
   const last = extents.at(-1);
   const goesOn =

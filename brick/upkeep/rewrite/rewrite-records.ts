@@ -8,7 +8,7 @@ import type { TableEntry } from "../../map/table/cached-records.ts";
 import { type Extent, encodeGrain, hasChunk } from "../../map/table/grain.ts";
 import { logBytesOf, repointed, type Source, type StoredChunk, sourcesOf } from "./rewrite-plan.ts";
 
-/** A grain of a branch in a shard that is led here, and what tells who reads it. */
+/** A grain in a shard led here, with the context needed to find its readers. */
 export interface GrainInShard {
   readonly replica: Replica;
   readonly branches: Branches;
@@ -17,13 +17,13 @@ export interface GrainInShard {
   readonly grain: number;
 }
 
-/** A record with only the extents that somebody reads. */
+/** A record reduced to the extents that a volume, snapshot or clone still reads. */
 export interface ReadRecord extends Omit<TableEntry, "bytes"> {
-  /** Its other extents whose chunks nobody reads through it: clones have covered them. */
+  /** The record's other extents, whose chunks are shadowed by all the clones that read it. */
   readonly covered: readonly Extent[];
 }
 
-/** The records of the grain that somebody reads. */
+/** The grain's records that still have a reader. */
 export function readRecords(
   { replica, branches, state, branch, grain }: GrainInShard,
   records: readonly TableEntry[] = recordsOfGrain(replica, branch, grain),
@@ -38,7 +38,7 @@ export function readRecords(
   });
 }
 
-/** The grain's records as they are now, moved to the new chunks. Unchanged ones are left out. */
+/** Rereads the grain's records and points them at the new chunks. Omits unchanged records. */
 export function movedRecords(at: GrainInShard, chunks: readonly StoredChunk[]): RewrittenRecord[] {
   return readRecords(at).flatMap(({ generation, value, covered }) => {
     const extents = repointed(value.extents, chunks) ?? (covered.length > 0 ? value.extents : null);
@@ -46,7 +46,7 @@ export function movedRecords(at: GrainInShard, chunks: readonly StoredChunk[]): 
   });
 }
 
-/** The bytes of the chunks that only covered extents name, in all copies. */
+/** The size, over all copies, of the chunks that only shadowed extents reference. */
 export function coveredBytesOf(records: readonly ReadRecord[]): number {
   const covered = sourcesOf(records.map((record) => record.covered));
   if (covered.size === 0) return 0;

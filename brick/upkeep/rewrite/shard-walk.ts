@@ -2,20 +2,20 @@ import type { GrainKey } from "../../map/table/map-table-keys.ts";
 import type { DefragOptions } from "./defrag-options.ts";
 
 /**
- * Decides when a shard led here is walked for grains to rewrite: after gateways have changed it and
- * then left it alone for a while. An interrupted walk goes on where it was.
+ * Decides when to walk a shard for grains to defragment: after it was written and then became idle.
+ * An interrupted walk resumes where it stopped.
  */
 export class ShardWalk {
   /** The view in which this brick leads the shard. Another view gets a walk of its own. */
   readonly view: number;
   readonly #options: DefragOptions;
   #changedMs: number;
-  /** A gateway has changed it since the last walk began. */
+  /** A gateway has changed the shard since the last walk began. */
   #isChanged = true;
   #begunMs = Number.NEGATIVE_INFINITY;
   #isInFlight = false;
   #hasFailed = false;
-  /** The walk goes on behind this key. */
+  /** The key after which the walk continues. */
   after: GrainKey | null = null;
 
   constructor(view: number, nowMs: number, options: DefragOptions) {

@@ -9,34 +9,34 @@ import { logBytesOf, type NewChunk, planSplit, type Source } from "./rewrite-pla
  */
 
 /**
- * A chunk is split if that frees this many times the slack, as a share of the chunk. Hidden bytes
- * then settle at about the size of the slack, which garbage collection needs to work well.
+ * A chunk is split if the fraction of it that is freed is at least this multiple of the slack.
+ * Hidden bytes then level off at about the size of the slack, which GC needs to work well.
  */
 const freedPerSlack = 1.25;
 /** A split that frees a smaller share of its chunk is never worth it. */
 const freedShareMin = 1 / 32;
-/** A chunk that other grains name too is split only when so little of it is stored once more. */
+/** A shared chunk is split only if this fraction is hidden, since its live part gets duplicated. */
 const sharedFreedShareMin = 2 / 3;
 
 export interface Split {
   readonly source: Source;
   readonly pieces: readonly NewChunk[];
-  /** What it frees of each copy. */
+  /** The bytes that the split frees in each copy. */
   readonly freedBytes: number;
 }
 
-/** The splits that would free space, of the chunks of one grain. */
+/** The splits of one grain's chunks that would free space. */
 export function possibleSplits(sources: readonly Source[]): Split[] {
   return sources.flatMap((source) => {
     if (!source.isRead.includes(0)) return [];
-    if (sources.some((other) => other !== source && other.key.equals(source.key))) return [];
+    if (sources.some((sibling) => sibling !== source && sibling.key.equals(source.key))) return [];
     const pieces = planSplit(source);
     const split = { source, pieces, freedBytes: logBytesOf([source]) - logBytesOf(pieces) };
     return freedShareOf(split) >= freedShareMin ? [split] : [];
   });
 }
 
-/** Whether the split is of use although other grains name the chunk. They may follow. */
+/** Whether the split pays off even if other grains share the chunk. They may be split later. */
 export function paysIfShared(split: Split): boolean {
   return freedShareOf(split) >= sharedFreedShareMin;
 }
@@ -46,8 +46,8 @@ function freedShareOf({ source, freedBytes }: Split): number {
 }
 
 /**
- * Whether to split now, into pieces of so many copies. A holder that is down frees nothing, and
- * the others have to take its copy of the pieces.
+ * Whether to split now, storing `copies` copies of the pieces. A holder that is down frees nothing,
+ * and another brick has to store its copy of the pieces.
  */
 export function isSplitDue(state: ClusterState, split: Split, copies: number): boolean {
   const { source, pieces } = split;

@@ -2,59 +2,59 @@ import type { GrainKey } from "../../map/table/map-table-keys.ts";
 
 /** While space is plentiful, the hidden bytes of a changed shard are counted this often. */
 const countEveryMs = 600_000;
-/** The least time between the beginnings of two walks. */
+/** The minimum interval between the starts of two walks. */
 const walkEveryMsMin = 500;
 /** After a split has failed, the next walk begins this much later. */
 const retryMs = 2000;
-/** A walk begins when hosts have hidden this share of the shard's headroom since the last one. */
+/** A walk starts when new hidden bytes reach this fraction of the shard's headroom. */
 const hiddenShare = 1 / 16;
-/** It also does when the slack has shrunk by this share, so that more chunks are due. */
+/** A walk also starts when the slack shrinks by this fraction, which makes more splits due. */
 const slackStepShare = 1 / 8;
 
-/** What decides whether a walk is due. Sizes are in bytes. */
+/** The inputs that decide whether a walk is due. Sizes are in bytes. */
 export interface SplitSight {
   readonly nowMs: number;
-  /** The least slack of any brick, and whether chunks are split at that (split-rule.ts). */
+  /** The lowest slack of any brick, and whether it is low enough to split (split-rule.ts). */
   readonly slack: number;
   readonly isShort: boolean;
   /** The newest marked epoch of garbage collection. */
   readonly marked: number;
-  /** What hosts have hidden in the shard since the brick's start, in all copies. */
+  /** Bytes hidden by host overwrites in the shard since the brick started, over all copies. */
   readonly hiddenByHostsBytes: number;
-  /** The shard's part of what hosts may still write before a sweep has to return space. */
+  /** The shard's share of the bytes that hosts can write before a sweep must free space. */
   readonly headroomBytes: number;
 }
 
 /** Decides when a shard led here is walked for hidden bytes, and keeps their count. */
 export class SplitWalk {
-  /** The walk goes on behind this key. */
+  /** The key after which the walk continues. */
   after: GrainKey | null = null;
-  /** Whether any walk has come to its end. */
+  /** Whether at least one walk has completed. */
   isCounted = false;
-  /** As it was when the last walk began; null: none has. */
+  /** The inputs when the last walk began, or null before the first. */
   #begun: SplitSight | null = null;
   #isInFlight = false;
-  /** An entry has committed since then. */
+  /** An entry has committed since the last walk began. */
   #isChanged = true;
-  /** The last walk met chunks with hidden bytes, whether they counted or not. */
+  /** The last walk found chunks with hidden bytes, even if it could not free them. */
   #hasFound = false;
   #hasFailed = false;
-  /** Found and not freed by the walk in flight. */
+  /** Hidden bytes that the walk in progress has found and not freed. */
   #foundBytes = 0;
-  /** The count as of the last whole walk, less what was freed since and hosts had hidden before. */
+  /** The last full count, less bytes freed since and `hiddenByHostsBytes` at that walk's start. */
   #baseBytes: number;
 
   /**
-   * The last primary may have split most of what hosts have hidden so far. So until the first walk
-   * has ended, at most `guessBytesMax` of that counts.
+   * The previous primary may already have split most of `hiddenByHostsBytes`, so at most
+   * `guessBytesMax` of it counts until the first walk has completed.
    */
   constructor(hiddenByHostsBytes: number, guessBytesMax: number) {
     this.#baseBytes = Math.min(0, guessBytesMax - hiddenByHostsBytes);
   }
 
   /**
-   * The last count, with what hosts have hidden since. A walk may take long, and a brick that does
-   * not know of its garbage would refuse writes that fit.
+   * The last count plus the bytes hidden since. A walk can take long, and a brick that
+   * underestimates its garbage would refuse writes that fit.
    */
   hiddenBytes(hiddenByHostsBytes: number): number {
     return Math.max(
@@ -96,7 +96,7 @@ export class SplitWalk {
     this.#foundBytes = 0;
   }
 
-  /** A grain has chunks with hidden bytes, of which so many can be freed. */
+  /** Records a grain with hidden bytes, of which `bytes` can be freed. */
   noteFound(bytes: number): void {
     this.#hasFound = true;
     this.#foundBytes += bytes;
@@ -111,7 +111,7 @@ export class SplitWalk {
     this.#hasFailed = true;
   }
 
-  /** A page is done. The walk goes on behind `next`; null: it has ended. */
+  /** Finishes a page. The walk continues after `next`, or is complete if `next` is null. */
   advance(next: GrainKey | null): void {
     this.after = next;
     if (next !== null) return;
@@ -120,7 +120,7 @@ export class SplitWalk {
     this.#baseBytes = this.#foundBytes - this.#begun!.hiddenByHostsBytes;
   }
 
-  /** A page was left unfinished. */
+  /** Abandons the walk after an unfinished page. The next walk starts from the beginning. */
   restart(): void {
     this.after = null;
     this.#isInFlight = false;

@@ -23,16 +23,16 @@ import { isSplitDue, paysIfShared, possibleSplits, type Split } from "./split-ru
 import { type SplitSight, SplitWalk } from "./split-walk.ts";
 
 const pauseMs = 2;
-/** While no walk is due, this is the pause. */
+/** The poll interval while no walk is due. */
 const idleMs = 500;
-/** The share of a brick's time that looking at records takes: at ease, and while space is short. */
+/** The fraction of a brick's time spent scanning records: normally, and while space is short. */
 const timeShareAtEase = 0.02;
 const timeShareShort = 0.5;
-/** Grains that one brick splits at a time: at most this many, or as bricks admit in this time. */
+/** Concurrent splits per brick: at most this many, and what the throttle admits in this time. */
 const splitsInFlightMax = 16;
 const inFlightSeconds = 0.5;
 const sharedTimeoutMs = 2000;
-/** The sum of the shards' counts is kept this long, because the store asks for each chunk. */
+/** The total of hidden bytes is cached this long, because the store reads it for every chunk. */
 const countLastsMs = 100;
 /** Until a new primary has counted, it expects at most this share of the data to be hidden. */
 const hiddenShareGuessed = 1 / 8;
@@ -41,7 +41,7 @@ interface SplitterDeps extends RewriterDeps {
   readonly store: Store;
 }
 
-/** Whether other grains name the chunk of a split; absent: that is not known. */
+/** Whether other grains share a split's chunk. A split is absent if that is unknown. */
 type Sharing = Map<Split, boolean>;
 
 /** A grain with chunks that have hidden bytes. */
@@ -52,9 +52,9 @@ interface Found extends Omit<RewriteTask, "chunks"> {
 }
 
 /**
- * Counts the hidden bytes in the shards led here, and splits chunks while space is short
- * (rewrite-plan.ts, split-rule.ts). Its only memory is the map, so the next primary of a shard
- * finds what is left to do.
+ * Counts hidden bytes (overwritten parts of chunks still in use) in the shards led here, and splits
+ * chunks to free them while space is short (rewrite-plan.ts, split-rule.ts). The map is its only
+ * persistent state, so a new primary finds the remaining work.
  */
 export class Splitter {
   readonly #deps: SplitterDeps;
@@ -77,7 +77,9 @@ export class Splitter {
     return this.#rewriter.counters;
   }
 
-  /** What splits would free in the shards led here, in all copies, as far as it is counted. */
+  /**
+   * The bytes that splits would free in the shards led here, over all copies, as counted so far.
+   */
   get hiddenBytes(): number {
     const atMs = this.#deps.host.clock.nowMs();
     if (atMs - this.#counted.atMs >= countLastsMs) {
@@ -102,7 +104,7 @@ export class Splitter {
     this.#rewriter.close();
   }
 
-  /** One page of a walk that is due; false when none is. */
+  /** Processes one page of a walk that is due. False if none is due. */
   async #step(): Promise<boolean> {
     const led = this.#deps.map.led().sort((a, b) => a.shard - b.shard);
     for (const shard of this.#walks.keys()) {
@@ -170,13 +172,13 @@ export class Splitter {
     await pauseFor(clock, restMs(workMs, share, 0));
   }
 
-  /** Chunks that wait too long are turned away, and a split that is half stored frees nothing. */
+  /** Limits concurrency: throttled stores time out, and a half-stored split frees nothing. */
   #inFlightMax(): number {
     const bytes = this.#deps.store.gauge.bytesPerSecond(true) * inFlightSeconds;
     return Math.max(2, Math.min(splitsInFlightMax, Math.floor(bytes / grainBytes)));
   }
 
-  /** A grain with past records is looked at when the walk reaches these, which come last. */
+  /** Finds grains to split. A grain with past records is handled when the walk reaches those. */
   #findIn(replica: Replica, entries: readonly TableEntry[], walk: SplitWalk): Found[] {
     const found: Found[] = [];
     let last = walk.after;
@@ -185,7 +187,7 @@ export class Splitter {
       last = entry;
       const branch = ownBranch(entry.branch);
       const isPast = isPastBranch(entry.branch);
-      // What is to be handed off to another shard is gone in a moment.
+      // Skip handoff records: they move to another shard shortly.
       if (isMet || (!isPast && entry.branch !== branch)) continue;
       const at = this.#rewriter.grainAt(replica, branch, entry.grain);
       const grain = this.#find(at, isPast ? undefined : [entry]);
@@ -210,14 +212,14 @@ export class Splitter {
     return { at, splits, coveredBytes, ...this.#rewriter.redundancyOf(at.branch, records) };
   }
 
-  /** Counts what was found, and says which splits are due. */
+  /** Counts the hidden bytes found, and returns the splits that are due. */
   async #tasksFor(found: readonly Found[], walk: SplitWalk) {
     const sharing = await this.#sharingOf(found.flatMap(({ splits }) => splits));
     const state = this.#deps.state();
     const isShort = slackOf(state) < splitSlackMax;
     return found.flatMap(({ splits, coveredBytes, ...grain }) => {
       const useful = splits.filter((split) => sharing.get(split) === false || paysIfShared(split));
-      // In doubt they count: a brick had better let hosts wait than refuse them.
+      // Count chunks of unknown sharing too: it is better to delay writes than to refuse them.
       const counted = (some: readonly Split[]) =>
         some
           .filter((split) => sharing.get(split) !== true)
@@ -232,7 +234,7 @@ export class Splitter {
     });
   }
 
-  /** Whether other grains name each chunk. Only a holder that has seen all marks knows that. */
+  /** Asks whether other grains share each chunk. Only a holder that has seen all marks knows. */
   async #sharingOf(splits: readonly Split[]): Promise<Sharing> {
     const state = this.#deps.state();
     const knows = (brick: BrickNumber) =>
@@ -265,7 +267,7 @@ export class Splitter {
   }
 }
 
-/** What hosts have hidden in the shard, in all copies. */
+/** Bytes hidden by host overwrites in the shard, over all copies. */
 function hiddenByHosts(replica: Replica): number {
   return replica.hiddenBytes * copiesIn(replica);
 }
