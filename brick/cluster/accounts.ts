@@ -1,26 +1,26 @@
 /**
- * Who may administer the cluster by its HTTP API. Secrets are kept as hashes only. Times are wall
- * clock, in milliseconds since 1970, as the brick that made the record knew it.
+ * The accounts for the HTTP API. Secrets are stored only as hashes. Times are in milliseconds since
+ * 1970, by the wall clock of the brick that created the record.
  */
 export interface Accounts {
   readonly users: { readonly [name: string]: UserRecord };
-  /** People who have signed in, by the SHA-256 of their cookie (hex). */
+  /** Browser sessions, by the SHA-256 of the session cookie (hex). */
   readonly sessions: { readonly [hash: string]: SessionRecord };
-  /** For programs, by the SHA-256 of the token (hex). */
+  /** API tokens for programs, by the SHA-256 of the token (hex). */
   readonly tokens: { readonly [hash: string]: ApiTokenRecord };
-  /** Each lets one person choose a name and a password, by the SHA-256 of its code (hex). */
+  /** One-time links for choosing a user name and password, by the SHA-256 of the code (hex). */
   readonly links: { readonly [hash: string]: LoginLinkRecord };
 }
 
-/** What browsers are shown by every brick, beyond its own machine. */
+/** The TLS certificate that every brick presents to browsers on other machines. */
 export interface CertificateRecord {
-  /** The certificate and those that vouch for it, as PEM text. */
+  /** The certificate and its intermediate certificates, as PEM text. */
   readonly chain: string;
-  /** Its private key, sealed for the state (control/api/secret-seal.ts); hex digits. */
+  /** The private key in hex, encrypted for the cluster state (control/api/secret-seal.ts). */
   readonly sealedKey: string;
 }
 
-/** `look` may see everything but secrets; `change` may do all that the command line can. */
+/** A viewer can see everything but secrets. An admin can do all that the command line can. */
 export const roles = ["viewer", "admin"] as const;
 export type Role = (typeof roles)[number];
 
@@ -39,38 +39,38 @@ export interface PasswordHash {
 
 export interface SessionRecord {
   readonly user: string;
-  /** When it was used, give or take the time between two notes of it. */
+  /** When the session was last used. It is recorded only at intervals, so it may lag. */
   readonly usedMs: number;
 }
 
 export interface ApiTokenRecord {
-  /** Unique; its owner removes it by this name. */
+  /** A unique name, by which the token is revoked. */
   readonly name: string;
   readonly role: Role;
   readonly madeMs: number;
-  /** 0: it does not end. */
+  /** When the token expires, or 0 if it never does. */
   readonly endsMs: number;
 }
 
 export interface LoginLinkRecord {
-  /** The role that its user gets. */
+  /** The role of the user who is created through the link. */
   readonly role: Role;
   readonly endsMs: number;
 }
 
 export const noAccounts: Accounts = { users: {}, sessions: {}, tokens: {}, links: {} };
 
-/** A session ends when it was not used for this long. */
+/** A session expires after this much idle time. */
 export const sessionIdleMsMax = 12 * 3_600_000;
 
-/** The session's user; null: it has ended, or its user is gone. */
+/** The session's user, or null if the session has expired or the user was deleted. */
 export function userOfSession(accounts: Accounts, hash: string, nowMs: number): string | null {
   const session = own(accounts.sessions, hash);
   if (session === undefined || nowMs - session.usedMs > sessionIdleMsMax) return null;
   return own(accounts.users, session.user) === undefined ? null : session.user;
 }
 
-/** A token that is valid now; null: there is none. */
+/** The token with this hash, or null if it is unknown or has expired. */
 export function tokenOf(accounts: Accounts, hash: string, nowMs: number): ApiTokenRecord | null {
   const token = own(accounts.tokens, hash);
   return token === undefined || hasEnded(token, nowMs) ? null : token;
@@ -85,7 +85,7 @@ export function hasEnded({ endsMs }: { readonly endsMs: number }, nowMs: number)
   return endsMs !== 0 && nowMs >= endsMs;
 }
 
-/** Safe for any name: every object has a property named "constructor". */
+/** Looks up a key, ignoring inherited properties such as "constructor". */
 export function own<Value>(
   table: { readonly [key: string]: Value },
   key: string,

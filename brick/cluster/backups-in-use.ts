@@ -1,6 +1,6 @@
 import { type ClusterState, keptVolumes, type VolumeRecord } from "./cluster-state.ts";
 
-/** Volumes that still need backups of the repository, by the backup that each is made from. */
+/** The volumes still being restored from this repository, by the backup that each needs. */
 export function backupsInUse(
   state: ClusterState,
   repository: string,

@@ -2,51 +2,51 @@ import type { BrickNumber } from "../sizes.ts";
 import type { KeepRule } from "./keep-rule.ts";
 
 /**
- * What the cluster state knows of backups, which are snapshots kept outside the cluster. Ids have
- * 32 hex digits. Times are those of the leader's wall clock, in ms since 1970.
+ * The cluster state's records of backups, which are snapshots stored outside the cluster. Ids have
+ * 32 hex digits. Times are by the leader's wall clock, in ms since 1970.
  */
 
 export interface RepositoryRecord {
   readonly name: string;
   readonly id: string;
-  /** As in `RepositoryAccess`, and so are endpoint and region. */
+  /** The address, endpoint and region are as in `RepositoryAccess`. */
   readonly address: string;
   readonly endpoint: string;
   readonly region: string;
   readonly isEncrypted: boolean;
-  /** It needs no recovery key, or somebody has typed that in again. */
+  /** True if the repository needs no recovery key, or an operator has confirmed it by retyping. */
   readonly isConfirmed: boolean;
-  /** The most bytes per second that backing up sends; 0: no limit. */
+  /** The bandwidth limit for backups in bytes per second, or 0 for no limit. */
   readonly rateBytes: number;
-  /** The only brick that can reach it; 0: every brick can. */
+  /** The only brick that can reach the repository, or 0 if every brick can. */
   readonly brick: BrickNumber;
-  /** The domain and check of the data key that `sealed` is encrypted with. It was made for `id`. */
+  /** The domain and check value of the data key, made for `id`, that encrypts `sealed`. */
   readonly keyDomain: number;
   readonly keyCheck: string;
-  /** Its credentials and its recovery key (brick/crypt/repository-box.ts). */
+  /** The encrypted credentials and recovery key (brick/crypt/repository-box.ts). */
   readonly sealed: string;
-  /** When it was last tidied up and checked, or added if it never was. */
+  /** When the repository was last pruned and checked or, if it never was, when it was added. */
   readonly tendedMs: number;
-  /** The damaged backups that were found then. */
+  /** The number of damaged backups that the last check found. */
   readonly damagedCount: number;
 }
 
 export interface BackupScheduleRecord {
-  /** Volumes that are backed up as they were at one moment. Some may be deleted at present. */
+  /** The volumes that are backed up together, from one snapshot. Some may be deleted. */
   readonly uuids: readonly string[];
   /** The repository's id. */
   readonly repository: string;
   readonly everyMs: number;
-  /** Which of their backups are kept. */
+  /** The retention rule for their backups. */
   readonly keep: KeepRule;
   readonly setMs: number;
-  /** When the newest run of all these volumes began; 0: there was none yet. */
+  /** When the last run of all these volumes began, or 0 if there has been none. */
   readonly begunMs: number;
 }
 
 /**
- * A run that is not finished: it backups volumes as they were at one moment. First the leader
- * takes the snapshot, then the brick that serves the repository reads it.
+ * An unfinished backup run, which backs up volumes as of one point in time. First the leader takes
+ * the snapshot, then the repository's worker brick reads it.
  */
 export interface BackupRunRecord {
   readonly id: string;
@@ -55,10 +55,10 @@ export interface BackupRunRecord {
   /** The id of its snapshot, which may still have to be taken. */
   readonly snapshot: string;
   readonly uuids: readonly string[];
-  /** The leader began it by itself. */
+  /** True if a schedule started the run. */
   readonly scheduled: boolean;
   readonly begunMs: number;
-  /** Why it cannot go on, and what would help; "": nothing is wrong. */
+  /** Why the run is blocked, and what would help. Empty if nothing is wrong. */
   readonly fault: string;
   readonly faultSinceMs: number;
 }
@@ -68,7 +68,7 @@ export interface BackedUpRecord {
   readonly uuid: string;
   /** The repository's id. */
   readonly repository: string;
-  /** The next run compares with this snapshot, if nobody has deleted it. */
+  /** The base snapshot for the next incremental backup, unless it has been deleted. */
   readonly snapshot: string;
   /** 64 hex digits. */
   readonly digest: string;
@@ -76,13 +76,13 @@ export interface BackedUpRecord {
   readonly takenMs: number;
 }
 
-/** A volume whose last run to a repository could not be finished. */
+/** A volume whose last backup run to a repository failed. */
 export interface GivenUpRecord {
   readonly uuid: string;
   /** The repository's id. */
   readonly repository: string;
   readonly fault: string;
-  /** The leader's wall clock when the first of the runs in a row was given up. */
+  /** When the first of the consecutive failed runs was abandoned, by the leader's wall clock. */
   readonly sinceMs: number;
 }
 
@@ -90,7 +90,7 @@ interface Repositories {
   readonly repositories: { readonly [name: string]: RepositoryRecord };
 }
 
-/** Safe for any name: every object has a property named "constructor". */
+/** Looks up a repository, ignoring inherited properties such as "constructor". */
 export function repositoryNamed(
   { repositories }: Repositories,
   name: string,

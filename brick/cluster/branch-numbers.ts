@@ -1,14 +1,12 @@
 import { assert } from "../assert.ts";
 
-/**
- * The address map keeps three kinds of records of a branch, under numbers that follow from its own.
- */
+/** The address map keeps a branch's current, past and handoff records under related numbers. */
 
 /** Records of grains as they were before a snapshot. */
 const pastBit = 2 ** 46;
 /**
- * An atomic write may cover grains of two shards. It lands as a whole at the first one, which keeps
- * the other shard's grains under a number of their own until they are handed off.
+ * An atomic write may span two shards. It commits as a whole in the first, which keeps the second
+ * shard's grains under a separate branch number until they are handed off.
  */
 const handoffBit = 2 ** 47;
 
@@ -28,7 +26,7 @@ export function isPastBranch(branch: number): boolean {
   return branch >= pastBit && branch < handoffBit;
 }
 
-/** The volume's branch, from any of its numbers. */
+/** The volume's own branch number, given that or its past or handoff number. */
 export function ownBranch(branch: number): number {
   if (branch >= handoffBit) return branch - handoffBit;
   return branch >= pastBit ? branch - pastBit : branch;

@@ -11,43 +11,40 @@ import { lineSummary } from "./recovery-points.ts";
 import { backedUpGeneration, type GrainRange, unrestoredGrains } from "./restore.ts";
 
 /**
- * Who reads which branches of the address map. A branch number is never used again, so a branch
- * that nobody reads is garbage for good.
+ * Finds the volumes, snapshots and clones that read each branch of the address map. Branch numbers
+ * are never reused, so a branch without readers is garbage for good.
  */
 
-/** Stands for the present state of a branch: above every generation. */
+/** The pseudo-generation of a branch's live state, which is higher than every real one. */
 export const liveGeneration = 2 ** 32 - 1;
 
-/** The full copy of a volume and its past that a brick keeps (pins.ts). */
+/** A full copy of a volume and its snapshots on one brick (pins.ts). */
 export interface PinnedCopy {
   readonly uuid: string;
   readonly brick: BrickNumber;
 }
 
-/** A volume, a snapshot of one, or a line of its journal. */
+/** Anything that reads map records: a volume, a snapshot, or a line of a journal. */
 export interface Reader {
   readonly copies: number;
-  /** Absent: the volume has no pinned brick. */
+  /** Absent if the volume has no pinned copy. */
   readonly pin?: PinnedCopy;
-  /** Where it looks for a grain: in its own branch first, then at each origin. */
+  /** The look-up order for a grain: the reader's own branch first, then each origin. */
   readonly points: readonly Point[];
   /**
-   * For a line of a journal: the generations of its recovery points, ascending. `points` has the
-   * first, because what hides an origin from that one hides it from the later ones, too.
+   * For a journal line, the generations of its recovery points, ascending. `points` has only the
+   * first, because whatever shadows an origin there also shadows it for the later ones.
    */
   readonly recoveryPoints?: Uint32Array;
 }
 
 interface BranchReaders {
   readonly readers: readonly Reader[];
-  /**
-   * The generations at which its own volume, snapshots and recovery points read it; each list
-   * ascends.
-   */
+  /** Ascending lists of the generations that its volume, snapshots and recovery points read. */
   readonly direct: readonly ArrayLike<number>[];
-  /** Those at which clones read it as an origin of theirs, ascending. */
+  /** The generations at which clones use the branch as an origin, ascending. */
   readonly asOrigin: readonly number[];
-  /** The most copies that any of the readers wants. */
+  /** The highest number of copies that any reader needs. */
   readonly copies: number;
   /** The generations that belong to each pinned copy; each list ascends. */
   readonly pins: readonly {
@@ -56,24 +53,24 @@ interface BranchReaders {
   }[];
 }
 
-/** What a state says of a branch that is written. */
+/** What the cluster state records about a writable branch. */
 type WrittenBranch = Pick<VolumeRecord, "uuid" | "generation" | "origins" | "restore">;
 
 type ReadersByBranch = ReadonlyMap<number, BranchReaders>;
 
-/** More than any volume asks for. */
+/** More copies than any volume has. Assumed for a branch that the state does not know yet. */
 const copiesUnknown = 255;
 
 export class Branches {
   #state: ClusterState | null = null;
-  /** From each table of the state that has readers. */
+  /** One index of readers for each table of the state that has any. */
   #tables: readonly ReadersByBranch[] = [];
   /** Volumes by the branch that they write, and the branches that backups are restored to. */
   #written: ReadonlyMap<number, WrittenBranch> = new Map();
 
   /**
-   * The most copies that any reader of the branch wants; null: nobody reads it any more; `unknown`
-   * if the state is older than the branch. The number may be any that map records have.
+   * The highest number of copies that any reader of the branch needs. Returns null if it has no
+   * readers, and `unknown` if it is newer than the state. Accepts past and handoff branch numbers.
    */
   copiesOf(state: ClusterState, mapBranch: number, unknown = copiesUnknown): number | null {
     const branch = ownBranch(mapBranch);
@@ -82,10 +79,7 @@ export class Branches {
     return isUnknown(state, branch) ? unknown : null;
   }
 
-  /**
-   * The pinned copies to which it belongs what the branch holds at a generation above `after`, up
-   * to `upTo`.
-   */
+  /** The pinned copies that include the branch at some generation in (`after`, `upTo`]. */
   pinsBetween(state: ClusterState, branch: number, after: number, upTo: number): PinnedCopy[] {
     const found = new Map<string, PinnedCopy>();
     for (const { pins } of this.#find(state, branch)) {
@@ -98,8 +92,7 @@ export class Branches {
   }
 
   /**
-   * Whether a volume's present data are in the branch, or may be as far as this state knows; or an
-   * backup's, while they are still coming.
+   * Whether a volume or a restore in progress writes the branch, or the branch is too new to tell.
    */
   isWritten(state: ClusterState, branch: number): boolean {
     this.#follow(state);
@@ -107,8 +100,8 @@ export class Branches {
   }
 
   /**
-   * Where the data lie that the branch's volume has never written there. null: no volume has the
-   * branch in this state; it may be new, or the volume was rolled back or destroyed.
+   * The origins that supply the data never written in this branch. Null if no volume has the branch
+   * in this state: it may be new, or its volume was rolled back or destroyed.
    */
   originsOf(state: ClusterState, branch: number): readonly Point[] | null {
     this.#follow(state);
@@ -116,8 +109,7 @@ export class Branches {
   }
 
   /**
-   * The grains of the branch's volume whose data may be in a backup alone. An old state names
-   * too many, never too few.
+   * The volume's grains that may not be restored from its backup yet. A stale state overestimates.
    */
   unrestoredIn(state: ClusterState, branch: number): GrainRange {
     this.#follow(state);
@@ -125,15 +117,15 @@ export class Branches {
   }
 
   /**
-   * Whether anybody reads the branch at a generation above `after`, up to `upTo`. It may lag behind
-   * the shard: what this state does not know yet counts as read.
+   * Whether anything reads the branch at a generation in (`after`, `upTo`]. The state may lag
+   * behind the shard, so generations that it does not know yet count as read.
    */
   isReadBetween(state: ClusterState, branch: number, after: number, upTo: number): boolean {
     if (this.isReadDirectlyBetween(state, branch, after, upTo)) return true;
     return this.#find(state, branch).some(({ asOrigin }) => hasBetween(asOrigin, after, upTo));
   }
 
-  /** The same, without those who only read it as an origin of theirs. */
+  /** Like `isReadBetween`, but ignores clones that use the branch as an origin. */
   isReadDirectlyBetween(state: ClusterState, branch: number, after: number, upTo: number): boolean {
     if (isUnknown(state, branch)) return true;
     const found = this.#find(state, branch);
@@ -142,7 +134,7 @@ export class Branches {
     return found.some(({ direct }) => direct.some((list) => hasBetween(list, after, upTo)));
   }
 
-  /** The clones, and snapshots of clones, that read the branch in between. */
+  /** The clones, and snapshots of clones, that read the branch in (`after`, `upTo`]. */
   clonesBetween(state: ClusterState, branch: number, after: number, upTo: number): Reader[] {
     return this.readersOf(state, branch).filter(({ points }) =>
       points.some((point, at) => {
@@ -153,8 +145,8 @@ export class Branches {
   }
 
   /**
-   * Who alone reads the branch in between: the generation of a snapshot, or the recovery points of
-   * a journal, however many. null: nobody, several snapshots, or a clone.
+   * The sole reader of the branch in (`after`, `upTo`]: one snapshot's generation, or
+   * "recoveryPoints" for any number of those. Null if there is no reader, several, or a clone.
    */
   onlyReaderBetween(
     state: ClusterState,
@@ -175,7 +167,7 @@ export class Branches {
     return points.length === 1 ? points[0]! : null;
   }
 
-  /** The branches that somebody reads as they were in the past. */
+  /** The branches that a snapshot, recovery point or clone reads. */
   pastRead(state: ClusterState): Set<number> {
     this.#follow(state);
     const found = this.#tables.flatMap((readers) => [...readers]);
@@ -184,19 +176,19 @@ export class Branches {
     return new Set(found.filter(([, readers]) => isPast(readers)).map(([branch]) => branch));
   }
 
-  /** The uuid of the volume that writes the branch; undefined: none does. */
+  /** The uuid of the volume that writes the branch, if any. */
   writerOf(state: ClusterState, branch: number): string | undefined {
     this.#follow(state);
     return this.#written.get(branch)?.uuid;
   }
 
-  /** The newest generation of the branch that the state knows; 0: no volume writes it. */
+  /** The branch's newest generation in this state, or 0 if no volume writes the branch. */
   generationOf(state: ClusterState, branch: number): number {
     this.#follow(state);
     return this.#written.get(branch)?.generation ?? 0;
   }
 
-  /** Everybody who may look into the branch, at itself or through a clone. */
+  /** All readers of the branch, direct or through a clone. */
   readersOf(state: ClusterState, branch: number): readonly Reader[] {
     return this.#find(state, branch).flatMap(({ readers }) => readers);
   }
@@ -236,11 +228,11 @@ function writtenBranches(volume: VolumeRecord): [number, WrittenBranch][] {
 
 function asReader(volume: VolumeRecord): Reader {
   const { branch, origins } = volume;
-  return { ...wishesOf(volume), points: [{ branch, generation: liveGeneration }, ...origins] };
+  return { ...redundancyOf(volume), points: [{ branch, generation: liveGeneration }, ...origins] };
 }
 
-/** How the volume's data are to be kept. */
-function wishesOf(volume: VolumeRecord | undefined): Pick<Reader, "copies" | "pin"> {
+/** The volume's redundancy settings: its number of copies and its pinned copy. */
+function redundancyOf(volume: VolumeRecord | undefined): Pick<Reader, "copies" | "pin"> {
   if (volume === undefined) return { copies: 0 };
   const { uuid, copies, pin } = volume;
   return { copies, ...(pin !== undefined && { pin: { uuid, brick: pin } }) };
@@ -253,7 +245,7 @@ function snapshotReaders(
   const kept = keptByUuid(state);
   return snapshots.flatMap(({ volumes }) =>
     Object.entries(volumes).map(([uuid, { branch, generation, origins }]) => {
-      return { ...wishesOf(kept.get(uuid)), points: [{ branch, generation }, ...origins] };
+      return { ...redundancyOf(kept.get(uuid)), points: [{ branch, generation }, ...origins] };
     }),
   );
 }
@@ -264,22 +256,21 @@ function journalReaders(state: ClusterState): Reader[] {
     lines.map((line) => {
       const recoveryPoints = lineSummary(line).generations;
       const oldest = { branch: line.branch, generation: recoveryPoints[0]! };
-      return { ...wishesOf(kept.get(uuid)), points: [oldest, ...line.origins], recoveryPoints };
+      return { ...redundancyOf(kept.get(uuid)), points: [oldest, ...line.origins], recoveryPoints };
     }),
   );
 }
 
 /**
- * Snapshots want as many copies as their volume, and the same pinned brick. When it wants others,
- * their records are new.
+ * Snapshots inherit their volume's copies and pin. Changing those replaces the snapshot records.
  */
 function keptByUuid(state: ClusterState): ReadonlyMap<string, VolumeRecord> {
   return new Map(keptVolumes(state).map((volume) => [volume.uuid, volume]));
 }
 
 /**
- * Tables of a state are never changed in place, so what was derived from one stays valid. Thus a
- * new recovery point of a journal costs the same however many snapshots there are.
+ * Caches readers by state table, which is immutable. Adding a recovery point therefore costs the
+ * same however many snapshots there are.
  */
 const derived = new WeakMap<object, ReadersByBranch>();
 
@@ -294,7 +285,7 @@ function readersFrom(table: object, list: () => readonly Reader[]): ReadersByBra
 
 const none: ReadersByBranch = new Map();
 
-/** What `before` and the changes come to. Only branches that they concern are looked at. */
+/** Updates the index `before` with added and removed readers, touching only their branches. */
 function byBranch(
   added: readonly Reader[],
   before = none,
@@ -318,10 +309,10 @@ function byBranch(
   return after;
 }
 
-/** Readers by snapshot, which is never changed in place. */
+/** Caches readers by snapshot record, which is immutable. */
 const readersOfSnapshot = new WeakMap<SnapshotRecord, readonly Reader[]>();
 
-/** Readers among the snapshots. They follow from those among `last` and what has changed since. */
+/** The readers among the snapshots, computed incrementally from the previous list `last`. */
 function snapshotsFrom(state: ClusterState, last: readonly SnapshotRecord[]): ReadersByBranch {
   const { snapshots } = state;
   const known = derived.get(snapshots);
@@ -340,7 +331,7 @@ function snapshotsFrom(state: ClusterState, last: readonly SnapshotRecord[]): Re
   return readers;
 }
 
-/** Quick, because snapshots keep their order and new ones come last. */
+/** Diffs two snapshot lists in one pass: snapshots keep their order, and new ones come last. */
 function difference(
   before: readonly SnapshotRecord[],
   after: readonly SnapshotRecord[],

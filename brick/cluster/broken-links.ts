@@ -7,7 +7,7 @@ export const brokenLinksMax = 16;
 /** Two bricks, the lower number first. */
 export type BrickPair = readonly [BrickNumber, BrickNumber];
 
-/** The links between bricks that are up which either end reports as broken, each once, sorted. */
+/** The broken links between reachable bricks, as reported by either end. Sorted and distinct. */
 export function brokenLinks(state: ClusterState): BrickPair[] {
   const pairs = new Map<string, BrickPair>();
   for (const brick of Object.values(state.bricks)) {

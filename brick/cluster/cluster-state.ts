@@ -16,54 +16,53 @@ import type { OrphanedSession } from "./orphans.ts";
 import type { RestoreRecord } from "./restore.ts";
 
 /**
- * The state that Raft replicates to every brick: which bricks, volumes and shards there are, and
- * which brick is responsible for what. It is plain JSON. Only commands change it
- * (control/state/cluster-machine.ts), and each one makes a new value that shares what did not
- * change.
+ * Bricks must agree on which bricks, volumes and shards exist, and which brick is responsible for
+ * what. Raft replicates that state to every brick, as plain JSON. It is immutable: each command
+ * (control/state/cluster-machine.ts) makes a new value that shares the unchanged parts.
  */
 export interface ClusterState {
   /** 32 hex digits, made by `endisk init`. */
   readonly clusterId: string;
   /** Counts applied commands; a larger version is newer. */
   readonly version: number;
-  /** The commands and messages that all bricks know (feature-level.ts). */
+  /** The feature level: which commands and messages all bricks support (feature-level.ts). */
   readonly level: number;
   /** The cluster's own monotonic time. Commands advance it. */
   readonly clusterTimeMs: number;
-  /** The leader's wall clock at that time, in ms since 1970; 0: not known. */
+  /** The leader's wall clock at `clusterTimeMs`, in ms since 1970, or 0 if unknown. */
   readonly wallTimeMs: number;
   readonly bricks: { readonly [number: string]: BrickRecord };
   readonly brickNumberNext: BrickNumber;
   /** The shards of the address map, by number. How many there are is fixed at init. */
   readonly shards: readonly ShardRecord[];
-  /** The consecutive shards that a family of branches uses, near its gateway. Fixed at init. */
+  /** How many consecutive shards a volume and its clones use. Fixed at init. */
   readonly shardSpan: number;
   /** Volumes by name. */
   readonly volumes: { readonly [name: string]: VolumeRecord };
   /** Deleted volumes that can still be restored, by uuid. */
   readonly deleted: { readonly [uuid: string]: DeletedVolume };
   /**
-   * Oldest first. They exist only as long as their volumes can be used or restored. There may be
-   * many thousands: a list is copied more quickly than a table.
+   * Oldest first. A snapshot lasts only while its volume is in use or can be undeleted. This is a
+   * list because there may be thousands, and a list is faster to copy than a table.
    */
   readonly snapshots: readonly SnapshotRecord[];
-  /** Snapshots that are being taken, by id. They can't be read yet, and may come to nothing. */
+  /** Pending snapshots, by id. They cannot be read yet, and may still fail. */
   readonly cuts: { readonly [id: string]: CutRecord };
-  /** Snapshots that the leader takes and deletes by itself. No volume has two schedules. */
+  /** Snapshot schedules, which the leader runs. A volume has at most one. */
   readonly schedules: readonly ScheduleRecord[];
-  /** Recovery points that are kept of volumes besides their snapshots, by volume uuid. */
+  /** The journals of recovery points for point-in-time recovery, by volume uuid. */
   readonly journals: { readonly [uuid: string]: JournalRecord };
   /** Where snapshots are backed up outside the cluster, by name. */
   readonly repositories: { readonly [name: string]: RepositoryRecord };
-  /** Backups that the leader begins by itself. No volume has two of them for one repository. */
+  /** Backup schedules, which the leader runs. A volume has at most one per repository. */
   readonly backupSchedules: readonly BackupScheduleRecord[];
-  /** Runs that are not finished, by id. No volume is in two of them for one repository. */
+  /** Unfinished backup runs, by id. A volume is in at most one per repository. */
   readonly backupRuns: { readonly [id: string]: BackupRunRecord };
   /** The newest backup of each volume in each repository. */
   readonly backedUp: readonly BackedUpRecord[];
-  /** Backups that were given up since then; absent: none. */
+  /** Backups that have failed since the last successful one. Absent if there are none. */
   readonly backupsGivenUp?: readonly GivenUpRecord[];
-  /** What is known of lost data; absent: nothing was ever suspected. */
+  /** The results of audits for lost data. Absent if no loss was ever suspected. */
   readonly audit?: AuditRecord;
   /** Sessions whose volume was deleted or renamed under them, the oldest first. */
   readonly orphans: readonly OrphanedSession[];
@@ -85,17 +84,17 @@ export interface ClusterState {
   readonly gcEpoch: number;
   /** The progress of garbage collection. */
   readonly gc: GcRecord;
-  /** The newest destruction of a deleted volume for want of space; absent: there was none. */
+  /** The last time a deleted volume was destroyed early to free space. Absent if never. */
   readonly spaceFreed?: SpaceFreedRecord;
-  /** The same for the last time that journals were shortened for want of space. */
+  /** The last time journals were shortened to free space. Absent if never. */
   readonly journalSpaceFreed?: SpaceFreedRecord;
   /** When chunks are moved to growing bricks. */
   readonly rebalance: RebalanceMode;
   /** Who may administer the cluster by its HTTP API. */
   readonly accounts: Accounts;
-  /** null: browsers can only be used on the machines of bricks. */
+  /** The TLS certificate. If null, browsers can connect only from a brick's own machine. */
   readonly certificate: CertificateRecord | null;
-  /** One-time join tokens, by id: the token's SHA-256 hash, and the cluster time when it ends. */
+  /** One-time join tokens by id: the token's SHA-256 hash and its expiry in cluster time. */
   readonly joinTokens: {
     /** `usedBy` is the uuid of the brick that joined with it, and may retry. */
     readonly [id: string]: {
@@ -120,57 +119,55 @@ export interface BrickRecord {
   /** 32 hex digits, random, from the superblock. */
   readonly uuid: string;
   readonly status: BrickStatus;
-  /** Whether the leader hears from it. Always true while it is `up`. */
+  /** Whether the leader receives the brick's keepalives. Always true while it is `up`. */
   readonly reachable: boolean;
   /** Its newest boot number. Messages and leases of older boots are void. */
   readonly boot: number;
-  /** Random for each start, so that two copies of one brick are noticed; "": none yet. */
+  /** Random for each start, to detect two running copies of one brick. Empty at first. */
   readonly incarnation: string;
   /** The listeners' addresses, each as HOST:PORT. */
   readonly peerAddress: string;
   readonly portalAddress: string;
   readonly apiAddress: string;
-  /** The failure domain that the operator has named, such as a rack; "": it is its machine. */
+  /** The failure domain named by the operator, such as a rack. If empty, it is the machine. */
   readonly domain: string;
-  /** Absent: not known yet. It then counts as a machine of its own. */
+  /** Absent until reported. Until then the brick counts as a machine of its own. */
   readonly machine?: MachineRecord;
   readonly capacityBytes: number;
   /** Data that can be read, without garbage. Updated in steps of 1/64 of the capacity. */
   readonly usedBytes: number;
-  /** The threshold of used space, in percent, that an event has warned of; absent: none. */
+  /** The usage threshold, in percent, that the last space warning was for. Absent if none. */
   readonly warnedPercent?: number;
-  /** It takes no new data, only overwrites. */
+  /** A full brick accepts no new data, only overwrites. */
   readonly full: boolean;
   /** Absent until its first report. */
   readonly pressure?: SpacePressure;
   /** A Raft voter; the other bricks are learners. */
   readonly voter: boolean;
-  /** It holds no data until it takes the place of a lost brick. */
+  /** A hot spare holds no data until it replaces a lost brick. */
   readonly spare: boolean;
-  /**
-   * It was added with much more free space than the others have, and balancing moves chunks to it.
-   */
+  /** The brick was added with far more free space than the others, so rebalancing fills it. */
   readonly growing: boolean;
   /**
-   * It drains or was lost, and not all of its data have their copies on other bricks yet. A lost
-   * brick may be removed before that.
+   * The brick is draining or lost, and some of its data has not been copied elsewhere yet. A lost
+   * brick may be removed before that is done.
    */
   readonly moving: boolean;
-  /** Its last report under this boot. */
+  /** The brick's last health report in this boot. */
   readonly health: BrickHealth;
-  /** The cluster time when it became `down`; 0: it is not. */
+  /** The cluster time when the brick went `down`, or 0 if it is not down. */
   readonly downSinceMs: number;
   /**
-   * How often it has become `down`. A gateway refuses commands that the brick's portal forwarded
-   * before the last time, however long the network has held them.
+   * How often the brick has gone `down`. A gateway refuses commands that the brick's portal
+   * forwarded before its last outage, however long the network has delayed them.
    */
   readonly absences: number;
   /**
-   * It has started, and no brick that was running before has been heard since. There may have been
-   * a power cut of the whole cluster.
+   * The brick has started, and no brick that was already running has been heard from since. The
+   * whole cluster may have lost power.
    */
   readonly unwitnessed: boolean;
-  /** Its last start from an older copy of its folder. It may lack chunks until it is refilled. */
+  /** The brick's last start from an older copy of its folder. It may lack chunks until refilled. */
   readonly setBack?: { readonly boot: number; readonly isRefilled: boolean };
 }
 
@@ -178,40 +175,40 @@ export interface BrickRecord {
 export interface SpacePressure {
   /** The part of the capacity that new data cannot use. */
   readonly reserveBytes: number;
-  /** All its chunks with their headers, garbage included. */
+  /** The size of all its chunks with their headers, garbage included. */
   readonly storedBytes: number;
   /** Overwritten or unmapped in its map replicas, and not swept yet. */
   readonly releasedBytes: number;
   /** Overwritten parts of chunks, in all copies, as counted in the shards that it leads. */
   readonly hiddenBytes: number;
-  /** What its last sweep has freed. */
+  /** The bytes that its last sweep freed. */
   readonly lastSweptBytes: number;
-  /** It may have to hold chunks back at any recovery point. */
+  /** The brick is short of space, and may have to throttle writes at any moment. */
   readonly short: boolean;
-  /** It has held chunks back in the last seconds. */
+  /** The brick has throttled writes in the last few seconds. */
   readonly throttled: boolean;
-  /** It is full, but garbage collection may be about to change that. */
+  /** The brick is full, but garbage collection may be about to free space. */
   readonly reclaiming: boolean;
-  /** It is full, and so is its file system. */
+  /** The brick is full, and so is its file system. */
   readonly outOfSpace: boolean;
-  /** It has started, or taken shards over, and does not know all their garbage yet. */
+  /** The brick has just started or taken over shards, and is still counting their garbage. */
   readonly counting?: boolean | undefined;
 }
 
-/** Never, while initiators are quiet, or always. The bandwidth is the same. */
+/** When to rebalance: never, while initiators are idle, or always. The rate limit is the same. */
 export const rebalanceModes = ["off", "idle", "on"] as const;
 export type RebalanceMode = (typeof rebalanceModes)[number];
 
 export interface BrickHealth {
-  /** Damaged chunks that it has found since its start. */
+  /** The number of damaged chunks found since the brick started. */
   readonly corruptChunks: number;
-  /** Shards that it leads and whose repair is not finished. */
+  /** The number of shards led by the brick whose repair is not finished. */
   readonly repairPending: number;
-  /** Encrypted volumes whose keys it lacks. */
+  /** The number of encrypted volumes whose keys the brick lacks. */
   readonly keysLacking: number;
-  /** Bricks that are up, but that it does not reach directly (rpc/relay.ts). Sorted. */
+  /** Bricks that are up but not directly reachable from this one (rpc/relay.ts). Sorted. */
   readonly brokenLinks: readonly BrickNumber[];
-  /** It gets too little processor time (metrics/loop-delay.ts). */
+  /** The brick gets too little CPU time (metrics/loop-delay.ts). */
   readonly isStarved: boolean;
 }
 
@@ -225,13 +222,13 @@ export interface GcRecord {
   readonly steady: { readonly [number: string]: SteadyBrick };
 }
 
-/** Tells when the space of a destroyed volume, or of old recovery points, should be free. */
+/** Tracks when the space of a destroyed volume, or of dropped recovery points, should be free. */
 export interface SpaceFreedRecord {
   /** The cluster time of the destruction. */
   readonly atMs: number;
-  /** Once this epoch is marked, bricks drop what nobody reads any more. */
+  /** Once this GC epoch is marked, bricks can sweep the released data. */
   readonly epoch: number;
-  /** The cluster time when that epoch was marked; 0: it is not. */
+  /** The cluster time when that epoch was marked, or 0 if it has not been yet. */
   readonly markedMs: number;
   /** How many deleted volumes were destroyed in this shortage. */
   readonly count?: number;
@@ -267,12 +264,11 @@ export interface ShardRecord extends ShardView {
   /** Whether the primary now sends older records to the candidates. */
   readonly transfer: boolean;
   /**
-   * The views before the present one, oldest first, back to the last whole one: that had as many
-   * members as wanted and no candidates. A recovery needs them. Empty while the present view is
-   * whole.
+   * The earlier views that a recovery needs, oldest first, back to the last healthy one (all wanted
+   * members, no candidates). Empty while the current view is healthy.
    */
   readonly chain: readonly ShardView[];
-  /** The cluster time since which too few members are up; 0: there are enough. */
+  /** The cluster time since which too few members have been up, or 0 if enough are up. */
   readonly shortSinceMs: number;
   /**
    * Bricks of the present view that may have lost entries that they acknowledged. They neither lead
@@ -280,34 +276,31 @@ export interface ShardRecord extends ShardView {
    */
   readonly damaged: readonly BrickNumber[];
   /**
-   * The primary was down for a while, and other replicas may have promised a newer view meanwhile.
-   * So it can lead again only in a new view.
+   * The primary was down for a while, so other replicas may have promised a newer view. It can lead
+   * again only in a new view.
    */
   readonly interrupted: boolean;
   /**
-   * Pinned bricks of volumes that are away for so long that the chain has ended without them. They
-   * keep the records that they have, and get only what has changed since; absent: none.
+   * Bricks with pinned copies that have been down so long that the chain no longer has them. They
+   * keep their records, and on return get only the changes. Absent if there are none.
    */
   readonly awaited?: readonly AwaitedReplica[];
-  /** The shard was lost, and began again empty in this view: older replicas are void. */
+  /** The view in which the shard restarted empty after it was lost. Older replicas are void. */
   readonly restartedIn?: number;
 }
 
 export interface AwaitedReplica {
   readonly brick: BrickNumber;
-  /** If it has accepted this view or a later one, tombstones tell it of all that it has missed. */
+  /** If the brick has accepted this view or a later one, tombstones cover all unmaps it missed. */
   readonly view: number;
 }
 
-/**
- * Whether a brick that is away may return to the shard with its old records. Until then a grain
- * that is unmapped leaves a tombstone.
- */
+/** Whether a brick that is down may return with its old records, so that unmaps need tombstones. */
 export function isReturnAwaited({ chain, awaited = [] }: ShardRecord): boolean {
   return chain.length + awaited.length > 0;
 }
 
-/** The oldest view since which tombstones tell the brick of all that was unmapped without it. */
+/** The oldest view since which tombstones cover every unmap that the brick has missed. */
 export function tombstonesSince(
   { view, chain, awaited = [] }: ShardRecord,
   brick: BrickNumber,
@@ -317,37 +310,37 @@ export function tombstonesSince(
 
 export interface VolumeRecord {
   readonly name: string;
-  /** The name that it had before it was last renamed; absent: it never was. */
+  /** The volume's name before its last rename. Absent if it was never renamed. */
   readonly formerName?: string;
   /** 32 hex digits, which the caller may choose. */
   readonly uuid: string;
   /** 32 hex digits; the volume's identity towards initiators (wwn.ts). */
   readonly wwn: string;
   readonly sizeBytes: number;
-  /** How many bricks are to have a copy of its data. */
+  /** The number of bricks that should each hold a copy of the volume's data. */
   readonly copies: number;
-  /** As many copies do all its data have while more are being made; absent: all of them. */
+  /** While `copies` is being raised, how many all data already has. Otherwise absent. */
   readonly copiesMade?: number;
-  /** The brick that keeps a full copy of it (pins.ts); absent: none. */
+  /** The brick that holds the volume's pinned copy (pins.ts), if it has one. */
   readonly pin?: BrickNumber;
   /** Whether writes may be acknowledged with fewer copies while fewer bricks are up. */
   readonly degradedWrites: boolean;
-  /** The branch of its history that is written now. */
+  /** The branch of the volume's history that receives its writes. */
   readonly branch: number;
   /** The root branch of the family. Clones have the same one, and so use the same shards. */
   readonly family: number;
-  /** Grows with each snapshot, from 1. */
+  /** Starts at 1 and increases with each snapshot. */
   readonly generation: number;
   /**
-   * Where the data lie that were never written in this branch, the nearest point first. Empty
-   * unless the volume is a clone, was rolled back or was made from a backup.
+   * The points that supply data never written in this branch, the nearest first. Empty unless the
+   * volume is a clone, was rolled back or was restored from a backup.
    */
   readonly origins: readonly Point[];
-  /** It is made from a backup that is not all here yet; absent: it lacks nothing. */
+  /** Present while the volume is still being restored from a backup. */
   readonly restore?: RestoreRecord;
   /** No initiator may write to it. */
   readonly readOnly: boolean;
-  /** The domain of the key that encrypts its data, 1 to 65535; absent: they are not encrypted. */
+  /** The domain of the volume's encryption key, 1 to 65535. Absent if it is not encrypted. */
   readonly keyDomain?: number;
   /** 32 hex digits that identify that key, together with `keyUuid`. */
   readonly keyCheck?: string;
@@ -364,23 +357,23 @@ export interface VolumeRecord {
   readonly loopback: boolean;
 }
 
-/** A branch as it was just before its generation became this one. It never changes. */
+/** An immutable point in history: a branch just before it entered `generation`. */
 export interface Point {
   readonly branch: number;
   readonly generation: number;
 }
 
-/** One or several volumes as they were at one recovery point. */
+/** A snapshot of one or several volumes at the same point in time. */
 export interface SnapshotRecord {
-  /** 32 hex digits, chosen by the client, so that a command can be repeated. */
+  /** 32 hex digits, chosen by the client so that the command is idempotent. */
   readonly id: string;
   /** No two snapshots of a volume have the same name. */
   readonly name: string;
   /** A schedule took it, and may delete it. */
   readonly scheduled: boolean;
-  /** The leader's wall clock once it could be read: nothing that was written later is in it. */
+  /** The leader's wall clock when the snapshot became readable. No later write is in it. */
   readonly takenMs: number;
-  /** The cluster time before which nobody can delete it; 0: it can be deleted. */
+  /** The cluster time until which the snapshot cannot be deleted, or 0 if it is not locked. */
   readonly lockedUntilMs: number;
   /** The volumes by uuid. */
   readonly volumes: { readonly [uuid: string]: SnapshotVolume };
@@ -393,34 +386,34 @@ export interface SnapshotVolume extends Point {
 }
 
 /**
- * People name snapshots, schedules take them, journals keep recovery points without a name, and
- * runs read what they backup from snapshots of their own.
+ * A snapshot is named by an operator, taken by a schedule, kept by a journal as an unnamed recovery
+ * point, or taken by a backup run to read from.
  */
 export const snapshotKinds = ["named", "scheduled", "recoveryPoint", "backup"] as const;
 export type SnapshotKind = (typeof snapshotKinds)[number];
 
-/** A snapshot whose volumes' shards are being told of the new generation. */
+/** A pending snapshot: its volumes' shards are still being switched to the new generation. */
 export interface CutRecord extends Pick<SnapshotRecord, "id" | "name" | "volumes"> {
   readonly kind: SnapshotKind;
-  /** The brick that takes it. If it restarts meanwhile, there is no snapshot. */
+  /** The brick that is taking the snapshot. If that brick restarts, the snapshot fails. */
   readonly by: { readonly brick: BrickNumber; readonly boot: number };
   /** The cluster time when it began. */
   readonly begunMs: number;
 }
 
 export interface ScheduleRecord {
-  /** The volumes, which are in one snapshot together. Some may be deleted at present. */
+  /** The volumes that are snapshotted together. Some may currently be deleted. */
   readonly uuids: readonly string[];
   readonly keep: KeepRule;
   /** The leader's wall clock when it was set. */
   readonly setMs: number;
-  /** As in its newest snapshot; 0: there was none yet. */
+  /** The `takenMs` of the schedule's newest snapshot, or 0 if there has been none. */
   readonly takenMs: number;
 }
 
-/** Keeps recovery points of a volume, so that people can return to almost any time. */
+/** Keeps frequent recovery points of a volume, for point-in-time recovery. */
 export interface JournalRecord {
-  /** How far back it reaches, in cluster time. It gives way when space is short. */
+  /** The retention period, in cluster time. It is cut short when space runs low. */
   readonly windowMs: number;
   /** The least time between two recovery points. */
   readonly everyMs: number;
@@ -428,12 +421,12 @@ export interface JournalRecord {
   readonly lines: readonly JournalLine[];
 }
 
-/** Recovery points of one branch, of which the volume's size was the same. */
+/** Consecutive recovery points with the same branch and volume size. */
 export interface JournalLine {
   readonly branch: number;
   readonly origins: readonly Point[];
   readonly sizeBytes: number;
-  /** At least one, oldest first, encoded as in moments.ts. */
+  /** At least one, oldest first, encoded as in recovery-points.ts. */
   readonly recoveryPoints: string;
 }
 
@@ -442,10 +435,10 @@ export interface JournalLine {
  * kept like those of any other volume until it is destroyed.
  */
 export interface DeletedVolume extends VolumeRecord {
-  /** Cluster times. After `endsMs` the leader has the volume destroyed. */
+  /** Cluster times. After `endsMs` the leader destroys the volume. */
   readonly deletedMs: number;
   readonly endsMs: number;
-  /** The attachment that it had; null: none. */
+  /** The volume's attachment when it was deleted, or null if it had none. */
   readonly attachment: AttachmentRecord | null;
 }
 
@@ -460,8 +453,8 @@ export interface PendingKey {
 
 export interface AccessRecord {
   /**
-   * The LUN under which this initiator sees the volume in the cluster's common target; null: it
-   * does not. The volume is always LUN 0 of its own target as well.
+   * The volume's LUN for this initiator in the cluster's common target, or null if it is not
+   * exported there. The volume is always LUN 0 of its own target as well.
    */
   readonly lun: number | null;
 }
@@ -494,8 +487,7 @@ export function shardsOfFamily(state: ClusterState, family: number): number[] {
 }
 
 /**
- * Consecutive runs go to consecutive shards of the family's span, and round again. The span of the
- * next family follows.
+ * Consecutive runs go round-robin to the family's span of shards. The next family's span follows.
  */
 function shardOfRun({ shards, shardSpan }: ClusterState, family: number, run: number): number {
   return ((family % shards.length) * shardSpan + (run % shardSpan)) % shards.length;
@@ -509,7 +501,7 @@ export function keptVolumes({
   return [...Object.values(volumes), ...Object.values(deleted)];
 }
 
-/** Tables of a state are never changed in place. */
+/** Cached by the state's table of volumes, which is immutable. */
 const widened = new WeakMap<ClusterState["volumes"], readonly VolumeRecord[]>();
 
 /** Volumes that were given more copies, and do not have all of them yet. */
@@ -529,7 +521,7 @@ export function replicasWanted(state: ClusterState): number {
   return wanted;
 }
 
-/** Safe for any name: every object has a property named "constructor". */
+/** Looks up a volume, ignoring inherited properties such as "constructor". */
 export function volumeNamed(state: ClusterState, name: string): VolumeRecord | undefined {
   return Object.hasOwn(state.volumes, name) ? state.volumes[name] : undefined;
 }
@@ -546,7 +538,7 @@ export function volumeByUuid({ volumes }: ClusterState, uuid: string): VolumeRec
   return index.get(uuid);
 }
 
-/** The volume that an operator means: the one of that name, else the one with that uuid. */
+/** Finds a volume by name or, failing that, by uuid. */
 export function volumeCalled(state: ClusterState, given: string): VolumeRecord | undefined {
   return volumeNamed(state, given) ?? volumeByUuid(state, given);
 }
@@ -564,7 +556,7 @@ export function brickOf(state: ClusterState, number: BrickNumber): BrickRecord |
   return state.bricks[String(number)];
 }
 
-/** Whether the brick was removed. Old records are gone, but numbers are never used twice. */
+/** Whether the brick was removed. Its record may be gone, but its number is never reused. */
 export function isRemoved(state: ClusterState, number: BrickNumber): boolean {
   const brick = brickOf(state, number);
   return brick === undefined ? number < state.brickNumberNext : brick.status === "removed";

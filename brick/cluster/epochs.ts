@@ -15,8 +15,8 @@ export function isSteady(state: ClusterState, number: BrickNumber): boolean {
 }
 
 /**
- * The brick may drop chunks that were last protected before this epoch. null: it may drop nothing,
- * because it was away, or has restarted, during the last two marked epochs.
+ * Returns the epoch before which the brick may drop unprotected chunks. Returns null if it may drop
+ * nothing, because it was down or restarted during the last two marked epochs.
  */
 export function sweepBefore(state: ClusterState, self: BrickNumber, boot: number): number | null {
   const { marked, steady } = state.gc;
@@ -26,8 +26,8 @@ export function sweepBefore(state: ClusterState, self: BrickNumber, boot: number
 }
 
 /**
- * Whether a chunk that was stored or protected in the epoch `protectedIn` may have been swept
- * since. A shard refuses to name such a chunk.
+ * Whether a chunk stored or protected in the epoch `protectedIn` may have been swept since. A shard
+ * refuses new references to such a chunk.
  */
 export function isTooOld(protectedIn: number, present: number): boolean {
   return protectedIn < present - 1;

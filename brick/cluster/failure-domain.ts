@@ -7,21 +7,21 @@ import type { BrickRecord, ClusterState } from "./cluster-state.ts";
  * one, on different machines, or if there is only one, on different bricks.
  */
 
-/** Gives bricks that fail together the same text. */
+/** Maps a brick to the name of its failure domain. */
 export type DomainOf = (brick: BrickNumber) => string;
 
 interface Domains {
-  /** Racks, machines and bricks. A machine without a rack is one of its own. */
+  /** Racks, machines and bricks. A machine without a rack counts as a rack of its own. */
   readonly levels: readonly [DomainOf, DomainOf, DomainOf];
   /** The level at which copies are kept apart. */
   readonly of: DomainOf;
-  /** The number of its domains with bricks that hold data and are expected to stay. */
+  /** The number of domains at that level whose bricks hold data and are expected to stay. */
   readonly count: number;
   /** Whether some domain has several bricks. If not, counting bricks is enough. */
   readonly isShared: boolean;
 }
 
-/** Cached by the immutable `bricks` of a state, because every write asks. */
+/** Cached by the state's immutable `bricks` table, because every write needs it. */
 const known = new WeakMap<ClusterState["bricks"], Domains>();
 
 export function domainsOf(state: ClusterState): Domains {
@@ -39,9 +39,9 @@ function findDomains(bricks: readonly BrickRecord[]): Domains {
   const machine = (brick: BrickRecord) =>
     brick.machine === undefined ? alone(brick.number) : `machine ${brick.machine.id}`;
   const rack = (brick: BrickRecord) => {
-    // A machine is in one rack, even if only one of its bricks was told so.
+    // All bricks of a machine are in the same rack, even if it was set for only one of them.
     const isNeighbour = (other: BrickRecord) => machine(other) === machine(brick);
-    const name = brick.domain || members.find((one) => one.domain && isNeighbour(one))?.domain;
+    const name = brick.domain || members.find((member) => member.domain && isNeighbour(member))?.domain;
     return name === undefined ? machine(brick) : `domain ${name}`;
   };
   const level = (textOf: (brick: BrickRecord) => string): DomainOf => {
@@ -52,7 +52,7 @@ function findDomains(bricks: readonly BrickRecord[]): Domains {
   const countOf = (some: readonly BrickRecord[], of: DomainOf) =>
     new Set(some.map(({ number }) => of(number))).size;
   const lasting = bricks.filter(isLasting);
-  const of = levels.find((one) => countOf(lasting, one) > 1) ?? levels[2];
+  const of = levels.find((domainOf) => countOf(lasting, domainOf) > 1) ?? levels[2];
   const isShared = countOf(members, of) < members.length;
   return { levels, of, count: countOf(lasting, of), isShared };
 }
@@ -62,14 +62,14 @@ export function isLasting({ status, spare }: BrickRecord): boolean {
   return (status === "up" || status === "down") && !spare;
 }
 
-/** Equal for bricks that fail together. No name begins with NUL, so unnamed domains differ. */
+/** A brick's domain key. A brick without a named domain gets a unique key, starting with NUL. */
 export function failureDomain(number: BrickNumber, domain: string): string {
   return domain === "" ? `\0${number}` : domain;
 }
 
 /**
- * Puts one item of each failure domain first, except domains that `kept` has already, and then the
- * others. Both parts stay in the given order.
+ * Stably reorders the items so that one from each failure domain comes first. Domains that `kept`
+ * already covers get no such priority.
  */
 export function distinctDomainsFirst<T>(
   order: readonly T[],
@@ -87,7 +87,7 @@ export function distinctDomainsFirst<T>(
   return [...first, ...repeated];
 }
 
-/** The bricks in the given order, but those first whose failure domain holds no copy yet. */
+/** Stably reorders the bricks so that those in failure domains without a copy come first. */
 export function spreadOverDomains(
   state: ClusterState,
   kept: readonly BrickNumber[],
@@ -101,7 +101,7 @@ export function domainCount(state: ClusterState, bricks: readonly BrickNumber[])
   return new Set(bricks.map(domainsOf(state).of)).size;
 }
 
-/** Whether so many copies could be in more failure domains than these holders are. */
+/** Whether the holders span fewer failure domains than this many copies could. */
 export function areTogether(
   state: ClusterState,
   holders: readonly BrickNumber[],
@@ -111,7 +111,7 @@ export function areTogether(
   return isShared && domainCount(state, holders) < Math.min(copies, count);
 }
 
-/** Those of the bricks whose failure domain has none of the holders. */
+/** The bricks whose failure domain contains none of the holders. */
 export function inOtherDomains(
   state: ClusterState,
   holders: readonly BrickNumber[],

@@ -12,7 +12,7 @@ export interface Space {
 
 /** The weight of a brick that must have a copy of every chunk. */
 const weightMax = 32;
-/** Also a brick without space has its place in the order. */
+/** A brick without free space still needs a positive weight to get a position in the order. */
 const weightMin = 1 / 2 ** 20;
 
 /**
@@ -33,9 +33,9 @@ export function writableBytes(freeBytes: readonly number[], copies: number): num
 }
 
 /**
- * The most that can be written to bricks with so many free bytes. Copies go to different failure
- * domains until too few of those have space, so a small domain fills up first. Only then can what
- * is left in the large ones take several copies.
+ * The most that can be written, given each brick's free bytes. Copies go to different failure
+ * domains until too few of those have space, so small domains fill up first. After that, the space
+ * left in large domains takes several copies.
  */
 export function writableBytesOn(
   state: ClusterState,
@@ -60,16 +60,16 @@ function bytesByDomain(spaces: readonly Space[]): Map<string, number> {
 }
 
 /**
- * Weights for rendezvous hashing with which all bricks become full at the same time, however large
- * they are. When x more bytes can be written, a brick with space for f of them must be among the
- * holders of a share s = f / x of all chunks, and of every chunk if f >= x.
+ * Computes rendezvous-hashing weights so that bricks of any size fill up at the same time. If x
+ * more bytes can be written, a brick with f bytes free must hold a share s = f / x of all chunks,
+ * or every chunk if f >= x.
  *
- * The order of the bricks for a key is that in which independent events with these rates occur
- * first. By the time t, an event of rate w has occurred with probability 1 - exp(-w t). So the
- * share s takes a rate in proportion to -ln(1 - s).
+ * A key's brick order is the order in which independent events occur, with the weights as their
+ * rates. An event of rate w has occurred by time t with probability 1 - exp(-w t). So a share s
+ * needs a rate proportional to -ln(1 - s).
  *
- * Each failure domain has one copy before any has a second, so the shares are those of domains.
- * Within a domain the rates add up, and its bricks divide them by their space.
+ * Each failure domain gets one copy before any gets a second, so shares are computed per domain. A
+ * domain's rate is divided among its bricks in proportion to their free space.
  */
 export function fillWeights(spaces: readonly Space[], copies: number): Map<BrickNumber, number> {
   const domains = bytesByDomain(spaces);

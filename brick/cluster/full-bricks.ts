@@ -15,10 +15,9 @@ export function isOutOfSpace(brick: BrickRecord | undefined): boolean {
 }
 
 /**
- * Bricks that are out of space and count as down: they leave the views of their shards, and writes
- * make their copies without them. They do so only while two other bricks can write, or the only
- * other one. `alsoOut` names bricks that the state does not know to be out of space yet. `isUp`
- * says which bricks to count on.
+ * The bricks that are out of space and are treated as down: they leave their shards' views, and
+ * writes skip them. This applies only while two other bricks can write (one, in a cluster of two).
+ * `alsoOut` adds bricks that the state does not yet show as out of space.
  */
 export function leavingForSpace(
   state: ClusterState,
@@ -38,7 +37,7 @@ export type SpaceInView =
   | "space"
   /** A brick that is out of space is about to leave the view: try again. */
   | "soon"
-  /** No other brick can take its place. */
+  /** A brick is out of space, and no other brick can replace it. */
   | "none";
 
 export function spaceInView(
@@ -54,12 +53,12 @@ export function spaceInView(
   return out.every((brick) => leaving.has(brick)) ? "soon" : "none";
 }
 
-/** Whether new data in so many copies do not fit, and waiting would not change that. */
+/** Whether new data with this many copies does not fit, and waiting would not help. */
 export function isSpaceExhausted(state: ClusterState, copies: number): boolean {
   const isBalancing =
     state.rebalance !== "off" &&
     Object.values(state.bricks).some((brick) => brick.growing && isReachable(brick));
-  // The leader destroys deleted volumes for space.
+  // Space may still come: the leader destroys deleted volumes to free it.
   const isDestroying =
     Object.keys(state.deleted).length > 0 ||
     isSpaceComing(state.spaceFreed, state.clusterTimeMs, true);
@@ -67,8 +66,8 @@ export function isSpaceExhausted(state: ClusterState, copies: number): boolean {
 }
 
 /**
- * Whether too few bricks have space for so many copies. A brick that is down may return with its
- * free space, and one that is reclaiming may find some.
+ * Whether too few bricks have space for this many copies. A brick that is down counts with its free
+ * space, and so does a full brick that is still reclaiming garbage.
  */
 export function areBricksFull(state: ClusterState, copies: number): boolean {
   const lasting = Object.values(state.bricks).filter(isLasting);
@@ -81,15 +80,15 @@ export function areBricksFull(state: ClusterState, copies: number): boolean {
   return hopeful.length < Math.min(copies, counted.length);
 }
 
-/** When the replica of a shard should no longer get all its small chunks. */
+/** The fill level at which a shard's replica stops receiving inline chunks. */
 const crowdedReplica: Crowd = { least: 5 / 8, above: 1 / 8, aboveFree: 1 / 8 };
 
-/** Cached by the immutable `bricks` of a state, because every small write asks. */
+/** Cached by the state's immutable `bricks` table, because every small write needs it. */
 const avoided = new WeakMap<ClusterState["bricks"], ReadonlySet<BrickNumber>>();
 
 /**
- * Whether small chunks may travel inside the map entries of a shard with these replicas. If not,
- * they are stored like large ones: a brick can hold those back, and emptier bricks get more.
+ * Whether a shard with these replicas takes small chunks inline in its entries. If not, they are
+ * stored like large chunks, which a brick can throttle and which favour emptier bricks.
  */
 export function takeInlineChunks(state: ClusterState, replicas: readonly BrickNumber[]): boolean {
   let bricks = avoided.get(state.bricks);

@@ -1,26 +1,26 @@
 /** What the cluster state knows about initiators and their credentials. */
 
-/** An initiator and what it must prove (RFC 7143 §12.1.3, CHAP). */
+/** An initiator and its CHAP credentials (RFC 7143 §12.1.3). */
 export interface InitiatorRecord {
   /** iSCSI name, lower case. */
   readonly name: string;
-  /** null: it is known by its name alone. */
+  /** Null if the initiator is identified by its name alone. */
   readonly chap: ChapRecord | null;
 }
 
 export interface ChapRecord {
-  /** CHAP_N that the initiator sends: an iSCSI name in any case, other names byte for byte. */
+  /** The initiator's CHAP_N. An iSCSI name matches in any case, other names byte for byte. */
   readonly user: string;
   readonly secret: SealedSecret;
   /** The weakest algorithm that is accepted. */
   readonly weakest: ChapAlgorithm;
-  /** What the target proves in return, when the initiator asks for it. */
+  /** The target's credentials for mutual CHAP, used when the initiator requests it. */
   readonly mutual: { readonly user: string; readonly secret: SealedSecret } | null;
 }
 
-/** A secret, encrypted for the state (control/api/secret-seal.ts). */
+/** A secret, encrypted for storage in the cluster state (control/api/secret-seal.ts). */
 export interface SealedSecret {
-  /** Encrypted with a key of the cluster secret; hex digits. */
+  /** Hex digits, encrypted with a key derived from the cluster secret. */
   readonly sealed: string;
   /** 32 hex digits that are equal for equal secrets, so that reuse can be refused. */
   readonly fingerprint: string;

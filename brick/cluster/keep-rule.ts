@@ -1,18 +1,16 @@
-/**
- * Which snapshots and backups of a volume are kept. All days are those of UTC.
- */
+/** Retention rules for a volume's snapshots and backups. All periods are in UTC. */
 
 const hour = 3_600_000;
 const day = 24 * hour;
 
-/** For how many hours, days and so on the newest one of each is kept. */
+/** A retention rule says how many hourly, daily, ... snapshots or backups to keep. */
 export const schedulePeriods = ["hourly", "daily", "weekly", "monthly", "yearly"] as const;
 export type SchedulePeriod = (typeof schedulePeriods)[number];
 export type KeepRule = { readonly [Period in SchedulePeriod]?: number | undefined };
 
 /**
- * For each kind of period, the newest one of as many periods as the rule says. Periods without any
- * do not count.
+ * The items that the rule retains: for each kind of period, the newest item in each of the last N
+ * periods. Periods without any item are skipped.
  */
 export function keptBy<Taken extends { readonly takenMs: number }>(
   rule: KeepRule,
@@ -53,7 +51,7 @@ function monthOf(wallMs: number): number {
   return month;
 }
 
-/** "hourly=48,daily=14", as people give it. */
+/** Formats a rule as on the command line, such as "hourly=48,daily=14". */
 export function keepText(keep: KeepRule): string {
   const rules = schedulePeriods.filter((period) => keep[period] !== undefined);
   return rules.map((period) => `${period}=${keep[period]}`).join(",");

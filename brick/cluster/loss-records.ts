@@ -1,23 +1,23 @@
 /**
- * The cluster state's record of lost data (brick/upkeep/loss/). It lies there so that every brick
- * tells the same, also after a restart.
+ * The record of lost data (brick/upkeep/loss/). It is part of the cluster state so that every brick
+ * reports the same losses, even after a restart.
  */
 export interface AuditRecord {
-  /** Grows whenever data may have been lost. Every shard is then audited. */
+  /** Incremented whenever data may have been lost, which starts an audit of every shard. */
   readonly round: number;
-  /** By shard: the last round in which it was audited, and what is lost; absent: nothing. */
+  /** By shard: the last round in which it was audited, and its losses, if any. */
   readonly shards: {
     readonly [shard: string]: { readonly round: number; readonly loss?: ShardLoss };
   };
 }
 
-/** Chunks that the map of one shard names, and that no brick has. */
+/** Chunks that one shard of the map references, but that no brick has. */
 export interface FoundLoss {
-  /** How many of them a volume, a snapshot or a journal reads. */
+  /** The number of lost chunks that a volume, snapshot or journal reads. */
   readonly chunks: number;
-  /** The branches of those readers. Empty if only records name the chunks that nobody reads. */
+  /** The losses by reader's branch. Empty if only unread records reference the lost chunks. */
   readonly branches: readonly BranchLoss[];
-  /** A limit was reached: more is lost than this says. */
+  /** True if a size limit was reached, so that more is lost than is listed. */
   readonly isPartial: boolean;
 }
 
@@ -28,11 +28,11 @@ export interface ShardLoss extends FoundLoss {
 
 export interface BranchLoss {
   readonly branch: number;
-  /** What the volume lacks that writes the branch. */
+  /** The bytes lost from the live volume. */
   readonly present: LostBytes;
-  /** What any of its snapshots and recovery points lack. */
+  /** The bytes lost from any of its snapshots and recovery points. */
   readonly past: LostBytes;
-  /** The generations of those snapshots, ascending. */
+  /** The generations of the affected snapshots, ascending. */
   readonly generations: readonly number[];
   readonly isInJournal: boolean;
 }
@@ -42,7 +42,7 @@ export type ByteRange = readonly [number, number];
 
 export interface LostBytes {
   readonly bytes: number;
-  /** The first ranges, ascending. They are exact, because operators overwrite them. */
+  /** The first lost ranges, ascending. They are exact, because operators will overwrite them. */
   readonly ranges: readonly ByteRange[];
 }
 

@@ -11,19 +11,19 @@ import {
 import type { AuditRecord, ShardLoss } from "./loss-records.ts";
 import { mayHoldChunks } from "./placement.ts";
 
-/** What the cluster state tells of lost data. */
+/** Queries of the cluster state about lost data. */
 
 export function auditOf({ audit }: ClusterState): AuditRecord {
   return audit ?? { round: 0, shards: {} };
 }
 
-/** Whether the shard has not been audited since that was last asked for. */
+/** Whether the shard has not yet been audited in the current round. */
 export function isAuditDue(state: ClusterState, shard: number): boolean {
   const { round, shards } = auditOf(state);
   return (shards[shard]?.round ?? 0) < round;
 }
 
-/** What audits have found, of the shards in which they found anything. */
+/** The losses that audits have found, one for each affected shard. */
 export function shardLosses(state: ClusterState): ShardLoss[] {
   return Object.values(auditOf(state).shards).flatMap(({ loss }) => loss ?? []);
 }
@@ -34,7 +34,7 @@ export function isShardLost(state: ClusterState, shard: ShardRecord): boolean {
   return [shard, ...shard.chain].flatMap(replicasOf).every((number) => isGone(state, number));
 }
 
-/** Whether the brick is an older copy of itself, and has not fetched all that it lacks yet. */
+/** Whether the brick started from an older copy of its folder and is still refetching chunks. */
 export function isRefilling(brick: BrickRecord | undefined): boolean {
   return brick?.setBack?.isRefilled === false;
 }
@@ -50,7 +50,7 @@ export function isGone(state: ClusterState, number: number): boolean {
   return brick === undefined || !mayHoldChunks(brick);
 }
 
-/** The volumes, in use or deleted, of which a part lies in one of these shards. */
+/** The volumes, live or deleted, that use any of these shards. */
 export function volumesIn(state: ClusterState, shards: readonly number[]): VolumeRecord[] {
   return keptVolumes(state).filter(({ family }) =>
     shardsOfFamily(state, family).some((shard) => shards.includes(shard)),
@@ -58,9 +58,9 @@ export function volumesIn(state: ClusterState, shards: readonly number[]): Volum
 }
 
 /**
- * How many copies all data of the volume have at least. Of a brick that was lost, nobody knows
- * which volumes had copies there, so it counts for each of them until every copy is made again. But
- * a volume that an audit shows to be complete has at least one.
+ * A lower bound on the copies of the volume's data. It is unknown which volumes had copies on a
+ * lost brick, so that brick counts against every volume until the rebuild is done. But a volume
+ * that an audit has found complete has at least one copy.
  */
 export function copiesLeft(state: ClusterState, volume: VolumeRecord): number {
   const isLost = (brick: BrickRecord) => brick.moving && !mayHoldChunks(brick);

@@ -1,12 +1,12 @@
 /** What a brick finds out about its machine at each start. */
 export interface MachineFacts {
-  /** The host name, for people. */
+  /** The host name, for display. */
   readonly name: string;
-  /** Equal for all bricks that run on one kernel now. */
+  /** The kernel's boot id, which is the same for all bricks now running on the machine. */
   readonly kernel: string;
 }
 
 export interface MachineRecord extends MachineFacts {
-  /** Equal for the bricks of one machine: the kernel under which it was first seen. */
+  /** A stable id shared by the machine's bricks: the boot id under which it was first seen. */
   readonly id: string;
 }

@@ -10,20 +10,20 @@ import type { MachineFacts, MachineRecord } from "./machine-record.ts";
  * which lasts while its bricks come back one by one.
  */
 
-/** The machine of a brick that has started. `before`: its machine at its last start. */
+/** Identifies the machine of a starting brick. `before` is its machine at its previous start. */
 export function machineAtStart(
   others: readonly BrickRecord[],
   before: MachineRecord | undefined,
   { name, kernel }: MachineFacts,
 ): MachineRecord {
   const neighbour = others.find(({ machine }) => machine?.kernel === kernel)?.machine;
-  // With a new name and a new kernel, its disk was moved. If instead the machine was renamed and
-  // restarted, its other bricks follow when they start.
+  // If both name and kernel are new, assume that the disk was moved. If the machine was instead
+  // renamed and rebooted, its other bricks adopt the new id when they start.
   const isSame = before !== undefined && (before.kernel === kernel || before.name === name);
   return { id: neighbour?.id ?? (isSame ? before.id : kernel), name, kernel };
 }
 
-/** What people call the brick's machine; "": it is not known. Equal names get an address. */
+/** The display name of the brick's machine, or "" if unknown. Duplicate names get an address. */
 export function machineName(
   { bricks }: ClusterState,
   { machine, peerAddress }: BrickRecord,
@@ -40,8 +40,8 @@ export function machineName(
 const bricksInText = /\b([Bb]rick )(\d+)\b|\b([Bb]ricks )(\d+(?:(?:, | and )\d+)*)\b/g;
 
 /**
- * Adds the machine to each brick that a text names, the first time that it does: "brick 2 on node-b
- * is down". The text stays as it is while all bricks are on one machine.
+ * Adds the machine name to the first mention of each brick in a text: "brick 2 on node-b is down".
+ * Leaves the text unchanged if all bricks are on one machine.
  */
 export function withMachineNames(state: ClusterState, text: string): string {
   const ids = new Set(Object.values(state.bricks).flatMap(({ machine }) => machine?.id ?? []));
@@ -51,7 +51,7 @@ export function withMachineNames(state: ClusterState, text: string): string {
     const brick = state.bricks[number];
     return brick === undefined || named.has(number) ? "" : machineName(state, brick);
   };
-  return text.replace(bricksInText, (_, one, number, many, list) => {
+  return text.replace(bricksInText, (_, singular, number, plural, list) => {
     const numbers: string[] = (number ?? list).match(/\d+/g);
     const names = numbers.map(nameOf);
     for (const each of numbers) named.add(each);
@@ -61,6 +61,6 @@ export function withMachineNames(state: ClusterState, text: string): string {
       // Neighbours on one machine share its name: "bricks 1, 2 on a, 3 on b".
       return names[at] === "" || names[at] === names[at + 1] ? each : `${each} on ${names[at]}`;
     };
-    return (one ?? many) + (number ?? list).replace(/\d+/g, withName);
+    return (singular ?? plural) + (number ?? list).replace(/\d+/g, withName);
   });
 }

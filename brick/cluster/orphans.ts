@@ -1,15 +1,15 @@
 /**
- * An initiator that loses its volume logs in again by itself, with its file system still mounted.
- * It must not meet another volume of the same name there.
+ * An initiator that loses its volume logs in again automatically, with its file system still
+ * mounted. This record stops it from reaching a different volume that now has the same name.
  */
 export interface OrphanedSession {
   /** The iSCSI TransportID: the initiator's name and ISID. */
   readonly initiatorPort: string;
-  /** The volume that it used, and the name that this one had. */
+  /** The uuid of the volume that the session used, and the volume's name at the time. */
   readonly uuid: string;
   readonly volume: string;
   /** The LUN that the volume had for this initiator at the cluster's common target. */
   readonly lun: number | null;
-  /** The cluster time when this record ends. */
+  /** The cluster time when this record expires. */
   readonly endsMs: number;
 }

@@ -5,15 +5,15 @@ import { isOutOfSpace } from "./full-bricks.ts";
 import { isLasting, takesNew } from "./placement.ts";
 
 /**
- * A volume may have a pinned brick: one brick that keeps a full copy of it, so that the disk of
- * that brick alone gives the volume back. The pinned brick takes a copy of every new chunk, and has
- * a replica of each shard that maps the volume. Nothing waits for a pinned brick that is away or
- * full. It gets what it lacks later (brick/upkeep/pin/).
+ * A volume may have a pinned copy: a full copy on one brick, so that this brick's disk alone can
+ * recover the volume. The pinned brick gets a copy of every new chunk, and a replica of each shard
+ * that maps the volume. Writes do not wait for a pinned brick that is down or full; it catches up
+ * later (brick/upkeep/pin/).
  */
 
 type VolumesByShard = ReadonlyMap<number, readonly VolumeRecord[]>;
 
-/** By table of volumes, which is never changed in place. A volume's shards are always the same. */
+/** Cached by the immutable table of volumes. A volume's shards never change. */
 const derived = new WeakMap<ClusterState["volumes"], VolumesByShard>();
 const none: readonly VolumeRecord[] = [];
 
@@ -43,17 +43,14 @@ function byShard(state: ClusterState, volumes: readonly VolumeRecord[]): Volumes
   return found;
 }
 
-/**
- * The volumes that have a pinned brick and are mapped by the shard. Deleted ones count until they
- * are destroyed.
- */
+/** The shard's volumes that have a pinned copy, including deleted ones not yet destroyed. */
 export function volumesWithPin(state: ClusterState, shard: number): readonly VolumeRecord[] {
   const inUse = withPinIn(state, state.volumes, shard);
   const deleted = withPinIn(state, state.deleted, shard);
   return deleted.length === 0 ? inUse : [...inUse, ...deleted];
 }
 
-/** The pinned bricks of these volumes, as far as they are expected to stay. */
+/** The bricks with pinned copies of the shard's volumes, if they are expected to stay. */
 export function pinsOfShard(state: ClusterState, shard: number): BrickNumber[] {
   const volumes = volumesWithPin(state, shard);
   if (volumes.length === 0) return [];
@@ -63,30 +60,27 @@ export function pinsOfShard(state: ClusterState, shard: number): BrickNumber[] {
   });
 }
 
-/** The same without bricks that are out of space, which hold no replicas while others can. */
+/** Like `pinsOfShard`, without bricks that are out of space and so hold no replicas. */
 export function pinsWithSpace(state: ClusterState, shard: number): BrickNumber[] {
   return pinsOfShard(state, shard).filter((number) => !isOutOfSpace(brickOf(state, number)));
 }
 
 /**
- * How many replicas a shard needs so that each pinned brick has one, and the replicas are in as
- * many failure domains as without pinned bricks. `usual`: how many that are.
+ * How many replicas a shard needs so that each pinned brick has one, and the replicas still span
+ * `usual` failure domains, as they would without pins.
  */
 export function replicasWithPins(state: ClusterState, shard: number, usual: number): number {
   const pins = pinsWithSpace(state, shard);
   return pins.length + Math.max(0, usual - domainCount(state, pins));
 }
 
-/**
- * Whether a brick that is the pinned brick of volumes takes new data now: it is neither away nor
- * full, and it does not leave.
- */
+/** Whether a pinned brick accepts new data now: it is not down, full or draining. */
 export function isPinOpen(state: ClusterState, pin: BrickNumber): boolean {
   const brick = brickOf(state, pin);
   return brick !== undefined && takesNew(brick);
 }
 
-/** The volume's pinned brick if it takes new data now; null: nothing waits for it. */
+/** The volume's pinned brick if it accepts new data now. Otherwise null, and writes skip it. */
 export function openPin(
   state: ClusterState,
   { pin }: { readonly pin?: BrickNumber },

@@ -14,19 +14,19 @@ import { freeBytesOf, writableBytesOf } from "./space-pressure.ts";
 export { isLasting };
 
 /**
- * A brick is crowded when its used share is above `least`, and above the cluster's by `above`.
- * Below `least` the difference does no harm.
+ * A brick is crowded when its utilisation exceeds `least`, and exceeds the cluster's by `above`.
+ * Below `least`, an imbalance does no harm.
  */
 export interface Crowd {
   readonly least: number;
   readonly above: number;
-  /** If this share of the cluster's free share is less than `above`, it counts instead. */
+  /** Caps `above` at this fraction of the cluster's free share. */
   readonly aboveFree?: number;
 }
 /** The limits for a brick that takes a copy of everything that its gateway writes. */
 const crowdedGateway: Crowd = { least: 1 / 2, above: 1 / 8, aboveFree: 1 / 8 };
 
-/** Assumed where the volume of a chunk is not known. */
+/** The number of copies assumed when a chunk's volume is unknown. */
 const copiesUsual = 2;
 
 interface Candidate {
@@ -34,9 +34,9 @@ interface Candidate {
   readonly weight: number;
   /** Equal for bricks that fail together. */
   readonly domain: string;
-  /** It comes after all others, whatever the key. */
+  /** The brick sorts after all others, whatever the key. */
   readonly last: boolean;
-  /** It comes before all others, whatever the key. */
+  /** The brick sorts before all others, whatever the key. */
   readonly first: boolean;
   readonly seed: number;
   score: number;
@@ -70,7 +70,7 @@ export class Placement {
     return this.#candidates.length;
   }
 
-  /** The number of failure domains that have other bricks than these. */
+  /** The number of failure domains that remain if these bricks are excluded. */
   domainsWithout(bricks: readonly BrickNumber[]): number {
     if (bricks.length === 0) return this.#domainCount;
     const others = this.#candidates.filter(({ number }) => !bricks.includes(number));
@@ -106,12 +106,12 @@ export function repairPlacement(
   copies: number,
   first: BrickNumber | null = null,
 ): Placement {
-  return remembered(state, `repair ${copies} ${first}`, () =>
+  return cached(state, `repair ${copies} ${first}`, () =>
     placementOf(state, { copies, eligible: takesNew, spaceOf: freeBytesOf, first }),
   );
 }
 
-/** Whether new data may be placed there: it is up, and neither full, draining nor spare. */
+/** Whether the brick accepts new data: it is up, and not full, draining or a spare. */
 export function takesNew(brick: BrickRecord): boolean {
   return brick.status === "up" && canTake(brick);
 }
@@ -121,8 +121,8 @@ function canTake({ reachable, full, spare }: BrickRecord): boolean {
 }
 
 /**
- * Where a write may go: to the same bricks, and to draining ones when there are too few others. So
- * the write has all its copies, and repair moves them away later.
+ * Where a write may go: like `repairPlacement`, plus draining bricks if there are too few others.
+ * The write then has all its copies, and repair moves them later.
  */
 export function writePlacement(
   state: ClusterState,
@@ -130,7 +130,7 @@ export function writePlacement(
   first: BrickNumber | null = null,
 ): Placement {
   const isDraining = ({ status }: BrickRecord) => status === "draining";
-  return remembered(state, `write ${copies} ${first}`, () =>
+  return cached(state, `write ${copies} ${first}`, () =>
     placementOf(state, {
       copies,
       eligible: (brick) => takesNew(brick) || (isDraining(brick) && canTake(brick)),
@@ -142,15 +142,15 @@ export function writePlacement(
 }
 
 /**
- * The same for the gateway on this brick, which takes the first copy unless it is too full. The
- * gateway can then read from its own disk, and equal chunks are still found by their keys.
+ * Like `writePlacement`, but the gateway's own brick takes the first copy unless it is too full.
+ * The gateway can then read locally, and duplicate chunks are still found by their keys.
  */
 export function localCopyPlacement(
   state: ClusterState,
   copies: number,
   gateway: BrickNumber,
 ): Placement {
-  return remembered(state, `local copy ${copies} ${gateway}`, () => {
+  return cached(state, `local copy ${copies} ${gateway}`, () => {
     const brick = brickOf(state, gateway);
     const isFirst =
       brick !== undefined &&
@@ -161,9 +161,9 @@ export function localCopyPlacement(
   });
 }
 
-/** Where a chunk may go that can use the reserve: to full bricks as well, after all others. */
+/** Placement for a chunk that may use the space reserve. Full bricks are included, last. */
 export function reservePlacement(state: ClusterState, copies: number): Placement {
-  return remembered(state, `reserve ${copies}`, () =>
+  return cached(state, `reserve ${copies}`, () =>
     placementOf(state, {
       copies,
       eligible: ({ status, reachable, spare }) => status === "up" && reachable && !spare,
@@ -174,8 +174,8 @@ export function reservePlacement(state: ClusterState, copies: number): Placement
 }
 
 /**
- * The bricks for data that replace a chunk, the best first. After the `pins` come those with
- * space, so that full ones get some back. Among full ones the chunk's holders come first.
+ * The bricks for data that replaces a chunk, best first: the `pins`, then bricks with space (so
+ * that full ones regain some), then full bricks that hold the old chunk, then other full bricks.
  */
 export function replacingOrder(
   state: ClusterState,
@@ -193,7 +193,7 @@ export function replacingOrder(
 
 /** Where chunks belong in the long run: by capacity alone, however full the bricks are. */
 export function lastingPlacement(state: ClusterState, copies: number): Placement {
-  return remembered(state, `lasting ${copies}`, () =>
+  return cached(state, `lasting ${copies}`, () =>
     placementOf(state, { copies, eligible: isLasting, spaceOf: capacityBytes }),
   );
 }
@@ -219,7 +219,7 @@ export function isCrowded(
  * not depend on how full the bricks are, since that changes after a chunk was stored.
  */
 export function readPlacement(state: ClusterState): Placement {
-  return remembered(state, "read", () =>
+  return cached(state, "read", () =>
     placementOf(state, { copies: copiesUsual, eligible: mayHoldChunks, spaceOf: capacityBytes }),
   );
 }
@@ -233,10 +233,10 @@ function capacityBytes(brick: BrickRecord): number {
   return brick.capacityBytes;
 }
 
-/** By rule, for each table of bricks. States are never changed in place, so these stay valid. */
+/** Placements by rule, cached for each immutable table of bricks. */
 const placements = new WeakMap<ClusterState["bricks"], Map<string, Placement>>();
 
-function remembered({ bricks }: ClusterState, rule: string, make: () => Placement): Placement {
+function cached({ bricks }: ClusterState, rule: string, make: () => Placement): Placement {
   let known = placements.get(bricks);
   if (known === undefined) {
     known = new Map();
@@ -266,7 +266,7 @@ function placementOf(
     .filter(eligible)
     .map((brick) => {
       const last = comesLast(brick);
-      // The space of bricks that come last is not counted on.
+      // Bricks that come last are a fallback, so their space does not count in the weights.
       const bytes = last ? 0 : spaceOf(brick);
       const domain = domainsOf(state).of(brick.number);
       return { number: brick.number, domain, bytes, last };
@@ -299,7 +299,7 @@ function compareLast(a: Candidate, b: Candidate): number {
   return compareLastOnly(a, b) || compareScores(a, b);
 }
 
-/** Relies on a stable sort: otherwise the order stays as it is. */
+/** Needs a stable sort, which keeps the order within each of the two groups. */
 function compareLastOnly(a: Candidate, b: Candidate): number {
   return Number(a.last) - Number(b.last);
 }

@@ -2,10 +2,9 @@ import { parseAddress, withHostFor } from "../rpc/address.ts";
 import type { BrickRecord } from "./cluster-state.ts";
 
 /**
- * The portal address of a brick, as the brick `here` tells it to initiators. For a portal on a
- * wildcard address it is the address where the other bricks reach that machine. On the machine of
- * `here` itself the wildcard stays, and the portal that answers puts in the address that the
- * initiator has used.
+ * The portal address of `brick` that the brick `here` advertises to initiators. A wildcard address
+ * is replaced by the brick's peer host. If both bricks are on one machine the wildcard stays, and
+ * the answering portal substitutes the address that the initiator connected to.
  */
 export function portalAddressOf(brick: BrickRecord, here: BrickRecord | undefined): string {
   const { host } = parseAddress(brick.peerAddress);

@@ -6,7 +6,7 @@ import type { JournalLine, JournalRecord } from "./cluster-state.ts";
  * cluster state has a few characters for each recovery point instead of a record.
  */
 
-/** A volume as it was at some time, in a branch that its journal line names. */
+/** A volume's state at one point in time. The journal line gives its branch. */
 export interface RecoveryPoint {
   /** The point of the branch, as in `Point`. */
   readonly generation: number;
@@ -24,10 +24,9 @@ for (const [value, digit] of [...digits].entries()) digitValues[digit.charCodeAt
 const base = 32;
 
 /**
- * The text has three numbers for each recovery point, each as its difference from the recovery
- * point before: the generation, the cluster time, and by how much the wall clock moved more than
- * that. The first recovery point differs from zero. The last number may be negative: n becomes 2n,
- * and -n becomes 2n - 1.
+ * Delta-encodes three numbers per recovery point: the generation, the cluster time, and the wall
+ * clock's drift against cluster time. The first point is relative to zero. The drift may be
+ * negative, so it is zigzag-encoded: n becomes 2n, and -n becomes 2n - 1.
  */
 export function encodeRecoveryPoints(recoveryPoints: readonly RecoveryPoint[]): string {
   let text = "";
@@ -78,7 +77,7 @@ function encoded(value: number): string {
   return text + digits[rest];
 }
 
-/** What is often asked about a line. */
+/** Frequently needed values of a journal line, cached to avoid decoding it. */
 interface LineSummary {
   /** Ascending. */
   readonly generations: Uint32Array;
@@ -118,7 +117,7 @@ export function recoveryPointCount({ lines }: JournalRecord): number {
   return lines.reduce((count, line) => count + lineSummary(line).generations.length, 0);
 }
 
-/** null: the journal has no recovery point yet. */
+/** Returns null if the journal has no recovery point yet. */
 export function newestRecoveryPoint({ lines }: JournalRecord): RecoveryPoint | null {
   const line = lines.at(-1);
   return line === undefined ? null : lineSummary(line).newest;

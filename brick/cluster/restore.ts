@@ -1,33 +1,33 @@
 import { grainBytes } from "../sizes.ts";
 
 /**
- * A volume that is made from a backup can be used at once, while its data are still on their way.
+ * A volume restored from a backup can be used at once, while its data is still arriving.
  *
- * They are written to a branch of their own, which is the origin of the volume, as if that were a
- * clone. So a write of a host and backed up data never meet: the host's are nearer. And a snapshot
- * that is taken meanwhile has all data once the restore is over.
+ * The restore writes to a separate branch that is the volume's origin, as if the volume were a
+ * clone. So restored data never overwrites a host's writes, which shadow it. And a snapshot taken
+ * during the restore is complete once the restore finishes.
  */
 export interface RestoreRecord {
   /** The repository's id. */
   readonly repository: string;
   /** 64 hex digits, which prove the backup's whole content. */
   readonly digest: string;
-  /** How the repository finds the backup. */
+  /** The backup's identifier within the repository. */
   readonly backup: string;
-  /** The branch that the backed up data are written to. */
+  /** The branch that the restored data is written to. */
   readonly branch: number;
   /** The size of the backed up volume. */
   readonly sizeBytes: number;
-  /** Everything up to here is in the cluster. */
+  /** Everything below this offset has been restored. */
   readonly doneBytes: number;
-  /** Why no more data come at present, and what would help; "": they come. */
+  /** Why the restore is blocked, and what would help. Empty if it is making progress. */
   readonly fault: string;
 }
 
-/** No snapshot is ever taken of the branch that backed up data are written to. */
+/** The generation of a restore's branch. It never changes: that branch is never snapshotted. */
 export const backedUpGeneration = 1;
 
-/** The point at which the restored volume, and all that is made of it, look for backed up data. */
+/** The origin point at which a restored volume, its snapshots and clones read the restored data. */
 export function backedUpPoint(branch: number): { branch: number; generation: number } {
   return { branch, generation: backedUpGeneration + 1 };
 }
@@ -42,7 +42,7 @@ export interface GrainRange {
 
 const noGrains: GrainRange = { firstGrain: 0, endGrain: 0 };
 
-/** The grains whose data may still be in the backup alone. */
+/** The grains that may not have been restored from the backup yet. */
 export function unrestoredGrains(restore: RestoreRecord | undefined): GrainRange {
   if (restore === undefined) return noGrains;
   const { doneBytes, sizeBytes } = restore;

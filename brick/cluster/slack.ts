@@ -3,17 +3,17 @@ import { brickOf, type ClusterState, isReachable } from "./cluster-state.ts";
 import { garbageShares, unnamedShareOf } from "./space-pressure.ts";
 
 /**
- * Background work must know whether space is short even once all garbage is collected. The measure
- * is a brick's *slack*: the share of its capacity that is neither reserved nor held by chunks that
- * the map names.
+ * Background tasks need to know whether space would be short even with all garbage collected. The
+ * measure is a brick's *slack*: the fraction of its capacity that is neither reserved nor used by
+ * chunks that the map references.
  */
 
 /** Chunks are split on bricks with less slack than this. */
 export const splitSlackMax = 1 / 5;
-/** Grains are packed only if all bricks have more. */
+/** Grains are packed only if every brick has more slack than this. */
 export const packSlackMin = 1 / 4;
 
-/** The least slack among these bricks, or all bricks, that are up; 1 if there are none. */
+/** The lowest slack among the given bricks (default: all) that are up, or 1 if none is. */
 export function slackOf(state: ClusterState, numbers?: readonly BrickNumber[]): number {
   const { released } = garbageShares(state);
   const bricks = numbers?.map((number) => brickOf(state, number)) ?? Object.values(state.bricks);

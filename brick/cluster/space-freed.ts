@@ -1,13 +1,13 @@
 import type { ClusterState, SpaceFreedRecord } from "./cluster-state.ts";
 
 /**
- * What END deletes for lack of space is free only after garbage collection. Until then nothing more
- * is deleted, and no write is refused.
+ * Data that END deletes to make space is only freed by garbage collection. Until then END deletes
+ * nothing more, and refuses no write.
  */
 
 /** Bricks get at least this long to free space once garbage collection has marked its epochs. */
 const sweepMsMin = 30_000;
-/** The same while writes wait. Bricks then sweep at once, and say when they are done. */
+/** The shorter limit while writes are blocked. Bricks then sweep at once and report when done. */
 const urgentSweepMsMin = 2000;
 /** Longest pause between two volumes destroyed for space, also if garbage collection is stuck. */
 const spaceFreedWaitMsMax = 3_600_000;
@@ -15,9 +15,8 @@ const spaceFreedWaitMsMax = 3_600_000;
 const shortageGapMs = 120_000;
 
 /**
- * Whether the last deletion that was to make space may still free some space. Garbage collection
- * frees nothing before it has marked the epochs of that time. Its sweep then visits the same data
- * as the marking, so it gets as much time.
+ * Whether the last deletion made for space may still free some. Garbage collection must first mark
+ * the epochs after it. The sweep then visits the same data, so it is allowed as much time.
  */
 export function isSpaceComing(
   spaceFreed: SpaceFreedRecord | undefined,
@@ -30,7 +29,7 @@ export function isSpaceComing(
   return markedMs === 0 || nowMs - markedMs < Math.max(markedMs - atMs, leastMs);
 }
 
-/** How many deleted volumes the present shortage has cost so far. */
+/** How many deleted volumes have been destroyed early in the current space shortage. */
 export function destroyedForSpace(
   { spaceFreed }: Pick<ClusterState, "spaceFreed">,
   nowMs: number,

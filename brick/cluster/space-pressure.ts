@@ -7,17 +7,17 @@ import {
 } from "./cluster-state.ts";
 
 /**
- * A brick cannot see which of its chunks are garbage: only the address map knows, on other bricks.
- * So each brick reports the garbage that its shards have made, and all estimate their own part from
- * the sum (docs/space.md).
+ * A brick cannot tell which of its chunks are garbage: only the address map knows, and that is on
+ * other bricks. So each brick reports the garbage that its shards have created, and estimates its
+ * own part from the cluster's total (docs/space.md).
  */
 
 export type GarbageBytes = Pick<SpacePressure, "storedBytes" | "releasedBytes" | "hiddenBytes">;
 
-/** Cached by the immutable `bricks` of a state, because a brick asks for each chunk it stores. */
+/** Cached by the state's immutable `bricks` table, because every stored chunk needs it. */
 const sums = new WeakMap<ClusterState["bricks"], GarbageBytes>();
 
-/** What counts for a brick that has not reported. */
+/** The values assumed for a brick that has not reported yet. */
 export const noPressure: SpacePressure = {
   reserveBytes: 0,
   storedBytes: 0,
@@ -31,8 +31,8 @@ export const noPressure: SpacePressure = {
 };
 
 /**
- * The shares of all stored bytes that are released and hidden; together at most 1. `own` replaces
- * the report of brick `self`, which the state has only with some delay.
+ * The fractions of the cluster's stored bytes that are released and hidden, together at most 1.
+ * `own` overrides the report of brick `self`, which reaches the state with a delay.
  */
 export function garbageShares(
   { bricks }: ClusterState,
@@ -64,17 +64,17 @@ function added(sum: GarbageBytes, report: GarbageBytes): GarbageBytes {
   };
 }
 
-/** What new data may still take on the brick. Garbage counts as free, since it makes way. */
+/** The brick's space for new data. Garbage counts as free, because it will be collected. */
 export function freeBytesOf({ full, capacityBytes, usedBytes, pressure }: BrickRecord): number {
   return full ? 0 : Math.max(0, capacityBytes - (pressure?.reserveBytes ?? 0) - usedBytes);
 }
 
-/** While a brick is short of space, its garbage counts for this much in placing writes. */
+/** When placing writes, the garbage of a brick that is short of space counts with this weight. */
 const garbageWeight = 1 / 16;
 
 /**
- * The free bytes by which writes are placed. The garbage of a brick that is short of space hardly
- * counts: writes to it would wait for garbage collection, and slow every host.
+ * The free bytes used to weight write placement. Garbage on a brick that is short of space hardly
+ * counts: writes to that brick would wait for garbage collection, and slow every host.
  */
 export function writableBytesOf(brick: BrickRecord): number {
   const { short, reserveBytes, storedBytes } = brick.pressure ?? noPressure;
@@ -84,17 +84,20 @@ export function writableBytesOf(brick: BrickRecord): number {
   return Math.ceil(Math.max(unusedBytes, garbageWeight * freeBytes));
 }
 
-/** Garbage waits for two or three sweeps, which differ in what they find. */
+/**
+ * At most this many times the last sweep's yield counts as garbage: yields vary, and garbage waits
+ * for two or three sweeps.
+ */
 const sweepsAheadMax = 6;
 
 /**
- * The share of the brick's capacity that is neither reserved nor held by chunks that the map names.
- * `releasedShare` is that of `garbageShares`. Negative if hidden bytes reach into the reserve.
+ * The brick's slack: the fraction of its capacity that is neither reserved nor used by referenced
+ * chunks. Negative if hidden bytes reach into the reserve. `releasedShare` is from `garbageShares`.
  */
 export function unnamedShareOf(brick: BrickRecord, releasedShare: number): number {
   const { reserveBytes, storedBytes, throttled, lastSweptBytes } = brick.pressure ?? noPressure;
-  // A released chunk may still be named elsewhere. So while hosts wait, released bytes count only
-  // as far as sweeps really free some. Otherwise no split would begin.
+  // A released chunk may still be referenced elsewhere. So while writes are throttled, count only
+  // as much garbage as sweeps really free. Otherwise splitting would never start.
   const provenBytes = throttled ? sweepsAheadMax * lastSweptBytes : storedBytes;
   const namedBytes = storedBytes - Math.min(releasedShare * storedBytes, provenBytes);
   return 1 - (reserveBytes + namedBytes) / Math.max(1, brick.capacityBytes);

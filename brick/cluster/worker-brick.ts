@@ -4,16 +4,16 @@ import { brickOf, type ClusterState, isReachable } from "./cluster-state.ts";
 import { Placement } from "./placement.ts";
 
 /**
- * The brick that does all work on a repository: the one that the repository names, else any that is
- * up, and the same one for as long as it is; null: there is none now. Bricks may disagree for a
- * moment, and then two of them work on it, which does no harm.
+ * The brick that runs a repository's jobs: the configured one, or else a stable choice among those
+ * that are up. Null if none is available. Bricks may briefly disagree, so that two of them work on
+ * the repository, which is harmless.
  */
 export function workerBrickOf(
   state: ClusterState,
   { id, brick }: Pick<RepositoryRecord, "id" | "brick">,
 ): BrickNumber | null {
   if (brick !== 0) return isReachable(brickOf(state, brick)) ? brick : null;
-  const up = Object.values(state.bricks).filter((one) => one.status === "up" && one.reachable);
+  const up = Object.values(state.bricks).filter((record) => record.status === "up" && record.reachable);
   const equal = up.map(({ number }) => ({ number, weight: 1, domain: "" }));
   return new Placement(equal).order(Buffer.from(id, "hex"))[0] ?? null;
 }

@@ -18,7 +18,7 @@ export type ReservationKind =
   | "status"
   /** Reads the medium or parameters, which the write-exclusive types allow every nexus. */
   | "read"
-  /** Changes the medium or how others see the unit. */
+  /** Changes the medium, or how other nexuses see the unit. */
   | "write"
   /** PERSISTENT RESERVE IN and OUT, which a RESERVE(6) stops even for its holder. */
   | "persistentReserve";
@@ -28,7 +28,7 @@ interface TypeRules {
   readonly othersRead: boolean;
   /** Which nexuses have full access: the holder alone, or all registered ones. */
   readonly fullAccess: "holder" | "registered";
-  /** Whether all registered nexuses hold it, until the last one unregisters. */
+  /** Whether all registered nexuses hold the reservation, until the last one unregisters. */
   readonly allRegistrants: boolean;
 }
 

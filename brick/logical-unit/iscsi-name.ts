@@ -16,14 +16,14 @@ const types: readonly RegExp[] = [
  */
 const allowed = /^(?:[-.:_a-z0-9]|[^\0-\x7f\p{C}\p{Z}])+$/u;
 
-/** The form for comparing names (RFC 3722: NFKC, case-folded); undefined: not a valid name. */
+/** Normalises a name for comparison (RFC 3722: NFKC, case-folded). Undefined if it is invalid. */
 export function canonicalName(name: string): string | undefined {
   const folded = name.normalize("NFKC").toLowerCase().normalize("NFKC");
   if (Buffer.byteLength(folded) > iscsiNameBytesMax || !allowed.test(folded)) return undefined;
   return types.some((type) => type.test(folded)) ? folded : undefined;
 }
 
-/** The initiator's name in its TransportID, which has the ISID behind it (SPC-4 §7.6.4.6). */
+/** Extracts the initiator's name from a TransportID by removing the ISID (SPC-4 §7.6.4.6). */
 export function initiatorNameOf(initiatorPort: string): string {
   return initiatorPort.replace(/,i,0x[0-9a-f]+$/, "");
 }

@@ -14,7 +14,7 @@ assert(registrationsMax <= noticedNexusesMax);
 
 /**
  * Appends a notice, and drops the oldest ones beyond the limits. An initiator that missed a notice
- * is told of a reset instead.
+ * gets a reset unit attention instead.
  */
 export function withNotice(record: UnitRecord, notice: NewNotice): UnitRecord {
   const numbered = { sequence: record.noticeNext, ...notice };

@@ -7,10 +7,9 @@ import {
 } from "./unit-record.ts";
 
 /**
- * Registrations as sets of nexuses. One that was made with ALL_TG_PT stands for a registration on
- * each target port, including those of bricks that join later. A later request through a single
- * port takes that port out of the set (SPC-4 §6.16.3: as if each port had received the request by
- * itself).
+ * Each registration covers a set of nexuses. With ALL_TG_PT it covers every target port, including
+ * those of bricks that join later. A later request through a single port removes that port from the
+ * set (SPC-4 §6.16.3: as if each port had received the request separately).
  */
 type Registrations = readonly Registration[];
 
@@ -31,7 +30,7 @@ export function overlapping(all: Registrations, nexusSet: NexusSet): Registratio
   );
 }
 
-/** Registers `nexusSet` under `key`, whatever it was registered under before. */
+/** Registers `nexusSet` under `key`, replacing any earlier registration. */
 export function registered(
   all: Registrations,
   nexusSet: NexusSet,
@@ -41,12 +40,12 @@ export function registered(
   const at = all.findIndex((registration) => sameNexus(registration.nexus, nexusSet));
   const registration = { nexus: nexusSet, key };
   if (at < 0) return [...unregistered(all, nexusSet, targetPorts), registration];
-  // Keep its place: READ KEYS lists keys in order of registration.
+  // Keep its position: READ KEYS lists keys in order of registration.
   const others = unregistered([...all.slice(0, at), ...all.slice(at + 1)], nexusSet, targetPorts);
   return [...others.slice(0, at), registration, ...others.slice(at)];
 }
 
-/** `targetPorts`: all current ones. A registration that covers none of them any more is removed. */
+/** Unregisters `nexusSet`, and removes any registration left with none of the `targetPorts`. */
 export function unregistered(
   all: Registrations,
   nexusSet: NexusSet,

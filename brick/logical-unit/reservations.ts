@@ -45,7 +45,7 @@ const actions: { readonly [Action in ReserveOut["action"]]: Decide } = {
   registerAndMove,
 };
 
-/** `targetPorts`: all that the unit has now. */
+/** Applies PERSISTENT RESERVE OUT. `targetPorts` lists all of the unit's current ports. */
 export function reserveOut(
   before: ReservationRecord,
   out: ReserveOut,
@@ -55,7 +55,7 @@ export function reserveOut(
   if (before.reserve6 !== null) return refused(before, "reservation_conflict");
   const mine = registrationOf(before.registrations, out.nexus);
   const registers = out.action === "register" || out.action === "registerAndIgnore";
-  // SPC-4 §6.16.2: all but the registering actions need the key of the asking nexus.
+  // SPC-4 §6.16.2: every action except registering needs the key of the requesting nexus.
   if (!registers && mine?.key !== out.key) return refused(before, "reservation_conflict");
   const after = actions[out.action](before, out, targetPorts);
   checkInvariants(after.reservations);
@@ -91,10 +91,10 @@ function register(
   }
   let registrations = registered(before.registrations, nexusSet, actionKey, targetPorts);
   for (const initiatorPort of initiatorPorts) {
-    const other = { initiatorPort, targetPort };
+    const specified = { initiatorPort, targetPort };
     // Ports that are registered already keep their keys.
-    if (overlapping(registrations, other).length > 0) continue;
-    registrations = registered(registrations, other, actionKey, targetPorts);
+    if (overlapping(registrations, specified).length > 0) continue;
+    registrations = registered(registrations, specified, actionKey, targetPorts);
   }
   if (registrations.length > registrationsMax) {
     return refused(before, "insufficient_registration_resources");
@@ -109,7 +109,7 @@ interface Unregistration {
   readonly registrations: readonly Registration[];
 }
 
-/** SPC-4 §5.13.11.3: unregistering the holder ends the reservation, and registrants are told. */
+/** SPC-4 §5.13.11.3: unregistering the holder releases the reservation, notifying registrants. */
 function unregister(
   before: ReservationRecord,
   { nexusSet, cause, registrations }: Unregistration,
@@ -138,7 +138,7 @@ function reserve(before: ReservationRecord, { nexus, reservation }: ReserveOut):
 /** SPC-4 §5.13.11.2. */
 function release(before: ReservationRecord, { nexus, reservation }: ReserveOut): Reserved {
   const { held } = before;
-  // Nothing is held, or by another nexus: GOOD, and nothing changes.
+  // No reservation, or another nexus holds it: GOOD, and nothing changes.
   if (held === null || !isHolder(before, nexus)) return unchanged(before);
   if (held.type !== reservation) return refused(before, "invalid_release");
   const told = typeRules[held.type].fullAccess === "registered";
@@ -152,7 +152,7 @@ function clear(before: ReservationRecord, { nexus }: ReserveOut): Reserved {
   return done({ ...before, generation, registrations: [], held: null }, notices);
 }
 
-/** SPC-4 §5.13.11.4. PREEMPT AND ABORT (§5.13.11.5) also ends the commands of those preempted. */
+/** SPC-4 §5.13.11.4. PREEMPT AND ABORT (§5.13.11.5) also aborts the preempted commands. */
 function preempt(before: ReservationRecord, out: ReserveOut): Reserved {
   const { nexus, actionKey, reservation } = out;
   assert(reservation !== null, "preempting needs a type");
@@ -169,11 +169,11 @@ function preempt(before: ReservationRecord, out: ReserveOut): Reserved {
   const holderKey = held === null ? null : registrationOf(registrations, held.holder)?.key;
   const takesOver = held !== null && (all ? actionKey === noKey : holderKey === actionKey);
   if (!takesOver) {
-    // §5.13.11.4.4: only registrations are removed, even that of the asking nexus.
+    // §5.13.11.4.4: only registrations are removed, even that of the requesting nexus.
     const ends = all && kept.length === 0;
     return done({ ...before, generation, registrations: kept, held: ends ? null : held }, told);
   }
-  // §5.13.11.4.3: the asking nexus keeps its registration, even under the preempted key.
+  // §5.13.11.4.3: the requesting nexus keeps its registration, even under the preempted key.
   const mine = registrationOf(registrations, nexus)!;
   const remaining = named(mine)
     ? registrations.flatMap((registration) =>
@@ -203,7 +203,7 @@ function registerAndMove(
   if (typeRules[held.type].allRegistrants || !isHolder(before, nexus)) {
     return refused(before, "reservation_conflict");
   }
-  // The reservation cannot move to the initiator port that asks, on any target port.
+  // The reservation cannot move to the requesting initiator port, on any target port.
   const ownPort = move.to.initiatorPort === nexus.initiatorPort;
   if (actionKey === noKey || ownPort) return refused(before, "invalid_parameter");
   let registrations = registered(before.registrations, move.to, actionKey, targetPorts);
@@ -215,7 +215,7 @@ function registerAndMove(
   return done({ ...before, aptpl, generation, registrations, held: { ...held, holder: move.to } });
 }
 
-/** SPC-4 §6.15.2: PRGENERATION counts what may have changed the registrations. */
+/** SPC-4 §6.15.2: PRGENERATION counts the commands that may have changed the registrations. */
 function nextGeneration({ generation }: ReservationRecord): number {
   return (generation + 1) % 2 ** 32;
 }
@@ -224,7 +224,7 @@ function releasedNotice(to: readonly Registration[], cause: NexusId): NewNotice[
   return noticeTo(to, "reservationsReleased", cause, false);
 }
 
-/** Tells the nexuses of these registrations, except the one that caused it. */
+/** Builds a notice for the nexuses of these registrations, except the one that caused it. */
 function noticeTo(
   registrations: readonly Registration[],
   condition: NewNotice["condition"],

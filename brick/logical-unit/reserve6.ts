@@ -25,7 +25,7 @@ export function release6(before: ReservationRecord, nexus: NexusId): Reserved6 {
   return { outcome: "done", reservations: withoutReserve6(before, nexus) };
 }
 
-/** Ends the RESERVE(6) of a nexus that is gone. */
+/** Releases the RESERVE(6) reservation if this nexus holds it. */
 export function withoutReserve6(before: ReservationRecord, nexus: NexusId): ReservationRecord {
   if (before.reserve6 === null || !sameNexus(before.reserve6, nexus)) return before;
   return { ...before, reserve6: null };
@@ -33,8 +33,8 @@ export function withoutReserve6(before: ReservationRecord, nexus: NexusId): Rese
 
 /**
  * Compatible reservation handling (SPC-4 §5.13.3): a nexus with full access under the persistent
- * reservation gets GOOD, and nothing changes. Any other nexus gets a conflict while there are
- * registrations (SPC-2 §5.5.1). null: there are none.
+ * reservation gets GOOD, and nothing changes. Any other nexus gets a conflict (SPC-2 §5.5.1).
+ * Returns null if there are no registrations, so that the command is executed normally.
  */
 function besidePersistent(before: ReservationRecord, nexus: NexusId): UnitOutcome | null {
   if (before.registrations.length === 0) return null;

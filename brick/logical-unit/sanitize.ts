@@ -36,7 +36,7 @@ export function sanitizeProgress(before: SanitizeRecord | null, progress: number
   return done({ ...before, progress });
 }
 
-/** The volume has a new key. The old one must be destroyed before the sanitize ends. */
+/** Records that the volume has a new key. The old one must be destroyed before completion. */
 export function sanitizeRekeyed(before: SanitizeRecord | null, retiredKey: number): Sanitized {
   assert(isRekeyWanted(before));
   return done({ ...before!, retiredKey });
@@ -53,7 +53,7 @@ export function isRekeyWanted(sanitize: SanitizeRecord | null | undefined): bool
 
 export function sanitizeEnd(before: SanitizeRecord | null, ok: boolean): Sanitized {
   if (before?.state !== "running") return done(before);
-  // A cryptographic erase cannot end before the volume has a new key.
+  // A cryptographic erase cannot complete before the volume has a new key.
   if (ok && isRekeyWanted(before)) return done(before);
   return done(ok ? null : { ...before, state: "failed" });
 }

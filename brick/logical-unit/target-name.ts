@@ -6,7 +6,7 @@ export function targetNameOf(volumeName: string): string {
   return namePrefix + volumeName;
 }
 
-/** undefined if the target is not that of a volume. */
+/** The name of the target's volume, or undefined if it is not a volume's target. */
 export function volumeNameOf(targetName: string): string | undefined {
   return targetName.startsWith(namePrefix) ? targetName.slice(namePrefix.length) : undefined;
 }

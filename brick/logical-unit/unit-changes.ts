@@ -22,13 +22,13 @@ import {
   type UnitRecord,
 } from "./unit-record.ts";
 
-/** The changes of a unit's shared state, and their outcomes. Pure. */
+/** Pure functions that apply changes to a logical unit's shared state. */
 
 export type UnitChange =
   | ReserveOut
   /** RESERVE(6), RELEASE(6). */
   | { readonly type: "reserve6" | "release6"; readonly nexus: NexusId }
-  /** A session has ended, and with it the RESERVE(6) of its nexus. */
+  /** A session has ended, which releases any RESERVE(6) of its nexus. */
   | { readonly type: "nexusLost"; readonly nexus: NexusId }
   | { readonly type: "setMode"; readonly nexus: NexusId; readonly mode: ModeRecord }
   /** LOGICAL UNIT RESET and target resets. */
@@ -44,7 +44,7 @@ export type UnitChange =
   | { readonly type: "sanitizeEnd"; readonly ok: boolean }
   | { readonly type: "sanitizeExitFailure"; readonly nexus: NexusId };
 
-/** Events that the cluster state itself brings about. */
+/** Events that come from the cluster state, not from an initiator. */
 export type UnitEvent =
   /** A cryptographic erase has given the volume a new key. */
   | { readonly type: "rekeyed"; readonly retiredKey: number }
@@ -52,9 +52,9 @@ export type UnitEvent =
   | { readonly type: "portLost"; readonly targetPort: number }
   /** Every brick was without power at once. */
   | { readonly type: "powerLost" }
-  /** The volume was deleted, and is back. */
+  /** The volume was deleted and then undeleted. */
   | { readonly type: "restored" }
-  /** The volume has the data of an earlier time again. */
+  /** The volume was rolled back to an earlier point in time. */
   | { readonly type: "rolledBack" };
 
 export interface UnitChanged {
@@ -63,7 +63,7 @@ export interface UnitChanged {
   readonly outcome: UnitOutcome;
 }
 
-/** A refusal changes nothing. `targetPorts`: all current ones. */
+/** Applies a change; a refused one has no effect. `targetPorts` lists all current ports. */
 export function changeUnit(
   record: UnitRecord,
   change: UnitChange | UnitEvent,
@@ -139,13 +139,13 @@ function setMode(record: UnitRecord, nexus: NexusId, mode: ModeRecord): UnitChan
 function reset(record: UnitRecord, nexus: NexusId): UnitRecord {
   const reservations = { ...record.reservations, reserve6: null };
   const after = { ...record, mode: newUnit.mode, reservations };
-  // The old mode decides whether the ended commands are answered.
+  // The TAS bit from before the reset decides whether the aborted commands are answered.
   return withNotice(after, withAbortedBy(record, nexus, toAllBut(null, "resetOccurred", true)));
 }
 
 /**
- * SAM-5 §7.5. The asking nexus' own commands end silently. Other initiators get a unit attention
- * only with TAS 0: with TAS 1, each ended command is answered.
+ * SAM-5 §7.5. The requesting nexus's own commands are aborted silently. Other initiators get a unit
+ * attention only with TAS 0; with TAS 1, each aborted command is answered.
  */
 function clearTaskSet(record: UnitRecord, nexus: NexusId): UnitRecord {
   const condition = record.mode.taskAborted ? "tasksEnded" : "commandsCleared";
@@ -155,7 +155,7 @@ function clearTaskSet(record: UnitRecord, nexus: NexusId): UnitRecord {
   return withNotice(others, own);
 }
 
-/** If the session survived behind a broken link, the notice tells its initiator of the loss. */
+/** Releases a lost port's RESERVE(6), with a notice in case the session outlived a partition. */
 function portLost(record: UnitRecord, targetPort: number): UnitRecord {
   const nexus = record.reservations.reserve6;
   if (nexus?.targetPort !== targetPort) return record;
@@ -165,9 +165,9 @@ function portLost(record: UnitRecord, targetPort: number): UnitRecord {
 }
 
 /**
- * SPC-4 §5.13.5: registrations and reservations survive only with APTPL, as the last registration
- * set it. PRGENERATION starts again in any case (§6.15.2). The notice is for sessions that survived
- * behind a broken link; new ones are told anyway.
+ * SPC-4 §5.13.5: registrations and reservations survive only if the last registration set APTPL.
+ * PRGENERATION restarts in any case (§6.15.2). The notice is for sessions that outlived a network
+ * partition; new sessions get a unit attention anyway.
  */
 function powerLost(record: UnitRecord): UnitRecord {
   const { reservations, mode } = record;
@@ -186,8 +186,8 @@ function powerLost(record: UnitRecord): UnitRecord {
 }
 
 /**
- * RESERVE(6) ended with its session. Persistent reservations stay, also without APTPL: they may
- * fence a host that would otherwise write again.
+ * After an undelete, RESERVE(6) is gone with its session. Persistent reservations stay, even
+ * without APTPL: they may be fencing a host that would otherwise write again.
  */
 function restored(record: UnitRecord): UnitRecord {
   const after = { ...record, reservations: { ...record.reservations, reserve6: null } };
@@ -202,7 +202,7 @@ function toAllBut(
   return { condition, nexuses: null, except, endsTasks };
 }
 
-/** SPC-4 §7.5.8: with TAS 1, a notice that ends commands names the nexus that caused it. */
+/** SPC-4 §7.5.8: with TAS 1, a notice that aborts commands names the nexus that caused it. */
 function withAbortedBy({ mode }: UnitRecord, nexus: NexusId, notice: NewNotice): NewNotice {
   return mode.taskAborted && notice.endsTasks ? { ...notice, abortedBy: nexus } : notice;
 }

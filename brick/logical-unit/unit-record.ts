@@ -1,7 +1,7 @@
 /**
- * A volume's state as a SCSI logical unit, shared by all portals: reservations, mode parameters,
- * and unit attentions for initiators at other portals. It is part of the cluster state, so it
- * survives the loss of a portal or gateway, and a power cut. Plain JSON data, changed only by
+ * Initiators may reach a volume through any portal, and must see one SCSI logical unit. So its
+ * reservations, mode parameters and unit attentions are kept in the cluster state, where they also
+ * survive the loss of a portal or gateway, and a power cut. This is plain JSON, changed only by
  * `changeUnit` (unit-changes.ts).
  */
 export interface UnitRecord {
@@ -9,7 +9,7 @@ export interface UnitRecord {
   readonly version: number;
   readonly reservations: ReservationRecord;
   readonly mode: ModeRecord;
-  /** null: none was started, or the last one succeeded. */
+  /** Null if no sanitize was started, or the last one succeeded. */
   readonly sanitize: SanitizeRecord | null;
   /** Newest last. The oldest are dropped (noticesMax, noticedNexusesMax). */
   readonly notices: readonly UnitNotice[];
@@ -27,7 +27,7 @@ export interface NexusId {
 
 /** A single nexus or, with target port 0, those of an initiator port on all target ports. */
 export interface NexusSet extends NexusId {
-  /** With target port 0: target ports to leave out. Absent: none. */
+  /** With target port 0, the target ports that are excluded, if any. */
   readonly exceptPorts?: readonly number[];
 }
 
@@ -45,7 +45,7 @@ export type ReservationType = (typeof reservationType)[keyof typeof reservationT
 export interface ReservationRecord {
   /** PRGENERATION, mod 2^32. */
   readonly generation: number;
-  /** Activate persist through power loss, as the last registration said. */
+  /** Activate Persist Through Power Loss, as set by the last registration. */
   readonly aptpl: boolean;
   /** In order of registration. */
   readonly registrations: readonly Registration[];
@@ -81,25 +81,25 @@ export interface SanitizeRecord {
   readonly state: "running" | "failed";
   /** Out of 65536, as REQUEST SENSE shows it. */
   readonly progress: number;
-  /** AUSE: a failed one may be left with EXIT FAILURE MODE. */
+  /** AUSE: a failed sanitize may be cleared with EXIT FAILURE MODE. */
   readonly allowUnrestrictedExit: boolean;
   readonly method: SanitizeMethod;
-  /** After a cryptographic erase gave the volume a new key: the domain of the old one. */
+  /** The domain of the old key, once a cryptographic erase has given the volume a new one. */
   readonly retiredKey?: number;
 }
 
-/** An event that initiators must be told of, or that ends their commands. */
+/** An event that raises a unit attention for initiators, or aborts their commands. */
 export interface UnitNotice {
   readonly sequence: number;
   readonly condition: UnitCondition;
-  /** The nexuses it concerns; null: every nexus but `except`. */
+  /** The nexuses affected. Null means every nexus but `except`. */
   readonly nexuses: readonly NexusSet[] | null;
   readonly except: NexusId | null;
-  /** The commands of those nexuses that began before the notice can no longer take effect. */
+  /** Aborts the commands that those nexuses began before the notice. */
   readonly endsTasks: boolean;
   /**
-   * Under TAS 1, the nexus that caused the notice: commands that it ends for other nexuses are
-   * answered TASK ABORTED. Absent: ended commands get no answer.
+   * With TAS 1, the nexus that caused the notice: other nexuses' aborted commands are answered with
+   * TASK ABORTED. If absent, aborted commands get no response.
    */
   readonly abortedBy?: NexusId;
 }
@@ -119,11 +119,11 @@ export type UnitCondition =
   | "resetOccurred"
   /** 2F/00: CLEAR TASK SET by another initiator */
   | "commandsCleared"
-  /** Ends tasks, but is no unit attention. */
+  /** Aborts tasks without raising a unit attention. */
   | "tasksEnded";
 
 export const noticesMax = 256;
-/** Limits the nexuses that all notices of a unit name together. */
+/** The most nexuses that all of a unit's notices may list in total. */
 export const noticedNexusesMax = 1024;
 export const registrationsMax = 256;
 
@@ -141,7 +141,7 @@ export function sameNexus(a: NexusId, b: NexusId): boolean {
   return a.initiatorPort === b.initiatorPort && a.targetPort === b.targetPort;
 }
 
-/** Whether a nexus is among those that `named` names. */
+/** Whether the set `named` contains the nexus. */
 export function namesNexus(named: NexusSet, nexus: NexusId): boolean {
   if (named.initiatorPort !== nexus.initiatorPort) return false;
   if (named.targetPort !== 0) return named.targetPort === nexus.targetPort;

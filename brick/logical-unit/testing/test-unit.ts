@@ -54,7 +54,7 @@ export class TestUnit {
     return this;
   }
 
-  /** What the nexus was told by the last change. */
+  /** The conditions that the last change raised for this nexus. */
   told(nexus: NexusId): UnitCondition[] {
     return this.fresh
       .filter((notice) => concernsNexus(notice, nexus))

@@ -27,7 +27,7 @@ import { type GrainInShard, movedRecords } from "./rewrite-records.ts";
 
 /** New chunks that are not on enough bricks after this are abandoned, and become garbage. */
 const storeTimeoutMs = 10_000;
-/** After this the map change is no longer waited for. It may still commit. */
+/** How long to wait for the map change to commit. It may still commit later. */
 const commitTimeoutMs = 10_000;
 const viewCheckMs = 100;
 /** Attempts to update the map while hosts keep changing the grain, and the pause between them. */
