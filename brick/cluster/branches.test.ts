@@ -45,7 +45,7 @@ test("a branch lives as long as a volume, a deleted volume or a snapshot reads i
   assert.equal(branches.copiesOf(stateOf({}), 1), null);
 });
 
-test("a clone reads its origins, in as many copies as it wants", () => {
+test("a clone keeps its origins alive, with the clone's number of copies", () => {
   const branches = new Branches();
   const state = stateOf({ 5: [4, 1, { branch: 3, generation: 7 }, { branch: 1, generation: 2 }] });
   assert.equal(branches.copiesOf(state, 1), 4);
@@ -58,7 +58,7 @@ test("a clone reads its origins, in as many copies as it wants", () => {
   assert.equal(branches.isReadBetween(state, 3, 7, liveGeneration), false);
 });
 
-test("a snapshot that is being taken and every recovery point of a journal are read", () => {
+test("a pending snapshot and every recovery point of a journal count as readers", () => {
   const branches = new Branches();
   const volume = { uuid: "a", branch: 3, copies: 2, generation: 9, origins: [] };
   const origins = [{ branch: 1, generation: 4 }];
@@ -83,7 +83,7 @@ test("a snapshot that is being taken and every recovery point of a journal are r
   assert.deepEqual([isRead(1, 4), branches.copiesOf(state, 1)], [true, 2], "the origins of both");
 });
 
-test("what a state does not know yet counts as read", () => {
+test("branches and generations newer than the cluster state count as read", () => {
   const branches = new Branches();
   const state = stateOf({ 1: [2, 4] });
   assert.equal(branches.isReadBetween(state, 1, 1, 4), false);
@@ -96,7 +96,7 @@ test("what a state does not know yet counts as read", () => {
   assert.equal(branches.originsOf(state, 3), null, "its volume was rolled back, or destroyed");
 });
 
-test("clones are told from those who read a branch itself", () => {
+test("clones of a branch are distinguished from its direct readers", () => {
   const branches = new Branches();
   const origin = { branch: 3, generation: 7 };
   const state = stateOf({ 3: [2, 9], 5: [4, 1, origin] }, [{ branch: 3, generation: 9 }]);

@@ -74,7 +74,7 @@ export interface ClusterState {
   readonly units: { readonly [uuid: string]: UnitRecord };
   /** Known initiators, by iSCSI name in lower case. */
   readonly initiators: { readonly [name: string]: InitiatorRecord };
-  /** The credentials for all discovery sessions; null: each initiator uses its own. */
+  /** The CHAP credentials for discovery sessions. If null, each initiator uses its own. */
   readonly discoveryChap: ChapRecord | null;
   /** The number of the next key domain. No number is used twice (crypt/key-domains.ts). */
   readonly keyDomainNext: number;

@@ -87,7 +87,7 @@ function isWorthReporting(state: ClusterState, brick: Space): boolean {
   return reportOf(brick)[1].usedBytes !== known.usedBytes || brick.full !== known.full;
 }
 
-test("unequal bricks fill up together: at least 98 % of what is possible fits", () => {
+test("bricks of unequal size fill up together, reaching 98 % of the possible capacity", () => {
   const clusters = [
     [1, 2, 4, 8],
     [1, 1, 2, 2, 4, 4],
@@ -107,7 +107,7 @@ test("unequal bricks fill up together: at least 98 % of what is possible fits", 
   }
 });
 
-test("bricks that are unequally full fill up together, too", () => {
+test("bricks that start at different fill levels become full together", () => {
   const usedShares = [0.8, 0.8, 0.5, 0];
   const { filled } = fill({ sizes: [1, 1, 1, 1], copies: 2, usedShares });
   assert.ok(filled >= 0.98, `${filled}`);

@@ -37,7 +37,7 @@ test("bricks come first in proportion to their weight", () => {
   );
 });
 
-test("bricks marked as last come behind all others, whatever their domain", () => {
+test("bricks marked as last sort after all others, whatever their failure domain", () => {
   const domains = ["a", "a", "b", "c", "c", "d"];
   const bricks = bricksOf([3, 1, 2, 5, 1, 4], (index) => domains[index]!);
   const all = new Placement(bricks.map((brick) => ({ ...brick, last: brick.number > 3 })));
@@ -50,7 +50,7 @@ test("bricks marked as last come behind all others, whatever their domain", () =
   }
 });
 
-test("a brick that comes or goes leaves the order of the others alone", () => {
+test("adding or removing a brick does not change the order of the others", () => {
   fc.assert(
     fc.property(weights, fc.nat(), fc.nat(), (list, seed, pick) => {
       const all = bricksOf(list);

@@ -9,7 +9,7 @@ import {
 
 const wallS = 1_798_113_600;
 
-test("recovery points are read as they were written, also when the wall clock jumps", () => {
+test("recovery points survive encoding and decoding, even if the wall clock jumps", () => {
   const step = fc.record({
     generations: fc.nat(2 ** 20),
     passedS: fc.nat(10 ** 7),
@@ -27,7 +27,7 @@ test("recovery points are read as they were written, also when the wall clock ju
   fc.assert(property);
 });
 
-test("a recovery point takes a few characters", () => {
+test("an encoded recovery point takes only three or four characters", () => {
   const every = (periodS: number) =>
     Array.from({ length: 360 }, (_, at) => {
       return { generation: 10 + at, clusterS: 1000 + periodS * at, wallS: wallS + periodS * at };

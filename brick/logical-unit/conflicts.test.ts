@@ -24,7 +24,7 @@ const rows: readonly [ReservationType, ReservationKind[], ReservationKind[]][] =
 ];
 
 for (const [type, ofRegistrant, ofStranger] of rows) {
-  test(`a persistent reservation of type ${type} stops others as in the table`, () => {
+  test(`a persistent reservation of type ${type} blocks the commands that SPC-4 specifies`, () => {
     const unit = new TestUnit().register(holder, registrant);
     assert.equal(unit.out(holder, "reserve", { key: key(1), reservation: type }), "done");
     assert.deepEqual(stopped(unit, holder), []);
@@ -33,7 +33,7 @@ for (const [type, ofRegistrant, ofStranger] of rows) {
   });
 }
 
-test("the holder's other nexuses hold nothing: another port, another ISID", () => {
+test("the holder's initiator conflicts through another target port or with another ISID", () => {
   const unit = new TestUnit().register(holder);
   unit.out(holder, "reserve", { key: key(1), reservation: 1 });
   assert.ok(conflicts(unit.record, { ...holder, targetPort: 2 }, "write"));
@@ -46,7 +46,7 @@ test("registrations alone cause no conflict", () => {
   assert.deepEqual(stopped(unit, stranger), []);
 });
 
-test("RESERVE(6) stops other nexuses, and PERSISTENT RESERVE even from its holder", () => {
+test("RESERVE(6) blocks other nexuses, and PERSISTENT RESERVE even from its holder", () => {
   const unit = new TestUnit();
   assert.equal(unit.change({ type: "reserve6", nexus: holder }), "done");
   assert.deepEqual(stopped(unit, stranger), ["status", "read", "write", "persistentReserve"]);

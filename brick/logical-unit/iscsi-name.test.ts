@@ -28,7 +28,8 @@ for (const [name, canonical] of [
   ["disk1", undefined],
   ["", undefined],
 ] as const) {
-  test(`the name ${JSON.stringify(name.slice(0, 60))} (${name.length})`, () => {
+  const verdict = canonical === undefined ? "refused" : "accepted";
+  test(`the name ${JSON.stringify(name.slice(0, 60))} (${name.length}) is ${verdict}`, () => {
     assert.equal(canonicalName(name), canonical);
   });
 }

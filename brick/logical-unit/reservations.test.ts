@@ -27,7 +27,7 @@ test("REGISTER: the key of an unregistered nexus is zero (table 69)", () => {
   assert.deepEqual(unit.keys(), [key(1)]);
 });
 
-test("REGISTER: a registered nexus changes or withdraws its key with the present one", () => {
+test("REGISTER: a registered nexus needs its current key to change or remove it", () => {
   const unit = new TestUnit().register(a, b);
   assert.equal(unit.out(a, "register", { actionKey: key(7) }), "reservation_conflict");
   assert.equal(unit.out(a, "register", { key: key(1), actionKey: key(7) }), "done");
@@ -36,7 +36,7 @@ test("REGISTER: a registered nexus changes or withdraws its key with the present
   assert.deepEqual(unit.keys(), [key(2)]);
 });
 
-test("REGISTER AND IGNORE EXISTING KEY asks for no key (table 70)", () => {
+test("REGISTER AND IGNORE EXISTING KEY does not check the current key (table 70)", () => {
   const unit = new TestUnit().register(a);
   assert.equal(unit.out(a, "registerAndIgnore", { key: key(9), actionKey: key(7) }), "done");
   assert.equal(unit.out(b, "registerAndIgnore", { key: key(9), actionKey: key(8) }), "done");
@@ -94,7 +94,7 @@ test("ALL_TG_PT registers on every target port, and unregisters there", () => {
   assert.deepEqual(unit.record.reservations.registrations, before);
 });
 
-test("registrations are bounded: 05/55/04, and nothing is changed", () => {
+test("registering beyond the limit fails with 05/55/04 and changes nothing", () => {
   const unit = new TestUnit();
   for (let index = 1; index <= registrationsMax; index += 1) {
     unit.out(nexusOf(`i${index}`, 1), "register", { actionKey: key(index) });
@@ -105,7 +105,7 @@ test("registrations are bounded: 05/55/04, and nothing is changed", () => {
   assert.equal(unit.record, record);
 });
 
-test("all but the registering actions need the key of the asking nexus (§6.16.2)", () => {
+test("every action except registering needs the requesting nexus's key (§6.16.2)", () => {
   const unit = new TestUnit().register(a);
   const { record } = unit;
   const actions = ["reserve", "release", "clear", "preempt", "preemptAndAbort"] as const;
@@ -124,7 +124,7 @@ test("all but the registering actions need the key of the asking nexus (§6.16.2
   assert.equal(unit.record, record);
 });
 
-test("RESERVE: again by the holder is GOOD, otherwise a conflict (§5.13.9)", () => {
+test("a second RESERVE succeeds only from a holder and with the same type (§5.13.9)", () => {
   for (const type of allTypes) {
     const unit = reservedByA(type);
     const { record } = unit;
@@ -139,7 +139,7 @@ test("RESERVE: again by the holder is GOOD, otherwise a conflict (§5.13.9)", ()
   }
 });
 
-test("RELEASE by the holder tells the registrants that had access too (§5.13.11.2)", () => {
+test("RELEASE by the holder notifies the registrants that also had access (§5.13.11.2)", () => {
   for (const type of allTypes) {
     const unit = reservedByA(type);
     assert.equal(unit.out(a, "release", { key: key(1), reservation: type }), "done");
@@ -153,7 +153,7 @@ test("RELEASE by the holder tells the registrants that had access too (§5.13.11
   }
 });
 
-test("RELEASE of another type is 05/26/04; by another nexus, or of nothing, GOOD", () => {
+test("RELEASE with the wrong type fails with 05/26/04; by a non-holder it is a no-op", () => {
   const unit = reservedByA(1);
   const { record } = unit;
   assert.equal(unit.out(a, "release", { key: key(1), reservation: 3 }), "invalid_release");
@@ -164,7 +164,7 @@ test("RELEASE of another type is 05/26/04; by another nexus, or of nothing, GOOD
   assert.equal(idle.out(a, "release", { key: key(1), reservation: 1 }), "done");
 });
 
-test("CLEAR removes everything, and tells all registered nexuses (§5.13.11.6)", () => {
+test("CLEAR removes all registrations and notifies the other registrants (§5.13.11.6)", () => {
   const unit = reservedByA(1);
   assert.equal(unit.out(b, "clear", { key: key(2) }), "done");
   assert.deepEqual(unit.keys(), []);
@@ -174,7 +174,7 @@ test("CLEAR removes everything, and tells all registered nexuses (§5.13.11.6)",
   assert.deepEqual(unit.told(b), []);
 });
 
-test("unregistering the holder ends its reservation, and tells registrants (§5.13.11.3)", () => {
+test("unregistering the holder releases and notifies as its type requires (§5.13.11.3)", () => {
   for (const type of allTypes) {
     const unit = reservedByA(type);
     assert.equal(unit.out(a, "register", { key: key(1) }), "done");
@@ -214,7 +214,7 @@ test("PREEMPT by the holder's key takes the reservation over (§5.13.11.4.3)", (
   }
 });
 
-test("PREEMPT to another type tells those whose registration stays", () => {
+test("PREEMPT that changes the reservation type notifies the remaining registrants", () => {
   const unit = reservedByA(1);
   const fields = { key: key(2), actionKey: key(1), reservation: 5 as const };
   assert.equal(unit.out(b, "preempt", fields), "done");
@@ -223,7 +223,7 @@ test("PREEMPT to another type tells those whose registration stays", () => {
   assert.deepEqual(unit.told(b), []);
 });
 
-test("PREEMPT of another key removes registrations only (§5.13.11.4.4)", () => {
+test("PREEMPT of a non-holder's key removes only its registrations (§5.13.11.4.4)", () => {
   for (const type of allTypes) {
     const unit = reservedByA(type);
     const { held } = unit.record.reservations;
@@ -236,7 +236,7 @@ test("PREEMPT of another key removes registrations only (§5.13.11.4.4)", () => 
   }
 });
 
-test("PREEMPT without a reservation removes registrations, even that of the asking nexus", () => {
+test("PREEMPT without a reservation removes registrations, even the requester's own", () => {
   const unit = new TestUnit().register(a, b);
   const fields = { key: key(1), actionKey: key(1), reservation: 1 as const };
   assert.equal(unit.out(a, "preempt", fields), "done");
@@ -253,7 +253,7 @@ test("PREEMPT: the holder preempts itself, to change the type", () => {
   assert.deepEqual(unit.told(b), ["reservationsReleased"]);
 });
 
-test("PREEMPT of an unknown key is a conflict, of key zero an error", () => {
+test("PREEMPT of an unknown key is a conflict, and of key zero an invalid parameter", () => {
   for (const type of [1, 5] as const) {
     const unit = reservedByA(type);
     const { record } = unit;
@@ -276,7 +276,7 @@ test("PREEMPT of an all-registrants reservation: key zero removes all others", (
   }
 });
 
-test("PREEMPT of all registrants by key ends the reservation with the last of them", () => {
+test("PREEMPT that removes the last registrant releases an all-registrants reservation", () => {
   const unit = new TestUnit().register(a);
   unit.out(b, "register", { actionKey: key(1) });
   unit.out(a, "reserve", { key: key(1), reservation: 7 });
@@ -287,7 +287,7 @@ test("PREEMPT of all registrants by key ends the reservation with the last of th
   assert.deepEqual(unit.told(a), ["registrationsPreempted"]);
 });
 
-test("PREEMPT AND ABORT ends the commands of the preempted (§5.13.11.5)", () => {
+test("PREEMPT AND ABORT aborts the commands of the preempted nexuses (§5.13.11.5)", () => {
   const unit = reservedByA(1);
   const fields = { key: key(2), actionKey: key(1), reservation: 5 as const };
   assert.equal(unit.out(b, "preemptAndAbort", fields), "done");
@@ -374,7 +374,7 @@ test("PRGENERATION wraps at 2^32", () => {
   assert.equal(unit.record.reservations.generation, 0);
 });
 
-test("APTPL is what the last registration said", () => {
+test("the most recent registration sets APTPL", () => {
   const unit = new TestUnit();
   unit.out(a, "register", { actionKey: key(1), aptpl: true });
   assert.equal(unit.record.reservations.aptpl, true);

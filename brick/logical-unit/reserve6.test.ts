@@ -20,7 +20,7 @@ test("RESERVE(6) belongs to one nexus until its release", () => {
   assert.equal(unit.change(reserve(b)), "done");
 });
 
-test("RESERVE(6) ends with its nexus, and with a reset", () => {
+test("RESERVE(6) is released by the loss of its nexus or by a reset", () => {
   const unit = new TestUnit();
   unit.change(reserve(a));
   const { record } = unit;
@@ -33,7 +33,7 @@ test("RESERVE(6) ends with its nexus, and with a reset", () => {
   assert.equal(unit.record.reservations.reserve6, null);
 });
 
-test("beside registrations RESERVE(6) and RELEASE(6) conflict (SPC-2 §5.5.1)", () => {
+test("RESERVE(6) and RELEASE(6) conflict while registrations exist (SPC-2 §5.5.1)", () => {
   const unit = new TestUnit().register(a);
   const { record } = unit;
   for (const nexus of [a, b]) {
@@ -43,7 +43,7 @@ test("beside registrations RESERVE(6) and RELEASE(6) conflict (SPC-2 §5.5.1)", 
   assert.equal(unit.record, record);
 });
 
-test("compatible reservation handling: GOOD for nexuses with full access", () => {
+test("RESERVE(6) is a successful no-op for a nexus with access by persistent reservation", () => {
   const letsIn: readonly [ReservationType, boolean][] = [
     [1, false],
     [3, false],

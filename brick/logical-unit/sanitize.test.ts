@@ -13,7 +13,7 @@ function exitFailure(unit: TestUnit) {
   return unit.change({ type: "sanitizeExitFailure", nexus });
 }
 
-test("a sanitize runs once, tells its progress, and ends", () => {
+test("a sanitize refuses a second start, records its progress, and completes", () => {
   const unit = new TestUnit();
   assert.equal(start(unit, false), "done");
   assert.equal(start(unit, false), "sanitizing");
@@ -45,7 +45,7 @@ test("after a failure in restricted mode, only a sanitize in that mode is allowe
   assert.equal(unit.record.sanitize?.state, "running");
 });
 
-test("a failure in unrestricted mode is left by EXIT FAILURE MODE", () => {
+test("EXIT FAILURE MODE clears a sanitize that failed in unrestricted mode", () => {
   const unit = new TestUnit();
   start(unit, true);
   unit.change({ type: "sanitizeEnd", ok: false });

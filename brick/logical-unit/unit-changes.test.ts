@@ -7,7 +7,7 @@ const a = nexusOf("a", 1);
 const b = nexusOf("b", 2);
 const mode = { descriptorSense: true, writeProtected: false, taskAborted: false };
 
-test("a changed mode parameter is told to all others, 2A/01; an unchanged one to none", () => {
+test("only a real change of mode parameters raises 2A/01 for the other nexuses", () => {
   const unit = new TestUnit();
   assert.equal(unit.change({ type: "setMode", nexus: a, mode }), "done");
   assert.deepEqual(unit.record.mode, mode);
@@ -26,7 +26,7 @@ test("a nexus that a reservation stops from writing cannot change mode parameter
   assert.deepEqual(unit.record.mode, newUnit.mode);
 });
 
-test("a reset tells all, ends their commands, resets the mode, and keeps reservations", () => {
+test("a reset notifies all, aborts commands, resets the mode and keeps reservations", () => {
   const unit = new TestUnit().register(a);
   unit.out(a, "reserve", { key: key(1), reservation: 3 });
   unit.change({ type: "setMode", nexus: a, mode });
@@ -43,7 +43,7 @@ test("a reset tells all, ends their commands, resets the mode, and keeps reserva
   );
 });
 
-test("CLEAR TASK SET ends the commands of all, and tells the others", () => {
+test("CLEAR TASK SET aborts all commands and notifies the other nexuses", () => {
   const unit = new TestUnit();
   assert.equal(unit.change({ type: "clearTaskSet", nexus: a }), "done");
   assert.deepEqual(unit.told(b), ["commandsCleared"]);
@@ -51,7 +51,7 @@ test("CLEAR TASK SET ends the commands of all, and tells the others", () => {
   assert.ok(unit.fresh.every(({ endsTasks }) => endsTasks));
 });
 
-test("only notices that end commands under TAS 1 name the nexus that caused them", () => {
+test("a notice names the nexus that caused it only if it aborts commands under TAS 1", () => {
   const unit = new TestUnit().register(a, b);
   const aborting = () => unit.fresh.map(({ endsTasks, abortedBy }) => endsTasks && abortedBy);
   unit.change({ type: "clearTaskSet", nexus: a });
@@ -86,7 +86,7 @@ test("notices are numbered without a gap, and the oldest are dropped", () => {
   assert.equal(unit.record.noticeNext, noticesMax + 11);
 });
 
-test("notices name a bounded number of nexuses in all", () => {
+test("the oldest notices are dropped when all notices together list too many nexuses", () => {
   const unit = new TestUnit();
   const many = Array.from({ length: registrationsMax }, (_, index) => nexusOf(`i${index}`, 1));
   for (let round = 0; round < 6; round += 1) {
@@ -99,7 +99,7 @@ test("notices name a bounded number of nexuses in all", () => {
   assert.ok((unit.record.notices[0]?.sequence ?? 0) > 1, "the oldest have made space");
 });
 
-test("the RESERVE(6) of a lost portal is released, and its nexus told of a reset", () => {
+test("losing a portal releases its RESERVE(6) and reports a reset to that nexus", () => {
   const unit = new TestUnit();
   unit.change({ type: "reserve6", nexus: b });
   const { record } = unit;

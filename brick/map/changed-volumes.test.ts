@@ -17,7 +17,7 @@ async function takeRecoveryPoint(cluster: MapCluster, generation: number): Promi
   cluster.tell();
 }
 
-test("a primary tells which volumes have changed since the newest recovery point", async () => {
+test("a primary reports the volumes changed since their newest recovery point", async () => {
   const { cluster, expected } = await begin(1, 4);
   const changed = () => [1, 2].map((brick) => cluster.nodes.get(brick)!.map.changedVolumes());
   await takeRecoveryPoint(cluster, 2);
@@ -33,7 +33,7 @@ test("a primary tells which volumes have changed since the newest recovery point
   assert.deepEqual(changed(), [["volume1"], []], "what it has applied as a backup counts, too");
 });
 
-test("after a restart from a checkpoint, a volume counts as changed until its next recovery point", async () => {
+test("after a restart, a volume counts as changed until its next recovery point", async () => {
   const { cluster } = await begin(2, 4);
   await takeRecoveryPoint(cluster, 2);
   for (const { store } of cluster.nodes.values()) store.checkpoint();

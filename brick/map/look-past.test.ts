@@ -14,7 +14,7 @@ const letters = new Map<number, string>([
   [grainState.changed, "C"],
 ]);
 
-/** A letter for each of the first eight grains of a run; null: the primary cannot tell now. */
+/** A state letter for each of eight grains, or null if the primary cannot answer now. */
 function changes(
   cluster: MapCluster,
   points: readonly Point[],
@@ -27,7 +27,7 @@ function changes(
   return status === "ok" ? [...states].map((state) => letters.get(state)).join("") : null;
 }
 
-test("a primary tells which grains have changed between two snapshots", async () => {
+test("a primary reports which grains changed between two snapshots", async () => {
   const { cluster, expected } = await begin(1, 6);
   await cut(cluster, 2);
   await writeAll(cluster, expected, 1, 3, 2000);
@@ -41,13 +41,13 @@ test("a primary tells which grains have changed between two snapshots", async ()
   assert.equal(changes(cluster, pointsAt(4), 2), "sCC-Cs--");
 });
 
-test("a run without changes since the older snapshot is the same without a look at it", async () => {
+test("a run of grains unchanged since the older snapshot is skipped without a scan", async () => {
   const { cluster, expected } = await begin(2, 2);
   await cut(cluster, 2);
   const second = grainsPerShardRun;
   await writeAll(cluster, expected, second, second + 1, 2000);
   await cut(cluster, 3);
-  // Grains without data are told apart only where the records are read.
+  // Empty grains show as "-" only where the records are actually read.
   assert.equal(changes(cluster, pointsAt(3), 2), "ssssssss");
   assert.equal(changes(cluster, pointsAt(3), 2, second), "C-------");
   assert.equal((await cluster.fence(cluster.epoch + 1)).status, "ok");
@@ -57,7 +57,7 @@ test("a run without changes since the older snapshot is the same without a look 
   assert.equal(changes(cluster, pointsAt(4), 3), "-s------", "an unmap is a change");
 });
 
-test("a primary that has restarted reads the records until the next snapshot", async () => {
+test("after a restart, comparing snapshots scans all records until the next snapshot", async () => {
   const { cluster } = await begin(3, 2);
   await cut(cluster, 2);
   await cut(cluster, 3);
@@ -73,7 +73,7 @@ test("a primary that has restarted reads the records until the next snapshot", a
   assert.equal(changes(cluster, pointsAt(5), 4), "ssssssss");
 });
 
-test("a replica tells of a snapshot only once its shard has begun the generation", async () => {
+test("only an up-to-date primary that has begun a snapshot's generation serves it", async () => {
   const { cluster } = await begin(4, 2);
   assert.equal(changes(cluster, pointsAt(2), 0), null);
   assert.equal(changes(cluster, pointsAt(liveGeneration), 0), null, "the present is no snapshot");
@@ -86,7 +86,7 @@ test("a replica tells of a snapshot only once its shard has begun the generation
   assert.equal(changes(cluster, pointsAt(2), 0), "CC------");
 });
 
-test("the past of a destroyed volume can be read without its window", async () => {
+test("a destroyed volume's snapshot is readable after its dedup window is retired", async () => {
   const { cluster } = await begin(5, 2);
   await cut(cluster, 2);
   const { windows } = replicaOf(cluster, 1).facts;
@@ -98,16 +98,16 @@ test("the past of a destroyed volume can be read without its window", async () =
   assert.equal(changes(cluster, pointsAt(2), 2), "ss------", "the records are read");
 });
 
-test("an origin that is still being written keeps its readers waiting", async () => {
+test("a branch that is still being restored cannot be read as a snapshot yet", async () => {
   const { cluster } = await begin(7, 2);
-  // Data of a backup come to a branch that never has a snapshot.
+  // A restore writes to a branch that never has a snapshot.
   assert.equal(changes(cluster, pointsAt(2), 0), null);
   cluster.volumes = volumesOf([]);
   cluster.tell();
   assert.equal(changes(cluster, pointsAt(2), 0), "CC------");
 });
 
-test("a clone's snapshot has the data of its origin, which never change", async () => {
+test("a clone's snapshot shows its origin's data, unaffected by later origin writes", async () => {
   const { cluster, expected } = await begin(6, 4);
   await cut(cluster, 2);
   clone(cluster, 2, 2);

@@ -5,14 +5,14 @@ import { checkpointKvKey } from "../store/index/store-keys.ts";
 import { kindOf, replicaOf } from "./testing/map-cluster.ts";
 import { begin, replaceSecond, verify, writeAll } from "./testing/map-cluster-writes.ts";
 
-/** Faults that the fuzzer once found, each with the steps that lead to it. */
+/** Regression tests for bugs that the fuzzer found, each reduced to the steps that trigger it. */
 
 /** Longer than any timer of a quiet shard. */
 const quietMs = 2000;
 /** Long enough for the log to flush. */
 const healAfterMs = 50;
 
-test("a brick that restarts keeps its replicas when it first hears of an old state", async () => {
+test("a restarted brick keeps its replicas if the first cluster state it gets is stale", async () => {
   const { cluster, expected } = await begin(21);
   replaceSecond(cluster);
   await cluster.complete(3);
@@ -34,7 +34,7 @@ test("a brick that restarts keeps its replicas when it first hears of an old sta
   await verify(cluster, expected);
 });
 
-test("a checkpoint leaves out the entries that no flush has covered", async () => {
+test("a checkpoint leaves out entries that have not been flushed", async () => {
   // The seed decides how much of the log a power cut leaves.
   for (const seed of [22, 23, 24]) {
     const { cluster } = await begin(seed);
@@ -53,15 +53,15 @@ test("a checkpoint leaves out the entries that no flush has covered", async () =
         const before = stored();
         // The checkpoint is on its way already; the flush of the log is still to come.
         disk.dials.syncMs = [1000, 1000];
-        const look = () => {
-          if (stored() === before) world.after(0.1, look);
+        const poll = () => {
+          if (stored() === before) world.after(0.1, poll);
           else {
             assert.equal(replica.undurable.first?.op, replica.facts.commitOp + 1);
             cluster.crash(1);
             disk.dials.syncMs = [1, 1];
           }
         };
-        look();
+        poll();
       });
       return true;
     };
@@ -72,7 +72,7 @@ test("a checkpoint leaves out the entries that no flush has covered", async () =
   }
 });
 
-test("a candidate takes no records before the message that empties its base", async () => {
+test("a candidate ignores records that overtake the message that resets its table", async () => {
   const { cluster, expected } = await begin(25);
   const { network } = cluster.world;
   const late: Message[] = [];
@@ -93,7 +93,7 @@ test("a candidate takes no records before the message that empties its base", as
   await verify(cluster, expected);
 });
 
-test("a proposal whose messages were lost is sent again in a quiet shard", async () => {
+test("an idle shard resends an entry whose messages were lost", async () => {
   const { cluster, expected } = await begin(26);
   await cluster.world.runFor(quietMs);
   cluster.world.network.partition([1], [2]);

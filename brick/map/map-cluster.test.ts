@@ -6,7 +6,7 @@ import { holdersMax } from "./table/grain.ts";
 import { kindOf, replicaOf } from "./testing/map-cluster.ts";
 import { begin, replaceSecond, verify, writeAll } from "./testing/map-cluster-writes.ts";
 
-test("without its lease a primary answers nothing; with it, it goes on", async () => {
+test("a primary serves nothing once its lease expires, and resumes when it is renewed", async () => {
   const { cluster, expected } = await begin(4);
   cluster.crash(1);
   const { map } = await cluster.start(1, 2000);
@@ -24,7 +24,7 @@ test("without its lease a primary answers nothing; with it, it goes on", async (
 });
 
 for (const seed of [1, 2, 3]) {
-  test(`seed ${seed}: a write is on both members, and read back`, async () => {
+  test(`seed ${seed}: a write is stored on both members and can be read back`, async () => {
     const { cluster, expected } = await begin(seed);
     await verify(cluster, expected);
     for (const brick of [1, 2]) {
@@ -33,7 +33,7 @@ for (const seed of [1, 2, 3]) {
     }
   });
 
-  test(`seed ${seed}: a sequence sent again lands once; a cancelled one never`, async () => {
+  test(`seed ${seed}: a retried write commits once, and a cancelled one never`, async () => {
     const { cluster } = await begin(seed, 2);
     const first = Buffer.alloc(512, 1);
     const second = Buffer.alloc(512, 2);
@@ -48,7 +48,7 @@ for (const seed of [1, 2, 3]) {
     assert.equal((await cluster.sectors(50))[0], chunkKey(first).toString("hex"));
   });
 
-  test(`seed ${seed}: a fenced gateway is refused, before and after a restart`, async () => {
+  test(`seed ${seed}: a fenced gateway is refused, before and after a failover`, async () => {
     const { cluster } = await begin(seed, 2);
     assert.equal((await cluster.fence(7)).status, "ok");
     cluster.epoch = 5;
@@ -95,13 +95,13 @@ for (const seed of [1, 2, 3]) {
     assert.deepEqual(grains.get(3)![0]!.holders, [1, 4]);
   });
 
-  test(`seed ${seed}: a returning member learns of a rehint from a stand-in`, async () => {
+  test(`seed ${seed}: a returning member gets a missed rehint from a candidate`, async () => {
     const { cluster, expected } = await begin(seed);
     const key = Buffer.from(expected.get(3)!, "hex");
     cluster.crash(2);
     cluster.view({ primary: 1, members: [1], candidates: [3], chain: [cluster.shard] });
     assert.equal((await cluster.rehint(3, key, [1, 3])).status, "ok");
-    // The next writes tell the stand-in that the rehint has committed.
+    // The next writes carry the rehint's commit to the candidate.
     await writeAll(cluster, expected, 10, 12, 3000);
     cluster.crash(1);
     await cluster.start(2);
@@ -111,7 +111,7 @@ for (const seed of [1, 2, 3]) {
     await verify(cluster, expected);
   });
 
-  test(`seed ${seed}: entries of an older view name the bricks of the new one`, async () => {
+  test(`seed ${seed}: a write inherited by a new view lists that view's bricks`, async () => {
     const { cluster } = await begin(seed, 2);
     const holders = async (grain: number) =>
       (await cluster.lookup(grain, 1)).grains.get(grain)?.map((extent) => [...extent.holders]);
@@ -131,7 +131,7 @@ for (const seed of [1, 2, 3]) {
     assert.deepEqual([await holders(60), await holders(50)], [[[1]], [[1, 3]]]);
   });
 
-  test(`seed ${seed}: a member that was away catches up by what it missed`, async () => {
+  test(`seed ${seed}: a member that was down catches up on writes and unmaps`, async () => {
     const { cluster, expected } = await begin(seed, 200);
     cluster.crash(2);
     const whole = cluster.shard;
@@ -154,7 +154,7 @@ for (const seed of [1, 2, 3]) {
     assert.deepEqual(new Set(await cluster.sectors(150)), new Set([null]));
   });
 
-  test(`seed ${seed}: power cut of all members, and again right after the restart`, async () => {
+  test(`seed ${seed}: writes survive repeated power cuts of all members`, async () => {
     const { cluster, expected } = await begin(seed);
     for (let round = 0; round < 3; round += 1) {
       for (const brick of [1, 2]) cluster.crash(brick);
@@ -167,7 +167,7 @@ for (const seed of [1, 2, 3]) {
     await verify(cluster, expected);
   });
 
-  test(`seed ${seed}: without a complete member, the others' merged logs lead again`, async () => {
+  test(`seed ${seed}: a shard with no complete member recovers by merging logs`, async () => {
     const { cluster, expected } = await begin(seed);
     const whole = cluster.shard;
     cluster.crash(2);
@@ -180,14 +180,14 @@ for (const seed of [1, 2, 3]) {
     assert.equal(leader, 2);
     await verify(cluster, expected);
     await writeAll(cluster, expected, 0, 10, 6000);
-    const other = 3;
-    await cluster.complete(other);
+    const candidate = 3;
+    await cluster.complete(candidate);
     cluster.crash(leader);
-    cluster.view({ primary: other, members: [other], chain: [] });
+    cluster.view({ primary: candidate, members: [candidate], chain: [] });
     await verify(cluster, expected);
   });
 
-  test(`seed ${seed}: a backup that restarts within its view goes on`, async () => {
+  test(`seed ${seed}: a backup replica that restarts resumes in the same view`, async () => {
     const { cluster, expected } = await begin(seed);
     cluster.crash(2);
     await cluster.start(2);
@@ -198,7 +198,7 @@ for (const seed of [1, 2, 3]) {
   });
 }
 
-test("the commit point travels with the next write, or alone after the last", async () => {
+test("the commit point rides on the next write, and is sent alone after the last", async () => {
   const { cluster, expected } = await begin(11);
   const { network, clock } = cluster.world;
   let toldAlone = 0;
@@ -216,7 +216,7 @@ test("the commit point travels with the next write, or alone after the last", as
   assert.equal(replicaOf(cluster, 2).facts.commitOp, replicaOf(cluster, 1).facts.commitOp);
 });
 
-test("a candidate that restarts in a quiet view becomes complete again", async () => {
+test("a candidate that restarts in an idle view becomes complete again", async () => {
   const { cluster } = await begin(10);
   replaceSecond(cluster);
   await cluster.complete(3);
@@ -233,7 +233,7 @@ function part(grain: number, isHandoff: boolean, key: Buffer | null = groupKey):
   return { ...where, chunkSector: 0, chunkSectors: 8, key, holders, isHandoff };
 }
 
-test("grains to hand off are kept apart, found group by group, and survive failures", async () => {
+test("handoff grains are stored separately, listed group by group, and survive failover", async () => {
   const { cluster, expected } = await begin(9);
   // Two groups, so far apart that they are answered one after the other.
   assert.equal((await cluster.group([part(3, false), part(4, true), part(6, true)])).status, "ok");
@@ -265,7 +265,7 @@ test("grains to hand off are kept apart, found group by group, and survive failu
   await verify(cluster, expected);
 });
 
-test("a shard may have more replicas than a record can name", async () => {
+test("a shard may have more replicas than a record can list as holders", async () => {
   const { cluster } = await begin(1, 2);
   const bricks = Array.from({ length: holdersMax + 1 }, (_, at) => at + 1);
   for (const brick of bricks.slice(3)) await cluster.start(brick);
@@ -280,12 +280,12 @@ test("a shard may have more replicas than a record can name", async () => {
   }
 });
 
-test("a returning member learns from a stand-in what was unmapped", async () => {
+test("a returning member gets missed unmaps from the candidate that replaced it", async () => {
   const { cluster, expected } = await begin(1);
   cluster.crash(2);
   cluster.view({ primary: 1, members: [1], candidates: [3], chain: [cluster.shard] });
   assert.equal((await cluster.unmapRun(3, 2)).status, "ok");
-  // The next writes tell the stand-in that this has committed.
+  // The next writes carry the unmap's commit to the candidate.
   await writeAll(cluster, expected, 10, 12, 3000);
   cluster.crash(1);
   await cluster.start(2);

@@ -3,8 +3,8 @@ import { MapFuzz } from "./testing/map-fuzz.ts";
 import { upkeepRaces } from "./testing/map-fuzz-dials.ts";
 
 /**
- * Any new random draw in the simulated world changes what a seed meets. So seeds that found a fault
- * are not kept here; each fault has a test of its own in map-cluster-faults.test.ts.
+ * Any new random draw in the simulation changes what a seed does. So seeds that found a bug are not
+ * kept here; each such bug has its own test in map-cluster-faults.test.ts.
  */
 
 /** ENDISK_MAP_SEEDS is the number of seeds, ENDISK_MAP_SEED the first one. */
@@ -13,11 +13,11 @@ const seedFirst = Number(process.env.ENDISK_MAP_SEED ?? 1001);
 const troubleMs = 4000;
 
 for (let seed = seedFirst; seed < seedFirst + seedCount; seed += 1) {
-  test(`seed ${seed}: replicas under chance keep every promise`, () =>
+  test(`seed ${seed}: replicas keep their invariants under random faults`, () =>
     new MapFuzz(seed).run(troubleMs));
 }
 
 for (let seed = seedFirst; seed < seedFirst + seedCount / 2; seed += 1) {
-  test(`seed ${seed}: upkeep that races with changes of clones alters no content`, () =>
+  test(`seed ${seed}: GC and rewrites racing with writes to clones change no data`, () =>
     new MapFuzz(seed, upkeepRaces).run(troubleMs / 2));
 }

@@ -45,7 +45,7 @@ test("a snapshot keeps what every grain held, on all replicas", async () => {
   await verify(cluster, expected);
 });
 
-test("changes wait for the fence of a new generation, and then go on at once", async () => {
+test("writes wait for a snapshot's fence to commit, and then proceed at once", async () => {
   const scene = await MapScene.begin();
   await scene.put(1, "before");
   await scene.put(2, "before");
@@ -73,7 +73,7 @@ test("changes wait for the fence of a new generation, and then go on at once", a
   assert.deepEqual([...keysAt(scene, 1, pointsAt(2)).keys()], [1, 2]);
 });
 
-test("a record is set aside once for each generation that somebody reads", async () => {
+test("a record is preserved once per generation, and only if a snapshot reads it", async () => {
   const { cluster, expected } = await begin(2, 4);
   await writeAll(cluster, expected, 0, 4, 2000);
   assert.deepEqual(pastKeys(cluster), []);
@@ -88,7 +88,7 @@ test("a record is set aside once for each generation that somebody reads", async
   assert.deepEqual(pastKeys(cluster), ["0 before 2", "1 before 2"], "nobody reads generation 3");
 });
 
-test("of writes in flight to one grain, only the first sets its record aside", async () => {
+test("only the first of several in-flight writes to a grain preserves its record", async () => {
   const scene = await MapScene.begin();
   await scene.put(1, "before");
   await cut(scene, 2);
@@ -99,7 +99,7 @@ test("of writes in flight to one grain, only the first sets its record aside", a
   assert.deepEqual(preserved, [1, 0, 0]);
 });
 
-test("a primary that does not know the newest snapshot yet keeps what it will read", async () => {
+test("a primary preserves records for a snapshot that its cluster state lacks", async () => {
   const { cluster, expected } = await begin(3, 4);
   const before = new Map(expected);
   // The gateway knows generation 2 already, the bricks do not.
@@ -108,7 +108,7 @@ test("a primary that does not know the newest snapshot yet keeps what it will re
   assert.deepEqual(keysAt(cluster, 1, pointsAt(2)), before);
 });
 
-test("a takeover, a new replica and a restart keep the generation", async () => {
+test("the generation survives a gateway takeover, a new replica and a restart", async () => {
   const { cluster, expected } = await begin(4, 4);
   await cut(cluster, 2);
   const before = new Map(expected);
@@ -131,7 +131,7 @@ test("a takeover, a new replica and a restart keep the generation", async () => 
   }
 });
 
-test("a member that was away learns what was set aside meanwhile", async () => {
+test("a member that was down receives the records preserved meanwhile", async () => {
   const { cluster, expected } = await begin(8, 4);
   cluster.crash(2);
   cluster.view({ primary: 1, members: [1], chain: [cluster.shard] });
@@ -146,7 +146,7 @@ test("a member that was away learns what was set aside meanwhile", async () => {
   assert.deepEqual(keysAt(cluster, 2, pointsAt(2)), before);
 });
 
-test("a write waits while the record that it must set aside is being rewritten", async () => {
+test("a write waits while the record that it must preserve is being rewritten", async () => {
   const scene = await MapScene.begin();
   await scene.put(1, "before");
   await cut(scene, 2);
@@ -167,7 +167,7 @@ test("a write waits while the record that it must set aside is being rewritten",
   assert.deepEqual(keysAt(scene, 1, pointsAt(2)), new Map([[1, key.toString("hex")]]));
 });
 
-test("repair names new holders in past records as in others", async () => {
+test("a rehint updates the holders in a snapshot's record without touching the live one", async () => {
   const { cluster, expected } = await begin(9, 1);
   await cut(cluster, 2);
   const key = Buffer.from(expected.get(0)!, "hex");
@@ -182,7 +182,7 @@ test("repair names new holders in past records as in others", async () => {
   assert.deepEqual(holders(pointsAt(liveGeneration)), [[1, 2]]);
 });
 
-test("an unmap that sets much aside does so in several entries", async () => {
+test("an unmap that must preserve many records spreads them over several entries", async () => {
   const { cluster } = await begin(5, 1);
   const extentAt = (firstSector: number, grain: number): Extent => {
     const key = Buffer.alloc(32, 1 + grain);
@@ -211,7 +211,7 @@ test("a clone reads its origin, except where it was written or unmapped", async 
   const { cluster, expected } = await begin(6, 3);
   await cut(cluster, 2);
   clone(cluster, 2, 2);
-  // What the first volume does from now on is nothing to the clone.
+  // Later writes to the origin volume must not affect the clone.
   const before = new Map(expected);
   await writeAll(cluster, expected, 0, 3, 2000);
   cluster.branch = 2;

@@ -104,7 +104,7 @@ export const machineMutants: readonly Mutant[] = [
       text: "if (full.length === 0 ||",
       instead: "if (full.length >= 0 ||",
       scenario:
-        "a full brick that lacks a chunk is no longer named, so that repair copies it elsewhere",
+        "a full brick that lacks a chunk is unlisted, so that repair copies it elsewhere",
     },
     {
       name: "machines: the copy on a machine that is away counts as surplus",

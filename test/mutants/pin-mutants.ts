@@ -31,7 +31,7 @@ export const pinMutants: readonly Mutant[] = [
       file: "brick/upkeep/gc/mark-page.ts",
       text: "const onPin = staying.filter((brick) => pins.has(brick));",
       instead: "const onPin = staying.filter((brick) => pins.has(brick) && copies === 0);",
-      scenario: "the copy at a volume's pinned brick is never the surplus one, present or away",
+      scenario: "a pinned copy is never dropped as surplus, even while its brick is down",
     },
   ]),
   ...inFile("brick/upkeep/pin/pin-walk.test.ts", [
@@ -40,14 +40,14 @@ export const pinMutants: readonly Mutant[] = [
       file: "brick/upkeep/pin/pin-walk.ts",
       text: "return this.shareOf(volume)?.leftBytes === 0 && !this.#missed.has(volume);",
       instead: "return this.shareOf(volume)?.leftBytes === 0;",
-      scenario: "a survey that may have passed a new entry is repeated",
+      scenario: "a scan is repeated if a write missed the pinned brick meanwhile",
     },
     {
       name: "pinned bricks do not fetch what was written without them",
       file: "brick/upkeep/pin/pin-walk.ts",
       text: "if (!isThere && isPinOpen) this.#canFetch = true;",
       instead: "if (!isThere && isPinOpen) this.#canFetch = false;",
-      scenario: "a pinned brick is complete once a survey has found everything there",
+      scenario: "a pinned copy is complete once a scan finds nothing missing",
     },
   ]),
   ...inFile("control/planning/pin-places.test.ts", [

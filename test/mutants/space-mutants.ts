@@ -130,7 +130,7 @@ export const spaceMutants: readonly Mutant[] = [
       file: "brick/upkeep/gc/stall-watch.ts",
       text: "roundMs)) this.isStalled = true;",
       instead: "roundMs)) this.isStalled = false;",
-      scenario: "a blocked brick stalls only when it has waited in vain for long",
+      scenario: "a blocked brick declares a stall only after a long wait with no space freed",
     },
   ]),
   ...inFile("control/state/deletion-commands.test.ts", [
@@ -211,7 +211,7 @@ export const spaceMutants: readonly Mutant[] = [
       file: "brick/upkeep/rewrite/split-walk.ts",
       text: "Math.min(0, guessBytesMax - hiddenByHostsBytes);",
       instead: "0;",
-      scenario: "a new primary counts only a part of what hosts hid while it was a backup",
+      scenario: "a new primary caps its estimate of hidden bytes until its first walk completes",
     },
   ]),
   ...inFile("control/membership/membership.test.ts", [

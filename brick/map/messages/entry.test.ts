@@ -45,14 +45,14 @@ test("golden bytes of a write and of a reference", () => {
   assert.equal(encodeEntryHead(entry, 6, false).toString("hex"), head("06", "1040"));
   const bytes = encodeEntryHead(write, 6, false);
   assert.equal(bytes.toString("hex"), head("01", "0000"));
-  for (const one of [entry, write]) {
-    const { encoded: _, ...fields } = one;
+  for (const original of [entry, write]) {
+    const { encoded: _, ...fields } = original;
     const decoded = decodeEntry(encodeEntryHead({ ...fields }, 6, false), 0);
     assert.deepEqual(decoded, { entry: fields, commitOp: 6, endBytes: 152 });
   }
 });
 
-test("a reference that leaves its chunk or has one inside is malformed", () => {
+test("a reference entry with a bad range, inline bytes or parts is malformed", () => {
   const wrong: [string, number, number][] = [
     ["past the end of the chunk", 78, 0x3f],
     ["of a chunk of no sectors", 79, 0],
@@ -97,7 +97,7 @@ const rewrite: Entry = {
   rewritten: [{ generation: 4, record }],
 };
 
-test("what follows the head of an entry is what was encoded", () => {
+test("entry tails survive encoding and decoding, and truncated ones are refused", () => {
   const tailOf = (entry: Entry) => encodeEntryHead({ ...entry }, 6, false).toString("hex", 152);
   const recordHex = record.toString("hex");
   assert.equal(tailOf(preserving), `0000000006070048${recordHex}`);
@@ -121,7 +121,7 @@ test("an inline chunk comes after the preserved records", () => {
   assert.deepEqual(decodeEntry(bytes, 0), { entry, commitOp: 6, endBytes: bytes.length });
 });
 
-test("an entry names the chunks of the records that it preserves", () => {
+test("an entry's chunks include those of the records that it preserves", () => {
   assert.deepEqual(
     chunksOf(preserving).map(({ holders }) => holders),
     [[1, 2], [3]],

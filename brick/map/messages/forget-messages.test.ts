@@ -10,7 +10,7 @@ test("golden bytes of a forget message, encoded and decoded", () => {
   assert.deepEqual(decodeMapForget(body), forget);
 });
 
-test("any other bytes are malformed", () => {
+test("a forget message with a wrong version, padding or length is malformed", () => {
   const body = Buffer.concat(encodeMapForget(forget));
   for (const at of [0, 1, 3, 4, 5, 12, 13]) {
     const changed = Buffer.from(body);

@@ -173,7 +173,7 @@ test("too many, too few and missing parts are refused", () => {
   assert.equal(decodeEntry(Buffer.concat([asGroup, part]), 0), null, "a write with parts");
 });
 
-test("random bytes decode to a group that encodes to the same bytes, or to nothing", () => {
+test("a corrupted group is refused, or decodes to one that encodes to the same bytes", () => {
   const flips = fc.array(fc.tuple(fc.nat(), fc.nat(255)), { minLength: 1, maxLength: 4 });
   fc.assert(
     fc.property(flips, fc.nat(), (flips, cut) => {
@@ -187,7 +187,7 @@ test("random bytes decode to a group that encodes to the same bytes, or to nothi
   );
 });
 
-test("a group changes every part, and names the chunk of each that has one", () => {
+test("a group entry lists every part as a change, and the chunk of every written part", () => {
   assert.deepEqual(changesOf(entry), parts);
   const write = { ...entry, ...written, kind: "write" as const, parts: [] };
   assert.deepEqual(changesOf(write), [write]);

@@ -96,7 +96,7 @@ const lookupReply: fc.Arbitrary<messages.MapLookupReply> = fc
     return { ...reply, unmapped };
   });
 
-/** A message decodes to what was encoded. Changed bytes are refused, or mean something else. */
+/** Tests a codec: messages round-trip, and corrupted bytes are refused or decode consistently. */
 function examine<T>(
   name: string,
   arbitrary: fc.Arbitrary<T>,
@@ -105,7 +105,7 @@ function examine<T>(
   encodeAgain: (decoded: never) => Buffer[],
   expected: (message: T) => unknown = (message) => ({ ...message }),
 ): void {
-  test(`${name}: what is encoded is decoded, and junk is refused`, () => {
+  test(`${name}: messages survive encoding and decoding, and junk is refused`, () => {
     const flips = fc.array(fc.tuple(fc.nat(), fc.nat(255)), { minLength: 1, maxLength: 3 });
     fc.assert(
       fc.property(arbitrary, flips, fc.nat(), (message, flips, cut) => {
@@ -284,7 +284,7 @@ test("a malformed write is refused", () => {
   assert.equal(decodeMapWrite(unmap), null, "grains of two shard runs");
 });
 
-test("a malformed part of a chunk is refused", () => {
+test("a write that references a malformed part of a chunk is refused", () => {
   const part = { chunkSector: 3, chunkSectors: 4 };
   const body = Buffer.concat(encodeMapWrite({ ...goldenWrite, inline: null, part }));
   assert.deepEqual(decodeMapWrite(body)?.part, part);
@@ -303,14 +303,14 @@ test("a malformed part of a chunk is refused", () => {
   }
 });
 
-test("the chunk inside a write is not copied", () => {
+test("encoding and decoding a write does not copy its inline chunk", () => {
   const inline = Buffer.alloc(512, 7);
   assert.equal(encodeMapWrite({ ...goldenWrite, inline: [inline] })[1], inline);
   const body = Buffer.concat(encodeMapWrite(goldenWrite));
   assert.equal(decodeMapWrite(body)!.inline![0]!.buffer, body.buffer);
 });
 
-test("a look-up reply names grains in order, inside what it covers", () => {
+test("a look-up reply with grains out of order or out of range is refused", () => {
   const place = { firstSector: 0, sectorCount: 1, chunkSector: 0, chunkSectors: 1 };
   const extents = [{ ...place, key: Buffer.alloc(32, 1), holders: [] }];
   const grains = new Map([7, 9].map((grain) => [grain, extents]));

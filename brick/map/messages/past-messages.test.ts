@@ -28,7 +28,7 @@ const reply = fc.record({
   states: fc.uint8Array({ minLength: 1, maxLength: 1024, max: 2 }).map((of) => Buffer.from(of)),
 });
 
-test("questions about the past and their answers: what is encoded is decoded", () => {
+test("snapshot requests and replies survive encoding and decoding", () => {
   fc.assert(
     fc.property(request, reply, fc.nat(), (request, reply, cut) => {
       const asked = Buffer.concat(encodeMapPast(request));
@@ -42,7 +42,7 @@ test("questions about the past and their answers: what is encoded is decoded", (
   );
 });
 
-test("golden bytes of questions about the past and their answers", () => {
+test("golden bytes of snapshot requests and replies", () => {
   const points = [
     { branch: 0x0304, generation: 0x05 },
     { branch: 0x0102, generation: 0x06 },
@@ -58,7 +58,7 @@ test("golden bytes of questions about the past and their answers", () => {
   assert.equal(hex(encodeChangesReply(answer)), bytes("01 00 0000 000000000000000b 00 01 02"));
 });
 
-test("malformed questions and answers about the past are refused", () => {
+test("malformed snapshot requests and replies are refused", () => {
   const question = { shard: 1, points: [{ branch: 1, generation: 2 }], firstGrain: 1000, since: 1 };
   const asked = Buffer.concat(encodeMapPast({ ...question, grainCount: 24 }));
   const wrongQuestions: [string, number, number][] = [

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { LogMerges } from "./log-merges.ts";
 
-/** Merges that the test ends by hand, in `ends`. */
+/** Sets up merges that the test completes by calling the functions in `ends`. */
 function begin() {
   const logMerges = new LogMerges();
   const ends: ((made: boolean) => void)[] = [];
@@ -15,7 +15,7 @@ function begin() {
   return { logMerges, ends, ask };
 }
 
-test("a merge that is requested again is made once, and answered each time", async () => {
+test("a retried merge request runs once and is answered each time", async () => {
   const { ends, ask } = begin();
   const asked = [ask(3, "plan"), ask(3, "plan")];
   assert.equal(ends.length, 1);
@@ -24,7 +24,7 @@ test("a merge that is requested again is made once, and answered each time", asy
   assert.equal(ends.length, 1);
 });
 
-test("while one merge is in flight, another one fails", async () => {
+test("a different merge fails while one is in flight", async () => {
   const { ends, ask } = begin();
   const first = ask(3, "plan");
   assert.equal(await ask(3, "another"), false);

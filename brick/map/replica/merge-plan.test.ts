@@ -34,7 +34,7 @@ function view1Start() {
 
 const whole = view(1, [1, 2]);
 
-test("the most complete base leads, with the longest log of the newest view", () => {
+test("the most complete replica leads, and adopts the newest view's longest log", () => {
   const reports = [report(1, { lastOp: 8 }), report(2, { commitOp: 6, lastOp: 7 })];
   const decision = planMerge([whole], reports, false);
   assert.ok(decision.ok);
@@ -43,7 +43,7 @@ test("the most complete base leads, with the longest log of the newest view", ()
   assert.deepEqual(steps, [{ kind: "entries", from: 1, firstOp: 7, lastOp: 8 }]);
 });
 
-test("a log that an old view continued alone does not count, however long it is", () => {
+test("a diverged log from an old view is ignored, however long it is", () => {
   const stale = report(1, { lastOp: 30 });
   const candidate = report(3, {
     ...inView2,
@@ -63,7 +63,7 @@ test("a log that an old view continued alone does not count, however long it is"
   ]);
 });
 
-test("an entry of an old view never fills the gap that a newer view left", () => {
+test("an uncommitted entry of an old view never fills a gap in a newer view's log", () => {
   const stale = report(1, { lastOp: 6 });
   const late = report(3, {
     accepted: 3,
@@ -77,7 +77,7 @@ test("an entry of an old view never fills the gap that a newer view left", () =>
   assert.deepEqual(decision, { ok: false, reason: "no brick that answers holds op 6 (of 8)" });
 });
 
-test("an overlay that was set aside fills the gap that a newer view left", () => {
+test("an overlay kept from an earlier catch-up fills a gap in a newer view's log", () => {
   const old = report(1);
   const overlays = [
     { incarnation: 2, fromOp: 6, toOp: 7 },
@@ -100,7 +100,7 @@ test("an overlay that was set aside fills the gap that a newer view left", () =>
   ]);
 });
 
-test("a view without a sound report keeps the shard down until all bricks have reported", () => {
+test("a view with no undamaged report blocks recovery until all bricks have reported", () => {
   const views = [whole, view(2, [2], [3])];
   const reports = [report(1), report(3, { ...inView2, damaged: true })];
   const decision = planMerge(views, reports, false);
@@ -109,7 +109,7 @@ test("a view without a sound report keeps the shard down until all bricks have r
   assert.ok(planMerge(views, reports, true).ok);
 });
 
-test("with gaps, the base that needs the fewest missing operations leads", () => {
+test("when ops are lost, the replica that lacks the fewest leads the salvage", () => {
   const standIn = report(3, {
     ...inView2,
     baseOp: 0,
@@ -131,11 +131,11 @@ test("with gaps, the base that needs the fewest missing operations leads", () =>
   assert.equal(planWithGaps([]), null);
 });
 
-test("a brick that was given up has no part in the history since, however much it had", () => {
+test("the report of a brick that was given up is dropped if its history diverged", () => {
   const givenUp = report(1, { accepted: 11, commitOp: 1000, starts: [{ view: 11, lastOp: 500 }] });
   const starts = [view1Start(), { view: 30, lastOp: 500 }];
   const present = report(2, { accepted: 30, commitOp: 700, starts });
-  // It was away while the shard went on, and had nothing that the others lack.
+  // This brick was down while the shard continued, and has nothing that the others lack.
   const behind = report(3, { accepted: 11, commitOp: 500, starts: givenUp.starts });
   assert.deepEqual(inOneHistory([givenUp, present, behind]), [present, behind]);
 });

@@ -38,7 +38,7 @@ async function turnOver(cluster: MapCluster, count: number, batch = 500): Promis
   cluster.tell();
 }
 
-test("a shard forgets destroyed volumes, however many there were", async () => {
+test("a shard retires the dedup windows of destroyed volumes, however many there are", async () => {
   const { cluster, expected } = await begin(1, 4);
   await turnOver(cluster, windowsMax + 2000);
   for (const brick of [1, 2]) {
@@ -51,7 +51,7 @@ test("a shard forgets destroyed volumes, however many there were", async () => {
   await verify(cluster, expected);
 });
 
-test("the record that begins a view does not grow with the volumes", async () => {
+test("the log record that begins a view does not grow with the number of volumes", async () => {
   const { cluster, expected } = await begin(4, 2);
   const branches = Array.from({ length: 5000 }, (_, at) => 2 + at);
   cluster.branchNext = 5002;
@@ -68,7 +68,7 @@ test("the record that begins a view does not grow with the volumes", async () =>
   assert.ok(written() - before < 64 * KiB, `${written() - before} bytes`);
 });
 
-test("a replica that was away forgets volumes destroyed meanwhile", async () => {
+test("a replica that was down drops the dedup windows of volumes destroyed meanwhile", async () => {
   const { cluster, expected } = await begin(2, 4);
   await turnOver(cluster, 300, 100);
   cluster.crash(2);
@@ -88,7 +88,7 @@ test("a replica that was away forgets volumes destroyed meanwhile", async () => 
   assert.ok(first!.length < 1000);
 });
 
-test("a late message of a destroyed volume's gateway brings nothing back", async () => {
+test("a late fence for a destroyed volume does not recreate its dedup window", async () => {
   const { cluster } = await begin(3, 1);
   await turnOver(cluster, 1000);
   // The next fence removes the windows of destroyed volumes, branch 2 among them.
@@ -99,7 +99,7 @@ test("a late message of a destroyed volume's gateway brings nothing back", async
   assert.equal(windows.get(2), undefined);
 });
 
-test("a full log is not asked to forget destroyed volumes, because fences must pass it", async () => {
+test("dedup windows are not retired while the log is full, so fences are not blocked", async () => {
   const { cluster } = await begin(5, 1);
   await turnOver(cluster, 1000);
   const { store } = cluster.nodes.get(1)!;

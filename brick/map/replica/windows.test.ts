@@ -21,7 +21,7 @@ const request = fc.record({
   landed: fc.boolean(),
 });
 
-test("windows know how every sequence ended, before and after encoding", () => {
+test("dedup windows keep every request's outcome through encoding and decoding", () => {
   fc.assert(
     fc.property(fc.array(request, { maxLength: 120 }), (requests) => {
       let windows = new Windows();
@@ -45,7 +45,7 @@ test("windows know how every sequence ended, before and after encoding", () => {
   );
 });
 
-test("the most windows that a shard may have fit one log record", () => {
+test("the maximum number of dedup windows fits into one log record", () => {
   const facts = emptyMetadata(1);
   const { windows } = facts;
   const epoch = 2 ** 47;
@@ -59,7 +59,7 @@ test("the most windows that a shard may have fit one log record", () => {
   assert.ok(bytes > settledRunsMax * 4 && bytes <= recordBodyBytesMax, `${bytes} bytes`);
 });
 
-test("a removed window no longer counts towards the limit", () => {
+test("a retired dedup window no longer counts towards the limit on runs", () => {
   const windows = new Windows();
   for (let branch = 1; !windows.isRagged; branch += 1) {
     windows.fence(branch, 1, 0);
@@ -72,7 +72,7 @@ test("a removed window no longer counts towards the limit", () => {
   assert.equal(windows.get(1), undefined);
 });
 
-test("a shard that remembers too many changed runs forgets them all, to be safe", () => {
+test("a shard that tracks too many changed runs falls back to treating all as changed", () => {
   const windows = new Windows();
   let sequence = 0;
   const change = (branch: number, run: number) => {

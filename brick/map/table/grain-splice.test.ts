@@ -27,7 +27,7 @@ const step = fc.record({
   holders: fc.array(fc.integer({ min: 1, max: 65_535 }), { maxLength: 8 }),
 });
 
-test("a write into a stored record does the same as into a decoded grain", () => {
+test("writing into an encoded record gives the same result as into a decoded grain", () => {
   fc.assert(
     fc.property(fc.array(step, { minLength: 1, maxLength: 40 }), (steps) => {
       let grain: Grain | undefined;

@@ -114,7 +114,7 @@ function cellsOf(grain: Pick<Grain, "extents"> | undefined): Cell[] {
 const emptyCells = (): Cell[] => new Array<Cell>(sectorsPerGrain).fill(undefined);
 
 for (const overlay of [false, true]) {
-  test(`changes of ${overlay ? "an overlay's" : "a"} grain do what they do to plain sectors`, () => {
+  test(`changes to ${overlay ? "an overlay's" : "a"} grain match a per-sector model`, () => {
     fc.assert(
       fc.property(changes, (changes) => {
         const cells = emptyCells();
@@ -159,7 +159,7 @@ test("an overlay merged into its base equals all changes applied to the base", (
   );
 });
 
-test("a whole record in an overlay replaces all that the base has", () => {
+test("a whole record in an overlay replaces the entire base record", () => {
   fc.assert(
     fc.property(changes, changes, (before, after) => {
       const make = (changes: readonly Change[], op: number) => {
@@ -175,7 +175,7 @@ test("a whole record in an overlay replaces all that the base has", () => {
   );
 });
 
-test("extents laid over others hide them, where they have sectors", () => {
+test("extents laid over others replace them only where they overlap", () => {
   fc.assert(
     fc.property(changes, changes, (below, above) => {
       const make = (changes: readonly Change[]) => {
@@ -193,7 +193,7 @@ test("extents laid over others hide them, where they have sectors", () => {
   );
 });
 
-test("an overlay remembers the newest moved chunks, as many as a record can name", () => {
+test("an overlay record keeps only the newest moved chunks, up to its limit", () => {
   let overlay: Grain | undefined;
   const holders = [7];
   for (let at = 1; at <= movedMax + 2; at += 1) {
@@ -215,7 +215,7 @@ test("an overlay does not cover a base record that is newer than it", () => {
   assert.deepEqual(overlayOver(base, overwriteSectors(undefined, at(10), older)).extents, [older]);
 });
 
-test("unmaps side by side leave one extent of each kind", () => {
+test("adjacent unmaps of the same kind are coalesced into one extent", () => {
   let grain: Grain | undefined;
   for (const [op, sector] of [5, 3, 8, 4, 7, 6].entries()) {
     const as = sector < 6 ? "zeros" : "nothing";
@@ -273,7 +273,7 @@ const goldenMoved = Buffer.concat([
   golden.subarray(16),
 ]);
 
-test("a moved chunk stands before the extents and covers no sectors", () => {
+test("a moved chunk is encoded before the extents and covers no sectors", () => {
   const moved = [{ key: Buffer.alloc(32, 0xcd), holders: [1, 0x203] }];
   const grain = { ...decodeGrain(golden)!, moved };
   assert.deepEqual(encodeGrain(grain), goldenMoved);

@@ -33,7 +33,7 @@ function record(op: number): Grain {
   };
 }
 
-/** Everything that the table should hold, by the name of its place. */
+/** The table's expected content, keyed by a string made of each record's key. */
 class Model {
   readonly records = new Map<string, Grain>();
   readonly states = new Map<number, Buffer>();
@@ -58,7 +58,7 @@ class Model {
   }
 }
 
-// Few different places, so that changes often meet.
+// Few distinct keys, so that changes often collide.
 const kind = fc.constantFrom("base" as const, "base" as const, ...kinds);
 const shard = fc.constantFrom(7, 7, 7, 8);
 const incarnation = fc.constantFrom(1, 1, 1, 2 ** 32 - 1);
@@ -330,7 +330,7 @@ function checkAgainstMap(generations: readonly number[]): void {
   );
 }
 
-test("the table behaves like a plain map, whatever has been collected", () => {
+test("the table behaves like a plain map, whenever checkpoints happen", () => {
   checkAgainstMap([0, 1, 1, 1, 2, 2, 2 ** 32 - 1]);
 });
 
@@ -352,7 +352,7 @@ test("past records of one grain do not hide those of the next", () => {
   );
 });
 
-test("a change made after a collection is collected again", () => {
+test("a change made during a checkpoint is written by the next checkpoint", () => {
   const store = new SimKvStore();
   const table = new MapTable();
   table.attach(kvOf(store));
@@ -388,7 +388,7 @@ test("golden keys, which sort by branch, grain and generation", () => {
   );
 });
 
-test("a damaged record is never taken for an absent one", () => {
+test("a damaged record throws an error instead of reading as absent", () => {
   const store = new SimKvStore();
   const table = new MapTable();
   table.attach(kvOf(store));
@@ -409,7 +409,7 @@ function keep(table: MapTable, store: SimKvStore): void {
   table.collected();
 }
 
-test("a scan of many changes in memory goes on where it ended", () => {
+test("a paged scan of unpersisted changes returns each record once, in order", () => {
   const table = new MapTable();
   table.attach(kvOf(new SimKvStore()));
   const grains = [...new Array(50).keys()].map((index) => (index * 37) % 50);
@@ -433,7 +433,7 @@ test("the first past record of a generation or later is found among thousands", 
   const store = new SimKvStore();
   const before = new MapTable();
   before.attach(kvOf(store));
-  // Every fourth record has no extents and says nothing.
+  // Every fourth record has no extents, and must be skipped.
   for (let generation = 1; generation <= 3000; generation += 1) {
     for (const grain of [4, 5]) {
       before.put("base", 1, 1, { branch: 1, grain, generation }, record(generation));

@@ -8,13 +8,13 @@ import { isLeadConfirmed } from "../replica/upkeep-changes.ts";
 import { type Extent, hasChunk } from "../table/grain.ts";
 import type { GrainKey } from "../table/map-table-keys.ts";
 
-/** Map records that the walk looks at before it pauses. */
+/** Map records that the walk scans between pauses. */
 const pageRecords = 8;
 
 /**
- * Garbage collection of one shard whose chunks are only names. It sweeps as early as the rules of
- * docs/garbage.md allow: at the end of each walk, everything that the walk has not marked and that
- * no gateway has protected since it began.
+ * A model of one shard's garbage collection, with chunk keys but no data. It sweeps as early as
+ * docs/garbage.md allows: after each walk, it drops every chunk that the walk did not mark and that
+ * no gateway has protected since the walk began.
  */
 export class ChunkFates {
   /** By chunk, the newest committed entry for which it was stored or protected. */
@@ -23,13 +23,13 @@ export class ChunkFates {
   readonly #stored = new Set<string>();
   walks = 0;
 
-  /** A rewrite has stored the chunk, and is going to name it. */
+  /** Records that a rewrite has stored the chunk, and is about to reference it. */
   noteStored(key: Buffer): void {
     this.#stored.add(key.toString("hex"));
   }
 
   noteNamed(entry: Entry): void {
-    // What is set aside is not protected anew, and neither is what a rewrite leaves in place.
+    // Preserved records do not renew a chunk's protection, nor do extents that a rewrite keeps.
     const rewritten = newChunksOf(entry).filter(({ key }) => this.#stored.has(key.toString("hex")));
     for (const { key } of rewritten) this.#stored.delete(key.toString("hex"));
     for (const { key } of [...changesOf(entry), ...rewritten]) {
@@ -46,8 +46,8 @@ export class ChunkFates {
   }
 
   /**
-   * Marks, drops what nobody reads, and sweeps; unless the replica stops leading meanwhile.
-   * `proposed` is called with the grain of each record that is being dropped.
+   * Marks, drops unread records, and sweeps. Stops early if the replica loses the lead. `proposed`
+   * is called with the grain of each record being dropped.
    */
   async walk(
     replica: Replica,

@@ -9,7 +9,7 @@ function keyOf(tag: number, sectorCount: number): string {
   return chunkKey(bytes).toString("hex");
 }
 
-/** A shard with two members, a fenced gateway and some writes; `expected` has these by grain. */
+/** Starts a two-member shard with an attached gateway. `expected` has the written keys by grain. */
 export async function begin(
   seed: number,
   grains = 20,

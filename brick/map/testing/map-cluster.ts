@@ -25,7 +25,7 @@ import {
 import { decodeReplicaHead } from "../replica/replica-messages.ts";
 import type { Replica } from "../replica/replica-state.ts";
 
-/** No cluster has more bricks. */
+/** The most bricks in a test cluster. */
 const bricksMax = 9;
 export const gatewayBrick = 10;
 export const branch = 1;
@@ -40,14 +40,12 @@ export interface TestNode {
 
 type View = Partial<ShardRecord> & { primary: BrickNumber };
 
-/**
- * Bricks with a store and a map service each. Tests set the views and send a gateway's requests.
- */
+/** Simulated bricks with a store and a map service each. Tests set the views and act as gateway. */
 export class MapCluster {
   readonly world: SimWorld;
   readonly nodes = new Map<BrickNumber, TestNode>();
   readonly #boots = new Map<BrickNumber, number>();
-  /** It runs on a machine of its own, which is not a brick. */
+  /** The gateway's connection. It runs on a separate machine, which is not a brick. */
   readonly gateway: Calls;
   shard: ShardRecord;
   volumes: ClusterState["volumes"] = volumesOf([branch]);
@@ -154,7 +152,7 @@ export class MapCluster {
     throw new Error("no answer that counts");
   }
 
-  /** Begins an attachment, or a generation of the present one. */
+  /** Starts a new attachment epoch, or a new generation within the current one. */
   async fence(epoch: number, generation = 0): Promise<MapReply> {
     if (epoch !== this.epoch) this.sequence = 0;
     this.epoch = epoch;
@@ -165,7 +163,7 @@ export class MapCluster {
     );
   }
 
-  /** Writes sectors of a grain inline; the bytes say which write it was. */
+  /** Writes sectors of a grain inline. The data is derived from `tag`, to identify the write. */
   async write(
     grain: number,
     firstSector: number,
@@ -290,7 +288,7 @@ export class MapCluster {
     );
   }
 
-  /** Recovery as the control plane does it; returns the brick that leads then. */
+  /** Runs a recovery as the control plane would, and returns the new primary. */
   async recover(bricks: BrickNumber[], everyoneReported: boolean): Promise<BrickNumber> {
     const view = this.shard.view + 1;
     const reports = new Map<BrickNumber, Buffer>();
@@ -320,7 +318,7 @@ export class MapCluster {
   }
 }
 
-/** Volumes that write these branches, and have neither origins nor snapshots. */
+/** Volume records for these branches, without origins or snapshots. */
 export function volumesOf(branches: readonly number[]): ClusterState["volumes"] {
   const volumeOf = (branch: number) => {
     const uuid = `volume${branch}`;
@@ -336,12 +334,12 @@ export function replicaOf(cluster: MapCluster, brick: number): Replica {
   return replica!;
 }
 
-/** The kind of a message between replicas; undefined: it is another message. */
+/** The kind of a message between replicas, or undefined for any other message. */
 export function kindOf({ type, body }: Message) {
   return type === messageType.mapReplica ? decodeReplicaHead(Buffer.concat(body))?.kind : undefined;
 }
 
-/** The addresses of the machines from 1 on. */
+/** The addresses of the machines numbered 1 to `last`. */
 function peersTo(last: BrickNumber): Map<BrickNumber, string> {
   return new Map(Array.from({ length: last }, (_, at) => [at + 1, `sim:${at + 1}`]));
 }

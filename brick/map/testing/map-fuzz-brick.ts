@@ -12,15 +12,15 @@ import type { Entry } from "../messages/entry.ts";
 import type { Replica } from "../replica/replica-state.ts";
 import { FuzzUpkeep } from "./map-fuzz-upkeep.ts";
 
-/** One life of a brick's process. */
+/** A brick's process, from one start to the next crash. */
 export interface FuzzBrick {
   readonly brick: BrickNumber;
   readonly host: SimHost;
   readonly store: Store;
   readonly map: MapService;
-  /** Whether it announces that its log was cut. Otherwise only its replicas say so. */
+  /** Whether the brick announces a truncated log. If not, only its replicas report the damage. */
   readonly cut: boolean;
-  /** The newest state that it has learnt. */
+  /** The newest cluster state that the brick has received. */
   state: ClusterState;
   readonly upkeep: FuzzUpkeep;
 }

@@ -1,6 +1,6 @@
 import type { Prng } from "../../host/prng.ts";
 
-/** The faults of a run. They are drawn once for each seed, so that runs differ in kind. */
+/** The fault rates of a run. They are drawn once per seed, so that runs differ in character. */
 export interface Dials {
   bricks: number;
   shards: number;
@@ -18,17 +18,17 @@ export interface Dials {
   strandEveryMs: number;
   checkpointEveryMs: number;
   takeoverEveryMs: number;
-  /** Something happens to the volumes and their snapshots. */
+  /** The interval between random volume and snapshot operations. */
   volumesEveryMs: number;
-  /** Garbage collection begins to walk a shard. */
+  /** The interval between garbage collection walks of a shard. */
   walkEveryMs: number;
-  /** A shard rewrites one of its records. */
+  /** The interval between grain rewrites. */
   rewriteEveryMs: number;
-  /** A change writes or unmaps one whole grain, and so hides all that the origins have there. */
+  /** The chance that a change covers a whole grain, shadowing all of the origins' data there. */
   wholeGrainChance: number;
-  /** A step of the volumes works towards a longer chain of origins. */
+  /** The chance that a volume operation lengthens a chain of origins. */
   chainChance: number;
-  /** The gateways change a grain at the moment when upkeep proposes an entry for it. */
+  /** The chance that gateways change a grain just as upkeep proposes an entry for it. */
   raceChance: number;
   stateDelayMsMax: number;
   transferAfterMs: number;
@@ -66,7 +66,7 @@ export function drawDials(prng: Prng): Dials {
 }
 
 /**
- * A run in which chains of clones, upkeep and the gateways meet all the time. Under the usual
+ * Settings in which chains of clones, upkeep and gateway writes race constantly. With the usual
  * faults a shard is unavailable for most of a run, and commits too little for such races.
  */
 export const upkeepRaces: Partial<Dials> = {

@@ -30,7 +30,7 @@ export interface FuzzWorld {
   /** The primary as a gateway knows it, which may be out of date. */
   primaryOf(shard: number): { brick: BrickNumber; view: number };
   readonly tag: { next: number };
-  /** The generation that the shards of the branch are to begin now; 0: none. */
+  /** The generation of the branch's pending snapshot, or 0 if none is pending. */
   cutting(branch: number): number;
   readonly volumes: {
     /** The points of each snapshot that exists. */
@@ -51,7 +51,7 @@ interface Operation {
 export class FuzzGateway {
   readonly epoch: number;
   readonly branch: number;
-  /** Where the volume's data are: in its branch, and at its origins. */
+  /** The volume's look-up order: its own branch, then its origins. */
   readonly #points: readonly Point[];
   readonly counts = { landed: 0, cancelled: 0, lookups: 0 };
   issuing = true;
@@ -143,7 +143,7 @@ export class FuzzGateway {
     this.#stopped = true;
   }
 
-  /** The chunk written last, which references name. */
+  /** The last chunk written, which later references point to. */
   #chunk: { key: Buffer; sectors: number } | null = null;
 
   #tick(): void {
@@ -275,7 +275,7 @@ export class FuzzGateway {
     return { ...where, key: chunkKey(this.#bytes(1)), holders: [1, 2] };
   }
 
-  /** Mostly new content, and sometimes the same as in other writes. */
+  /** Generates a write's data: usually unique, sometimes a duplicate of other writes. */
   #bytes(sectorCount: number): Buffer {
     const { tag } = this.#world;
     tag.next += 1;

@@ -34,8 +34,8 @@ export class FuzzGateways {
   }
 
   /**
-   * Upkeep has just proposed an entry for this grain. The entry is in flight for about a
-   * millisecond, so random changes would hardly ever meet it.
+   * Races a change against the entry that upkeep has just proposed for this grain. That entry is in
+   * flight for about a millisecond, so random changes would hardly ever hit it.
    */
   race(shard: number, grain: number): void {
     // An unmap of a whole run of grains leaves tombstones beyond those that are in use.
@@ -48,7 +48,7 @@ export class FuzzGateways {
     for (const gateway of this.#gateways) gateway.issuing = false;
   }
 
-  /** Every volume has a gateway. Those of branches that are not written any more end soon. */
+  /** Gives every volume a gateway, and soon stops the gateways of branches no longer written. */
   serve(volumes: readonly VolumeRecord[]): void {
     for (const gateway of this.#gateways) {
       const isWritten = volumes.some(({ branch }) => branch === gateway.branch);

@@ -8,7 +8,7 @@ import type { MapService } from "../map-service.ts";
 /** What a recovery needs of the cluster. */
 export interface RecoveryDeps {
   state(): ClusterState;
-  /** null: no answer in time. The request may be carried out all the same, even later. */
+  /** Resolves to null on a timeout. The request may still be executed, even later. */
   ask<T>(
     brick: BrickNumber,
     timeoutMs: number,
@@ -19,7 +19,7 @@ export interface RecoveryDeps {
   decide(command: Command): boolean;
 }
 
-/** Has one brick merge the logs of these and lead the next view, as the Raft leader does. */
+/** Has one of the bricks merge their logs and lead the next view, as the Raft leader would. */
 export async function tryRecovery(
   deps: RecoveryDeps,
   shard: number,

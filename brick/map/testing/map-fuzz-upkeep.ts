@@ -23,7 +23,7 @@ function recordsOf({ table, shard, facts }: Replica): TableEntry[] {
   return table.scan("base", shard, facts.incarnation, null, allRecords).entries;
 }
 
-/** What garbage collection and rewrites do to one shard, at a brick that leads it. */
+/** Simulates garbage collection and rewrites on a shard's primary. */
 export class FuzzUpkeep {
   readonly #unread: UnreadRecords;
   readonly #state: () => ClusterState;
@@ -80,10 +80,7 @@ export class FuzzUpkeep {
   }
 }
 
-/**
- * Checks that each record counts for some reader. It does so, too, where a reader sees that it says
- * "nothing".
- */
+/** Checks that every record affects what some reader sees, even if only by hiding an origin. */
 export function checkNoneUnread(
   replica: Replica,
   readers: readonly (readonly Point[])[],
@@ -98,7 +95,7 @@ export function checkNoneUnread(
     const before = seen();
     const key = { branch, grain, generation };
     const mark = Buffer.alloc(keyBytes, 1);
-    // Removing it would not tell: a farther origin may have the same chunk there.
+    // Change the key instead of removing the record: a farther origin may have the same chunk.
     const extents = value.extents.map((extent) => ({ ...extent, key: mark }));
     table.putRecord("base", shard, facts.incarnation, key, encodeGrain({ ...value, extents }));
     const isRead = seen() !== before;

@@ -13,7 +13,7 @@ import type { ShardHistory } from "./map-history.ts";
 const volumesMax = 3;
 const snapshotsMax = 5;
 
-/** Where the volume's readers look for a grain. */
+/** The volume's look-up order: its own branch, then its origins. */
 export function pointsOf({ branch, origins }: VolumeRecord): readonly Point[] {
   return [{ branch, generation: liveGeneration }, ...origins];
 }
@@ -24,8 +24,8 @@ function pointOf({ volumes }: Pick<SnapshotRecord, "volumes">): SnapshotVolume {
 }
 
 /**
- * Takes and deletes snapshots, clones and volumes, and rolls volumes back, as chance will have it.
- * A snapshot is ready when every shard has begun its generation.
+ * Randomly creates and deletes snapshots, clones and volumes, and rolls volumes back. A snapshot is
+ * ready when every shard has started its generation.
  */
 export class FuzzVolumes {
   readonly counts = { snapshots: 0, clones: 0, rollbacks: 0, deleted: 0 };
@@ -51,13 +51,13 @@ export class FuzzVolumes {
     return Object.values(this.#state().volumes);
   }
 
-  /** The generation that the shards of this branch are being told to begin; 0: none. */
+  /** The generation of the branch's pending snapshot, or 0 if none is pending. */
   cutting(branch: number): number {
     const points = Object.values(this.#state().cuts).map(pointOf);
     return points.find((point) => point.branch === branch)?.generation ?? 0;
   }
 
-  /** What every reader that can read now looks at. */
+  /** The look-up points of every volume and every ready snapshot. */
   readers(): (readonly Point[])[] {
     return [...this.snapshotReaders(), ...this.volumes.map(pointsOf)];
   }
@@ -92,7 +92,7 @@ export class FuzzVolumes {
   /**
    * Takes a snapshot of the last volume, or rolls the volume back to it. Most of these snapshots
    * are then deleted, so that only a clone reads the old branch. The others keep the data of
-   * farther origins, which a wrong gap would show.
+   * farther origins alive, which would show through if an unmap failed to hide it.
    */
   #extendChain(): void {
     const volume = this.volumes.at(-1)!;
@@ -136,7 +136,7 @@ export class FuzzVolumes {
     this.counts.deleted += 1;
   }
 
-  /** A volume whose data are a snapshot's, until it is written. */
+  /** Moves the volume to a new branch whose origin is the snapshot. */
   #begin(volume: VolumeRecord, snapshot: SnapshotRecord): void {
     const from = pointOf(snapshot);
     const { branchNext: branch, volumes } = this.#state();
@@ -164,7 +164,7 @@ export class FuzzVolumes {
     this.counts.rollbacks += 1;
   }
 
-  /** A volume goes with its snapshots. Clones live on. */
+  /** Deletes a volume and its snapshots. Its clones remain. */
   #deleteVolume({ name, uuid }: VolumeRecord): void {
     if (this.volumes.length === 1) return;
     const { [name]: _, ...volumes } = this.#state().volumes;
@@ -172,7 +172,7 @@ export class FuzzVolumes {
     this.#change({ volumes, snapshots });
   }
 
-  /** Gives up the snapshots that are not ready yet. */
+  /** Abandons all pending snapshots. */
   endAllCuts(): void {
     this.#change({ cuts: {} });
   }

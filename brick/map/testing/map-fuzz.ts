@@ -41,12 +41,12 @@ interface BrickSlot {
   leaseEndMs: number;
   silentSinceMs: number;
   frozenUntilMs: number;
-  /** It neither hears the control plane nor is heard by it. */
+  /** Until this time the brick is cut off from the control plane, in both directions. */
   deafUntilMs: number;
   starting: boolean;
 }
 
-/** Bricks with random faults, and checks of what must hold whatever happens. */
+/** Runs map replicas under random faults, and checks their invariants. */
 export class MapFuzz implements FuzzWorld {
   readonly world: SimWorld;
   readonly dials: Dials;
@@ -94,7 +94,7 @@ export class MapFuzz implements FuzzWorld {
     return { brick, view };
   }
 
-  /** Faults for a while; then everything is put right and examined. */
+  /** Injects faults for `troubleMs`, then heals everything and checks the result. */
   async run(troubleMs: number): Promise<void> {
     for (const brick of this.#bricks()) this.#start(brick);
     this.#every(15, () => this.#control());
@@ -102,7 +102,7 @@ export class MapFuzz implements FuzzWorld {
     this.#gateways.serve(this.volumes.volumes);
     this.#beginFaults();
     await this.world.runFor(troubleMs);
-    await this.#putRight();
+    await this.#healAndCheck();
     this.#ended = true;
   }
 
@@ -176,7 +176,7 @@ export class MapFuzz implements FuzzWorld {
     );
   }
 
-  // The control plane: the product's rules, decided at once.
+  // The control plane: the product's planning rules, applied at once without Raft.
 
   #isHeard(slot: BrickSlot): boolean {
     const { nowMs } = this.world.clock;
@@ -291,7 +291,7 @@ export class MapFuzz implements FuzzWorld {
     for (const { node } of this.#slots.values()) if (node !== null) this.#tellLater(node);
   }
 
-  /** Volumes and snapshots change without commands: only the map is examined here. */
+  /** Changes volumes and snapshots directly, without commands: only the map is under test. */
   #change(change: Partial<ClusterState>): void {
     this.#publish({ ...this.state, ...change, version: this.state.version + 1 });
     this.#gateways.serve(this.volumes.volumes);
@@ -330,7 +330,7 @@ export class MapFuzz implements FuzzWorld {
     });
   }
 
-  /** What snapshots hold, in all replicas that know of them. */
+  /** Checks the content of snapshots on every replica that has committed them. */
   #examineSnapshots(): void {
     const readers = this.volumes.snapshotReaders();
     for (const [shard, history] of this.histories.entries()) {
@@ -344,8 +344,8 @@ export class MapFuzz implements FuzzWorld {
   }
 
   /**
-   * What all readers find in the grains that the entry has changed. The next write would cover a
-   * wrong result, most often before a look-up has seen it.
+   * Checks what all readers see in the grains that the entry changed. Otherwise the next write
+   * would usually cover a wrong result before a look-up noticed it.
    */
   #examineChange(replica: Replica, entry: Entry): void {
     const history = this.histories[replica.shard]!;
@@ -355,7 +355,7 @@ export class MapFuzz implements FuzzWorld {
     }
   }
 
-  // Recovery, as the Raft leader goes about it.
+  // Recovery, as the Raft leader runs it.
 
   #recover(shard: number, view: number, bricks: readonly BrickNumber[]): void {
     if (this.#recovering.has(shard)) return;
@@ -374,7 +374,7 @@ export class MapFuzz implements FuzzWorld {
     });
   }
 
-  /** null: no answer in time. The request may be carried out all the same, even later. */
+  /** Resolves to null on a timeout. The request may still be executed, even later. */
   #askBrick<T>(
     brick: BrickNumber,
     timeoutMs: number,
@@ -394,7 +394,7 @@ export class MapFuzz implements FuzzWorld {
     });
   }
 
-  // Trouble.
+  // Faults.
 
   #beginFaults(): void {
     const { dials } = this;
@@ -441,7 +441,7 @@ export class MapFuzz implements FuzzWorld {
     every(examineEveryMs, () => this.#examineSnapshots());
   }
 
-  /** A power cut right after a checkpoint shows whether that was ahead of the log. */
+  /** Sometimes cuts power right after a checkpoint, to catch one that is ahead of the log. */
   #checkpoint(brick: BrickNumber): void {
     const { node } = this.#slots.get(brick)!;
     if (node === null) return;
@@ -455,15 +455,15 @@ export class MapFuzz implements FuzzWorld {
   }
 
   /**
-   * A primary whose entries reach few other bricks collects a log of its own, and crashes. When
-   * other bricks have gone on without it, they crash too.
+   * Isolates a primary so that its log diverges, then crashes it. After the other bricks have
+   * continued without it, they crash too.
    */
   #strand(shard: number): void {
     const brick = this.state.shards[shard]!.primary;
-    for (const other of this.#bricks()) {
-      if (other === brick || this.#prng.chance(0.2)) continue;
-      this.world.network.set(brick, other, { cut: true });
-      this.world.after(500, () => this.world.network.set(brick, other, { cut: false }));
+    for (const peer of this.#bricks()) {
+      if (peer === brick || this.#prng.chance(0.2)) continue;
+      this.world.network.set(brick, peer, { cut: true });
+      this.world.after(500, () => this.world.network.set(brick, peer, { cut: false }));
     }
     this.world.after(this.#prng.between(20, 200), () => {
       if (!this.#faults) return;
@@ -483,7 +483,7 @@ export class MapFuzz implements FuzzWorld {
     slot.frozenUntilMs = this.world.clock.nowMs + durationMs;
   }
 
-  async #putRight(): Promise<void> {
+  async #healAndCheck(): Promise<void> {
     this.#faults = false;
     for (const slot of this.#slots.values()) slot.deafUntilMs = 0;
     const all = [...this.#bricks(), gatewayBrick];
@@ -505,7 +505,7 @@ export class MapFuzz implements FuzzWorld {
       });
   }
 
-  /** Nothing is kept that nobody reads, and nothing at all when there are no readers. */
+  /** Checks that GC leaves no unread record, and no record at all once all readers are gone. */
   async #examineSpace(): Promise<void> {
     this.volumes.endAllCuts();
     await this.#collectGarbage();
@@ -517,7 +517,7 @@ export class MapFuzz implements FuzzWorld {
     for (const leader of leaders) checkEmpty(leader);
   }
 
-  /** The second walk finds what only records read that the first one has removed. */
+  /** Walks repeatedly, because dropping some records can leave others without a reader. */
   async #collectGarbage(): Promise<void> {
     await this.world.runFor(500);
     for (let walk = 0; walk < 3; walk += 1) {

@@ -17,8 +17,8 @@ import type { GrainKey } from "../table/map-table-keys.ts";
 import type { ChunkFates } from "./chunk-fates.ts";
 
 /**
- * What each sector of a grain holds: a chunk's key and the sector inside it; null: it was unmapped;
- * undefined: this branch never wrote it.
+ * Each sector's content: a chunk key and a sector of that chunk, null if it was unmapped, or
+ * undefined if this branch never wrote it.
  */
 type Sectors = readonly (string | null | undefined)[];
 
@@ -42,7 +42,7 @@ interface Settled {
   readonly grains: readonly number[];
 }
 
-/** Ops, both ends included. */
+/** An inclusive range of ops. */
 interface Span {
   readonly from: number;
   readonly to: number;
@@ -56,17 +56,17 @@ function common(a: Span, b: Span): Span[] {
 const unwritten: Sectors = new Array<undefined>(sectorsPerGrain).fill(undefined);
 
 /**
- * Everything that any replica of one shard has ever committed, by op. There must be only one
- * history, and every answer and every table must follow from it, those of snapshots included.
+ * The reference model: every entry that any replica of one shard has committed, by op. There must
+ * be a single history, and every reply, table and snapshot must be consistent with it.
  */
 export class ShardHistory {
   readonly ops: string[] = [""];
   readonly #branches = new Map<number, BranchHistory>();
   readonly #settled = new Map<string, Settled>();
   readonly #leaders = new Map<number, BrickNumber>();
-  /** The newest op that an answer has shown or acknowledged, by branch and grain. */
+  /** By branch and grain, the newest op that a reply has exposed or acknowledged. */
   readonly #shown = new Map<string, number>();
-  /** Sectors of chunks that hold the same as others: the shard has rewritten a grain. */
+  /** Maps each sector of a rewritten chunk to the original sector with the same content. */
   readonly #sameAs = new Map<string, string>();
   readonly shard: number;
   readonly fates: ChunkFates;
@@ -80,7 +80,7 @@ export class ShardHistory {
     return this.ops.length - 1;
   }
 
-  /** A replica has committed the entry; true when it is the first to do so. */
+  /** Records a replica's commit of the entry. Returns true if it is the first replica to do so. */
   commit(replica: Replica, entry: Entry): boolean {
     const { role, view, self } = replica;
     if (role.is === "primary") {
@@ -120,7 +120,7 @@ export class ShardHistory {
       this.#settled.set(name, { end: kind === "cancel" ? "cancelled" : "landed", op, grains });
     }
     this.fates.noteNamed(entry);
-    // What the shard changes by itself leaves the content as it is.
+    // Upkeep entries do not change the content.
     if (epoch === 0) return;
     for (const change of changesOf(entry)) {
       const { grain, grainCount, firstSector, sectorCount, isHandoff } = change;
@@ -159,13 +159,13 @@ export class ShardHistory {
     versions.push({ op, sectors });
   }
 
-  /** The name of what a sector of a chunk holds. */
+  /** A canonical name for the content of a chunk's sector. */
   #content(key: string, sector: number): string {
     const name = `${key}+${sector}`;
     return this.#sameAs.get(name) ?? name;
   }
 
-  /** The shard has stored a new chunk, whose sectors hold what those of older chunks do. */
+  /** Records that a rewrite stored a new chunk, whose sectors equal those of older chunks. */
   noteRewrite({ key, firstSector, parts }: StoredChunk): void {
     this.fates.noteStored(key);
     for (const { source, ...part } of parts) {
@@ -180,13 +180,13 @@ export class ShardHistory {
     return this.#branches.get(branch)?.generation ?? 1;
   }
 
-  /** The op that began the generation, or one above it; undefined: none has yet. */
+  /** The op that began this generation or a later one, or undefined if none has yet. */
   cutOf({ branch, generation }: Point): number | undefined {
     if (generation === liveGeneration) return Number.POSITIVE_INFINITY;
     return this.#branches.get(branch)?.cuts.find((cut) => cut.generation >= generation)?.op;
   }
 
-  /** What a reader finds in a grain that looks at these points. The first may be `asOf` an op. */
+  /** A grain's expected content through these points. The first point is read as of op `asOf`. */
   at(points: readonly Point[], grain: number, asOf = Number.POSITIVE_INFINITY): Sectors {
     let found = unwritten;
     for (const point of points) {
@@ -203,7 +203,7 @@ export class ShardHistory {
     return this.#settled.get(`${epoch}.${sequence}`)?.end;
   }
 
-  /** One op must have changed all these grains, and later look-ups must see it. */
+  /** Checks that a single op changed all these grains, and requires later look-ups to see it. */
   acknowledge(branch: number, epoch: number, sequence: number, grains: readonly number[]): void {
     const settled = this.#settled.get(`${epoch}.${sequence}`)!;
     check.deepEqual(settled.grains, grains, `op ${settled.op} is not the whole of its command`);
@@ -219,8 +219,8 @@ export class ShardHistory {
   }
 
   /**
-   * Checks a look-up that began when `since` had been shown. Its grains must be as they were after
-   * one of the shard's ops, so that no entry is seen in part.
+   * Checks a look-up that began after op `since` was exposed. Its grains must all match the state
+   * after a single op, no older than that, so that no entry is seen in part.
    */
   seen(
     points: readonly Point[],
@@ -238,7 +238,7 @@ export class ShardHistory {
         const to = (ops[at + 1] ?? this.lastOp + 1) - 1;
         return same(held, this.at(points, grain, from)) ? [{ from, to }] : [];
       });
-      spans = spans.flatMap((span) => like.flatMap((other) => common(span, other)));
+      spans = spans.flatMap((span) => like.flatMap((likeSpan) => common(span, likeSpan)));
       check.ok(spans.length > 0, `grains up to ${grain} were seen as at no op after ${since}`);
     }
     const op = Math.min(...spans.map(({ from }) => from));
@@ -247,7 +247,7 @@ export class ShardHistory {
     }
   }
 
-  /** Checks what a primary said that grains held at these points. */
+  /** Checks a primary's reply about the grains' content at these points. */
   checkPast(
     points: readonly Point[],
     grains: readonly number[],
@@ -262,7 +262,7 @@ export class ShardHistory {
     }
   }
 
-  /** Checks what a primary said of changes between the generation `since` and these points. */
+  /** Checks a primary's reply about the changes between generation `since` and these points. */
   checkChanges(
     points: readonly Point[],
     since: number,
@@ -315,7 +315,7 @@ export class ShardHistory {
         const extents = found.get(grain) ?? [];
         const isRight = same(this.#sectorsOf(extents), this.at(points, grain));
         check.ok(isRight, `${who}: grain ${grain} holds something else`);
-        // Other replicas may lag behind a rewrite. They answer nobody.
+        // Check only the primary: other replicas may lag behind a rewrite, but serve no reads.
         if (isLeadConfirmed(replica)) {
           check.ok(!this.fates.isSwept(extents), `${who}: a chunk of grain ${grain} was swept`);
         }

@@ -28,7 +28,7 @@ export function clone(cluster: MapCluster, clonedBranch: number, generation: num
   cluster.tell();
 }
 
-/** The keys of the chunks in the first grains, as a reader of these points finds them. */
+/** The chunk keys of the first 40 grains, read through these points. */
 export function keysAt(
   cluster: MapCluster,
   brick: number,

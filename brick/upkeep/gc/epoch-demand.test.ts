@@ -25,12 +25,12 @@ function settled(): EpochDemand {
 
 const later = { ...rested, gcEpoch: 9, marked: 9 };
 
-test("after its start a brick asks for epochs once, and at rest not again", () => {
+test("a brick requests GC epochs once after it starts, and not again while idle", () => {
   const demand = settled();
   assert.equal(demand.update({ ...later, nowMs: 10 * gcOptionsDefault.idleMs }), undefined);
 });
 
-test("a brick asks for epochs after much garbage, or after any garbage and a long time", () => {
+test("a brick requests GC epochs for much garbage, or for any after a long time", () => {
   const demand = settled();
   assert.equal(demand.update({ ...later, releasedBytes: 999 }), undefined);
   assert.deepEqual(demand.update({ ...later, releasedBytes: 1000 }), {
@@ -50,7 +50,7 @@ test("any garbage is urgent while hosts wait for it", () => {
   assert.deepEqual(demand.update(short), { wantedEpoch: 11, urgent: true });
 });
 
-test("a nearly full brick asks for epochs after less garbage, but not for every write", () => {
+test("a nearly full brick requests GC epochs for less garbage, but not for every write", () => {
   const demand = settled();
   const tight = { ...later, headroomBytes: 800 };
   assert.equal(demand.update({ ...tight, releasedBytes: 99 }), undefined);
@@ -60,7 +60,7 @@ test("a nearly full brick asks for epochs after less garbage, but not for every 
   });
 });
 
-test("expired snapshots are collected soon when space is tight, and else within the hour", () => {
+test("expired snapshots are collected at once if space is tight, else within an hour", () => {
   const demand = settled();
   demand.noteExpiry();
   assert.equal(demand.update(later), undefined);
@@ -70,7 +70,7 @@ test("expired snapshots are collected soon when space is tight, and else within 
   assert.equal(other.update({ ...later, nowMs: gcOptionsDefault.idleMs })?.wantedEpoch, 11);
 });
 
-test("a brick asks for no more epochs before its sweep, unless hosts wait", () => {
+test("a brick requests no more GC epochs before its sweep, unless hosts are waiting", () => {
   const demand = settled();
   assert.equal(demand.update({ ...later, releasedBytes: 1000 })?.wantedEpoch, 11);
   const next = { ...later, gcEpoch: 11, marked: 11, releasedBytes: 9000 };
@@ -78,7 +78,7 @@ test("a brick asks for no more epochs before its sweep, unless hosts wait", () =
   assert.equal(demand.update({ ...next, isShort: true })?.wantedEpoch, 13);
 });
 
-test("a brick joins in epochs of other bricks if it has enough garbage", () => {
+test("a brick joins another brick's GC epochs if it has enough garbage", () => {
   const begun = { ...later, gcEpoch: 10, marked: 9 };
   assert.equal(settled().update({ ...begun, releasedBytes: 499 }), undefined);
   const demand = settled();
@@ -87,7 +87,7 @@ test("a brick joins in epochs of other bricks if it has enough garbage", () => {
   assert.equal(demand.update({ ...next, releasedBytes: 1500 }), undefined);
 });
 
-test("a brick joins in further epochs while it sweeps", () => {
+test("a brick joins further GC epochs while it sweeps", () => {
   const demand = settled();
   demand.update({ ...later, releasedBytes: 1000 });
   const begun = { ...later, gcEpoch: 12, marked: 11 };
@@ -101,7 +101,7 @@ test("a brick joins in further epochs while it sweeps", () => {
   assert.equal(other.update(next), undefined);
 });
 
-test("one sweep is enough for all epochs asked for, unless space is short", () => {
+test("one sweep serves all requested epochs, unless space is short", () => {
   const demand = settled();
   demand.update({ ...later, releasedBytes: 1000 });
   assert.equal(demand.isSweepDue(10, false), false);
@@ -117,20 +117,20 @@ test("one sweep is enough for all epochs asked for, unless space is short", () =
   assert.equal(demand.isSweepDue(15, false), true, "whatever is asked for, a sweep comes");
 });
 
-test("a brick that was away for part of an epoch asks for two more", () => {
+test("a brick that was down for part of a GC epoch requests two more", () => {
   const demand = new EpochDemand(gcOptionsDefault);
   demand.update(rested);
   const missed = { ...rested, gcEpoch: 9, marked: 9, maySweep: false };
   assert.equal(demand.update(missed)?.wantedEpoch, 11);
 });
 
-test("a destroyed volume is garbage at once", () => {
+test("destroying a volume triggers urgent GC epochs at once", () => {
   const demand = settled();
   demand.noteRelease(9);
   assert.deepEqual(demand.update(later), { wantedEpoch: 11, urgent: true });
 });
 
-test("the space of a destroyed volume does not wait for epochs asked for later", () => {
+test("the sweep for a destroyed volume does not wait for epochs requested later", () => {
   const demand = settled();
   const begun = { ...later, gcEpoch: 10, marked: 9 };
   demand.update(begun);

@@ -26,7 +26,7 @@ function stateOf(count: number, away: readonly number[] = []): ClusterState {
       marked: 1,
       begunMs: 0,
       steady: Object.fromEntries(
-        numbers.filter((one) => !away.includes(one)).map((number) => [number, steady]),
+        numbers.filter((brickNumber) => !away.includes(brickNumber)).map((number) => [number, steady]),
       ),
     },
   } as unknown as ClusterState;
@@ -34,9 +34,9 @@ function stateOf(count: number, away: readonly number[] = []): ClusterState {
 
 const key = (seed: number) => Buffer.alloc(32, seed);
 
-/** The questions for each brick, as text. */
+/** The keys to send to each brick, as text. */
 function shown(questions: Map<number, Buffer[]>): string[] {
-  return [...questions].map(([brick, keys]) => `${brick}: ${keys.map((one) => one[0]).join(" ")}`);
+  return [...questions].map(([brick, keys]) => `${brick}: ${keys.map((chunkKey) => chunkKey[0]).join(" ")}`);
 }
 
 test("each holder is asked once for each chunk, and no other brick if all have it", () => {
@@ -71,7 +71,7 @@ test("with too few copies found, every other brick is asked and the map correcte
   assert.deepEqual(page.corrections(state), [{ key: key(7), holders: [1, 4], surplus: 0 }]);
 });
 
-test("a brick that is away is not asked, and stays named", () => {
+test("a holder that is down is not asked, and stays listed in the map", () => {
   const page = new MarkPage();
   page.add(key(7), [1, 2], 2);
   const state = stateOf(3, [2]);
@@ -82,7 +82,7 @@ test("a brick that is away is not asked, and stays named", () => {
   assert.deepEqual(page.corrections(state), [{ key: key(7), holders: [1, 3, 2], surplus: 0 }]);
 });
 
-test("while too few copies are found the map keeps the hints that it has", () => {
+test("the map's holder list is left alone while too few copies have been found", () => {
   const page = new MarkPage();
   page.add(key(7), [1, 2], 2);
   // Brick 3 has just returned, and may have the chunk.
@@ -94,7 +94,7 @@ test("while too few copies are found the map keeps the hints that it has", () =>
   assert.deepEqual(page.corrections(state), []);
 });
 
-test("the copy at a volume's pinned brick is never the surplus one, present or away", () => {
+test("a pinned copy is never dropped as surplus, even while its brick is down", () => {
   for (const away of [[], [4]]) {
     for (let seed = 1; seed <= 20; seed += 1) {
       const page = new MarkPage();
@@ -118,7 +118,7 @@ test("the copy at a volume's pinned brick is never the surplus one, present or a
   assert.deepEqual(page.corrections(stateOf(3)), [], "each of them is a pinned brick");
 });
 
-/** A page for which every brick that is asked has all chunks. */
+/** Answers all of the page's requests as if every brick had every chunk. */
 function allHave(page: MarkPage, state: ClusterState): void {
   for (const round of ["byHolder", "byOtherBrick"] as const) {
     for (const [brick, keys] of page[round](state)) {
@@ -131,7 +131,7 @@ function allHave(page: MarkPage, state: ClusterState): void {
   }
 }
 
-test("of surplus copies, only as many as wanted stay named", () => {
+test("an over-replicated chunk keeps only the wanted number of holders in the map", () => {
   const page = new MarkPage();
   page.add(key(7), [1, 2, 3, 4], 2);
   page.add(key(8), [1, 2], 2);
@@ -162,7 +162,7 @@ test("surplus copies are counted by the bricks that have them, not by the map", 
   }
 });
 
-test("the copies that stay named are spread over failure domains", () => {
+test("the copies kept after dropping surplus ones are spread over failure domains", () => {
   const plain = stateOf(4);
   const domains = ["", "a", "a", "a", "b"];
   const bricks = Object.values(plain.bricks).map((brick) => {
@@ -202,7 +202,7 @@ test("marks decode to what was encoded, and random bytes do not crash the decode
   );
 });
 
-/** The holders that are named in the end, when all that are not away have the chunk. */
+/** The corrected holder list, if every holder that is up has the chunk. */
 function namedAfter(state: ClusterState, holders: number[], pins: number[] = []) {
   const page = new MarkPage();
   page.add(key(7), holders, 2, pins);
@@ -215,7 +215,7 @@ test("the only copy on another machine is never surplus", () => {
   assert.deepEqual(namedAfter(withLayout(stateOf(3), "aab"), [1, 2, 3], [1, 2]), [1, 2, 3]);
 });
 
-test("a full brick that lacks a chunk is no longer named, so that repair copies it elsewhere", () => {
+test("a full brick that lacks a chunk is unlisted, so that repair copies it elsewhere", () => {
   const page = new MarkPage();
   page.add(key(7), [1, 2], 2);
   const spacious = stateOf(3);

@@ -9,22 +9,22 @@ import {
   timeShareAt,
 } from "./pace.ts";
 
-test("steps take their share of the time, and short ones have a pause", () => {
+test("the pause after a step keeps the duty cycle, and has a minimum length", () => {
   assert.equal(restMs(10, 0.5, 2), 10);
   assert.equal(restMs(10, 0.25, 2), 30);
   assert.equal(restMs(0, 0.5, 2), 2);
 });
 
-test("after a step that took a minute, the rest is still short", () => {
+test("the pause is capped, even after a step that took a minute", () => {
   assert.equal(restMs(60_000, 0.1, 2), restMsMax);
 });
 
-test("the more hosts depend on it, the more time collecting garbage takes", () => {
+test("garbage collection gets more of a brick's time as its urgency rises", () => {
   const shares = [0, 0.5, 1].map((urgency) => timeShareAt(urgency).toFixed(2));
   assert.deepEqual(shares, ["0.10", "0.28", "0.80"]);
 });
 
-test("full segments are cleaned only when the log is nearly used up", () => {
+test("mostly live segments are cleaned only when the log is nearly full", () => {
   const shareAt = (unwrittenBytes: number) => {
     const urgency = cleaningUrgencyAt({ capacityBytes: 1000, unwrittenBytes, bandBytes: 20 });
     return liveShareMaxAt(urgency, unwrittenBytes < 20).toFixed(2);

@@ -71,14 +71,14 @@ function count(readers: Readers, ...records: Parameters<PastSpace["addGrain"]>[3
 // Chunk 1 is still there. Chunk 2 was overwritten in generation 5, chunk 3 in generation 3.
 const records = [past(3, grain(1, 1, 2, 3)), past(5, grain(3, 1, 2)), present(grain(5, 1))];
 
-test("the past of a volume is what it does not have now", () => {
+test("snapshot space counts only the data that the live volume no longer has", () => {
   assert.deepEqual(count({ snapshots: [3] }, ...records), [2, 0, "3: 2"]);
   assert.deepEqual(count({ snapshots: [5] }, ...records), [1, 0, "5: 1"]);
   assert.deepEqual(count({ snapshots: [6] }, ...records), [0, 0]);
   assert.deepEqual(count({}, ...records), [0, 0], "garbage");
 });
 
-test("the overwritten part of a large chunk belongs to the past", () => {
+test("the overwritten part of a large chunk counts as snapshot space", () => {
   const small = grain(3, 1, 2).extents[1]!;
   const large = { ...small, key: Buffer.alloc(32, 9), firstSector: 0, chunkSectors: 16 };
   const before = { op: 1, generation: 1, extents: [{ ...large, sectorCount: 16 }] };
@@ -86,28 +86,28 @@ test("the overwritten part of a large chunk belongs to the past", () => {
   assert.deepEqual(count({ snapshots: [3] }, past(3, before), present(now)), [1, 0, "3: 1"]);
 });
 
-test("what two snapshots read is freed by neither alone", () => {
+test("data shared by two snapshots counts as unique to neither", () => {
   assert.deepEqual(count({ snapshots: [3, 5] }, ...records), [2, 0, "3: 1"]);
   assert.deepEqual(count({ snapshots: [2, 3] }, ...records), [2, 0]);
 });
 
-test("what a clone reads is not freed with the snapshot", () => {
+test("data that a clone also reads does not count as unique to the snapshot", () => {
   assert.deepEqual(count({ snapshots: [3], cloned: 3 }, ...records), [2, 0]);
   assert.deepEqual(count({ snapshots: [3], cloned: 5 }, ...records), [2, 0, "3: 1"]);
 });
 
-test("a journal is counted as a whole", () => {
+test("a journal's recovery points are counted together as one reader", () => {
   assert.deepEqual(count({ recoveryPoints: [2, 3, 4, 5] }, ...records), [2, 2]);
   assert.deepEqual(count({ recoveryPoints: [4, 5], snapshots: [3] }, ...records), [2, 0, "3: 1"]);
   assert.deepEqual(count({ recoveryPoints: [4, 5], snapshots: [5] }, ...records), [1, 0]);
 });
 
-test("after a rollback, what the volume held last is its past", () => {
+test("after a rollback, the old branch's last data counts as snapshot space", () => {
   const rolledBack = { snapshots: [6], isWritten: false };
   assert.deepEqual(count(rolledBack, ...records), [1, 0, "6: 1"]);
 });
 
-test("a walk counts every grain once, also those that have not changed since", async () => {
+test("the snapshot space walk counts every grain once, including unchanged ones", async () => {
   const { cluster, expected } = await begin(1);
   const { host, map } = cluster.nodes.get(1)!;
   const walk = new PastSpaceWalk({
@@ -126,7 +126,7 @@ test("a walk counts every grain once, also those that have not changed since", a
   await cut(cluster, 2);
   await writeAll(cluster, expected, 0, 5, 2000);
   assert.deepEqual(await counted(), [1, 5]);
-  // After a rollback, the 15 others are of the past as well.
+  // After a rollback, the other 15 grains count as snapshot space too.
   cluster.volumes = {};
   assert.deepEqual(await counted(), [1, 20]);
   cluster.view({ primary: 2, members: [1, 2] });

@@ -13,7 +13,7 @@ const scheduled: SnapshotRecord = {
   volumes: {},
 };
 
-test("an expired snapshot does not hide that a journal was shortened for space", () => {
+test("a journal shortened for space takes priority over a snapshot that just expired", () => {
   const { state } = makeCluster(1);
   const before = { ...state, snapshots: [scheduled] };
   assert.equal(releaseBetween(before, state), "expired");

@@ -19,7 +19,7 @@ function hasStalled(...changes: Partial<StallView>[]): boolean {
   return watch.isStalled;
 }
 
-test("a blocked brick stalls only when it has waited in vain for long", () => {
+test("a blocked brick declares a stall only after a long wait with no space freed", () => {
   assert.equal(hasStalled({}), true);
   assert.equal(hasStalled({ nowMs: stallMsMin - 1 }), false);
   assert.equal(hasStalled({ roundMs: stallMsMin / 2 }), false, "rounds are slow");
@@ -28,7 +28,7 @@ test("a blocked brick stalls only when it has waited in vain for long", () => {
   assert.equal(hasStalled({ isSomeBrickAway: true }, {}), false);
 });
 
-test("a stall ends only when new data fit beside the hidden bytes", () => {
+test("a stall ends only when the headroom exceeds one step of the reserve", () => {
   assert.equal(hasStalled({}, { headroomBytes: 1000, sweptBytes: 1000 }), true);
   assert.equal(hasStalled({}, { headroomBytes: 1001, sweptBytes: 1001 }), false);
 });

@@ -37,7 +37,7 @@ async function collect(cluster: MapCluster): Promise<{ runs: number; records: nu
   return dropped;
 }
 
-test("of deleted snapshots, only what no other one reads is dropped", async () => {
+test("deleting a snapshot drops only the records that no other snapshot reads", async () => {
   const { cluster, expected } = await begin(1, 2);
   await cut(cluster, 2);
   await cut(cluster, 3);
@@ -60,7 +60,7 @@ test("of deleted snapshots, only what no other one reads is dropped", async () =
   await verify(cluster, expected);
 });
 
-test("what a volume held last stays as long as a snapshot reads it", async () => {
+test("a branch that is no longer written keeps the records that a snapshot reads", async () => {
   const { cluster, expected } = await begin(2, 3);
   await cut(cluster, 2);
   const before = new Map(expected);
@@ -76,7 +76,7 @@ test("what a volume held last stays as long as a snapshot reads it", async () =>
   assert.deepEqual(namesOf(cluster), []);
 });
 
-test("an origin's record goes when its clones have data of their own above it", async () => {
+test("an origin's record is dropped once its clones have overwritten that grain", async () => {
   const { cluster, expected } = await begin(3, 2);
   await cut(cluster, 2);
   clone(cluster, 2, 2);
@@ -91,7 +91,7 @@ test("an origin's record goes when its clones have data of their own above it", 
   await verify(cluster, cloned);
 });
 
-test("a snapshot that the state lacks may look past a clone's newest data", async () => {
+test("an origin's record is kept for a clone's snapshot that the state does not have yet", async () => {
   const { cluster } = await begin(4, 1);
   await cut(cluster, 2);
   clone(cluster, 2, 2);
@@ -109,7 +109,7 @@ test("a snapshot that the state lacks may look past a clone's newest data", asyn
   assert.equal(recordsOf(cluster).filter((record) => record.branch === branch).length, 0);
 });
 
-test("an unmap in a clone holds while a nearer origin's unmap is being dropped", async () => {
+test("a clone's unmap hides old data even while its origin's unmap is being dropped", async () => {
   const scene = await MapScene.begin();
   await scene.put(0, "first");
   await cut(scene, 2);

@@ -6,7 +6,7 @@ import { clone, cut } from "../../map/testing/map-snapshots.ts";
 import { KiB } from "../../sizes.ts";
 import { VisibleSpace } from "./visible-space.ts";
 
-test("a clone counts what it sees at its origin, and not what it has written over", async () => {
+test("a clone's size includes its origin's data, but not the origin's later writes", async () => {
   const { cluster, expected } = await begin(1);
   const { host, map } = cluster.nodes.get(1)!;
   const space = new VisibleSpace({

@@ -2,8 +2,8 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { awayLookMs, PinWalk, retryMs } from "./pin-walk.ts";
 
-/** One walk over a shard whose pinned brick lacks that much of the volume. */
-function survey(walk: PinWalk, nowMs: number, lackedBytes: number, isPinOpen = true): void {
+/** Runs one scan of a shard whose pinned brick lacks `lackedBytes` of the volume. */
+function scan(walk: PinWalk, nowMs: number, lackedBytes: number, isPinOpen = true): void {
   assert.ok(walk.isDue(nowMs) && !walk.isFetching);
   walk.begin();
   walk.note("disk", 1000, true, isPinOpen);
@@ -11,17 +11,17 @@ function survey(walk: PinWalk, nowMs: number, lackedBytes: number, isPinOpen = t
   walk.finish(nowMs);
 }
 
-test("a pinned brick is complete once a survey has found everything there", () => {
+test("a pinned copy is complete once a scan finds nothing missing", () => {
   const walk = new PinWalk();
   walk.setPurpose("view 1");
   assert.equal(walk.shareOf("disk"), null);
   assert.equal(walk.isComplete("disk"), false, "nobody has looked yet");
-  survey(walk, 0, 300);
+  scan(walk, 0, 300);
   assert.deepEqual(walk.shareOf("disk"), { doneBytes: 1000, leftBytes: 300 });
   assert.ok(walk.isFetching && walk.isDue(0));
   walk.noteFetched(["disk"], 300, true);
   walk.finish(10);
-  survey(walk, 10, 0);
+  scan(walk, 10, 0);
   assert.ok(walk.isComplete("disk"));
   assert.equal(walk.isDue(1e12), false, "there is nothing left to do");
   walk.setPurpose("view 2");
@@ -29,39 +29,39 @@ test("a pinned brick is complete once a survey has found everything there", () =
   assert.ok(walk.isDue(20));
 });
 
-test("what could not be fetched is tried again after a while", () => {
+test("a failed fetch is retried after a delay", () => {
   const walk = new PinWalk();
   walk.setPurpose("view 1");
-  survey(walk, 0, 300);
+  scan(walk, 0, 300);
   walk.noteFetched(["disk"], 300, false);
   walk.finish(0);
   assert.equal(walk.isDue(retryMs - 1), false);
-  survey(walk, retryMs, 300);
+  scan(walk, retryMs, 300);
   assert.ok(walk.isFetching);
 });
 
-test("a survey that may have passed a new entry is repeated", () => {
+test("a scan is repeated if a write missed the pinned brick meanwhile", () => {
   const walk = new PinWalk();
   walk.setPurpose("view 1");
   walk.begin();
   walk.noteMissed("disk", true, 0);
   walk.finish(0);
   assert.equal(walk.isComplete("disk"), false);
-  survey(walk, retryMs, 0);
+  scan(walk, retryMs, 0);
   assert.ok(walk.isComplete("disk"));
   walk.noteMissed("disk", true, 50_000);
   assert.equal(walk.isComplete("disk"), false);
-  survey(walk, 50_000 + retryMs, 0);
+  scan(walk, 50_000 + retryMs, 0);
   assert.ok(walk.isComplete("disk"));
 });
 
-test("while the pinned brick is away, what it lacks is only counted, and rarely", () => {
+test("while the pinned brick is down, scans are rare and nothing is fetched", () => {
   const walk = new PinWalk();
   walk.setPurpose("view 1");
-  survey(walk, 0, 300, false);
+  scan(walk, 0, 300, false);
   assert.equal(walk.isFetching, false);
   assert.deepEqual(walk.shareOf("disk"), { doneBytes: 1000, leftBytes: 300 });
   walk.noteMissed("disk", false, 1000);
   assert.equal(walk.isDue(awayLookMs - 1), false);
-  survey(walk, awayLookMs, 600, false);
+  scan(walk, awayLookMs, 600, false);
 });

@@ -38,7 +38,7 @@ function placed(state: ClusterState, bricks: number): Map<Buffer, BrickNumber[]>
 
 const empty = { usedBytes: 0, growing: true } as const;
 
-test("a brick that grows gets about its share, and nothing moves twice", () => {
+test("a newly added brick gets about its share of chunks, and no chunk moves twice", () => {
   const state = stateOf({}, {}, {}, empty);
   const at = placed(state, 3);
   let moves = 0;
@@ -57,13 +57,13 @@ test("a brick that grows gets about its share, and nothing moves twice", () => {
   assert.ok(moves > 0.4 * keys.length && moves < 0.6 * keys.length, `${moves} moves`);
 });
 
-test("nothing moves to a brick that does not grow, however empty it is", () => {
+test("nothing moves to a brick that is not marked as growing, however empty it is", () => {
   const state = stateOf({}, {}, {}, { usedBytes: 0 });
   assert.equal(growingBricks(state), "");
   for (const [key, holders] of placed(state, 3)) assert.equal(move(state, key, holders), null);
 });
 
-test("nothing moves to a brick that is away, full or leaving", () => {
+test("nothing moves to a brick that is down, full, draining or failed", () => {
   for (const facts of [
     { status: "down", reachable: false },
     { status: "draining" },
@@ -76,7 +76,7 @@ test("nothing moves to a brick that is away, full or leaving", () => {
   }
 });
 
-test("a chunk that lacks a copy, or has one on a brick that is away or leaves, is not moved", () => {
+test("a chunk is not moved if it lacks a copy or has one on a down or draining brick", () => {
   const away = stateOf({}, { status: "down", reachable: false }, {}, empty);
   const leaving = stateOf({}, { status: "draining" }, {}, empty);
   for (const key of keys) {
@@ -86,7 +86,7 @@ test("a chunk that lacks a copy, or has one on a brick that is away or leaves, i
   }
 });
 
-test("failure domains become no fewer, even where the fullest brick would lose its copy", () => {
+test("a move never reduces a chunk's failure domains, even to relieve the fullest brick", () => {
   const full = { domain: "b", usedBytes: (3 * GiB) / 4 };
   const state = stateOf({ domain: "a" }, full, full, { ...empty, domain: "a" });
   let moves = 0;

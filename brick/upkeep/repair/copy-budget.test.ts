@@ -54,7 +54,7 @@ function assertBounded(copies: readonly Copy[], bytesPerSecond: number): void {
   }
 }
 
-test("copies reach the ceiling while the log is quiet, and never exceed it", () => {
+test("repair copies approach the rate ceiling while the log is idle, but never exceed it", () => {
   for (const seed of [1, 2, 3]) {
     const copies = copyAll(seed, "repair", () => true);
     assertBounded(copies, rates.ceilingBytesPerSecond);
@@ -63,7 +63,7 @@ test("copies reach the ceiling while the log is quiet, and never exceed it", () 
   }
 });
 
-test("while the log is busy, repair goes on at its floor", () => {
+test("repair continues at its guaranteed minimum rate while the log is busy", () => {
   for (const seed of [1, 2, 3]) {
     const copies = copyAll(seed, "repair", () => false);
     assertBounded(copies, rates.floorBytesPerSecond);
@@ -72,7 +72,7 @@ test("while the log is busy, repair goes on at its floor", () => {
   }
 });
 
-test("balance keeps to its own rate, and stops while the log is busy", () => {
+test("rebalancing keeps to its own rate limit, and stops while the log is busy", () => {
   for (const seed of [1, 2, 3]) {
     assertBounded(
       copyAll(seed, "balance", () => true),
@@ -82,7 +82,7 @@ test("balance keeps to its own rate, and stops while the log is busy", () => {
   }
 });
 
-test("bytes copied for balance count towards the ceiling of repair", () => {
+test("rebalancing counts towards the rate ceiling that repair shares", () => {
   const budget = new CopyBudget(rates, 0);
   for (let taken = 0; taken < copyBurstBytes; taken += chunkBytesMax) {
     assert.equal(budget.waitMs(0, "repair", true), 0);

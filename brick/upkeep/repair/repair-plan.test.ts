@@ -58,7 +58,7 @@ test("an extent with all its copies needs no repair", () => {
   assert.equal(plan(state, [1, 2, 3]), null);
 });
 
-test("copies on a brick that is down or joining count", () => {
+test("copies on a brick that is down or joining are not repaired", () => {
   assert.equal(plan(stateOf("up", "down", "up"), [1, 2]), null);
   assert.equal(plan(stateOf("up", "joining", "up"), [1, 2]), null);
 });
@@ -82,7 +82,7 @@ test("copies on a brick that failed, was removed or is unknown are lost", () => 
   assert.deepEqual(taskOf(stateOf("up", "up"), [1, 9]).targets, [2]);
 });
 
-test("copies on a draining brick do not count, but are not lost", () => {
+test("copies on a draining brick are replaced, but not counted as lost", () => {
   const task = taskOf(stateOf("up", "draining", "up"), [2, 1]);
   assert.deepEqual(task.kept, [1]);
   assert.deepEqual(new Set(task.sources), new Set([1, 2]));
@@ -91,7 +91,7 @@ test("copies on a draining brick do not count, but are not lost", () => {
   assert.equal(task.from, 2);
 });
 
-test("a draining brick that is away is no source", () => {
+test("an unreachable draining brick is not used as a source", () => {
   const state = stateOf("up", { status: "draining", reachable: false }, "up");
   assert.deepEqual(taskOf(state, [2, 1]).sources, [1]);
   assert.equal(plan(state, [2]), "stuck");
@@ -124,7 +124,7 @@ test("a copy that was never made counts as lost; too few targets make a partial 
   assert.equal(task.full, false);
 });
 
-test("targets are eligible and distinct, and no more than copies are missing", () => {
+test("repair targets are eligible, distinct, and no more than the missing copies", () => {
   const brick = fc.record({
     status: fc.constantFrom<BrickStatus[]>(
       "up",
@@ -156,11 +156,11 @@ test("targets are eligible and distinct, and no more than copies are missing", (
           extentAt(held, seed),
         );
         const statusOf = (number: BrickNumber) => state.bricks[number]?.status ?? "removed";
-        const staying = held.filter((one) => ["up", "down", "joining"].includes(statusOf(one)));
+        const staying = held.filter((holder) => ["up", "down", "joining"].includes(statusOf(holder)));
         const open = Object.values(state.bricks)
           .filter(({ number, status, full }) => status === "up" && !full && !held.includes(number))
           .map(({ number }) => number);
-        const askable = held.filter((one) => ["up", "draining"].includes(statusOf(one)));
+        const askable = held.filter((holder) => ["up", "draining"].includes(statusOf(holder)));
         const possible = Math.min(copies - staying.length, open.length);
         if (copies <= staying.length) {
           assert.equal(task, null);
@@ -176,8 +176,8 @@ test("targets are eligible and distinct, and no more than copies are missing", (
         assert.equal(task.targets.length, possible);
         assert.equal(new Set(task.targets).size, possible);
         for (const target of task.targets) assert.ok(open.includes(target));
-        const gone = held.some((one) => ["failed", "removed"].includes(statusOf(one)));
-        const moves = held.some((one) => statusOf(one) === "draining");
+        const gone = held.some((holder) => ["failed", "removed"].includes(statusOf(holder)));
+        const moves = held.some((holder) => statusOf(holder) === "draining");
         assert.equal(task.lost, gone || !moves);
         assert.equal(task.full, possible === copies - staying.length);
       },
@@ -191,7 +191,7 @@ function planOfSame(state: ClusterState, ...holders: (readonly BrickNumber[])[])
   return planRepairs(state, repairPlacement(state, 2), 2, 7, extents);
 }
 
-test("a chunk is repaired if any of its extents names too few bricks", () => {
+test("a chunk is repaired if any of its extents lists too few holders", () => {
   const state = stateOf("up", "up", "up");
   assert.deepEqual(planOfSame(state, [1, 2], [2, 3]), []);
   for (const holders of [
@@ -222,7 +222,7 @@ test("each chunk of a grain gets its own task, and explicit zeros get none", () 
   assert.deepEqual(kept, [[1], [3]]);
 });
 
-test("repair walks begin again when a brick begins to leave, is lost, or stays after all", () => {
+test("repair walks restart when a brick drains, fails or is removed, not when it is down", () => {
   const before = repairCause(stateOf("up", "up", "up"));
   assert.equal(repairCause(stateOf("up", "down", "joining")), before);
   const seen = [before];
@@ -235,7 +235,7 @@ test("repair walks begin again when a brick begins to leave, is lost, or stays a
   }
 });
 
-test("copies on one machine are spread as far as that goes, and pinned bricks keep theirs", () => {
+test("copies on one machine are spread to others if possible, and pinned copies stay", () => {
   const spread = (machines: string, holders: number[], pins: number[] = [], down = 0) => {
     const bricks = [...machines].map((_, at) => (at + 1 === down ? "down" : "up"));
     const state = withLayout(stateOf(...bricks), machines);

@@ -48,7 +48,7 @@ test("the chunks with the fewest copies left are repaired first", () => {
   assert.deepEqual(walk.leftBytes, new Map());
 });
 
-test("the survey counts what is left, and mending reduces it", () => {
+test("a scan counts the repair backlog, and completed repairs reduce it", () => {
   const walk = new RepairWalk();
   walk.setPurpose("a");
   walk.begin();
@@ -69,7 +69,7 @@ test("the survey counts what is left, and mending reduces it", () => {
   assert.deepEqual([...walk.leftBytes], [[8, 4096]]);
 });
 
-test("a survey that finds nothing ends the repair until the purpose changes", () => {
+test("after a scan finds nothing, no walk is due until the view or the bricks change", () => {
   const walk = new RepairWalk();
   walk.setPurpose("a");
   assert.ok(walk.isDue(0));
@@ -81,7 +81,7 @@ test("a survey that finds nothing ends the repair until the purpose changes", ()
   assert.ok(walk.isDue(0));
 });
 
-test("an entry that commits with too few copies during a survey causes another one", () => {
+test("an under-replicated write during a scan triggers another scan", () => {
   const walk = new RepairWalk();
   walk.setPurpose("a");
   walk.begin();
@@ -98,7 +98,7 @@ test("an entry that commits with too few copies during a survey causes another o
   assert.ok(walk.isDue(retryMs + stuckRetryMs));
 });
 
-test("after a failure the walk rests a little, and longer when nothing could be tried", () => {
+test("a failed repair is retried soon, and a stuck one after a longer delay", () => {
   const walk = new RepairWalk();
   walk.setPurpose("a");
   walk.begin();

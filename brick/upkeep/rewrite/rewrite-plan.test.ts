@@ -44,13 +44,13 @@ function piecesAfter(first: Extent, ...writes: Extent[]): string[] {
   return runsOf(split?.pieces ?? []);
 }
 
-test("a grain in `chunksMin` chunks is packed", () => {
+test("a grain is packed once it is spread over `chunksMin` chunks", () => {
   assert.equal(pack(row(3)), null);
   assert.deepEqual(runsOf(pack(row(4))!), ["0+32"]);
 });
 
-test("a chunk that many extents name counts once", () => {
-  const same = row(8).map((one) => ({ ...one, key: Buffer.alloc(32, 1) }));
+test("a chunk that many extents reference counts as one chunk", () => {
+  const same = row(8).map((piece) => ({ ...piece, key: Buffer.alloc(32, 1) }));
   assert.equal(pack(same), null);
   assert.equal(pack([]), null);
   assert.equal(pack(row(1)), null);
@@ -66,7 +66,7 @@ test("a grain in few chunks is packed when these are mostly unused", () => {
   assert.equal(pack(cut(64), [extent(0, 128, 1)]), null, "a snapshot reads them");
 });
 
-test("unmapped sectors stay unmapped, and a grain with too many is left alone", () => {
+test("packing leaves unmapped sectors unmapped, and skips a grain with too many", () => {
   const holed = [...row(4), extent(40, 8, 9), extent(48, 8, 10)];
   const [chunk] = pack(holed)!;
   const stored = { ...chunk!, key: Buffer.alloc(32, 99), holders: [3] };
@@ -76,11 +76,11 @@ test("unmapped sectors stay unmapped, and a grain with too many is left alone", 
 });
 
 test("extents of different key domains are not merged", () => {
-  const mixed = row(5).map((one, at) => (at === 2 ? { ...one, keyDomain } : one));
+  const mixed = row(5).map((piece, at) => (at === 2 ? { ...piece, keyDomain } : piece));
   assert.equal(pack(mixed), null);
 });
 
-test("a chunk of another length than the map says is not copied", () => {
+test("a chunk whose length disagrees with the map is not copied", () => {
   const [chunk] = pack(row(4))!;
   assert.equal(
     contentOf(chunk!, () => Buffer.alloc(7 * sectorBytes)),
@@ -88,7 +88,7 @@ test("a chunk of another length than the map says is not copied", () => {
   );
 });
 
-test("pieces are as long as the writes that hid the rest, and at least 4 KiB", () => {
+test("a split's pieces match the size of the overwrites, and are at least 4 KiB", () => {
   const whole = extent(0, 128, 1);
   assert.deepEqual(piecesAfter(whole, extent(32, 32, 2)), ["0+32", "64+32", "96+32"]);
   assert.equal(piecesAfter(whole, extent(8, 8, 2), extent(64, 8, 3)).length, 14);

@@ -17,7 +17,7 @@ test("a shard is walked when it is idle, and again only after a change", () => {
   assert.ok(walk.isDue(5100));
 });
 
-test("walks keep their distance, but an interrupted one goes on at once", () => {
+test("walks keep a minimum interval, but an interrupted walk resumes when idle", () => {
   const walk = new ShardWalk(1, 0, options);
   walk.begin(100);
   walk.noteChange(150);

@@ -11,7 +11,7 @@ const short: SplitSight = {
   headroomBytes: 1600,
 };
 
-/** A walk that has ended, and has left so many hidden bytes. */
+/** A completed walk that found `foundBytes` hidden bytes. */
 function walked(foundBytes: number, sight = short): SplitWalk {
   const walk = new SplitWalk(0, 0);
   walk.begin(sight);
@@ -20,7 +20,7 @@ function walked(foundBytes: number, sight = short): SplitWalk {
   return walk;
 }
 
-test("what hosts hide counts at once, and a walk corrects the count", () => {
+test("overwrites add to the hidden bytes at once, and a walk corrects the count", () => {
   const walk = walked(100);
   assert.equal(walk.hiddenBytes(40), 140);
   walk.begin({ ...short, hiddenByHostsBytes: 40 });
@@ -31,7 +31,7 @@ test("what hosts hide counts at once, and a walk corrects the count", () => {
   assert.equal(walk.hiddenBytes(45), 65);
 });
 
-test("a new primary counts only a part of what hosts hid while it was a backup", () => {
+test("a new primary caps its estimate of hidden bytes until its first walk completes", () => {
   const walk = new SplitWalk(5000, 200);
   walk.begin({ ...short, hiddenByHostsBytes: 5000 });
   assert.equal(walk.hiddenBytes(5010), 210);
@@ -40,7 +40,7 @@ test("a new primary counts only a part of what hosts hid while it was a backup",
   assert.equal(walk.hiddenBytes(5010), 80);
 });
 
-test("while space is short, a walk is due after new marks, more hidden bytes or less slack", () => {
+test("when space is short, new marks, more hidden bytes or less slack trigger a walk", () => {
   const walk = walked(100);
   walk.noteChange();
   const later = { ...short, nowMs: 1000 };
@@ -50,7 +50,7 @@ test("while space is short, a walk is due after new marks, more hidden bytes or 
   }
 });
 
-test("with plenty of space a changed shard is counted now and then, and one at rest never", () => {
+test("with ample space, a changed shard is walked rarely and an unchanged one never", () => {
   const atEase = { ...short, slack: 0.5, isShort: false };
   const walk = walked(0, atEase);
   assert.equal(walk.isDue({ ...atEase, nowMs: 86_400_000, marked: 9 }), false);
