@@ -12,9 +12,9 @@ export function brokenLinks(state: ClusterState): BrickPair[] {
   const pairs = new Map<string, BrickPair>();
   for (const brick of Object.values(state.bricks)) {
     if (!isReachable(brick)) continue;
-    for (const other of brick.health.brokenLinks) {
-      const pair = [Math.min(brick.number, other), Math.max(brick.number, other)] as const;
-      if (isReachable(brickOf(state, other))) pairs.set(pair.join(), pair);
+    for (const peer of brick.health.brokenLinks) {
+      const pair = [Math.min(brick.number, peer), Math.max(brick.number, peer)] as const;
+      if (isReachable(brickOf(state, peer))) pairs.set(pair.join(), pair);
     }
   }
   return [...pairs.values()].sort((a, b) => a[0] - b[0] || a[1] - b[1]);

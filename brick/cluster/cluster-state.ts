@@ -80,7 +80,7 @@ export interface ClusterState {
   readonly keyDomainNext: number;
   /** Keys that bricks keep for volumes that do not exist yet, by key domain. */
   readonly pendingKeys: { readonly [domain: string]: PendingKey };
-  /** The present epoch of garbage collection. Every new chunk is stored under it. */
+  /** The current epoch of garbage collection. Every new chunk is stored under it. */
   readonly gcEpoch: number;
   /** The progress of garbage collection. */
   readonly gc: GcRecord;
@@ -216,7 +216,7 @@ export interface BrickHealth {
 export interface GcRecord {
   /** The newest epoch in which every shard has marked its chunks. */
   readonly marked: number;
-  /** The cluster time when the present epoch began. */
+  /** The cluster time when the current epoch began. */
   readonly begunMs: number;
   /** Bricks that have been up without a break since the epoch `since` began. */
   readonly steady: { readonly [number: string]: SteadyBrick };
@@ -271,7 +271,7 @@ export interface ShardRecord extends ShardView {
   /** The cluster time since which too few members have been up, or 0 if enough are up. */
   readonly shortSinceMs: number;
   /**
-   * Bricks of the present view that may have lost entries that they acknowledged. They neither lead
+   * Bricks of the current view that may have lost entries that they acknowledged. They neither lead
    * nor count as complete until a newer view has them as candidates.
    */
   readonly damaged: readonly BrickNumber[];

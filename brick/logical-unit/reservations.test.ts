@@ -129,8 +129,8 @@ test("a second RESERVE succeeds only from a holder and with the same type (§5.1
     const unit = reservedByA(type);
     const { record } = unit;
     assert.equal(unit.out(a, "reserve", { key: key(1), reservation: type }), "done");
-    const other = type === 1 ? 3 : 1;
-    const changed = unit.out(a, "reserve", { key: key(1), reservation: other });
+    const otherType = type === 1 ? 3 : 1;
+    const changed = unit.out(a, "reserve", { key: key(1), reservation: otherType });
     assert.equal(changed, "reservation_conflict");
     // With the all-registrants types every registered nexus holds it.
     const byOther = unit.out(b, "reserve", { key: key(2), reservation: type });

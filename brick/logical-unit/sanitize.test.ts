@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { key, nexusOf, TestUnit } from "./testing/test-unit.ts";
 
 const nexus = nexusOf("a", 1);
-const other = nexusOf("b", 1);
+const holder = nexusOf("b", 1);
 
 function start(unit: TestUnit, allowUnrestrictedExit: boolean) {
   return unit.change({ type: "sanitizeStart", nexus, allowUnrestrictedExit, method: "block" });
@@ -55,8 +55,8 @@ test("EXIT FAILURE MODE clears a sanitize that failed in unrestricted mode", () 
 });
 
 test("a nexus that a reservation stops from writing cannot sanitize", () => {
-  const unit = new TestUnit().register(other);
-  unit.out(other, "reserve", { key: key(1), reservation: 5 });
+  const unit = new TestUnit().register(holder);
+  unit.out(holder, "reserve", { key: key(1), reservation: 5 });
   assert.equal(start(unit, false), "reservation_conflict");
   assert.equal(exitFailure(unit), "reservation_conflict");
   assert.equal(unit.record.sanitize, null);

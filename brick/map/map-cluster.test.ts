@@ -137,7 +137,7 @@ for (const seed of [1, 2, 3]) {
     const whole = cluster.shard;
     cluster.view({ primary: 1, members: [1], candidates: [3], chain: [whole] });
     await writeAll(cluster, expected, 0, 20, 3000);
-    // A grain that is removed while the member is away must not come back with it.
+    // A grain that is unmapped while the member is down must not reappear when it returns.
     cluster.sequence += 1;
     assert.equal((await cluster.send(cluster.sequence, 150, 0, 128, null)).status, "ok");
     expected.delete(150);
@@ -256,7 +256,7 @@ test("handoff grains are stored separately, listed group by group, and survive f
   cluster.view({ primary: 2, members: [2], candidates: [3], transfer: true, chain });
   assert.equal((await cluster.fence(6)).status, "ok");
   assert.deepEqual(await owedFrom(0), [4, 6]);
-  // While a brick is away, tombstones stay, but they are not to be handed off.
+  // While a brick is down, tombstones stay, but they must not be handed off.
   assert.equal((await cluster.group([part(4, true, null), part(6, true, null)])).status, "ok");
   assert.deepEqual(await owedFrom(0), [3000, 3005]);
   await cluster.complete(3);

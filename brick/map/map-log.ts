@@ -7,7 +7,7 @@ import type { PutResult, StoreParticipant } from "../store/store-options.ts";
 import { type Entry, originOf } from "./messages/entry.ts";
 import { checkpointImage, replayRecord, restore, shardOfRecord } from "./replica/replay.ts";
 import { isLiveIncarnation, newReplica, truncate } from "./replica/replica.ts";
-import { emptyMetadata } from "./replica/replica-facts.ts";
+import { emptyMetadata } from "./replica/replica-metadata.ts";
 import type { Replica, ReplicaEffects } from "./replica/replica-state.ts";
 import { MapTable } from "./table/map-table.ts";
 

@@ -10,7 +10,7 @@ import {
   emptyMetadata,
   encodeMetadata,
   type ReplicaMetadata,
-} from "../map/replica/replica-facts.ts";
+} from "../map/replica/replica-metadata.ts";
 import { MergedShard } from "./merged-shard.ts";
 import { StoppedMap } from "./stopped-map.ts";
 

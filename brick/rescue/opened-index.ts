@@ -1,6 +1,6 @@
 import { DiskError, type Kv } from "../host/host.ts";
 import { keyAfter } from "../host/kv-key.ts";
-import { decodeCheckpoint } from "../map/replica/replica-facts.ts";
+import { decodeCheckpoint } from "../map/replica/replica-metadata.ts";
 import { mappedInRecord } from "../map/table/grain-splice.ts";
 import {
   aboveRecords,

@@ -8,7 +8,7 @@ import {
   recordType,
   truncate,
 } from "../map/replica/replica.ts";
-import { decodeMetadata, emptyMetadata, type FactsImage } from "../map/replica/replica-facts.ts";
+import { decodeMetadata, emptyMetadata, type FactsImage } from "../map/replica/replica-metadata.ts";
 import type { Replica, ReplicaEffects } from "../map/replica/replica-state.ts";
 import { MapTable } from "../map/table/map-table.ts";
 import {

@@ -56,7 +56,7 @@ export const acknowledging = inFile("test/sim/rules/acknowledge.test.ts", [
   },
   {
     name: "a log keeps entries that differ from the new primary's log",
-    file: "brick/map/replica/replica-facts.ts",
+    file: "brick/map/replica/replica-metadata.ts",
     text: "if (start.view > common.view) op =",
     instead: "if (start.view < 0) op =",
     scenario: "a write that only a dead primary had is reverted when that brick returns",
@@ -85,7 +85,7 @@ export const acknowledging = inFile("test/sim/rules/acknowledge.test.ts", [
   },
   {
     name: "the applied operations are not in the checkpoint",
-    file: "brick/map/replica/replica-facts.ts",
+    file: "brick/map/replica/replica-metadata.ts",
     text: "encodeMetadata(shard, facts, 0, facts.windows, checkpoint)",
     instead: "encodeMetadata(shard, facts, 0, null, checkpoint)",
     scenario: "applied operations are still known after all bricks lost power",

@@ -191,11 +191,11 @@ test("a group entry lists every part as a change, and the chunk of every written
   assert.deepEqual(changesOf(entry), parts);
   const write = { ...entry, ...written, kind: "write" as const, parts: [] };
   assert.deepEqual(changesOf(write), [write]);
-  const other = Buffer.alloc(32, 0xef);
-  const two = { ...entry, parts: [written, unmapped, { ...handoff, key: other, holders: [3] }] };
+  const secondKey = Buffer.alloc(32, 0xef);
+  const two = { ...entry, parts: [written, unmapped, { ...handoff, key: secondKey, holders: [3] }] };
   assert.deepEqual(chunksOf(two), [
     { key, holders: [1, 2] },
-    { key: other, holders: [3] },
+    { key: secondKey, holders: [3] },
   ]);
   const rehint = { ...entry, kind: "rehint" as const, key, holders: [4], parts: [] };
   assert.deepEqual(chunksOf(rehint), [{ key, holders: [4] }]);

@@ -160,7 +160,7 @@ const grainEnd = 2 ** 48;
  *     codec[1] = 0, form[1] = 0, key domain[2] (0 without a key), gcEpoch[4],
  *     holders[8 x 2] (0 after the last), key[32] (zeros when there is none)
  *
- * Flags: 1 it has a key; 2 the chunk's bytes follow; 4 the chunk is one that the map names
+ * Flags: 1 it has a key; 2 the chunk's bytes follow; 4 the map already references the chunk
  * elsewhere, and chunkSector[1], chunkSectors[1], zero[6] follow.
  */
 const writeBytes = 108;

@@ -30,9 +30,9 @@ test("a different merge fails while one is in flight", async () => {
   assert.equal(await ask(3, "another"), false);
   ends[0]!(true);
   await first;
-  const other = ask(3, "another");
+  const second = ask(3, "another");
   ends[1]!(true);
-  assert.equal(await other, true);
+  assert.equal(await second, true);
 });
 
 test("a merge that failed is tried again", async () => {

@@ -1,6 +1,6 @@
 import { replicasOf, type ShardView } from "../../cluster/cluster-state.ts";
 import type { BrickNumber } from "../../sizes.ts";
-import { type OverlayInterval, sharedTo, type ViewStart } from "./replica-facts.ts";
+import { type OverlayInterval, sharedTo, type ViewStart } from "./replica-metadata.ts";
 import type { WindowsImage } from "./windows.ts";
 
 /** What a brick holds of a shard. The brick has promised to ignore views below `promised`. */
@@ -47,7 +47,7 @@ export type MergeDecision = { ok: true; plan: MergePlan } | { ok: false; reason:
 
 /**
  * Whether the reports suffice to lead a shard again, and how to merge what the bricks hold
- * (docs/replication.md, "Recovery"). `views` are the chain and the present view, oldest first.
+ * (docs/replication.md, "Recovery"). `views` are the chain and the current view, oldest first.
  * `allReported` means that every brick of these views has reported, except failed ones.
  */
 export function planMerge(

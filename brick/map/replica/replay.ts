@@ -5,7 +5,7 @@ import {
   decodeMetadata,
   encodeCheckpoint,
   type FactsImage,
-} from "./replica-facts.ts";
+} from "./replica-metadata.ts";
 import type { Replica } from "./replica-state.ts";
 
 /**

@@ -1,7 +1,7 @@
 import { pooledZeros } from "../../memory/pooled-zeros.ts";
 import { type DecodedEntry, decodeEntry } from "../messages/entry.ts";
-import { type ViewStart, viewStartsMax } from "./replica-facts.ts";
-import { type Windows, type WindowsImage, windowsFrom } from "./windows.ts";
+import { type ViewStart, viewStartsMax } from "./replica-metadata.ts";
+import { type DedupWindows, type WindowsImage, windowsFrom } from "./windows.ts";
 
 /**
  * Messages between the replicas of a shard, version 1, big-endian:
@@ -66,7 +66,7 @@ export interface OverlayPayload {
   starts: readonly ViewStart[];
 }
 
-type Overlay = Omit<OverlayPayload, "windows"> & { windows: Windows };
+type Overlay = Omit<OverlayPayload, "windows"> & { windows: DedupWindows };
 
 export function encodeReplicaHead(head: ReplicaHead): Buffer {
   const bytes = pooledZeros(replicaHeadBytes);

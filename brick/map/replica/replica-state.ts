@@ -8,8 +8,8 @@ import type { BrickNumber } from "../../sizes.ts";
 import type { Entry } from "../messages/entry.ts";
 import type { MapTable } from "../table/map-table.ts";
 import type { GrainKey } from "../table/map-table-keys.ts";
-import type { Cut, ReplicaMetadata } from "./replica-facts.ts";
-import type { Windows } from "./windows.ts";
+import type { Cut, ReplicaMetadata } from "./replica-metadata.ts";
+import type { DedupWindows } from "./windows.ts";
 
 export interface MapCounters {
   commits: number;
@@ -89,7 +89,7 @@ export interface Transfer {
   readonly sinceOp: number;
   /** The candidate has the records up to this key. */
   after: GrainKey | null;
-  /** The number of the present message, from 1. */
+  /** The number of the current message, from 1. */
   part: number;
   /** The message in flight. `next` is where the following one starts, or null after the last. */
   inFlight: { next: GrainKey | null; sentMs: number; parts: Buffer[] } | null;
@@ -225,13 +225,13 @@ export interface Replica {
    * Dedup windows that were received from another brick or reset, and are not in a metadata record
    * yet. All other changes to the windows can be replayed from the entries.
    */
-  newWindows: Windows | null;
+  newWindows: DedupWindows | null;
   /**
    * Log truncations whose metadata records are not flushed yet. A checkpoint taken now is ahead of
    * the log, so replay needs these to know which earlier entries are still valid.
    */
   cuts: Cut[];
-  /** The present view, while this brick takes part in it. */
+  /** The current view, while this brick takes part in it. */
   view: ShardRecord | null;
   role: { is: "idle" } | Primary | Backup;
   /** Replay found a hole in the log, and ignores the records after it. */

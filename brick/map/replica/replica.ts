@@ -14,7 +14,7 @@ import {
   type OverlayInterval,
   type ReplicaMetadata,
   viewStartsMax,
-} from "./replica-facts.ts";
+} from "./replica-metadata.ts";
 import { encodeReplicaHead, type ReplicaKind } from "./replica-messages.ts";
 import type { Replica, ReplicaEffects } from "./replica-state.ts";
 
@@ -54,7 +54,7 @@ export function isComplete(replica: Replica): boolean {
   return replica.facts.overlayFrom === 0;
 }
 
-/** Whether this brick leads the shard in the present view, as far as it knows. */
+/** Whether this brick leads the shard in the current view, as far as it knows. */
 export function leads({ role }: Replica): boolean {
   return role.is === "primary" && !role.released;
 }
@@ -216,7 +216,7 @@ export function isLiveIncarnation(facts: ReplicaMetadata, incarnation: number): 
   );
 }
 
-/** All overlays, the present one last. */
+/** All overlays, the current one last. */
 export function overlaysOf(facts: ReplicaMetadata): OverlayInterval[] {
   const { overlays, overlayFrom: fromOp, commitOp: toOp, overlayIncarnation: incarnation } = facts;
   return fromOp > 0 && toOp >= fromOp

@@ -57,7 +57,7 @@ function answerWhenCommitted(
   };
 }
 
-/** What identifies a gateway's request, and the chunk that a write names. */
+/** The fields that identify a gateway's request and, for a write, its chunk. */
 interface SequencedRequest {
   branch: number;
   epoch: number;

@@ -3,12 +3,12 @@ import { test } from "node:test";
 import fc from "fast-check";
 import { grainsPerShardRun } from "../../cluster/cluster-state.ts";
 import { recordBodyBytesMax } from "../../log/segments.ts";
-import { emptyMetadata, encodeMetadata } from "./replica-facts.ts";
+import { emptyMetadata, encodeMetadata } from "./replica-metadata.ts";
 import {
   changedRunsMax,
   imageOf,
   settledRunsMax,
-  Windows,
+  DedupWindows,
   windowSpanMax,
   windowsFrom,
   windowsMax,
@@ -24,7 +24,7 @@ const request = fc.record({
 test("dedup windows keep every request's outcome through encoding and decoding", () => {
   fc.assert(
     fc.property(fc.array(request, { maxLength: 120 }), (requests) => {
-      let windows = new Windows();
+      let windows = new DedupWindows();
       const ends = new Map<string, boolean>();
       const lowWaters = [0, 1, 1, 1];
       for (const branch of [1, 2, 3]) windows.fence(branch, 7, 0);
@@ -60,7 +60,7 @@ test("the maximum number of dedup windows fits into one log record", () => {
 });
 
 test("a retired dedup window no longer counts towards the limit on runs", () => {
-  const windows = new Windows();
+  const windows = new DedupWindows();
   for (let branch = 1; !windows.isRagged; branch += 1) {
     windows.fence(branch, 1, 0);
     for (let sequence = 2; sequence < 2000; sequence += 2) {
@@ -73,7 +73,7 @@ test("a retired dedup window no longer counts towards the limit on runs", () => 
 });
 
 test("a shard that tracks too many changed runs falls back to treating all as changed", () => {
-  const windows = new Windows();
+  const windows = new DedupWindows();
   let sequence = 0;
   const change = (branch: number, run: number) => {
     sequence += 1;

@@ -9,7 +9,7 @@ import { SettledRuns } from "./settled-runs.ts";
  * A shard's record of the recent requests for one branch. It lets any later primary recognise a
  * retried request, and reject a gateway whose attachment has been superseded.
  */
-export interface Window {
+export interface DedupWindow {
   /** Only the gateway of this attachment epoch may write. */
   epoch: number;
   /** The branch's generation in this shard, from 1. Each snapshot of the branch begins one. */
@@ -43,8 +43,8 @@ export const settledRunsMax = 32_768;
 export const changedRunsMax = 16_384;
 
 /** The dedup windows of one shard, by branch. */
-export class Windows {
-  readonly #byBranch = new Map<number, Window>();
+export class DedupWindows {
+  readonly #byBranch = new Map<number, DedupWindow>();
   readonly #changes = new Map<number, ChangedRuns>();
   #runCount = 0;
   #changedRunCount = 0;
@@ -58,7 +58,7 @@ export class Windows {
     return this.#runCount >= settledRunsMax;
   }
 
-  get(branch: number): Readonly<Window> | undefined {
+  get(branch: number): Readonly<DedupWindow> | undefined {
     return this.#byBranch.get(branch);
   }
 
@@ -135,7 +135,7 @@ export class Windows {
     this.#changes.delete(branch);
   }
 
-  set(branch: number, window: Window, changes = new ChangedRuns(window.generation)): void {
+  set(branch: number, window: DedupWindow, changes = new ChangedRuns(window.generation)): void {
     this.retire(branch);
     this.#byBranch.set(branch, window);
     this.#changes.set(branch, changes);
@@ -168,7 +168,7 @@ const imageBytesMax = (4 / 3) * (imageWindowsMax * windowBytes + imageRunsMax * 
 assert(imageBytesMax + besideWindowsBytesMax <= recordBodyBytesMax);
 assert(recordBodyBytesMax <= messageBodyBytesMax);
 
-export function imageOf(windows: Windows): WindowsImage {
+export function imageOf(windows: DedupWindows): WindowsImage {
   const parts: Buffer[] = [];
   for (const branch of windows.branches()) {
     const { epoch, generation, lowWater, settled } = windows.get(branch)!;
@@ -189,9 +189,9 @@ export function imageOf(windows: Windows): WindowsImage {
 }
 
 /** Returns null if the image is malformed. */
-export function windowsFrom(image: WindowsImage): Windows | null {
+export function windowsFrom(image: WindowsImage): DedupWindows | null {
   const bytes = Buffer.from(image, "base64");
-  const windows = new Windows();
+  const windows = new DedupWindows();
   for (let at = 0; at < bytes.length; ) {
     if (bytes.length - at < windowBytes) return null;
     const branch = bytes.readUIntBE(at, 6);

@@ -157,7 +157,7 @@ export function isZeros({ key }: Pick<Extent, "key">): boolean {
   return key === zeroKey;
 }
 
-/** Whether the extent is well formed and names a part of a chunk. */
+/** Whether the extent is well formed and references a chunk. */
 export function isChunkExtent(extent: Extent): boolean {
   return (
     isRange(extent.firstSector, extent.sectorCount) &&

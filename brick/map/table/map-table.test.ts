@@ -69,7 +69,7 @@ const keyUnder = (generation: fc.Arbitrary<number>) =>
       grain: fc.oneof({ weight: 6, arbitrary: fc.nat(5) }, fc.constantFrom(big, big + 1)),
       generation,
     })
-    // Branch 1 has only present records.
+    // Branch 1 has only current records.
     .map((key) => (key.branch === 1 ? { ...key, generation: 0 } : key));
 
 const stepUnder = (generation: fc.Arbitrary<number>) => {
@@ -235,8 +235,8 @@ class Trial {
     const rest = this.model.table(kind, shard, incarnation);
     const name = (entry: GrainKey) => `${entry.branch} ${entry.grain} ${entry.generation}`;
     const steady = new Set(before.map(name));
-    const other = seen.filter((entry) => steady.has(name(entry)));
-    assert.deepEqual(other.map(name), before.map(name));
+    const unchanged = seen.filter((entry) => steady.has(name(entry)));
+    assert.deepEqual(unchanged.map(name), before.map(name));
     const allowed = new Set(rest.map(name));
     assert(seen.every((entry) => allowed.has(name(entry))));
   }
@@ -467,11 +467,11 @@ test("an evicted record can be changed again", () => {
   for (let grain = 0; grain < 40; grain += 1) {
     table.put("base", 1, 1, { branch: 1, grain, generation: 1 }, record(grain));
   }
-  const other = { branch: 2, grain: 0, generation: 1 };
-  assert.equal(table.get("base", 1, 1, other), undefined);
+  const evictedKey = { branch: 2, grain: 0, generation: 1 };
+  assert.equal(table.get("base", 1, 1, evictedKey), undefined);
   keep(table, store);
-  table.put("base", 1, 1, other, record(41));
-  assert.deepEqual(table.scan("base", 1, 1, { ...other, branch: 1, grain: 39 }, 5).entries, [
-    { ...other, value: record(41), bytes: encodeGrain(record(41)) },
+  table.put("base", 1, 1, evictedKey, record(41));
+  assert.deepEqual(table.scan("base", 1, 1, { ...evictedKey, branch: 1, grain: 39 }, 5).entries, [
+    { ...evictedKey, value: record(41), bytes: encodeGrain(record(41)) },
   ]);
 });

@@ -37,10 +37,10 @@ test("a brick requests GC epochs for much garbage, or for any after a long time"
     wantedEpoch: 11,
     urgent: false,
   });
-  const other = settled();
+  const secondDemand = settled();
   const nowMs = gcOptionsDefault.idleMs;
-  assert.equal(other.update({ ...later, releasedBytes: 1, nowMs: nowMs - 1 }), undefined);
-  assert.equal(other.update({ ...later, releasedBytes: 1, nowMs })?.wantedEpoch, 11);
+  assert.equal(secondDemand.update({ ...later, releasedBytes: 1, nowMs: nowMs - 1 }), undefined);
+  assert.equal(secondDemand.update({ ...later, releasedBytes: 1, nowMs })?.wantedEpoch, 11);
 });
 
 test("any garbage is urgent while hosts wait for it", () => {
@@ -65,9 +65,9 @@ test("expired snapshots are collected at once if space is tight, else within an 
   demand.noteExpiry();
   assert.equal(demand.update(later), undefined);
   assert.equal(demand.update({ ...later, headroomBytes: 15_000 })?.wantedEpoch, 11);
-  const other = settled();
-  other.noteExpiry();
-  assert.equal(other.update({ ...later, nowMs: gcOptionsDefault.idleMs })?.wantedEpoch, 11);
+  const secondDemand = settled();
+  secondDemand.noteExpiry();
+  assert.equal(secondDemand.update({ ...later, nowMs: gcOptionsDefault.idleMs })?.wantedEpoch, 11);
 });
 
 test("a brick requests no more GC epochs before its sweep, unless hosts are waiting", () => {
@@ -92,13 +92,13 @@ test("a brick joins further GC epochs while it sweeps", () => {
   demand.update({ ...later, releasedBytes: 1000 });
   const begun = { ...later, gcEpoch: 12, marked: 11 };
   assert.equal(demand.update({ ...begun, releasedBytes: 1499 }), undefined);
-  const other = settled();
-  other.update({ ...later, releasedBytes: 1000 });
-  assert.equal(other.update({ ...begun, releasedBytes: 1500 })?.wantedEpoch, 13);
+  const secondDemand = settled();
+  secondDemand.update({ ...later, releasedBytes: 1000 });
+  assert.equal(secondDemand.update({ ...begun, releasedBytes: 1500 })?.wantedEpoch, 13);
   // The epochs that it joined need another sweep after this one.
-  other.noteSwept(11);
+  secondDemand.noteSwept(11);
   const next = { ...begun, gcEpoch: 13, marked: 12, releasedBytes: 2500 };
-  assert.equal(other.update(next), undefined);
+  assert.equal(secondDemand.update(next), undefined);
 });
 
 test("one sweep serves all requested epochs, unless space is short", () => {

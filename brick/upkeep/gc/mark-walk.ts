@@ -27,7 +27,7 @@ const markTimeoutMs = 2000;
 const retryMs = 100;
 
 export interface MarkCounters {
-  /** Keys sent to holders that the map names. */
+  /** Keys sent to the holders listed in the map. */
   marks: number;
   /** Keys sent to all other bricks, because too few holders had them. */
   broadcasts: number;

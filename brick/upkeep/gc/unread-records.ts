@@ -15,8 +15,8 @@ import type { TableEntry } from "../../map/table/cached-records.ts";
 import type { BrickNumber } from "../../sizes.ts";
 
 /**
- * Finds the map records that no volume and no snapshot reads any more, and removes them from the
- * map. Their chunks are not marked, so the sweep drops those that nothing else names.
+ * Finds the map records that no volume or snapshot reads any more, and removes them from the map.
+ * Their chunks are not marked, so the sweep drops those that have no other reference.
  */
 export class UnreadRecords {
   readonly #branches = new Branches();

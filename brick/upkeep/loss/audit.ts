@@ -69,7 +69,7 @@ interface Walk {
   after: GrainKey | null | "ended";
   resumeAtMs: number;
   endedMs: number;
-  /** Chunks that no brick has, by name. */
+  /** Chunks that no brick has, by `keyName`. */
   readonly lostKeys: Map<string, Buffer>;
   /** The lost chunks that no volume or snapshot reads. */
   unreadKeys: ReadonlySet<string>;

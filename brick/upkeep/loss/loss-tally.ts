@@ -16,7 +16,7 @@ import type { Replica } from "../../map/replica/replica-state.ts";
 import { grainBytes, sectorBytes } from "../../sizes.ts";
 import { keyName } from "../../store/index/chunk-index.ts";
 
-/** A grain of a branch whose record named a lost chunk. */
+/** A grain of a branch whose record references a lost chunk. */
 export interface LostGrain {
   readonly branch: number;
   readonly grain: number;

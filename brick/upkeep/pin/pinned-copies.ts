@@ -25,7 +25,7 @@ const idleMs = 500;
 /** The most chunk fetches that one primary keeps in flight. */
 const fetchesInFlightMax = 8;
 
-/** How much of a volume its pinned brick has, as far as the shards led here tell. */
+/** The progress of a volume's pinned copy, in the shards led here. */
 export interface PinProgress {
   readonly volume: string;
   readonly doneBytes: number;

@@ -40,7 +40,7 @@ class TokenBucket {
     this.#asOfMs = nowMs;
   }
 
-  /** How long until this much may be taken, in whole milliseconds; 0: now. */
+  /** The whole milliseconds until `bytes` are available; 0 if they are available now. */
   waitMs(nowMs: number, bytes: number): number {
     this.#refill(nowMs);
     return Math.max(0, Math.ceil(((bytes - this.#bytes) / this.#bytesPerSecond) * 1000));
@@ -72,7 +72,7 @@ export class CopyBudget {
     this.#gentle = new TokenBucket(rates.gentleBytesPerSecond, nowMs);
   }
 
-  /** How long the next copy has to wait; 0: it may begin. */
+  /** How long the next copy has to wait; 0 if it may start now. */
   waitMs(nowMs: number, urgency: CopyUrgency, logIsQuiet: boolean): number {
     const ceilingMs = this.#ceiling.waitMs(nowMs, chunkBytesMax);
     const floorMs = this.#floor.waitMs(nowMs, chunkBytesMax);

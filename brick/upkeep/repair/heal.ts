@@ -42,7 +42,7 @@ export class Heal {
   notedCount = 0;
   readonly #deps: HealDeps;
   readonly #options: HealOptions;
-  /** Chunks to fetch, by name, and when to try. */
+  /** Chunks to fetch, by `keyName`, with the time of the next attempt. */
   readonly #queue = new Map<string, { key: Buffer; atMs: number }>();
   /** Steps that may still use the store. */
   readonly #running = new Set<Promise<number | null>>();

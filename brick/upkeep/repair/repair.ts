@@ -83,7 +83,7 @@ interface RepairDeps {
   readonly state: () => ClusterState;
   /** Bytes that this brick's gateway has read and written for initiators; it only grows. */
   servedBytes(): number;
-  /** Whether the chunk is lost, and nobody reads it in that shard any more. */
+  /** Whether the chunk is lost and has no reader left in that shard. */
   isWrittenOff(shard: number, key: Buffer): boolean;
   readonly rates?: Partial<CopyRates>;
 }

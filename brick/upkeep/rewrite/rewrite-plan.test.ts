@@ -101,7 +101,7 @@ test("a chunk is not split if the headers of its pieces would take what it frees
   assert.deepEqual(piecesAfter(extent(0, 128, 1)), []);
 });
 
-/** A grain with snapshots, and what each of its records holds, the present one first. */
+/** A grain with snapshots, and what each of its records holds, the current one first. */
 class Grain {
   records: (readonly Extent[])[] = [[]];
   readonly plain: (Buffer | null)[][] = [new Array(sectorsPerGrain).fill(null)];

@@ -44,7 +44,7 @@ export interface StoredChunk extends NewChunk {
   readonly holders: readonly BrickNumber[];
 }
 
-/** The chunks that these records of one grain name, by `sourceName`. */
+/** The chunks that these records of one grain reference, by `sourceName`. */
 export function sourcesOf(records: readonly (readonly Extent[])[]): Map<string, Source> {
   const sources = new Map<string, Source>();
   for (const extent of records.flat().filter(hasChunk)) {

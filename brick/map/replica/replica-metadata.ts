@@ -1,6 +1,6 @@
 import { z } from "zod";
 import { decodeEntry, type Entry, encodeEntryHead } from "../messages/entry.ts";
-import { imageOf, Windows, windowsFrom } from "./windows.ts";
+import { imageOf, DedupWindows, windowsFrom } from "./windows.ts";
 
 /** A view began with its primary's log ending at `lastOp`. No later op had committed. */
 export interface ViewStart {
@@ -48,7 +48,7 @@ export interface ReplicaMetadata {
   lastOp: number;
   /** The views this log has followed, oldest first. The log is a prefix of the last view's log. */
   starts: readonly ViewStart[];
-  windows: Windows;
+  windows: DedupWindows;
 }
 
 /**
@@ -84,7 +84,7 @@ export function emptyMetadata(incarnation: number): ReplicaMetadata {
     commitOp: 0,
     lastOp: 0,
     starts: [],
-    windows: new Windows(),
+    windows: new DedupWindows(),
   };
 }
 
@@ -138,7 +138,7 @@ export function encodeMetadata(
   shard: number,
   facts: ReplicaMetadata,
   acceptedTo: number,
-  windows: Windows | null,
+  windows: DedupWindows | null,
   checkpoint?: { mapped: ReadonlyMap<number, number>; cuts: readonly Cut[] },
 ): Buffer {
   const { starts, windows: _, ...plain } = facts;
