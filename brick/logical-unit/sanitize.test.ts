@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { key, nexusOf, TestUnit } from "./testing/test-unit.ts";
 
 const nexus = nexusOf("a", 1);
-const other = nexusOf("b", 1);
+const holder = nexusOf("b", 1);
 
 function start(unit: TestUnit, allowUnrestrictedExit: boolean) {
   return unit.change({ type: "sanitizeStart", nexus, allowUnrestrictedExit, method: "block" });
@@ -13,7 +13,7 @@ function exitFailure(unit: TestUnit) {
   return unit.change({ type: "sanitizeExitFailure", nexus });
 }
 
-test("a sanitize runs once, tells its progress, and ends", () => {
+test("a sanitize refuses a second start, records its progress, and completes", () => {
   const unit = new TestUnit();
   assert.equal(start(unit, false), "done");
   assert.equal(start(unit, false), "sanitizing");
@@ -45,7 +45,7 @@ test("after a failure in restricted mode, only a sanitize in that mode is allowe
   assert.equal(unit.record.sanitize?.state, "running");
 });
 
-test("a failure in unrestricted mode is left by EXIT FAILURE MODE", () => {
+test("EXIT FAILURE MODE clears a sanitize that failed in unrestricted mode", () => {
   const unit = new TestUnit();
   start(unit, true);
   unit.change({ type: "sanitizeEnd", ok: false });
@@ -55,8 +55,8 @@ test("a failure in unrestricted mode is left by EXIT FAILURE MODE", () => {
 });
 
 test("a nexus that a reservation stops from writing cannot sanitize", () => {
-  const unit = new TestUnit().register(other);
-  unit.out(other, "reserve", { key: key(1), reservation: 5 });
+  const unit = new TestUnit().register(holder);
+  unit.out(holder, "reserve", { key: key(1), reservation: 5 });
   assert.equal(start(unit, false), "reservation_conflict");
   assert.equal(exitFailure(unit), "reservation_conflict");
   assert.equal(unit.record.sanitize, null);

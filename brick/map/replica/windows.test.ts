@@ -3,12 +3,12 @@ import { test } from "node:test";
 import fc from "fast-check";
 import { grainsPerShardRun } from "../../cluster/cluster-state.ts";
 import { recordBodyBytesMax } from "../../log/segments.ts";
-import { emptyMetadata, encodeMetadata } from "./replica-facts.ts";
+import { emptyMetadata, encodeMetadata } from "./replica-metadata.ts";
 import {
   changedRunsMax,
   imageOf,
   settledRunsMax,
-  Windows,
+  DedupWindows,
   windowSpanMax,
   windowsFrom,
   windowsMax,
@@ -21,10 +21,10 @@ const request = fc.record({
   landed: fc.boolean(),
 });
 
-test("windows know how every sequence ended, before and after encoding", () => {
+test("dedup windows keep every request's outcome through encoding and decoding", () => {
   fc.assert(
     fc.property(fc.array(request, { maxLength: 120 }), (requests) => {
-      let windows = new Windows();
+      let windows = new DedupWindows();
       const ends = new Map<string, boolean>();
       const lowWaters = [0, 1, 1, 1];
       for (const branch of [1, 2, 3]) windows.fence(branch, 7, 0);
@@ -45,7 +45,7 @@ test("windows know how every sequence ended, before and after encoding", () => {
   );
 });
 
-test("the most windows that a shard may have fit one log record", () => {
+test("the maximum number of dedup windows fits into one log record", () => {
   const facts = emptyMetadata(1);
   const { windows } = facts;
   const epoch = 2 ** 47;
@@ -59,8 +59,8 @@ test("the most windows that a shard may have fit one log record", () => {
   assert.ok(bytes > settledRunsMax * 4 && bytes <= recordBodyBytesMax, `${bytes} bytes`);
 });
 
-test("a removed window no longer counts towards the limit", () => {
-  const windows = new Windows();
+test("a retired dedup window no longer counts towards the limit on runs", () => {
+  const windows = new DedupWindows();
   for (let branch = 1; !windows.isRagged; branch += 1) {
     windows.fence(branch, 1, 0);
     for (let sequence = 2; sequence < 2000; sequence += 2) {
@@ -72,8 +72,8 @@ test("a removed window no longer counts towards the limit", () => {
   assert.equal(windows.get(1), undefined);
 });
 
-test("a shard that remembers too many changed runs forgets them all, to be safe", () => {
-  const windows = new Windows();
+test("a shard that tracks too many changed runs falls back to treating all as changed", () => {
+  const windows = new DedupWindows();
   let sequence = 0;
   const change = (branch: number, run: number) => {
     sequence += 1;

@@ -33,7 +33,7 @@ function record(op: number): Grain {
   };
 }
 
-/** Everything that the table should hold, by the name of its place. */
+/** The table's expected content, keyed by a string made of each record's key. */
 class Model {
   readonly records = new Map<string, Grain>();
   readonly states = new Map<number, Buffer>();
@@ -58,7 +58,7 @@ class Model {
   }
 }
 
-// Few different places, so that changes often meet.
+// Few distinct keys, so that changes often collide.
 const kind = fc.constantFrom("base" as const, "base" as const, ...kinds);
 const shard = fc.constantFrom(7, 7, 7, 8);
 const incarnation = fc.constantFrom(1, 1, 1, 2 ** 32 - 1);
@@ -69,7 +69,7 @@ const keyUnder = (generation: fc.Arbitrary<number>) =>
       grain: fc.oneof({ weight: 6, arbitrary: fc.nat(5) }, fc.constantFrom(big, big + 1)),
       generation,
     })
-    // Branch 1 has only present records.
+    // Branch 1 has only current records.
     .map((key) => (key.branch === 1 ? { ...key, generation: 0 } : key));
 
 const stepUnder = (generation: fc.Arbitrary<number>) => {
@@ -235,8 +235,8 @@ class Trial {
     const rest = this.model.table(kind, shard, incarnation);
     const name = (entry: GrainKey) => `${entry.branch} ${entry.grain} ${entry.generation}`;
     const steady = new Set(before.map(name));
-    const other = seen.filter((entry) => steady.has(name(entry)));
-    assert.deepEqual(other.map(name), before.map(name));
+    const unchanged = seen.filter((entry) => steady.has(name(entry)));
+    assert.deepEqual(unchanged.map(name), before.map(name));
     const allowed = new Set(rest.map(name));
     assert(seen.every((entry) => allowed.has(name(entry))));
   }
@@ -330,7 +330,7 @@ function checkAgainstMap(generations: readonly number[]): void {
   );
 }
 
-test("the table behaves like a plain map, whatever has been collected", () => {
+test("the table behaves like a plain map, whenever checkpoints happen", () => {
   checkAgainstMap([0, 1, 1, 1, 2, 2, 2 ** 32 - 1]);
 });
 
@@ -352,7 +352,7 @@ test("past records of one grain do not hide those of the next", () => {
   );
 });
 
-test("a change made after a collection is collected again", () => {
+test("a change made during a checkpoint is written by the next checkpoint", () => {
   const store = new SimKvStore();
   const table = new MapTable();
   table.attach(kvOf(store));
@@ -388,7 +388,7 @@ test("golden keys, which sort by branch, grain and generation", () => {
   );
 });
 
-test("a damaged record is never taken for an absent one", () => {
+test("a damaged record throws an error instead of reading as absent", () => {
   const store = new SimKvStore();
   const table = new MapTable();
   table.attach(kvOf(store));
@@ -409,7 +409,7 @@ function keep(table: MapTable, store: SimKvStore): void {
   table.collected();
 }
 
-test("a scan of many changes in memory goes on where it ended", () => {
+test("a paged scan of unpersisted changes returns each record once, in order", () => {
   const table = new MapTable();
   table.attach(kvOf(new SimKvStore()));
   const grains = [...new Array(50).keys()].map((index) => (index * 37) % 50);
@@ -433,7 +433,7 @@ test("the first past record of a generation or later is found among thousands", 
   const store = new SimKvStore();
   const before = new MapTable();
   before.attach(kvOf(store));
-  // Every fourth record has no extents and says nothing.
+  // Every fourth record has no extents, and must be skipped.
   for (let generation = 1; generation <= 3000; generation += 1) {
     for (const grain of [4, 5]) {
       before.put("base", 1, 1, { branch: 1, grain, generation }, record(generation));
@@ -467,11 +467,11 @@ test("an evicted record can be changed again", () => {
   for (let grain = 0; grain < 40; grain += 1) {
     table.put("base", 1, 1, { branch: 1, grain, generation: 1 }, record(grain));
   }
-  const other = { branch: 2, grain: 0, generation: 1 };
-  assert.equal(table.get("base", 1, 1, other), undefined);
+  const evictedKey = { branch: 2, grain: 0, generation: 1 };
+  assert.equal(table.get("base", 1, 1, evictedKey), undefined);
   keep(table, store);
-  table.put("base", 1, 1, other, record(41));
-  assert.deepEqual(table.scan("base", 1, 1, { ...other, branch: 1, grain: 39 }, 5).entries, [
-    { ...other, value: record(41), bytes: encodeGrain(record(41)) },
+  table.put("base", 1, 1, evictedKey, record(41));
+  assert.deepEqual(table.scan("base", 1, 1, { ...evictedKey, branch: 1, grain: 39 }, 5).entries, [
+    { ...evictedKey, value: record(41), bytes: encodeGrain(record(41)) },
   ]);
 });
