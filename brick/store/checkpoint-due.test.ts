@@ -6,7 +6,7 @@ import { isCheckpointDue, type SinceCheckpoint } from "./checkpoint-due.ts";
 
 const calm: SinceCheckpoint = { indexEntries: 1000, participantBytes: MiB, logBytes: MiB };
 
-test("a checkpoint is due when changes fill their memory or the log grows long", () => {
+test("a checkpoint is due when pending changes exceed their memory or the log grows long", () => {
   const memory = memoryParts(320 * MiB);
   assert.equal(isCheckpointDue(calm, memory), false);
   assert.equal(isCheckpointDue({ ...calm, indexEntries: 29_000 }, memory), false);

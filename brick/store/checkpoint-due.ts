@@ -14,8 +14,8 @@ export interface SinceCheckpoint {
 const logBytesMax = 256 * MiB;
 
 /**
- * Rare checkpoints write less: a map record that changed ten times in between is written once.
- * Memory and the length of the next start set the limits.
+ * Infrequent checkpoints write less: a map record that changed ten times is written once. The
+ * interval is limited by memory and by the replay time at the next start.
  */
 export function isCheckpointDue(since: SinceCheckpoint, memory: MemoryParts): boolean {
   return (

@@ -13,19 +13,19 @@ async function indexAfter(checkpoints: number, lostFrom = 0, lostTo = 0) {
   return kv;
 }
 
-test("the number of the last checkpoint is known, however many there were", async () => {
+test("the last checkpoint's number is read correctly after any number of checkpoints", async () => {
   for (const count of [0, 1, 2, checkpointNumbersKept, checkpointNumbersKept + 1, 3000]) {
     assert.equal(readCheckpoint(await indexAfter(count)).checkpointNumber, count);
   }
 });
 
-test("an index without one of the last checkpoints is refused", async () => {
+test("an index that lacks one of its recent checkpoints is refused", async () => {
   const kept = checkpointNumbersKept;
   const losses = [
     [2, 1, 2],
     [10, 1, 9],
     [kept + 1, 2, 3],
-    // The removals in the lost checkpoints are lost as well, so that there are as many numbers.
+    // The lost checkpoints' deletions are lost too, so the count of numbers still looks right.
     [3000, 2500, 2600],
     [3000, 1, 2999],
   ] as const;

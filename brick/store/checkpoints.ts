@@ -26,16 +26,16 @@ interface CheckpointDeps {
 }
 
 export interface LastCheckpoint {
-  /** Counted from 1; 0: there is none. */
+  /** Counted from 1; 0 if there has been no checkpoint. */
   readonly number: number;
-  /** It covers the log before this position. */
+  /** The checkpoint covers the log before this position. */
   readonly coveredPosition: number;
 }
 
 /**
- * A checkpoint is one synced batch in the key-value store. The next start then needs no earlier
- * part of the log, except for the chunks in it. Making one takes as long as hundreds of commands,
- * which go on meanwhile; their changes belong to the next checkpoint. Only one is made at a time.
+ * A checkpoint is one synced batch in the key-value store. The next start replays only the log
+ * after it. A checkpoint takes as long as hundreds of commands, which continue meanwhile; their
+ * changes belong to the next checkpoint. Only one checkpoint runs at a time.
  */
 export class Checkpoints {
   /** The last checkpoint covers the log before this position. */
@@ -71,7 +71,7 @@ export class Checkpoints {
     if (log.answered !== null) this.#begin(log.answered);
   }
 
-  /** Call after a commit. A checkpoint begins in a later turn, after the commit's consequences. */
+  /** Call after a commit. A due checkpoint begins in a later turn of the event loop. */
   checkDueSoon(): void {
     this.#noteIfDue();
     if (this.#isRequested && !this.#isInProgress)
@@ -94,7 +94,7 @@ export class Checkpoints {
       await new Promise<void>((resolve) => this.#idleWaiters.push(resolve));
   }
 
-  /** Makes a last checkpoint. Resolves when it has ended; no other one begins afterwards. */
+  /** Makes the final checkpoint and waits for it. No checkpoint begins afterwards. */
   async end(): Promise<void> {
     this.request();
     this.#isEnding = true;
@@ -112,15 +112,15 @@ export class Checkpoints {
   }
 
   /** Writes the state as of now, although encoding it takes several turns. */
-  #begin(place: LogPlace): void {
+  #begin(boundary: LogPlace): void {
     const { log, index, segments, participants, scrub, counters } = this.#deps;
     this.#isRequested = false;
     this.#isInProgress = true;
     const logBytes = log.counters.writtenBytes;
     const totals = { chunkCount: index.count, chunkBytes: index.bytes };
-    const head = { key: checkpointKvKey, value: encodeCheckpoint({ ...place, ...totals }) };
+    const head = { key: checkpointKvKey, value: encodeCheckpoint({ ...boundary, ...totals }) };
     const number = this.#lastNumber + 1;
-    const rows = changedRows(segments, place);
+    const rows = changedRows(segments, boundary);
     const changes = [index, scrub, ...participants].map((part) => part.collect());
     this.#encodeChanges(
       inTurn([...changes, rows.map(rowChange), checkpointNumberChanges(number), [head]]),
@@ -132,7 +132,7 @@ export class Checkpoints {
             markRowsWritten(rows);
             for (const participant of participants) participant.collected();
             this.#lastNumber = number;
-            this.coveredPosition = place.position;
+            this.coveredPosition = boundary.position;
             this.#coveredLogBytes = logBytes;
             counters.checkpoints += 1;
           } else this.#isRequested = true;

@@ -72,7 +72,7 @@ test("other bricks can put, look up and get chunks", async () => {
   ]);
 });
 
-test("a chunk is shared while two grains name it epoch after epoch, or lately did", async () => {
+test("a chunk counts as shared if two grains referenced it in recent, consecutive epochs", async () => {
   const world = new SimWorld(7);
   const { store, ask } = await serviceOf(world);
   const chunks = [1, 2, 3, 4].map((fill) => Buffer.alloc(64 * KiB, fill));
@@ -110,7 +110,7 @@ test("bytes that do not match their key are not stored", async () => {
   assert.equal(store.chunks.has(key), false);
 });
 
-test("several puts in one message get separate answers", async () => {
+test("each put in a batched message gets its own status", async () => {
   const world = new SimWorld(10);
   const { store, ask } = await serviceOf(world);
   const toPut = (bytes: Buffer, key = chunkKey(bytes)) => {

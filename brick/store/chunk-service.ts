@@ -69,7 +69,7 @@ export function serveChunks(calls: Calls, store: Store, self: BrickNumber): void
       });
       return;
     }
-    // Not checked here: the caller checks each chunk, and asks again for a wrong one alone.
+    // The caller verifies each chunk, and requests any that fails again on its own.
     store.chunks.readMany(keys).then(({ reads, giveBack }) => {
       reply(encodeChunkGetReply(getResults(reads)), giveBack, 1);
     });
@@ -97,8 +97,8 @@ export function serveChunks(calls: Calls, store: Store, self: BrickNumber): void
 }
 
 /**
- * Checks the chunk before storing it, so that bytes damaged on the way are never kept under this
- * key. Chunks from this brick's own gateway did not travel, and need no check.
+ * Verifies the chunk before storing it, so that bytes damaged in transit are never stored. Chunks
+ * from this brick's own gateway did not cross the network and are not verified.
  */
 function putChecked(
   store: Store,
@@ -118,12 +118,12 @@ function putChecked(
   store.chunks.put(put.key, put.data, put.origin, answer, { isRead, purpose });
 }
 
-/** A read's memory can be reused, unless the chunk was still on its way into the log. */
+/** Releases a read's buffer to the pool. Chunks not yet in the log are not in pooled memory. */
 function giveBackRead(read: ChunkRead): void {
   if (read.ok && isLent(read.bytes)) giveBack(read.bytes);
 }
 
-/** Calls `action` in this turn if no value is a promise. */
+/** Like Promise.all, but calls `action` synchronously if no value is a promise. */
 function whenAll<T extends object>(
   values: readonly (T | Promise<T>)[],
   action: (all: readonly T[]) => void,
@@ -149,7 +149,7 @@ function statusOfPut(result: PutResult): PutStatus {
   return statuses[result.fault.code];
 }
 
-/** As many chunks as fit into a reply; the caller asks again for the others. */
+/** Returns as many chunks as fit into one reply; the caller requests the rest again. */
 export function getResults(reads: readonly ChunkRead[]): GetResult[] {
   let bytesLeft = getReplyBytesMax;
   return reads.map((read) => {

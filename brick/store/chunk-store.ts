@@ -40,7 +40,7 @@ interface PutOptions {
   readonly purpose: PutPurpose;
   /** Parts of the chunk will probably be read on this brick. */
   readonly isRead: boolean;
-  /** See LogRecord. */
+  /** True if no host waits for this chunk. */
   readonly isBackground: boolean;
 }
 
@@ -66,9 +66,8 @@ export class ChunkStore {
   }
 
   /**
-   * Stores a chunk, whose key the caller has computed or checked. `done` never runs before `put`
-   * returns; afterwards the bytes are no longer needed. While space is short, the chunk waits for
-   * its turn.
+   * Stores a chunk, whose key the caller has computed or verified. `done` is always called
+   * asynchronously, and the caller may then reuse the bytes. Puts are throttled when space is low.
    */
   put(
     key: Buffer,
@@ -99,7 +98,7 @@ export class ChunkStore {
     }
   }
 
-  /** Answers a put whose chunk is here already, or cannot be written now; false: neither. */
+  /** Answers a put that is a duplicate or must be refused. False if it needs to be written. */
   #answerUnwritten({ name, chunk, purpose, done }: Put): boolean {
     const { log, logQueueBytesMax, gauge, index, stamps } = this.#deps;
     if (this.#pending.has(name)) {
@@ -175,7 +174,7 @@ export class ChunkStore {
     return this.#protectAt(this.#deps.index.find(key));
   }
 
-  /** The same for marks of garbage collection. */
+  /** Like `protect`, for a batch of keys that garbage collection has marked as live. */
   async protectMany({ gcEpoch, source, keys }: ChunkMarks): Promise<boolean[]> {
     const { index, stamps } = this.#deps;
     stamps.advanceTo(gcEpoch);
@@ -188,7 +187,7 @@ export class ChunkStore {
     return has;
   }
 
-  /** Whether more than one grain has named each chunk lately; see ChunkStamps. */
+  /** For each chunk, whether several grains have referenced it recently; see ChunkStamps. */
   async areShared(keys: readonly Buffer[]): Promise<boolean[]> {
     const { index, stamps } = this.#deps;
     const areShared: boolean[] = [];
@@ -204,7 +203,7 @@ export class ChunkStore {
     return true;
   }
 
-  /** The chunk's checked bytes, in memory that belongs to the caller. */
+  /** Reads and verifies a chunk. The caller owns the returned buffer. */
   read(key: Buffer): Promise<ChunkRead> {
     const bytes = this.#pending.read(keyName(key));
     if (bytes !== null) return Promise.resolve({ ok: true, bytes });
@@ -213,7 +212,7 @@ export class ChunkStore {
     return this.#deps.reads.read(key, entry);
   }
 
-  /** Several chunks, unchecked. The caller checks each, and reads a wrong one again with `read`. */
+  /** Reads chunks without verifying them. The caller must, and retries a bad one with `read`. */
   readMany(keys: readonly Buffer[]): Promise<ChunksRead> {
     const entries = keys.map((key) => {
       const name = keyName(key);
@@ -227,7 +226,7 @@ export class ChunkStore {
     this.#deps.reads.onDamaged = action;
   }
 
-  /** Reads a damaged chunk once more. If it is whole after all, it counts as stored again. */
+  /** Rereads a chunk that is marked damaged, and clears the mark if it is intact. */
   recheck(key: Buffer): Promise<boolean> {
     return this.#deps.reads.recheck(key);
   }
@@ -241,7 +240,7 @@ export class ChunkStore {
   #indexChunk(name: string, chunk: RecordChunk, location: RecordLocation): void {
     const { index, stamps, counters } = this.#deps;
     const known = index.find(chunk.key, name);
-    // A chunk inside a map record may exist already: its first place stays, as in a replay.
+    // A chunk inside a map record may be a duplicate. Its first location is kept, as in a replay.
     if (known !== null && !known.damaged) {
       stamps.stamp(known);
       return;
@@ -257,7 +256,7 @@ export class ChunkStore {
     this.#deps.counters.dedupBytes += lengthBytes;
   }
 
-  /** Answers without a flush wait for the next turn, so that callers always see the same order. */
+  /** Defers an answer that needs no flush, so that `done` never runs inside `put`. */
   #answer(done: PutDone, result: PutResult): void {
     this.#answers.push(() => done(result));
     if (this.#answers.length > 1) return;

@@ -21,7 +21,7 @@ const broken: Kv = {
 };
 const key = Buffer.from("key");
 
-test("an index failure stops a running brick, and fails the start of a new one", () => {
+test("an index failure stops a running brick, but only throws during startup", () => {
   let stopped = 0;
   const crash = (): never => {
     stopped += 1;
@@ -43,7 +43,7 @@ test("an index failure stops a running brick, and fails the start of a new one",
   assert.equal(stopped, 6);
 });
 
-test("a failure of an asynchronous read does the same", async () => {
+test("a failed asynchronous read stops a running brick, but only rejects during startup", async () => {
   let stopped = 0;
   const crash = () => {
     stopped += 1;

@@ -1,9 +1,9 @@
 import { type EncodedBatch, type Host, isNoSpace, type Kv, type KvRange } from "../host/host.ts";
 
 /**
- * The key-value store of a running brick: a failure stops the brick, so callers need no plan for a
- * broken disk. During the start a failure is thrown, and the start fails. Running out of space is
- * no failure: the caller writes again later.
+ * Wraps the key-value store so that any failure stops a running brick; callers need not handle disk
+ * errors. During startup the error is thrown instead. Running out of space is not fatal: the caller
+ * retries the write later.
  */
 export class FatalKv implements Kv {
   readonly #host: Host;

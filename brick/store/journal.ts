@@ -14,7 +14,7 @@ interface JournalDeps {
   readonly counters: StoreCounters;
 }
 
-/** The records of the store's participants in the log: those of the address map. */
+/** Appends the address map's records to the brick's log. */
 export class Journal {
   readonly #deps: JournalDeps;
 
@@ -23,10 +23,9 @@ export class Journal {
   }
 
   /**
-   * Appends a record. With `chunk` its body holds a chunk, which is indexed once durable. `done`
-   * runs when the record is durable, or with false if there was no space. `stream` and
-   * `isBackground`: see LogRecord. `isRead` says that the chunk will probably be read on this
-   * brick.
+   * Appends a record. If its body holds a `chunk`, that is indexed once durable. `done` runs when
+   * the record is durable, or with false if there was no space. `isRead` means that the chunk will
+   * probably be read on this brick. For `stream` and `isBackground`, see LogRecord.
    */
   append(
     parts: readonly Buffer[],
@@ -48,7 +47,7 @@ export class Journal {
     chunks.appendRecord(record, (location) => done(location !== null, location));
   }
 
-  /** A record that must be logged is waiting for space. */
+  /** True while a record that cannot be refused is waiting for space. */
   get isWaitingForSpace(): boolean {
     return this.#deps.segments.isWaitingForSpace;
   }

@@ -1,11 +1,11 @@
 /**
- * A store that was put back from a snapshot or a backup looks healthy, but has forgotten what it
- * acknowledged since. Its boot number does not tell: the copy may be from within the last boot, and
- * it can count up to any number by being restarted.
+ * A store restored from a disk snapshot or a backup looks healthy, but has lost what it
+ * acknowledged since. The boot number cannot detect this: the copy may date from the current boot,
+ * and restarts raise the number.
  *
- * So a store counts its progress while it is written, and remembers which start made which part of
- * that count. Other bricks remember the last mark that they saw. A store descends from that mark
- * only if its own lineage has it (control/membership/lineage-guard.ts).
+ * So a store keeps a progress counter, and records which start advanced it over which range. Other
+ * bricks remember the last mark (start and progress) that they saw. A store whose lineage lacks
+ * that mark was rolled back (control/membership/lineage-guard.ts).
  */
 export interface Lineage {
   /** Grows with each start, and about once a second while anything is written. */
@@ -14,13 +14,13 @@ export interface Lineage {
    * The last starts, oldest first: a random id of 16 hex digits, and the progress at that start.
    */
   readonly starts: readonly { readonly id: string; readonly progress: number }[];
-  /** The boot number at which the store was last found to be an older copy; 0: never. */
+  /** The boot number at which a rollback was last detected; 0 if never. */
   readonly setBackBoot: number;
-  /** A Raft term above all in which that copy may have forgotten a vote; 0: there is none. */
+  /** A Raft term above any in which the rolled-back store may have voted; 0 if no rollback. */
   readonly termFloor: number;
 }
 
-/** A point in the life of a store. */
+/** A point in a store's history: the id of a start, and the progress counter. */
 export interface Mark {
   readonly start: string;
   readonly progress: number;
@@ -30,8 +30,8 @@ export const lineageStartsMax = 24;
 export const noLineage: Lineage = { progress: 0, starts: [], setBackBoot: 0, termFloor: 0 };
 
 /**
- * The brick that noticed an older copy may itself be behind others. These gaps put the copy beyond
- * what any of them has seen: 136 years of progress, and a thousand elections.
+ * The brick that detects a rollback may itself have stale numbers. These gaps move the store past
+ * anything that any brick has seen: 136 years of progress, and a thousand elections.
  */
 const progressGap = 2 ** 32;
 const termGap = 1000;
@@ -43,16 +43,15 @@ export function withStart(lineage: Lineage, id: string): Lineage {
 }
 
 /**
- * Whether the same start made that progress here. Each start of an older copy claims progress that
- * another one has made. A mark from before the oldest start that is remembered counts as an
- * ancestor.
+ * Whether this lineage reached the mark's progress under the mark's start. A rolled-back store
+ * reaches it under a different start. A mark older than all recorded starts counts as an ancestor.
  */
 export function descendsFrom({ starts }: Lineage, mark: Mark): boolean {
   const start = starts.findLast((known) => known.progress <= mark.progress);
   return start === undefined || start.id === mark.start;
 }
 
-/** The new lineage of an older copy, given the highest numbers that are known of this brick. */
+/** The new lineage of a rolled-back store, given the highest numbers known for this brick. */
 export function afterSetBack(highest: { boot: number; progress: number; term: number }): Lineage {
   return {
     progress: highest.progress + progressGap,

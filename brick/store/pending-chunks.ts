@@ -24,12 +24,14 @@ export class PendingChunks {
     return added;
   }
 
-  /** Lets `done` wait for the chunk, which must be pending. */
+  /** Calls `done` when the chunk, which must be pending, is durable or refused. */
   join(name: string, done: (isThere: boolean) => void): void {
     this.#table.get(name)!.waiters.push(done);
   }
 
-  /** A copy, because the parts are released once durable. null if the chunk is not pending. */
+  /**
+   * Returns a copy, since the parts are released once durable. Null if the chunk is not pending.
+   */
   read(name: string): Buffer | null {
     const pending = this.#table.get(name);
     if (pending === undefined) return null;
@@ -37,7 +39,7 @@ export class PendingChunks {
     return Buffer.concat(pending.parts).subarray(offsetBytes, offsetBytes + lengthBytes);
   }
 
-  /** The record is durable, or was refused for lack of space. */
+  /** Call when the chunk's record is durable, or was refused for lack of space. */
   settle(pending: PendingChunk, isThere: boolean): void {
     this.#table.remove(pending);
     for (const done of pending.waiters) done(isThere);

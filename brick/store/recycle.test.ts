@@ -55,8 +55,8 @@ async function logBytes(host: TraceHost): Promise<number> {
   return bytes;
 }
 
-test("a recycled segment with a short file offers only that much space", async () => {
-  // After a torn end the log continues in a second segment. The first one has a short file.
+test("on a full disk, a recycled segment with a short file is not written past its end", async () => {
+  // After a torn tail the log continues in a second segment. The first one has a short file.
   const first = new TraceHost();
   first.allocates = false;
   const begun = await openStore(first);
@@ -65,12 +65,12 @@ test("a recycled segment with a short file offers only that much space", async (
   const torn = afterTornBatch(first);
   const second = new TraceHost(torn);
   second.allocates = false;
-  const cut = await openStore(second);
+  const recovered = await openStore(second);
   await turns();
-  assert.ok(cut.cut);
-  assert.equal(await append(cut), true);
-  cut.checkpoint();
-  await cut.checkpointed();
+  assert.ok(recovered.cut);
+  assert.equal(await append(recovered), true);
+  recovered.checkpoint();
+  await recovered.checkpointed();
   const third = afterPowerCut(second, torn);
   const store = await openStore(third);
   await turns();

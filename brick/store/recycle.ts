@@ -17,14 +17,14 @@ interface RecycleDeps {
   readonly copies: SuperblockCopies;
 }
 
-/** Frees segments that hold nothing needed; returns how many. Only one call at a time. */
+/** Frees segments that hold no live data, and returns their count. Only one call at a time. */
 export async function recycleSegments(
   { segments, files, stamps, indexSpace, superblock, copies }: RecycleDeps,
   coveredPosition: number,
 ): Promise<number> {
   const found = segments.table.recyclable(coveredPosition);
   if (found.length === 0) return 0;
-  // 1. Make the new epoch durable, which voids every pointer into the old contents.
+  // 1. Make the new epoch durable, which invalidates every pointer into the old contents.
   const rows = found.map((segment) => {
     const anew = { ...segment };
     beginAnew(anew);
@@ -41,8 +41,8 @@ export async function recycleSegments(
     await files.with(segment.number, async (file) => {
       await file.write(0, [Buffer.alloc(batchAlignBytes)]);
       await file.sync();
-      // A segment closed on a full disk, or at a torn end, has a shorter file. Only what exists
-      // counts as prepared: a commit must never run into a full disk.
+      // A segment closed on a full disk, or at a torn tail, has a shorter file. Only the existing
+      // part counts as prepared: a commit must never run into a full disk.
       const sizeBytes = Math.min(await file.sizeBytes(), segments.table.segmentBytes);
       segment.preparedBytes = sizeBytes - (sizeBytes % batchAlignBytes);
     });

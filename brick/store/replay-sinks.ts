@@ -5,7 +5,7 @@ import { type ChunkIndex, keyName } from "./index/chunk-index.ts";
 import { chunkEntry } from "./index/store-keys.ts";
 import type { StoreParticipant } from "./store-options.ts";
 
-/** Indexes replayed chunks like new ones. Of equal chunks the first one counts. */
+/** Indexes replayed chunks like new ones. Among duplicates, the first intact copy wins. */
 export function replaySinks(
   index: ChunkIndex,
   participants: readonly StoreParticipant[],

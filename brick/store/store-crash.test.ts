@@ -13,8 +13,8 @@ import { openStore, StoreStory, StoreWork } from "./testing/store-story.ts";
 import { DiskImage, TraceHost } from "./testing/trace-disk.ts";
 
 /**
- * Part of what `npm run crash-states` examines: that command tries every cut of a long run, and
- * every short sequence of operations.
+ * A sample of `npm run crash-states`, which simulates a power cut at every point of a long run, and
+ * in every short sequence of operations.
  */
 
 function sum(counts: StateCounts): number {
@@ -22,7 +22,7 @@ function sum(counts: StateCounts): number {
 }
 
 for (const seed of [1, 2, 1020]) {
-  test(`no power cut loses or invents anything, seed ${seed}`, async () => {
+  test(`no power cut loses acknowledged data or invents data, seed ${seed}`, async () => {
     const prng = new Prng(seed);
     const recording = await recordStore(prng, 300);
     const counts: StateCounts = new Map();
@@ -37,7 +37,7 @@ for (const seed of [1, 2, 1020]) {
   });
 }
 
-test("no power cut in any sequence of two operations loses or invents anything", async () => {
+test("no power cut during any two operations loses acknowledged data or invents data", async () => {
   const prng = new Prng(7);
   const used = await usedStore(prng);
   const counts: StateCounts = new Map();
@@ -56,7 +56,7 @@ test("no power cut in any sequence of two operations loses or invents anything",
   assert.ok(sum(counts) > 1000, `only ${sum(counts)} states`);
 });
 
-test("one flipped bit anywhere is noticed or harmless", async () => {
+test("a flipped bit in any file of the store is detected or harmless", async () => {
   const prng = new Prng(99);
   const host = new TraceHost();
   const story = new StoreStory();

@@ -6,7 +6,7 @@ import { Store } from "./store.ts";
 import type { PutResult, StoreParticipant } from "./store-options.ts";
 import { DiskImage, TraceHost } from "./testing/trace-disk.ts";
 
-/** A store on a file system that others fill, at any moment and for any time. */
+/** Tests a store whose file system other programs fill, at any time and for any duration. */
 
 const identity = { clusterId: "00112233445566778899aabbccddeeff", brick: 7, uuid: "ab".repeat(16) };
 const origin = { branch: 3, grain: 11, firstSector: 0, sequence: 5 };
@@ -53,7 +53,7 @@ function afterPowerCut(host: TraceHost): TraceHost {
   return new TraceHost(image);
 }
 
-test("on a file system filled by others, records that must be logged still fit", async () => {
+test("when other programs fill the file system, mandatory records still fit", async () => {
   const host = new TraceHost();
   const store = await openStore(host);
   await turns();
@@ -80,7 +80,7 @@ test("on a file system filled by others, records that must be logged still fit",
   assert.deepEqual(await put(store, 1000), { ok: true, deduplicated: false });
 });
 
-test("a record that must be logged waits for space without being acknowledged", async () => {
+test("a mandatory record waits for space and is not acknowledged meanwhile", async () => {
   const host = new TraceHost();
   const store = await openStore(host);
   await turns();
@@ -157,16 +157,16 @@ test("an index that cannot be reopened stops the brick", async () => {
   store.checkpoint();
   await store.checkpointed();
   assert.equal(host.crashed, null);
-  const others = process.listeners("unhandledRejection");
+  const listeners = process.listeners("unhandledRejection");
   process.removeAllListeners("unhandledRejection");
   const ended = new Promise((resolve) => process.once("unhandledRejection", resolve));
   await later(host);
   await ended;
-  for (const other of others) process.on("unhandledRejection", other);
+  for (const listener of listeners) process.on("unhandledRejection", listener);
   assert.notEqual(host.crashed, null);
 });
 
-test("a start without space reports it once and waits", async () => {
+test("a start on a full file system logs that once and waits for space", async () => {
   const host = new TraceHost();
   const before = await openStore(host);
   assert.equal((await put(before, 1)).ok, true);
@@ -190,7 +190,7 @@ test("a start without space reports it once and waits", async () => {
   assert.equal(host.crashed, null);
 });
 
-test("control records pass waiting records of other streams only", async () => {
+test("a control record overtakes waiting records of other streams, but not of its own", async () => {
   const host = new TraceHost();
   const store = await openStore(host);
   await turns();

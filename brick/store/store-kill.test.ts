@@ -9,7 +9,7 @@ import { chunkKey } from "../chunk/key.ts";
 import { Prng } from "../host/prng.ts";
 import { killChunk, openRealStore } from "./testing/store-kill.ts";
 
-/** Checks with the real RocksDB, by killing processes, what the simulated store promises. */
+/** Kills real processes to check that the store keeps its guarantees with the real RocksDB. */
 
 const program = fileURLToPath(new URL("testing/store-kill.ts", import.meta.url));
 const rounds = 6;

@@ -102,7 +102,7 @@ async function runCommands(worldSeed: number, commands: readonly Command[]): Pro
   );
 }
 
-test("a store keeps its chunks through crashes, power cuts and damage", async () => {
+test("a store keeps its acknowledged chunks through restarts, kills and power cuts", async () => {
   await fc.assert(fc.asyncProperty(fc.nat(), fc.array(command, { maxLength: 40 }), runCommands), {
     numRuns: 60,
   });

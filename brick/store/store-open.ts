@@ -137,8 +137,8 @@ export function readCheckpoint(kv: Kv): {
 const rowsPerRead = 1024;
 
 /**
- * The number of checkpoints so far. Refuses an index that lacks one of the last: if RocksDB loses
- * the end of its manifest, it opens without the tables that were listed there, and without a word.
+ * The number of checkpoints so far. Refuses an index that lacks a recent one: if RocksDB loses the
+ * end of its manifest, it silently opens without the tables that were listed there.
  */
 function lastCheckpointNumber(kv: Kv): number {
   const found = kv.range(checkpointNumbersStart, checkpointNumbersEnd, checkpointNumbersKept + 1);
@@ -202,9 +202,9 @@ export async function refuseLostIndex(
 }
 
 /**
- * Refuses an outdated index. The key-value store treats damage in its own log as the end of it, and
- * then returns to an earlier state. That is harmless as long as no segment has been recycled since:
- * our log holds the rest. Otherwise acknowledged data would be missing.
+ * Refuses a stale index. The key-value store treats damage in its own log as the log's end, and
+ * reverts to an earlier state. That is harmless if no segment has been recycled since, because our
+ * log holds the rest. Otherwise acknowledged data would be missing.
  */
 function refuseOldIndex(superblock: Superblock, segments: SegmentTable): void {
   if (recycledIn(segments.byNumber.values()) >= superblock.recycled) return;
@@ -282,18 +282,18 @@ async function settleSegment(
     segment.lastPosition = reached?.lastPosition ?? segment.lastPosition;
     return;
   }
-  // Prepared but unused, recycled, or abandoned after a torn end: usable from its start.
+  // Prepared but unused, recycled, or abandoned after a torn tail: usable from its start.
   segment.state = "free";
   segment.lastPosition = 0;
   assert(segment.liveBytes === 0, "chunks are indexed in a segment that holds no batch");
-  const lookBytes = segment.epoch === 1 ? reader.sizeBytes : batchAlignBytes;
-  for (let at = 0; at < lookBytes && !segment.wipe; at += lookStepBytes) {
-    const bytes = await reader.read(at, Math.min(lookStepBytes, lookBytes - at));
+  const checkBytes = segment.epoch === 1 ? reader.sizeBytes : batchAlignBytes;
+  for (let at = 0; at < checkBytes && !segment.wipe; at += checkStepBytes) {
+    const bytes = await reader.read(at, Math.min(checkStepBytes, checkBytes - at));
     segment.wipe = !isZero(bytes);
   }
 }
 
-const lookStepBytes = 256 * 1024;
+const checkStepBytes = 256 * 1024;
 
 /** Step 5: destroys the header of a torn batch, so that it is never read again. */
 export async function eraseTorn(

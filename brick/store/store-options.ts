@@ -4,18 +4,20 @@ import type { MemoryParts } from "../memory/memory-budget.ts";
 import { MiB } from "../sizes.ts";
 import type { StoreIdentity } from "./store-open.ts";
 
-/** Keeps state in the key-value store that is derived from its records in the log. */
+/**
+ * A component, such as the address map, that logs records and checkpoints its state with the store.
+ */
 export interface StoreParticipant {
   /** Called before the first replay, with the state of the last checkpoint. */
   begin?(kv: Kv): void;
-  /** Replays a record, in log order; possibly also some from before the checkpoint. May keep it. */
+  /** Replays a record, in log order; some may predate the checkpoint. The buffer may be kept. */
   replay(record: Buffer, location: RecordLocation): void;
   /**
    * The changes for a checkpoint, as of this call, even if the state changes while they are being
    * read.
    */
   collect(): Iterable<KvChange>;
-  /** The changes from `collect` are durable. */
+  /** Called when the changes from `collect` are durable. */
   collected(): void;
   /** Memory held until the next checkpoint. */
   readonly dirtyBytes: number;

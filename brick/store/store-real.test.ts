@@ -20,7 +20,7 @@ function openAt(dataFolder: string): Promise<Store> {
   );
 }
 
-test("on a real disk: several segments, a checkpoint and two clean restarts", async () => {
+test("on a real disk, chunks in several segments survive a checkpoint and two restarts", async () => {
   const folder = mkdtempSync(path.join(tmpdir(), "end-store-"));
   try {
     const prng = new Prng(5);

@@ -43,7 +43,7 @@ export class StoreUpkeep {
   /** Drops unprotected chunks among the next `limit` in the index. */
   async sweepStep(from: Buffer | null, limit: number, rules: RulesNow): Promise<SweepStep | null> {
     const { checkpoints, counters } = this.#deps;
-    // Dropped chunks count as changes too, and there may be no commit to check after.
+    // Dropped chunks count as changes too, and no commit may follow to trigger the check.
     checkpoints.checkDue();
     const step = await sweepStep(this.#deps, from, limit, rules);
     counters.sweptChunks += step?.droppedChunks ?? 0;
@@ -62,7 +62,7 @@ export class StoreUpkeep {
   ): Promise<CleaningStep> {
     const { segments, cleaner } = this.#deps;
     const worthBytes = liveShareMax * packedBytesOf(segments.table.segmentBytes);
-    // On a full disk, copies that fill the log before their segment is empty would be in vain.
+    // On a full disk, copying is useless if it fills the log before the segment is empty.
     const liveBytesMax = Math.min(worthBytes, segments.claimableBytes("cleaning"));
     const step = await cleaner.step(budgetBytes, liveBytesMax, sweptBefore);
     this.#deps.counters.cleanerCopiedBytes += step.copiedBytes;
@@ -77,12 +77,12 @@ export class StoreUpkeep {
     return false;
   }
 
-  /** Frees segments that hold nothing needed; returns how many. */
+  /** Frees segments that hold no live data, and returns their count. */
   async recycle(): Promise<number> {
     if (this.#isRecycling) return 0;
     this.#isRecycling = true;
     const { checkpoints, counters } = this.#deps;
-    // A checkpoint in progress could overwrite the row that voids a segment.
+    // A checkpoint in progress could overwrite the row that holds a segment's new epoch.
     await checkpoints.idle();
     const count = await recycleSegments(this.#deps, checkpoints.coveredPosition);
     counters.recycledSegments += count;

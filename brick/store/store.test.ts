@@ -65,13 +65,13 @@ test("equal chunks in one commit are written once and answered after the flush",
   assert.equal(store.space().chunkCount, 1);
 });
 
-test("a log is whole after a clean shutdown or a power cut between commits", async () => {
+test("a clean shutdown or a power cut between commits leaves no torn tail", async () => {
   const host = new TraceHost();
   const store = await openStore(host);
   await put(store, chunkOf(1));
-  const cutBetween = await openStore(new TraceHost(imageOf(host)));
-  assert.equal(cutBetween.cut, false);
-  assert.equal(cutBetween.superblock.boot, 2);
+  const afterPowerCut = await openStore(new TraceHost(imageOf(host)));
+  assert.equal(afterPowerCut.cut, false);
+  assert.equal(afterPowerCut.superblock.boot, 2);
   await store.close();
   const reopened = await openStore(new TraceHost(imageOf(host)));
   assert.equal(reopened.cut, false);
@@ -79,7 +79,7 @@ test("a log is whole after a clean shutdown or a power cut between commits", asy
   assert.equal(reopened.space().chunkCount, 1);
 });
 
-test("chunks inside map records are indexed; participants get the records back", async () => {
+test("a chunk inside a map record is indexed, and the record is replayed after a restart", async () => {
   const host = new TraceHost();
   const store = await openStore(host);
   const bytes = chunkOf(9, 2048);
@@ -104,7 +104,7 @@ function collector(records: Buffer[]): StoreParticipant {
   };
 }
 
-test("a full brick refuses ordinary records, and logs others even beyond its capacity", async () => {
+test("a full brick refuses ordinary records, but logs mandatory ones beyond its capacity", async () => {
   const host = new TraceHost();
   const store = await openStore(host, [], { capacityBytes: 4 * 64 * KiB });
   let stored = 0;
@@ -125,7 +125,7 @@ test("a full brick refuses ordinary records, and logs others even beyond its cap
   await store.close();
 });
 
-test("a full disk is a full brick, until space returns", async () => {
+test("a brick on a full disk reports full, and accepts chunks again once space is freed", async () => {
   const host = new TraceHost();
   const store = await openStore(host);
   host.freeBytes = 0;
@@ -141,17 +141,17 @@ test("a full disk is a full brick, until space returns", async () => {
   assert.deepEqual(await put(store, chunkOf(99, 8192)), { ok: true, deduplicated: false });
 });
 
-test("a failed flush ends the brick and answers nothing", async () => {
+test("a failed flush stops the brick and acknowledges nothing", async () => {
   const host = new TraceHost();
   const store = await openStore(host);
   let answered = false;
-  const others = process.listeners("unhandledRejection");
+  const listeners = process.listeners("unhandledRejection");
   process.removeAllListeners("unhandledRejection");
   const ended = new Promise((resolve) => process.once("unhandledRejection", resolve));
   host.fail = (kind, path) => (kind === "sync" && path.startsWith("log/") ? "EIO" : null);
   store.chunks.put(chunkKey(chunkOf(1)), chunkOf(1), origin, () => (answered = true));
   await ended;
-  for (const other of others) process.on("unhandledRejection", other);
+  for (const listener of listeners) process.on("unhandledRejection", listener);
   assert.equal(answered, false);
   assert.notEqual(host.crashed, null);
 });
@@ -175,7 +175,7 @@ test("a checkpoint shortens the replay and loses nothing", async () => {
   });
 });
 
-test("a segment that has lost its end or is gone since the checkpoint is noticed", async () => {
+test("a segment truncated or deleted since the checkpoint is reported as a torn tail", async () => {
   const host = new TraceHost();
   const store = await openStore(host);
   await put(store, chunkOf(1, 16 * KiB));
@@ -263,7 +263,7 @@ test("a segment emptied during a checkpoint is kept until the next one", async (
   assert.equal(reopened.space().chunkCount, 0);
 });
 
-test("after a dead segment is recycled, old index entries are void", async () => {
+test("after a dead segment is recycled, its chunks are gone and new ones can be stored", async () => {
   const host = new TraceHost();
   const store = await openStore(host);
   const seeds = [...Array(12).keys()];
@@ -290,7 +290,7 @@ test("after a dead segment is recycled, old index entries are void", async () =>
   }
 });
 
-test("a put ignores an index entry into a recycled segment", async () => {
+test("a put is not deduplicated against a stale index entry of a recycled segment", async () => {
   const host = new TraceHost();
   const store = await openStore(host);
   for (let seed = 0; seed < 6; seed += 1) await put(store, chunkOf(seed, 8192));
@@ -337,7 +337,7 @@ test("scrub finds exactly the chunks whose bytes changed", async () => {
   assert.deepEqual(read, { ok: true, bytes: chunkOf(0, 8192) });
 });
 
-test("adjacent chunks are read at once, even if some are damaged or missing", async () => {
+test("a batched read returns the intact chunks even if others are damaged or missing", async () => {
   const host = new TraceHost();
   const store = await openStore(host, [], { capacityBytes: 16 * MiB, segmentBytes: 1 * MiB });
   const lengths = [512, 8192, 65_536, 8192, 65_536, 8192, 65_536, 65_536, 65_536];
@@ -367,7 +367,7 @@ test("a damaged chunk is not returned, and counts as absent", async () => {
   await put(store, chunkOf(1, 8192));
   host.files.get("log/segment-00000001")![4096]! ^= 1;
   const key = chunkKey(chunkOf(1, 8192));
-  // `readMany` returns it unchecked: its caller checks chunks and asks again.
+  // `readMany` does not verify: its caller does, and then retries with `read`.
   const [unproven] = (await store.chunks.readMany([key])).reads;
   assert.ok(unproven?.ok && !chunkKey(unproven.bytes).equals(key));
   assert.equal(store.chunks.has(key), true);
@@ -375,7 +375,7 @@ test("a damaged chunk is not returned, and counts as absent", async () => {
   assert.equal(store.chunks.has(key), false);
 });
 
-test("damage in the middle of the log is reported, and both sides are kept", async () => {
+test("damage in the middle of the log is reported; records before and after it are kept", async () => {
   const host = new TraceHost();
   const store = await openStore(host);
   for (let seed = 0; seed < 4; seed += 1) await put(store, chunkOf(seed));
@@ -402,7 +402,7 @@ test("damage in the middle of the log is reported, and both sides are kept", asy
   }
 });
 
-test("a torn tail is cut off, and recorded until the loss is settled", async () => {
+test("a torn tail is discarded, and stays flagged across restarts until it is settled", async () => {
   const host = new TraceHost();
   const store = await openStore(host);
   for (let seed = 0; seed < 3; seed += 1) await put(store, chunkOf(seed));

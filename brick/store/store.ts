@@ -43,7 +43,7 @@ import { Scrub } from "./upkeep/scrub.ts";
 import { SegmentCleaner } from "./upkeep/segment-cleaner.ts";
 import { slotBytesFor } from "./upkeep/stamps.ts";
 
-/** Damaged chunks remembered from a start. The scrub finds any others. */
+/** The most damaged chunks that a replay reports. The scrub finds any others. */
 const damagedAtOpenMax = 4096;
 
 /** What `Store.open` has read and opened. */
@@ -61,7 +61,11 @@ interface OpenedStore {
   readonly lastCheckpoint: LastCheckpoint;
 }
 
-/** One brick's log, chunk index and key-value store, in one data directory. */
+/**
+ * Keeps a brick's chunks and map records durable in one data directory. Everything is appended to
+ * the log first. Checkpoints then move the chunk index and the map's state into a key-value store,
+ * so that a start replays only the end of the log.
+ */
 export class Store {
   readonly superblock: Superblock;
   readonly kv: Kv;
@@ -91,8 +95,8 @@ export class Store {
   #closed = false;
 
   /**
-   * Opens the data directory, or creates it if `identity` is given. The order of the steps makes a
-   * power cut harmless at any moment.
+   * Opens the data directory, or creates it if `identity` is given. The steps are ordered so that a
+   * power cut at any point is harmless.
    */
   static async open(host: Host, options: StoreOptions): Promise<Store> {
     const segmentBytes = options.segmentBytes ?? segmentBytesFor(options.capacityBytes);
@@ -230,20 +234,20 @@ export class Store {
     return this.#log.flushLatency;
   }
 
-  /** Where the time of this brick's commands goes, including the stages outside the log. */
+  /** Per-stage latencies of this brick's commands, including the stages outside the log. */
   get stages(): StageTimes {
     return this.#log.stages;
   }
 
   /**
-   * The end of the log was torn, or may have been: acknowledged records may be missing. Stays set,
-   * also over restarts, until `settleLoss`.
+   * True if the log's tail was or may have been torn, so acknowledged records may be missing. Stays
+   * set across restarts until `settleLoss`.
    */
   get cut(): boolean {
     return this.superblock.cut;
   }
 
-  /** Records in the middle of the log were lost. Stays set like `cut`. */
+  /** True if records in the middle of the log were lost. Stays set until `settleLoss`. */
   get damaged(): boolean {
     return this.superblock.damaged;
   }
@@ -258,12 +262,12 @@ export class Store {
     return this.#copies.write(Object.assign(this.superblock, change));
   }
 
-  /** Bytes waiting for the log, those of repair included. Work that yields to repair asks this. */
+  /** Bytes queued for the log, including repair's. Used by work that yields to repair. */
   get queuedBytes(): number {
     return this.#log.queuedBytes;
   }
 
-  /** Only background records wait for the log. Repair asks this, to ignore its own writes. */
+  /** True if only background records are queued. Repair uses this to ignore its own writes. */
   get isQuiet(): boolean {
     return this.#log.queuedBytes === this.#log.backgroundBytes;
   }
@@ -282,7 +286,7 @@ export class Store {
     return this.#indexSpace.isOutOfSpace;
   }
 
-  /** Watches the file system's free space. Calls `changed` when other bricks must know. */
+  /** Watches the file system's free space. Calls `changed` when other bricks need an update. */
   watchSpace(changed: () => void): void {
     this.#spaceWatch = new SpaceWatch({
       host: this.#host,

@@ -23,7 +23,7 @@ const superblock = {
   },
 };
 
-test("golden bytes of the superblock", () => {
+test("the superblock encodes to its golden bytes and decodes from them", () => {
   const bytes = encodeSuperblock(superblock, 0x11_2233_4455);
   assert.equal(bytes.length, 4096);
   assert.equal(

@@ -35,7 +35,7 @@ export interface Superblock {
   uuid: string;
   boot: number;
   segmentBytes: number;
-  /** The log's end was torn. Stays set until the participants have dealt with the loss. */
+  /** The log's tail was torn. Stays set until the participants have dealt with the loss. */
   cut: boolean;
   damaged: boolean;
   /** Segments recycled so far. An index that knows of fewer has lost its last checkpoints. */
@@ -109,13 +109,13 @@ export function decodeSuperblock(
   return { superblock, writeCount: readUint64(bytes, 16) };
 }
 
-/** The format version, for any version: magic, version and checksum never move. 0 if damaged. */
+/** The format version, or 0 if damaged. All versions keep magic, version and checksum in place. */
 function versionOf(bytes: Buffer): number {
   if (bytes.length < superblockBytes || bytes.readUInt32BE(0) !== superblockMagic) return 0;
   return bytes.readUInt32BE(508) === crc32(bytes.subarray(0, 508)) ? bytes[4]! : 0;
 }
 
-/** Both copies on a disk. */
+/** Reads and writes the two copies of the superblock. */
 export class SuperblockCopies {
   readonly #disk: Disk;
   /** Write count of each copy; 0 if missing or damaged. */
@@ -129,7 +129,7 @@ export class SuperblockCopies {
     this.#disk = disk;
   }
 
-  /** The newer whole copy, or null. */
+  /** The newer intact copy, or null if neither is intact. */
   async read(): Promise<Superblock | null> {
     let newest: Superblock | null = null;
     let newestCount = 0;
@@ -156,7 +156,7 @@ export class SuperblockCopies {
       this.newestVersion = Math.max(this.newestVersion, versionOf(bytes));
       return decodeSuperblock(bytes);
     } catch (error) {
-      // The other copy exists for this case.
+      // An unreadable copy counts as missing; the other copy is used.
       if (error instanceof DiskError && error.code === "EIO") return null;
       throw error;
     } finally {

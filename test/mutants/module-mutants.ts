@@ -33,14 +33,14 @@ export const moduleMutants: readonly Mutant[] = [
       file: "brick/log/replay.ts",
       text: "if (later === null) return this.#finish(next);",
       instead: "if (later === null || next !== null) return this.#finish(next);",
-      scenario: "damage in the middle of the log is reported, and both sides are kept",
+      scenario: "damage in the middle of the log is reported; records before and after it are kept",
     },
     {
       name: "the log continues after a torn tail",
       file: "brick/store/store.ts",
       text: "replayed.clean ? table",
       instead: "replayed.end.segment > 0 ? table",
-      scenario: "a torn tail is cut off, and recorded until the loss is settled",
+      scenario: "a torn tail is discarded, and stays flagged across restarts until it is settled",
     },
     {
       name: "a segment is recycled before a checkpoint has passed it",
@@ -48,7 +48,7 @@ export const moduleMutants: readonly Mutant[] = [
       text: "segment.liveBytes > 0 || segment.dirty) continue;\n      if (segment.lastPosition < coveredPosition) found",
       instead:
         "segment.liveBytes > 0) continue;\n      if (segment.lastPosition >= 0 || coveredPosition > 0) found",
-      scenario: "after a dead segment is recycled, old index entries are void",
+      scenario: "after a dead segment is recycled, its chunks are gone and new ones can be stored",
     },
     {
       name: "changes made during a checkpoint count as written",
@@ -76,7 +76,7 @@ export const moduleMutants: readonly Mutant[] = [
       file: "brick/store/index/chunk-index.ts",
       text: "return this.#segments.byNumber.get(entry.segment)?.epoch === entry.epoch;",
       instead: "return this.#segments.byNumber.has(entry.segment);",
-      scenario: "a put ignores an index entry into a recycled segment",
+      scenario: "a put is not deduplicated against a stale index entry of a recycled segment",
     },
   ]),
   ...inFile("brick/store/index/chunk-index.test.ts", [
@@ -85,7 +85,7 @@ export const moduleMutants: readonly Mutant[] = [
       file: "brick/store/index/chunk-index.ts",
       text: "      else this.#places.put(keyName(key), entry);\n",
       instead: "",
-      scenario: "an outdated place is not found after a checkpoint",
+      scenario: "a stale cached location is not returned after a checkpoint",
     },
   ]),
   ...inFile("brick/store/upkeep/sweep.test.ts", [
@@ -101,7 +101,7 @@ export const moduleMutants: readonly Mutant[] = [
       file: "brick/store/upkeep/sweep.ts",
       text: "if (rules === null) return null;",
       instead: "if (rules === null) return { next: null, droppedChunks: 0, droppedBytes: 0 };",
-      scenario: "a sweep stops when it no longer has rules",
+      scenario: "a sweep drops nothing if its rules are withdrawn during the scan",
     },
   ]),
   ...inFile("brick/map/table/map-table.test.ts", [
@@ -133,21 +133,21 @@ export const moduleMutants: readonly Mutant[] = [
       file: "brick/log/segments.ts",
       text: 'return waits ? "later" : found;',
       instead: "return found;",
-      scenario: "a record that must be logged waits for space without being acknowledged",
+      scenario: "a mandatory record waits for space and is not acknowledged meanwhile",
     },
     {
       name: "a control record overtakes waiting records of its own stream",
       file: "brick/log/log.ts",
       text: 'claim === "control" && !held.has(stream)',
       instead: 'claim === "control"',
-      scenario: "control records pass waiting records of other streams only",
+      scenario: "a control record overtakes waiting records of other streams, but not of its own",
     },
     {
       name: "a start without space for its index fails",
       file: "brick/store/space/startup-reserve.ts",
       text: "        if (!isNoSpace(error)) throw error;\n      }\n      const freeBytes",
       instead: "        throw error;\n      }\n      const freeBytes",
-      scenario: "a start without space reports it once and waits",
+      scenario: "a start on a full file system logs that once and waits for space",
     },
     {
       name: "a segment is recycled though the index has no space",
@@ -431,7 +431,7 @@ export const moduleMutants: readonly Mutant[] = [
       file: "brick/store/recycle.ts",
       text: "segment.preparedBytes = sizeBytes - (sizeBytes % batchAlignBytes);",
       instead: "segment.preparedBytes = sizeBytes < 0 ? 0 : segments.table.segmentBytes;",
-      scenario: "a recycled segment with a short file offers only that much space",
+      scenario: "on a full disk, a recycled segment with a short file is not written past its end",
     },
   ]),
   ...inFile("brick/map/map-cluster-faults.test.ts", [

@@ -6,7 +6,7 @@ import type { ChunkEntry } from "./store-keys.ts";
 
 const prng = new Prng(1);
 
-/** Keys with few different beginnings, so that many collide. */
+/** Keys with only seven different prefixes, to force hash collisions. */
 function keyOf(number: number): Buffer {
   const key = Buffer.alloc(32);
   key[0] = number % 7;

@@ -3,7 +3,7 @@ import type { ChunkEntry } from "./store-keys.ts";
 
 /** Initial size; a power of two. */
 const slotsMin = 1024;
-/** Enough for a usual checkpoint. What a postponed one needs beyond this is freed afterwards. */
+/** Enough for a normal checkpoint. A larger table is freed when it is cleared. */
 const slotsKept = 32_768;
 /** Segment, epoch, offset, length, and one of the states below. */
 const wordsPerSlot = 5;
@@ -12,10 +12,9 @@ const damaged = 1;
 const removed = 2;
 
 /**
- * The changes of the chunk index since its last checkpoint: the new place of each chunk, or that it
- * was removed. They lie in flat arrays, which are cleared after each checkpoint; as objects they
- * would be copied by V8's collector just before being dropped. Keys are strings with one character
- * for each byte, as in the chunk index.
+ * The changes to the chunk index since its last checkpoint: each chunk's new location, or its
+ * removal. They are kept in flat arrays, because V8's collector would copy objects just before the
+ * checkpoint drops them. Keys are latin1 strings, as in the chunk index.
  */
 export class ChangedPlaces {
   size = 0;
@@ -47,7 +46,7 @@ export class ChangedPlaces {
     words[wordAt + 4] = entry === null ? removed : entry.damaged ? damaged : whole;
   }
 
-  /** In the order of the first change. The keys are slices, valid until the next change. */
+  /** Iterates in order of each key's first change. Keys are valid until the next change. */
   *[Symbol.iterator](): IterableIterator<readonly [key: Buffer, entry: ChunkEntry | null]> {
     for (let slot = 0; slot < this.size; slot += 1) {
       const at = slot * chunkKeyBytes;
@@ -75,7 +74,7 @@ export class ChangedPlaces {
     };
   }
 
-  /** Index in `hashed` of the key's slot, or of the free place where it belongs. */
+  /** The index in `hashed` of the key's slot, or of the empty entry where it would go. */
   #find(name: string): number {
     const { hashed } = this.#table;
     const mask = hashed.length - 1;
@@ -121,7 +120,7 @@ function tableOf(slots: number) {
   };
 }
 
-/** Keys are hashes already, so their first bytes serve. */
+/** Keys are hashes already, so their first four bytes serve as the table's hash. */
 function hashOf(name: string): number {
   return (
     name.charCodeAt(0) |

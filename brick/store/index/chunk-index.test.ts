@@ -23,7 +23,7 @@ const waysToLearn = {
 };
 
 for (const [how, learn] of Object.entries(waysToLearn)) {
-  test(`learnt keys, ${how}: what the index does not have takes no look-up`, () =>
+  test(`with the filter filled ${how}, absent keys need no disk look-up`, () =>
     learnKeys(learn));
 }
 
@@ -41,7 +41,7 @@ async function learnKeys(
   const before = gets();
   assert.equal(index.find(keyOf(1000)), null);
   assert.equal(gets() - before, 1, "it has learnt nothing yet");
-  // Meanwhile keys are added and removed, and a checkpoint puts some behind the learner's position.
+  // Keys change during the scan, and checkpoints store some in the range already scanned.
   let steps = 0;
   for (let goesOn = true; goesOn; ) {
     const number = 100 + steps;
@@ -81,7 +81,7 @@ async function learnKeys(
   assert.ok(gets() - learnt < 100 + steps + 50, `${gets() - learnt} look-ups`);
 }
 
-test("a checkpoint gets the places as of its beginning, however late it reads them", async () => {
+test("a checkpoint writes the locations as of its start, despite later changes", async () => {
   const { kv } = await countedKv();
   const index = new ChunkIndex(kv, segments, { count: 0, bytes: 0 });
   const [moved, gone] = [keyOf(1), keyOf(2)];
@@ -97,7 +97,7 @@ test("a checkpoint gets the places as of its beginning, however late it reads th
   assert.deepEqual([index.find(moved), index.find(gone)], [entryOf(2), null]);
 });
 
-test("an outdated place is not found after a checkpoint", async () => {
+test("a stale cached location is not returned after a checkpoint", async () => {
   const { kv } = await countedKv();
   const first = new ChunkIndex(kv, segments, { count: 0, bytes: 0 });
   first.set(keyName(keyOf(1)), entryOf(1), null);
@@ -109,13 +109,13 @@ test("an outdated place is not found after a checkpoint", async () => {
   assert.deepEqual(index.find(keyOf(1)), entryOf(2));
 });
 
-test("places written by a checkpoint are found without a look-up", async () => {
+test("locations written by a checkpoint are cached and need no disk look-up", async () => {
   const { kv, gets } = await countedKv();
   const index = new ChunkIndex(kv, segments, { count: 0, bytes: 0 });
   const names = [1, 2, 3, 4].map((number) => keyName(keyOf(number)));
   for (const name of names) index.set(name, entryOf(1), null);
   const first = index.collect();
-  // The first checkpoint still returns the places from before these changes.
+  // The first checkpoint still writes the locations from before these changes.
   index.set(names[1]!, entryOf(2), entryOf(1));
   index.remove(names[2]!, entryOf(1));
   index.markDamaged(keyOf(4), entryOf(1));

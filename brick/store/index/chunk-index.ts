@@ -18,7 +18,7 @@ import {
   indexStart,
 } from "./store-keys.ts";
 
-/** A key as a string with one character for each byte, which Map and tables look up fastest. */
+/** A key as a latin1 string, the form that Map and our tables look up fastest. */
 export function keyName(key: Buffer): string {
   return key.toString("latin1", 0, 32);
 }
@@ -30,27 +30,27 @@ interface Learning {
 }
 
 /**
- * Maps chunk keys to places in the log. The key-value store holds the entries of the last
- * checkpoint; changes since then are in memory. An entry is void once its segment was recycled.
- * Most look-ups are for new data that is not stored here: a filter in memory answers these, once it
- * has read all keys of the last checkpoint.
+ * Maps chunk keys to locations in the log. The key-value store holds the entries of the last
+ * checkpoint; later changes are in memory. An entry is stale once its segment is recycled. Most
+ * look-ups are for new data that is not stored here. A Bloom filter answers those, once it has been
+ * filled with all keys of the last checkpoint.
  */
 export class ChunkIndex {
   count: number;
   bytes: number;
-  /** Increments when the key-value store takes changes, which outdates earlier reads from it. */
+  /** Increments with each checkpoint, which makes earlier reads of the key-value store stale. */
   storedVersion = 0;
   readonly #kv: Kv;
   readonly #segments: SegmentTable;
-  /** Changes since the last `collect`; checkpoints bound them. */
+  /** Changes since the last `collect`. Checkpoints keep their number bounded. */
   #changed = new ChangedPlaces();
   /** Changes handed out by `collect` and not yet known to be durable. */
   #collecting = new ChangedPlaces();
-  /** Recently written or read entries of the key-value store. */
-  readonly #places: PlaceCache;
+  /** Caches recently written or read entries of the key-value store. */
+  readonly #cache: PlaceCache;
   readonly #filterBytesMax: number;
   readonly #scratch = Buffer.alloc(chunkKvKeyBytes);
-  /** Contains every key; null until all have been read. */
+  /** A Bloom filter of all keys; null until it has been filled. */
   #filter: GrowingKeyFilter | null = null;
   #learning: Learning | null;
 
@@ -62,7 +62,7 @@ export class ChunkIndex {
   ) {
     this.#kv = kv;
     this.#segments = segments;
-    this.#places = new PlaceCache(memory.placeCacheSlots);
+    this.#cache = new PlaceCache(memory.placeCacheSlots);
     this.#filterBytesMax = memory.keyFilterBytes;
     this.count = totals.count;
     this.bytes = totals.bytes;
@@ -73,10 +73,10 @@ export class ChunkIndex {
     return new GrowingKeyFilter(keys, this.#filterBytesMax);
   }
 
-  /** Memory that does not depend on checkpoints. */
+  /** The memory of the cache and the filters, excluding changes that await a checkpoint. */
   get memoryBytes(): number {
     const filters = (this.#filter?.memoryBytes ?? 0) + (this.#learning?.filter.memoryBytes ?? 0);
-    return this.#places.memoryBytes + filters;
+    return this.#cache.memoryBytes + filters;
   }
 
   /** The number of changes since the last `collect`. */
@@ -90,15 +90,15 @@ export class ChunkIndex {
     return this.#currentOrNull(entry);
   }
 
-  /** The answer from memory; undefined if only the key-value store knows. */
+  /** Looks in memory only. Returns undefined if the key-value store must be read. */
   #findInMemory(name: string): ChunkEntry | null | undefined {
     const changed = this.#findUnwritten(name);
     if (changed !== undefined) return changed;
     if (this.#filter !== null && !this.#filter.mayHave(name)) return null;
-    return this.#places.get(name);
+    return this.#cache.get(name);
   }
 
-  /** The change that is not durable yet, if any; undefined: the key-value store is up to date. */
+  /** The key's change that is not durable yet, or undefined if it has none. */
   #findUnwritten(name: string): ChunkEntry | null | undefined {
     const changed = this.#changed.get(name);
     if (changed !== undefined || this.#collecting.size === 0) return changed;
@@ -110,8 +110,9 @@ export class ChunkIndex {
   }
 
   /**
-   * Looks up many keys without blocking the thread. Each result is passed on at once, because it
-   * may soon be outdated. Results are not cached: such callers ask only once.
+   * Looks up many keys without blocking the thread. Each result is passed to `found` at once,
+   * before it can become stale. Results are not cached, because bulk callers need each key only
+   * once.
    */
   async findMany(
     keys: readonly Buffer[],
@@ -144,7 +145,7 @@ export class ChunkIndex {
     return this.#currentOrNull(changed === undefined ? stored : changed);
   }
 
-  /** Like `find`, when it returned `entry` while `storedVersion` was `version`. */
+  /** Like `find`, but reuses `entry`, which was found when `storedVersion` was `version`. */
   findAgain(key: Buffer, entry: ChunkEntry, version: number): ChunkEntry | null {
     if (version !== this.storedVersion) return this.find(key);
     return this.findStored(keyName(key), entry);
@@ -153,7 +154,7 @@ export class ChunkIndex {
   #lookUp(key: Buffer, name: string): ChunkEntry | null {
     const value = this.#kv.get(chunkKvKey(key, this.#scratch));
     const entry = value === undefined ? null : decodeChunkEntry(value);
-    if (entry !== null) this.#places.put(name, entry);
+    if (entry !== null) this.#cache.put(name, entry);
     return entry;
   }
 
@@ -199,8 +200,8 @@ export class ChunkIndex {
   }
 
   /**
-   * Adds up to `limit` stored keys to the filter, or begins a new filter if the old one is worn.
-   * Returns whether there is more to read.
+   * Adds up to `limit` stored keys to the filter, starting a new filter if the old one needs a
+   * rebuild. Returns whether more keys remain.
    */
   learn(limit: number): boolean {
     const learning = this.#currentLearning();
@@ -229,8 +230,8 @@ export class ChunkIndex {
       return this.#learning;
     this.#learning = { filter: this.#newFilter(this.count), from: indexStart };
     // Changes since the checkpoint are not in the key-value store yet.
-    for (const places of [this.#collecting, this.#changed]) {
-      for (const [key] of places) this.#learning.filter.add(keyName(key));
+    for (const changes of [this.#collecting, this.#changed]) {
+      for (const [key] of changes) this.#learning.filter.add(keyName(key));
     }
     return this.#learning;
   }
@@ -259,13 +260,13 @@ export class ChunkIndex {
   }
 
   /**
-   * Also puts the entries into the cache of places, since a writer often reads its data soon. Until
-   * all are handed out, `#collecting` hides outdated entries of that cache.
+   * Also caches the entries, since a writer often reads its data soon. Until all are yielded,
+   * `#collecting` hides the cache's stale entries.
    */
   *#yieldChanges(): IterableIterator<KvChange> {
     for (const [key, entry] of this.#collecting) {
-      if (entry === null) this.#places.drop(keyName(key));
-      else this.#places.put(keyName(key), entry);
+      if (entry === null) this.#cache.drop(keyName(key));
+      else this.#cache.put(keyName(key), entry);
       yield { key: chunkKvKey(key), value: entry === null ? null : encodeChunkEntry(entry) };
     }
   }
@@ -273,8 +274,8 @@ export class ChunkIndex {
   /** Keys of existing chunks whose entries are not known to be durable. */
   dirtyKeys(): Buffer[] {
     const keys = new Map<string, Buffer>();
-    for (const places of [this.#collecting, this.#changed]) {
-      for (const [key, entry] of places) {
+    for (const changes of [this.#collecting, this.#changed]) {
+      for (const [key, entry] of changes) {
         if (entry === null) keys.delete(keyName(key));
         else keys.set(keyName(key), Buffer.from(key));
       }
@@ -282,7 +283,7 @@ export class ChunkIndex {
     return [...keys.values()];
   }
 
-  /** The changes handed out last are durable. */
+  /** Call when the changes from the last `collect` are durable. */
   collected(): void {
     this.storedVersion += 1;
     this.#collecting.clear();

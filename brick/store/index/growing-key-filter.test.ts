@@ -20,7 +20,7 @@ function wrongShare(filter: GrowingKeyFilter, from: number): number {
   return wrong / 10_000;
 }
 
-test("a filter made for few keys grows with few more false positives", () => {
+test("a filter that outgrows its initial size keeps its false positives under 1%", () => {
   const count = 150_000;
   const filter = added(new GrowingKeyFilter(0), count);
   for (let number = 0; number < count; number += 1) assert.ok(filter.mayHave(nameOf(number)));

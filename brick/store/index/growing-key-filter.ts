@@ -1,6 +1,6 @@
 import { KeyFilter, keyFilterBytesMax } from "./key-filter.ts";
 
-/** A filter with this many keys for each existing chunk is rebuilt. */
+/** The filter is rebuilt once it holds this many keys for each chunk that still exists. */
 const staleFactor = 3;
 /** A filter with fewer keys is never rebuilt. */
 const staleKeysMin = 32_768;
@@ -41,7 +41,7 @@ export class GrowingKeyFilter {
     return this.#layers.some((layer) => layer.mayHave(name));
   }
 
-  /** Whether to rebuild it: it is full and cannot grow, or most of its keys are gone. */
+  /** True if the filter is full and cannot grow, or most of its keys have been deleted. */
   needsRebuild(liveKeys: number): boolean {
     if (this.#keyCount <= staleFactor * liveKeys && !this.#layers.at(-1)!.isOverfull) return false;
     return this.#keyCount > Math.max(staleKeysMin, 2 * liveKeys);

@@ -6,7 +6,7 @@ import { KeyFilter } from "./key-filter.ts";
 const nameOf = (number: number) =>
   createHash("sha256").update(String(number)).digest().toString("latin1");
 
-test("no false negatives, and few false positives", () => {
+test("the key filter has no false negatives and few false positives", () => {
   const filter = new KeyFilter(20_000);
   for (let number = 0; number < 40_000; number += 1) filter.add(nameOf(number));
   assert.ok(!filter.isOverfull);

@@ -21,7 +21,7 @@ export class KeyFilter {
   readonly #keysMax: number;
   #keyCount = 0;
 
-  /** Made for twice `keys`. `bytesMax` is a power of two. */
+  /** Sizes the filter for twice `keys`. `bytesMax` must be a power of two. */
   constructor(keys: number, bytesMax = keyFilterBytesMax) {
     this.#keysMax = 2 * Math.max(keys, keysMin);
     const bits = Math.min(8 * bytesMax, 2 ** Math.ceil(Math.log2(this.#keysMax * bitsPerKey)));

@@ -5,14 +5,14 @@ import { Prng } from "../../host/prng.ts";
 import { placeBytes } from "../../memory/memory-budget.ts";
 import { PlaceCache } from "./place-cache.ts";
 
-/** Few keys, some in one set: the first bytes select the set, the last tell keys apart. */
+/** Keys that collide: the first bytes select one of five sets, the rest tell keys apart. */
 const nameOf = (number: number) =>
   Buffer.alloc(32)
     .fill(number % 5, 0, 4)
     .fill(number, 4)
     .toString("latin1");
 
-test("returns the place that was put last and not dropped since", () => {
+test("the cache returns a key's latest location, and nothing after a drop", () => {
   const step = fc.record({
     act: fc.constantFrom("put", "drop", "get"),
     number: fc.nat(20),
@@ -44,7 +44,7 @@ test("returns the place that was put last and not dropped since", () => {
   );
 });
 
-test("a set keeps its two newest places", () => {
+test("each set of the cache keeps its two newest entries", () => {
   const cache = new PlaceCache(4);
   const [first, second, third] = [1, 6, 11].map(nameOf);
   const place = { damaged: false, segment: 1, epoch: 1, offsetBytes: 0, lengthBytes: 512 };
@@ -60,7 +60,7 @@ test("a set keeps its two newest places", () => {
   assert.deepEqual(kept(), [true, true, false]);
 });
 
-test("places with large numbers are not cached", () => {
+test("a location whose length or segment does not fit into a slot is not cached", () => {
   const cache = new PlaceCache(4);
   const place = { damaged: false, segment: 1, epoch: 1, offsetBytes: 0, lengthBytes: 512 };
   for (const odd of [{ lengthBytes: 513 }, { lengthBytes: 2 ** 17 }, { segment: 2 ** 24 }]) {
@@ -77,7 +77,7 @@ test("damaged chunks are not cached", () => {
   assert.equal(cache.get(nameOf(1)), undefined);
 });
 
-test("the cache grows up to its limit and keeps its places", () => {
+test("the cache grows up to its limit and keeps most entries while growing", () => {
   const slotsMax = 2 ** 16;
   const cache = new PlaceCache(slotsMax);
   const prng = new Prng(5);

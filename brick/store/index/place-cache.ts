@@ -4,24 +4,23 @@ import type { ChunkEntry } from "./store-keys.ts";
 
 /** Initial size. The cache doubles when a quarter is in use. */
 const slotsMin = 4096;
-/** Tag[20], segment and length[4], epoch[4], offset[4]. Two places fill a cache line. */
-const wordsPerPlace = placeBytes / 4;
+/** A slot: tag[20], segment and length[4], epoch[4], offset[4]. Two fill a CPU cache line. */
+const wordsPerSlot = placeBytes / 4;
 const tagWords = 5;
 /** The tag begins at this byte of the key. */
 const bytesBeforeTag = 2;
-/** A set has two places. */
-const wordsPerSet = 2 * wordsPerPlace;
+/** A set has two slots. */
+const wordsPerSet = 2 * wordsPerSlot;
 const segmentBits = 24;
 
 /**
- * Caches places of recently written or read chunks in one flat array. A place is found by 20 of the
- * key's 32 bytes; a collision of those would take 2^80 hashes. The first of them select a set of
- * two places, and a new entry replaces the older one. Damaged chunks are not cached. Keys are
- * strings with one character for each byte, as in the chunk index.
+ * A two-way set-associative cache of the locations of recently used chunks, in one flat array. The
+ * tag is 20 of the key's 32 bytes; finding a collision would take 2^80 hashes. A new entry evicts
+ * the older one of its set. Damaged chunks are not cached. Keys are latin1 strings.
  */
 export class PlaceCache {
   readonly #slotsMax: number;
-  /** A place with length 0 is empty. */
+  /** A slot with length 0 is empty. */
   #words: Uint32Array;
   #usedCount = 0;
   /** Scratch space for the tag being looked up. */
@@ -30,7 +29,7 @@ export class PlaceCache {
   /** `slotsMax` is a power of two, above one. */
   constructor(slotsMax: number) {
     this.#slotsMax = slotsMax;
-    this.#words = new Uint32Array(Math.min(slotsMin, slotsMax) * wordsPerPlace);
+    this.#words = new Uint32Array(Math.min(slotsMin, slotsMax) * wordsPerSlot);
   }
 
   get memoryBytes(): number {
@@ -53,27 +52,26 @@ export class PlaceCache {
 
   put(name: string, entry: ChunkEntry): void {
     const sectors = entry.lengthBytes / sectorBytes;
-    // Larger numbers do not fit into a place; such chunks are looked up each time.
+    // Larger numbers do not fit into a slot; such chunks are looked up each time.
     const fits = entry.segment < 2 ** segmentBits && sectors < 256 && Number.isInteger(sectors);
     if (entry.damaged || !fits) {
       this.drop(name);
       return;
     }
     const found = this.#find(name);
-    const slots = this.#words.length / wordsPerPlace;
+    const slots = this.#words.length / wordsPerSlot;
     if (found < 0 && 4 * this.#usedCount >= slots && slots < this.#slotsMax) this.#grow();
     const first = this.#setOf(this.#tag[0]!);
     const words = this.#words;
     if (found < 0) this.#makeSpace(first);
     // The newest entry is always the first of its set.
-    else if (found !== first) words.copyWithin(found, first, first + wordsPerPlace);
+    else if (found !== first) words.copyWithin(found, first, first + wordsPerSlot);
     words.set(this.#tag, first);
     words[first + tagWords] = entry.segment | (sectors << segmentBits);
     words[first + tagWords + 1] = entry.epoch;
     words[first + tagWords + 2] = entry.offsetBytes;
   }
 
-  /** Removes the chunk's place. */
   drop(name: string): void {
     const at = this.#find(name);
     if (at < 0) return;
@@ -86,9 +84,9 @@ export class PlaceCache {
     return (tagStart * wordsPerSet) & (this.#words.length - 1);
   }
 
-  /** Frees the first place of the set, dropping the older of two entries. */
+  /** Frees the first slot of the set, evicting the older entry if both are in use. */
   #makeSpace(first: number): void {
-    const second = first + wordsPerPlace;
+    const second = first + wordsPerSlot;
     const words = this.#words;
     if (isEmpty(words, first) || isEmpty(words, second)) this.#usedCount += 1;
     if (!isEmpty(words, first)) words.copyWithin(second, first, second);
@@ -100,16 +98,16 @@ export class PlaceCache {
     this.#usedCount = 0;
     for (let set = 0; set < before.length; set += wordsPerSet) {
       // The older entry first, to keep their order.
-      for (const at of [set + wordsPerPlace, set]) {
+      for (const at of [set + wordsPerSlot, set]) {
         if (isEmpty(before, at)) continue;
         const first = this.#setOf(before[at]!);
         this.#makeSpace(first);
-        this.#words.set(before.subarray(at, at + wordsPerPlace), first);
+        this.#words.set(before.subarray(at, at + wordsPerSlot), first);
       }
     }
   }
 
-  /** Where the chunk's place begins in `#words`, or -1. Leaves the tag in `#tag`. */
+  /** The index of the chunk's slot in `#words`, or -1. Leaves the tag in `#tag`. */
   #find(name: string): number {
     const tag = this.#tag;
     for (let word = 0, at = bytesBeforeTag; word < tagWords; word += 1, at += 4) {
@@ -121,7 +119,7 @@ export class PlaceCache {
     }
     const set = this.#setOf(tag[0]!);
     if (this.#holds(set)) return set;
-    return this.#holds(set + wordsPerPlace) ? set + wordsPerPlace : -1;
+    return this.#holds(set + wordsPerSlot) ? set + wordsPerSlot : -1;
   }
 
   #holds(at: number): boolean {

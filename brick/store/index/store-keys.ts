@@ -36,7 +36,7 @@ export const indexEnd = Buffer.from([kvPrefix.chunk + 1]);
 const chunkValueBytes = 20;
 const flagDamaged = 1;
 
-/** A chunk's place in the log. */
+/** A chunk's location in the log. */
 export interface ChunkEntry extends RecordLocation {
   /** The bytes were found to be wrong, so the chunk counts as absent. */
   damaged: boolean;
@@ -86,7 +86,9 @@ export function decodeChunkEntry(bytes: Buffer, at = 0, endAt = bytes.length): C
 export const checkpointKvKey = Buffer.from([kvPrefix.store, 1]);
 const checkpointBytes = 48;
 
-/** The log position that a checkpoint covers, and the number and size of all chunks then. */
+/**
+ * The log position that a checkpoint covers, and the count and total size of chunks at that time.
+ */
 export interface Checkpoint {
   position: number;
   segment: number;
@@ -137,7 +139,7 @@ const numberKvPrefix = 3;
 const numberKvKeyBytes = 10;
 export const checkpointNumbersStart = Buffer.from([kvPrefix.store, numberKvPrefix]);
 export const checkpointNumbersEnd = Buffer.from([kvPrefix.store, numberKvPrefix + 1]);
-/** Far more than the key-value store has in memory before it writes them to a table. */
+/** Far more checkpoints than the key-value store buffers in memory before it flushes a table. */
 export const checkpointNumbersKept = 1024;
 
 /** Adds a checkpoint's number, and removes the oldest one. */
@@ -211,7 +213,7 @@ export function decodeSegmentRow(key: Buffer, value: Buffer): SegmentRow | null 
 export const scrubKvKey = Buffer.from([kvPrefix.store, 4]);
 const scrubPositionBytes = 16;
 
-/** The place in the log from which the scrub goes on. */
+/** The location in the log at which the scrub resumes. */
 export type ScrubPosition = Pick<RecordLocation, "segment" | "epoch" | "offsetBytes">;
 
 export function encodeScrubPosition({ segment, epoch, offsetBytes }: ScrubPosition): Buffer {

@@ -9,7 +9,7 @@ import { type ChunkRun, runsOf } from "./chunk-runs.ts";
 export type ChunkReadFault =
   /** Not stored here: try another holder. */
   | { code: "absent" }
-  /** Damaged: try another holder, which this brick then repairs its copy from. */
+  /** The copy is damaged: try another holder. This brick repairs its copy from one. */
   | { code: "corrupt" }
   /** The disk failed, or too many reads are waiting: try another holder. */
   | { code: "io" };
@@ -25,7 +25,7 @@ export interface ChunksRead {
   readonly giveBack: () => void;
 }
 
-/** Reads chunks from the log, a limited number at a time, and checks them by their keys. */
+/** Reads chunks from the log, a limited number at a time, and verifies them against their keys. */
 export class ChunkReads {
   readonly #index: ChunkIndex;
   readonly #files: SegmentFiles;
@@ -48,8 +48,8 @@ export class ChunkReads {
   }
 
   /**
-   * Reads several chunks with few disk reads. The caller checks each by its key, and reads a wrong
-   * one again by itself. `alone` reads chunks without an entry, and those of a failed disk read.
+   * Reads several chunks with few disk reads. The caller verifies each, and retries a bad one
+   * singly. `alone` is the fallback for chunks without an entry and for failed disk reads.
    */
   async readTogether(
     entries: readonly (ChunkEntry | null)[],
@@ -80,7 +80,7 @@ export class ChunkReads {
     };
   }
 
-  /** null if the disk did not return all of it. */
+  /** Returns null if the read fails or is short. */
   async #readRun({ segment, offsetBytes, lengthBytes }: ChunkRun): Promise<Buffer | null> {
     try {
       const read = await this.#files.readChunk(segment, offsetBytes, lengthBytes);
@@ -91,7 +91,7 @@ export class ChunkReads {
     }
   }
 
-  /** Runs a disk read, after waiting for its turn; null if too many are waiting. */
+  /** Runs a disk read within the concurrency limit. Returns null if the queue is full. */
   async inTurn<T>(act: () => Promise<T>): Promise<T | null> {
     if (this.#inFlight >= readsInFlightMax) {
       if (this.#waiting.length >= readsWaitingMax) return null;
@@ -108,7 +108,7 @@ export class ChunkReads {
 
   async #readNow(key: Buffer, entry: ChunkEntry): Promise<ChunkRead> {
     const { segment, offsetBytes, lengthBytes } = entry;
-    // Twice: a transfer error does not prove that the medium is damaged.
+    // Tries twice, because a transfer error does not prove that the medium is damaged.
     for (let attempt = 0; attempt < 2; attempt += 1) {
       let bytes: Buffer;
       try {
@@ -144,7 +144,7 @@ export class ChunkReads {
     this.onDamaged(key);
   }
 
-  /** Reads a damaged chunk once more. If it is whole after all, it counts as stored again. */
+  /** Rereads a chunk that is marked damaged, and clears the mark if it is intact. */
   async recheck(key: Buffer): Promise<boolean> {
     const entry = this.#index.find(key);
     if (entry === null || !entry.damaged) return entry !== null;

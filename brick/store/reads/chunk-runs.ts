@@ -15,7 +15,7 @@ export interface ChunkRun {
   readonly members: number[];
 }
 
-/** Groups the entries into as few runs as possible; skips null. Chunks written together adjoin. */
+/** Merges nearby entries into as few disk reads as possible. Skips null entries. */
 export function runsOf(entries: readonly (ChunkEntry | null)[]): ChunkRun[] {
   const order: number[] = [];
   for (const [at, entry] of entries.entries()) if (entry !== null) order.push(at);

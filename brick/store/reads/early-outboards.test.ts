@@ -37,7 +37,7 @@ function begun(chunkCount: number) {
   return { chunks, kept, turn };
 }
 
-test("one outboard is made in each turn, and stored when its chunk is durable", () => {
+test("one outboard is computed per event-loop turn, and stored once its chunk is durable", () => {
   const { chunks, kept, turn } = begun(6);
   for (let turns = 0; turns < 4; turns += 1) turn();
   chunks[0]!.ended(null);
@@ -52,7 +52,7 @@ test("one outboard is made in each turn, and stored when its chunk is durable", 
   assert.equal(turn(), 0);
 });
 
-test("no outboards are made while turns are long", () => {
+test("no outboards are computed while the event loop is busy", () => {
   const { chunks, kept, turn } = begun(2);
   for (let turns = 0; turns < 5; turns += 1) assert.equal(turn(0.5), 1);
   chunks[0]!.ended(location);

@@ -3,7 +3,7 @@ import type { Clock } from "../../host/host.ts";
 import type { RecordLocation } from "../../log/log.ts";
 import type { OutboardFile } from "./outboard-file.ts";
 
-/** After a longer turn the thread is busy, and no outboard is made. */
+/** An event-loop turn longer than this means that the thread is too busy to compute outboards. */
 const quietTurnMs = 0.1;
 
 /** A chunk on its way into the log. Its bytes are available until `hasEnded`. */
@@ -17,9 +17,9 @@ interface Writing {
 export type ChunkWritten = (location: RecordLocation | null) => void;
 
 /**
- * Computes outboards of large chunks that will probably be read here, while the disk writes them:
- * the bytes are at hand, and the thread is idle. Otherwise the first small read of a chunk would
- * have to read and hash all of it. On a busy thread that is left to the read after all.
+ * Computes outboards (the hashes that verify 4 KiB slices of a chunk) while the disk writes a large
+ * chunk that will probably be read here. Otherwise the chunk's first small read has to read and
+ * hash all of it. The work is skipped when the thread is busy.
  */
 export class EarlyOutboards {
   readonly #clock: Clock;
@@ -31,7 +31,7 @@ export class EarlyOutboards {
     this.#file = file;
   }
 
-  /** null if chunks of this length have no outboard. */
+  /** Queues the chunk. Returns null if chunks of this length have no outboard. */
   begin(parts: readonly Buffer[], lengthBytes: number): ChunkWritten | null {
     if (!isSliced(lengthBytes)) return null;
     const writing: Writing = { parts, outboard: null, hasEnded: false };

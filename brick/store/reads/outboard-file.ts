@@ -10,15 +10,14 @@ import type { ChunkEntry } from "../index/store-keys.ts";
 
 export const outboardsPath = "outboards";
 
-/** With this many writes in flight further outboards are not stored; a later read makes them. */
+/** Outboards are dropped while this many writes are in flight; a later read recomputes them. */
 const inFlightMax = 64;
-/** No outboard fits into a gap of this length, so its neighbours can be written as one. */
+/** A gap up to this length cannot hold an outboard, so a merged write may fill it with zeros. */
 const gap = Buffer.alloc(outboardBytes(slicedBytesMin) - 1);
 
-/** A chunk's place in the log. */
-type Place = Pick<ChunkEntry, "segment" | "offsetBytes">;
+type ChunkLocation = Pick<ChunkEntry, "segment" | "offsetBytes">;
 
-interface Placed {
+interface QueuedOutboard {
   /** Offset in the file. */
   readonly atBytes: number;
   readonly outboard: Buffer;
@@ -32,23 +31,24 @@ interface Run {
 }
 
 /**
- * A file of outboards that do not fit into memory. Without its outboard, a read of 4 KiB has to
- * read and hash the whole chunk. A chunk's place in the log determines the place of its outboard.
+ * A file of outboards (the hashes that verify 4 KiB slices of a chunk). Without its outboard, a 4
+ * KiB read has to read and hash the whole chunk. A chunk's location in the log determines the
+ * offset of its outboard.
  *
- * The file is only a cache. Each outboard is checked against the chunk's key, and a torn, outdated
- * or missing one is made again. So nothing is synced, and errors are ignored.
+ * The file is only a cache. Each outboard is verified against the chunk's key, and a torn, stale or
+ * missing one is recomputed. So nothing is synced, and errors are ignored.
  */
 export class OutboardFile {
   readonly #disk: Disk;
   readonly #segmentBytes: number;
   readonly #hasSpace: () => boolean;
   #opening: Promise<void> | null = null;
-  /** null while it is not open, or if it cannot be opened. */
+  /** Null until the file is open, or if it cannot be opened. */
   #file: DiskFile | null = null;
   #sizeBytes = 0;
   readonly #inFlight = new Set<Promise<unknown>>();
   /** Written after the current callback, because a commit brings many adjacent outboards. */
-  #queued: Placed[] = [];
+  #queued: QueuedOutboard[] = [];
 
   constructor(disk: Disk, segmentBytes: number, hasSpace: () => boolean) {
     this.#disk = disk;
@@ -56,7 +56,7 @@ export class OutboardFile {
     this.#hasSpace = hasSpace;
   }
 
-  /** The chunk's checked outboard; null if there is none; "later" if `read` has to look. */
+  /** The chunk's verified outboard, null if it has none, or "later" if `read` is needed. */
   readNow(key: Buffer, entry: ChunkEntry): Buffer | null | "later" {
     if (this.#opening === null) return "later";
     const lengthBytes = outboardBytes(entry.lengthBytes);
@@ -84,10 +84,10 @@ export class OutboardFile {
     }
   }
 
-  /** Stores the outboard if possible; reports nothing. */
-  write(place: Place, outboard: Buffer): void {
+  /** Stores the outboard on a best-effort basis. */
+  write(location: ChunkLocation, outboard: Buffer): void {
     if (this.#queued.length === 0) queueMicrotask(() => this.#writeQueued());
-    this.#queued.push({ atBytes: this.#offsetOf(place), outboard });
+    this.#queued.push({ atBytes: this.#offsetOf(location), outboard });
   }
 
   /** Moves the outboard, if there is one, after its chunk was copied. */
@@ -143,10 +143,10 @@ export class OutboardFile {
   }
 
   /**
-   * Each 4 KiB page of the log has a place for one chaining value: that of the slice which begins
-   * there. Only one can, because record headers lie between chunks.
+   * Each 4 KiB page of the log has a slot for one hash: that of the slice which begins in the page.
+   * Only one slice can begin there, because record headers separate the chunks.
    */
-  #offsetOf({ segment, offsetBytes }: Place): number {
+  #offsetOf({ segment, offsetBytes }: ChunkLocation): number {
     const page = Math.floor((segment * this.#segmentBytes + offsetBytes) / hashSliceBytes);
     return page * outboardBytes(hashSliceBytes);
   }
@@ -157,7 +157,7 @@ function proven(outboard: Buffer, key: Buffer): Buffer | null {
 }
 
 /** Groups the outboards into as few writes as possible. */
-function runsOf(outboards: readonly Placed[]): Run[] {
+function runsOf(outboards: readonly QueuedOutboard[]): Run[] {
   const runs: Run[] = [];
   for (const { atBytes, outboard } of outboards.toSorted((a, b) => a.atBytes - b.atBytes)) {
     const endBytes = atBytes + outboard.length;

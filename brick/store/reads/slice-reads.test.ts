@@ -37,7 +37,7 @@ async function fill(store: Store, count: number, { isRead = false } = {}): Promi
   return chunks;
 }
 
-/** Lets background work end. */
+/** Yields to the event loop, so that background work can finish. */
 const turn = () => new Promise((resolve) => setImmediate(resolve));
 
 /** The same machine, with reads and writes of one path delayed by some turns of the event loop. */
@@ -82,7 +82,7 @@ async function readSlice(
   return host.readBytes - before;
 }
 
-test("after one whole read only the requested slices are read", async () => {
+test("after a chunk was read whole once, only the requested slices are read", async () => {
   const host = new TraceHost();
   const store = await openStore(host);
   const [first, second] = await fill(store, 2);

@@ -51,7 +51,7 @@ export class SliceReads {
     return this.#outboardFile.close();
   }
 
-  /** Slices from `first` on, with the outboard that proves them; at once if nothing has to wait. */
+  /** Reads `count` slices and the outboard that verifies them; synchronous if they are cached. */
   read(key: Buffer, first: number, count: number): SliceRead | Promise<SliceRead> {
     const entry = this.#index.find(key);
     if (entry === null || !isWithin(entry, first, count)) return absent;
@@ -60,7 +60,7 @@ export class SliceReads {
     return this.#readSlicesNow(wanted, outboard) ?? this.#readSlicesLater(wanted, outboard);
   }
 
-  /** Like `read`, but null if it cannot answer at once. */
+  /** Like `read`, but returns null if it would have to wait for the disk. */
   readNow(key: Buffer, first: number, count: number): SliceRead | null {
     const entry = this.#index.find(key);
     if (entry === null || !isWithin(entry, first, count)) return null;
@@ -69,8 +69,7 @@ export class SliceReads {
   }
 
   /**
-   * The whole chunk, unchecked, if it can be read at once. If null, `ChunkStore.read` has the chunk
-   * or says why not.
+   * The whole chunk, unverified, if it can be read without waiting. On null, use `ChunkStore.read`.
    */
   readWholeNow(key: Buffer): Buffer | null {
     const entry = this.#index.find(key);
@@ -101,7 +100,7 @@ export class SliceReads {
     try {
       if (outboard === null) {
         if (this.#isCold(entry)) return null;
-        // If the bytes are wrong, `#readSlicesLater` finds out why.
+        // If the bytes fail verification, `#readSlicesLater` diagnoses the fault.
         const whole = this.#files.readNow(entry.segment, entry.offsetBytes, entry.lengthBytes);
         return whole === null ? null : this.#takeFromWhole(wanted, whole);
       }
@@ -126,12 +125,12 @@ export class SliceReads {
     const whole = damaged ? null : await this.#readPart(entry, 0, lengthBytes, isCold);
     const found = whole === null ? null : this.#takeFromWhole(wanted, whole);
     if (found !== null) return found;
-    // The reader of whole chunks finds out what is wrong.
+    // ChunkReads diagnoses the fault, and marks the chunk if it is damaged.
     const read = await this.#reads.read(key, entry);
     return read.ok ? unread : read;
   }
 
-  /** Computes and keeps the outboard, and gives back the chunk's memory. null: wrong bytes. */
+  /** Computes and stores the outboard, and frees `whole`. Returns null if verification fails. */
   #takeFromWhole({ key, entry, first, count }: Wanted, whole: Buffer): SliceRead | null {
     const outboard = outboardOf(whole);
     const fromBytes = first * hashSliceBytes;
@@ -150,8 +149,8 @@ export class SliceReads {
   }
 
   /**
-   * The chunk was written past the page cache and has not been read since. It is now read through
-   * the cache, because more parts of it will probably follow.
+   * True if the chunk was written with direct I/O and has not been read since. It is then read
+   * through the page cache, because reads of its other parts will probably follow.
    */
   #isCold({ segment, lengthBytes }: ChunkEntry): boolean {
     return this.#files.readsPast(segment, lengthBytes);

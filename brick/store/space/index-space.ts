@@ -9,18 +9,18 @@ import {
 
 /** How often a full file system is checked again. */
 const retryMs = 1000;
-/** A test file, removed at once. */
+/** A temporary file that tests whether the file system accepts writes. */
 const probePath = "index.probe";
 
 /** Free space that the file system must have. */
 export interface IndexFloors {
-  /** To write a batch. */
+  /** Needed to write a batch. */
   readonly batchBytes: number;
-  /** To reopen the index, which writes everything that it holds in memory. */
+  /** Needed to reopen the index, which flushes everything that it holds in memory. */
   readonly reopenBytes: number;
 }
 
-/** Part of the floor for reopening that must be free for a batch. */
+/** The free space that a batch needs, as a share of the space needed for reopening. */
 const batchShare = 1 / 8;
 
 export function indexFloors(reopenBytes: number): IndexFloors {
@@ -28,10 +28,9 @@ export function indexFloors(reopenBytes: number): IndexFloors {
 }
 
 /**
- * Writes to the index while the file system has space for it. Everything in the index follows from
- * the log, so without space a batch is postponed, and its contents stay in memory. RocksDB takes no
- * further writes after one of them, or a background job, found no space; it is reopened once there
- * is some. Reads work all the time.
+ * Writes to the index while the file system has space. The index can be rebuilt from the log, so
+ * without space a batch is postponed and stays in memory. After ENOSPC in a write or a background
+ * job, RocksDB refuses all writes; it is reopened once there is space. Reads always work.
  */
 export class IndexSpace {
   readonly #host: Host;
@@ -43,19 +42,19 @@ export class IndexSpace {
   #isWriting = false;
   #isStopped = false;
 
-  constructor(host: Host, kv: Kv, floors: IndexFloors, again: () => void) {
+  constructor(host: Host, kv: Kv, floors: IndexFloors, onWritable: () => void) {
     this.#host = host;
     this.#kv = kv;
     this.#floors = floors;
-    this.#onWritable = again;
+    this.#onWritable = onWritable;
   }
 
-  /** There is no space, so batches are postponed. */
+  /** True while batches are postponed for lack of space. */
   get isOutOfSpace(): boolean {
     return this.#isOutOfSpace;
   }
 
-  /** Writes and syncs the batch. false: there was no space, and the batch may or may not exist. */
+  /** Writes and syncs the batch. Returns false on ENOSPC; the batch may or may not be stored. */
   write(batch: readonly KvChange[]): boolean {
     if (this.#isOutOfSpace) return false;
     try {
@@ -79,7 +78,6 @@ export class IndexSpace {
     });
   }
 
-  /** Takes note of the file system's free space. */
   noteFreeSpace(freeBytes: number): void {
     if (this.#isOutOfSpace) return;
     if (freeBytes < this.#floors.batchBytes) {

@@ -8,14 +8,14 @@ import type { IndexSpace } from "./index-space.ts";
 import { limitsOf, type SpaceLimits, type StoreSpace } from "./space.ts";
 
 /**
- * Hosts can make garbage faster than a brick reclaims it. The brick must then slow them down, and
- * refuse data only when what can be read does not fit (docs/space.md). This gauge says which is the
- * case, and how fast chunks may come.
+ * Hosts can create garbage faster than a brick reclaims it. The brick must then throttle them, and
+ * refuse data only when the live data does not fit (docs/space.md). This gauge tells the two cases
+ * apart and computes the permitted write rate.
  *
- * Space returns in two stages, and each has its own limit on the rate. A sweep drops garbage from
- * the index, once in each round of garbage collection. The segment cleaner then frees the segments
- * that it lay in, all the time. Both limits are in proportion to the space that is left, so writers
- * slow down gradually and never reach its end.
+ * Space is reclaimed in two stages, each with its own rate limit. A sweep drops garbage from the
+ * index once per round of garbage collection. The segment cleaner continuously frees the segments
+ * that held it. Both limits are proportional to the remaining space, so writers slow down gradually
+ * and never exhaust it.
  */
 
 /** The garbage among a brick's chunks, as garbage collection estimates it. */
@@ -28,7 +28,7 @@ export interface GarbageEstimate {
   readonly roundMs: number;
 }
 
-/** The space that is left has to last for so many rounds: garbage waits about that long. */
+/** The remaining space must last this many rounds, about as long as garbage takes to be swept. */
 const roundsToLast = 2;
 /** The unwritten space has to last this long, in which the cleaner frees several segments. */
 const cleaningMs = 1000;
@@ -53,7 +53,7 @@ interface GaugeDeps {
 export class SpaceGauge {
   /** Garbage collection sets this once it runs. */
   garbage: () => GarbageEstimate = () => ({ releasedBytes: 0, hiddenBytes: 0, roundMs: 0 });
-  /** False until the segment cleaner runs, and while it finds nothing that it could free. */
+  /** False until the segment cleaner runs, and while it finds no segment to free. */
   mayClean = false;
   readonly #deps: GaugeDeps;
   #isFull = false;
@@ -98,12 +98,12 @@ export class SpaceGauge {
     return this.#deps.segments.table.usedBytes();
   }
 
-  /** What hosts may still write before a sweep has to return space. */
+  /** How many bytes hosts may still write before a sweep must reclaim space. */
   headroomBytes(): number {
     return this.limits().hostBytes - this.storedBytes();
   }
 
-  /** What the log can take before the cleaner has to return space. */
+  /** How many bytes the log can take before the cleaner must reclaim space. */
   unwrittenBytes(): number {
     return this.#deps.segments.claimableBytes("ordinary");
   }
@@ -113,7 +113,7 @@ export class SpaceGauge {
     return Math.max(this.limits().stepBytes, 2 * this.#deps.segments.table.segmentBytes);
   }
 
-  /** Whether the brick takes no new data, and waiting would not change that. */
+  /** Whether the brick refuses new data, and reclaiming garbage would not change that. */
   isFull(): boolean {
     const { newBytes, stepBytes } = this.limits();
     const writableBytes = this.#isFull
@@ -128,12 +128,14 @@ export class SpaceGauge {
     return this.#deps.segments.isDiskFull || this.#deps.indexSpace.isOutOfSpace;
   }
 
-  /** Whether the brick is full and cannot even go on logging map entries for long. */
+  /** Whether the file system is full too, so that even map entries will soon not fit. */
   isOutOfSpace(): boolean {
     return this.isFileSystemFull() && this.isFull();
   }
 
-  /** Whether chunks must not come inside map entries, which a brick cannot hold back. */
+  /**
+   * Whether space is low. Chunks must then not arrive in map entries, which bypass the throttle.
+   */
   isShort(): boolean {
     const shortBytes = shortSegments * this.#deps.segments.table.segmentBytes;
     const isUsedUp = this.headroomBytes() < Math.max(shortBytes, this.garbage().releasedBytes);
@@ -148,25 +150,25 @@ export class SpaceGauge {
     if (!this.isFull()) return false;
     const { newBytes, upkeepBytes, stepBytes } = this.limits();
     if (purpose === "new" || this.#isLogStuck(stepBytes)) return true;
-    // An overwrite takes space for good if a snapshot keeps the old data. The estimate of garbage
-    // is too rough to tell that, until hardly any is left.
+    // An overwrite takes space permanently if a snapshot keeps the old data. The garbage estimate
+    // is too rough to detect that until almost no garbage is left.
     const usedBytes = this.#usedBytes();
     const isSettled = this.storedBytes() - usedBytes < stepBytes / 8;
-    // Upkeep that waited here in vain would keep making garbage of its copies on other bricks.
+    // Upkeep is refused too: waiting in vain, it would keep leaving garbage copies on other bricks.
     const endBytes = purpose === "overwrite" ? newBytes + (3 / 4) * stepBytes : upkeepBytes;
     return isSettled && usedBytes >= endBytes;
   }
 
-  /** How fast chunks of upkeep, or of hosts, may come now; infinite while nothing is awaited. */
+  /** The permitted write rate for upkeep or for hosts; infinite while there is ample space. */
   bytesPerSecond(isUpkeep: boolean): number {
     const { releasedBytes, hiddenBytes, roundMs } = this.garbage();
     const { hostBytes, upkeepBytes, stepBytes } = this.limits();
     const queuedBytes = this.#deps.queuedBytes();
     const takenBytes = this.storedBytes() + queuedBytes;
-    // What upkeep has released in its own step is no reason to stop hosts.
+    // Garbage that upkeep has created within its own part of the reserve must not stop hosts.
     const endBytes = isUpkeep ? upkeepBytes : hostBytes + Math.min(releasedBytes, stepBytes / 2);
     const leftBytes = endBytes - takenBytes;
-    // Hidden bytes come back only through splits, which need space to work in.
+    // Hidden bytes are reclaimed only by splitting chunks, which needs free space.
     const bySweeps = rateToLast(leftBytes, releasedBytes + hiddenBytes, roundsToLast * roundMs);
     if (!this.mayClean) return bySweeps;
     const unwrittenBytes = this.unwrittenBytes() - queuedBytes;
@@ -178,7 +180,7 @@ export class SpaceGauge {
     return Math.max(0, this.storedBytes() - releasedBytes - hiddenBytes);
   }
 
-  /** The log has no space for chunks, and none is about to return. */
+  /** True if the log has no space for chunks, and none is about to be reclaimed. */
   #isLogStuck(stepBytes: number): boolean {
     const { segments, indexSpace } = this.#deps;
     if (indexSpace.isOutOfSpace) return true;

@@ -5,7 +5,7 @@ import type { SpaceGauge } from "./space-gauge.ts";
 import type { StartupReserve } from "./startup-reserve.ts";
 
 /** How often the free space is checked. */
-const lookEveryMs = 500;
+const checkEveryMs = 500;
 /** Gateways learn at once when a brick has grown by this share, or they would overfill it. */
 const grownShare = 1 / 64;
 /** Pause between steps of refilling the startup reserve. */
@@ -20,23 +20,23 @@ interface WatchDeps {
   readonly diskFloorBytes: number;
   readonly gauge: SpaceGauge;
   isClosed(): boolean;
-  /** Called when the brick becomes full or short of space, is that no longer, or has grown. */
+  /** Called when the brick starts or stops being full or low on space, or its data has grown. */
   changed(): void;
 }
 
-/** Watches the file system's free space, which others use as well. */
+/** Watches the file system's free space, which other programs also consume. */
 export class SpaceWatch {
   readonly #deps: WatchDeps;
   #wasFull = false;
   #wasShort = false;
-  #toldBytes = 0;
+  #reportedBytes = 0;
   #checking: Promise<void> = Promise.resolve();
 
   constructor(deps: WatchDeps) {
     this.#deps = deps;
   }
 
-  start(afterMs = lookEveryMs): void {
+  start(afterMs = checkEveryMs): void {
     const { host, isClosed } = this.#deps;
     host.clock.after(afterMs, () => {
       if (isClosed()) return;
@@ -49,14 +49,14 @@ export class SpaceWatch {
     return this.#checking;
   }
 
-  /** Calls `changed` if the other bricks must hear of this one's space now. */
+  /** Calls `changed` if other bricks need an update on this brick's space. */
   checkGauge(): void {
     const { gauge, changed } = this.#deps;
     const isFull = gauge.isFull();
     const isShort = gauge.isShort();
     const storedBytes = gauge.storedBytes();
-    const hasGrown = storedBytes - this.#toldBytes >= grownShare * gauge.limits().newBytes;
-    if (hasGrown || storedBytes < this.#toldBytes) this.#toldBytes = storedBytes;
+    const hasGrown = storedBytes - this.#reportedBytes >= grownShare * gauge.limits().newBytes;
+    if (hasGrown || storedBytes < this.#reportedBytes) this.#reportedBytes = storedBytes;
     if (hasGrown || isFull !== this.#wasFull || isShort !== this.#wasShort) changed();
     this.#wasFull = isFull;
     this.#wasShort = isShort;
@@ -71,6 +71,6 @@ export class SpaceWatch {
     this.checkGauge();
     const { kv, diskFloorBytes } = this.#deps;
     const goesOn = await startupReserve.refill(freeBytes, kv.unflushedBytes(), diskFloorBytes);
-    if (!isClosed()) this.start(goesOn ? pieceRestMs : lookEveryMs);
+    if (!isClosed()) this.start(goesOn ? pieceRestMs : checkEveryMs);
   }
 }

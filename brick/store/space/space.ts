@@ -16,14 +16,14 @@ import { MiB } from "../../sizes.ts";
 /** The space of one brick as operators see it: capacity = used + free + reserve. */
 export interface StoreSpace {
   capacityBytes: number;
-  /** Data that somebody can read, with their headers. An estimate while there is garbage. */
+  /** Live chunks with their headers. An estimate while there is garbage. */
   usedBytes: number;
-  /** What new data may still take. Garbage counts as free, since it makes way. */
+  /** Space available for new data. Garbage counts as free, since it can be reclaimed. */
   freeBytes: number;
   reserveBytes: number;
-  /** The part of the log that is not used: garbage, old map entries and padding. */
+  /** The part of the log that holds no live data: garbage, old map entries and padding. */
   reclaimableBytes: number;
-  /** The part of that in chunks of which other parts are still read. */
+  /** The reclaimable bytes that lie inside chunks whose other parts are still live. */
   hiddenBytes: number;
   /** Indexed chunks, each counted once. Some may be garbage that has not been swept yet. */
   chunkCount: number;
@@ -38,7 +38,7 @@ export interface StoreSpace {
 export interface SpaceLimits {
   /** One of the four steps of the reserve. */
   readonly stepBytes: number;
-  /** With this much that can be read, the brick is full. */
+  /** With this much live data, the brick is full. */
   readonly newBytes: number;
   /** With this much stored, garbage included, hosts wait. */
   readonly hostBytes: number;
@@ -64,7 +64,7 @@ export function limitsOf(logBytes: number, segmentBytes: number): SpaceLimits {
   };
 }
 
-/** What a segment is sure to hold. Its end stays empty if the next chunk does not fit there. */
+/** A segment's guaranteed capacity. Its end stays empty if the next chunk does not fit. */
 export function packedBytesOf(segmentBytes: number): number {
   return segmentBytes - Math.min(segmentBytes / 8, chunkBytesMax + batchAlignBytes);
 }

@@ -18,8 +18,8 @@ const startupReserveBytesMax = 128 * MiB;
 /** Left free while the reserve is refilled soon after a start, when other files still grow. */
 const leftBytes = 2 * MiB;
 /** After this many checks the start is over, and other files have grown. */
-const settledLooks = 5;
-/** Written in one go; the pause lets the brick do other work. */
+const settledChecks = 5;
+/** The blocks of zeros written per step. The pause between steps lets the brick do other work. */
 const pieceSlicesMax = 8;
 /** How often a full file system is checked again during a start. */
 export const startRetryMs = 2000;
@@ -32,10 +32,10 @@ export const startRetryMs = 2000;
 export class StartupReserve {
   readonly #host: Host;
   #sizeBytes = 0;
-  /** Used by starts and not refilled yet. */
+  /** Bytes that starts have taken from the reserve and that are not refilled yet. */
   #releasedBytes = 0;
   #checkCount = 0;
-  /** The next refill may follow soon. */
+  /** True if the last refill stopped early and should continue soon. */
   #hasMoreToRefill = false;
 
   private constructor(host: Host) {
@@ -82,7 +82,7 @@ export class StartupReserve {
       const freeBytes = await this.#host.disk.freeBytes();
       const neededBytes = indexStartBytes + (await this.#indexLogBytes());
       await this.#release(this.#sizeBytes);
-      // Free space does not show a quota, so asks for more than there is.
+      // Free space does not reflect a quota, so the message reports more as needed than is free.
       await this.#logAndWait(isFirst, freeBytes, Math.max(neededBytes, freeBytes + 1));
     }
   }
@@ -98,7 +98,7 @@ export class StartupReserve {
     this.#hasMoreToRefill = false;
     if (this.#sizeBytes >= wantedBytes) return false;
     const isOwed = this.#releasedBytes > 0;
-    const owedFloorBytes = this.#checkCount < settledLooks ? leftBytes : 0;
+    const owedFloorBytes = this.#checkCount < settledChecks ? leftBytes : 0;
     let left = freeBytes - (isOwed ? owedFloorBytes : floorBytes);
     if (left < zeroBlockBytes) return false;
     const mayGoOn = () =>
@@ -134,9 +134,9 @@ export class StartupReserve {
 
   async #logAndWait(isFirst: boolean, freeBytes: number, neededBytes: number): Promise<void> {
     const { clock } = this.#host;
-    const facts = `${sizeText(freeBytes)} are free, ${sizeText(neededBytes)} are needed`;
+    const amounts = `${sizeText(freeBytes)} are free, ${sizeText(neededBytes)} are needed`;
     const again = `it is asked again every ${startRetryMs / 1000} s`;
-    const why = `the file system is full: ${facts}`;
+    const why = `the file system is full: ${amounts}`;
     if (isFirst) this.#host.log(`store: cannot start, ${why}; ${again}`);
     await pauseFor(clock, startRetryMs);
   }

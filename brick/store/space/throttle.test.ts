@@ -11,7 +11,7 @@ function bench(rates: { hosts: number; upkeep: number }) {
   const bytesPerSecond = (isUpkeep: boolean) => (isUpkeep ? rates.upkeep : rates.hosts);
   const { clock } = world.host(1);
   const throttle = new Throttle({ clock, waitingBytesMax: 8 * MiB, bytesPerSecond });
-  /** Keeps eight chunks waiting; the result counts what is let through. */
+  /** Keeps eight chunks queued, and counts the admitted bytes and the rejected chunks. */
   const press = (isUpkeep: boolean) => {
     const counts = { admittedBytes: 0, turnedAway: 0 };
     const send = () =>
@@ -30,13 +30,13 @@ function assertNear(bytes: number, wantedBytes: number): void {
   assert.ok(Math.abs(bytes / wantedBytes - 1) < 0.05, `${bytes} for ${wantedBytes}`);
 }
 
-test("without a limit nothing waits", () => {
+test("with an infinite rate, the throttle admits every chunk at once", () => {
   const { throttle } = bench({ hosts: Number.POSITIVE_INFINITY, upkeep: Number.POSITIVE_INFINITY });
   for (let at = 0; at < 1000; at += 1) assert.ok(throttle.admitNow(MiB, at % 2 === 0));
   assert.equal(throttle.isThrottling, false);
 });
 
-test("chunks pass at the rate, and none overtakes those that wait", async () => {
+test("chunks are admitted at the set rate, and none overtakes the queue", async () => {
   const { world, throttle, press } = bench({ hosts: MiB, upkeep: 2 * MiB });
   const hosts = press(false);
   await world.runFor(10_000);
@@ -45,7 +45,7 @@ test("chunks pass at the rate, and none overtakes those that wait", async () => 
   assert.ok(throttle.isThrottling);
 });
 
-test("while upkeep works, hosts get a sixteenth of its rate", async () => {
+test("while upkeep is writing, hosts get a sixteenth of its rate", async () => {
   const { world, press } = bench({ hosts: MiB, upkeep: 2 * MiB });
   const [hosts, upkeep] = [press(false), press(true)];
   await world.runFor(10_000);
@@ -53,7 +53,7 @@ test("while upkeep works, hosts get a sixteenth of its rate", async () => {
   assertNear(hosts.admittedBytes, (20 * MiB) / 16);
 });
 
-test("a chunk that cannot pass is turned away in time", async () => {
+test("a chunk that is not admitted is rejected after the maximum wait", async () => {
   const { world, press } = bench({ hosts: 0, upkeep: MiB });
   const hosts = press(false);
   await world.runFor(waitMsMax + 100);

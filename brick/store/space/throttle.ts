@@ -1,15 +1,15 @@
 import type { Clock } from "../../host/host.ts";
 
 /**
- * Back-pressure: holds chunks back while they come faster than space returns. Hosts and upkeep each
- * have a queue with a token bucket, so that every chunk waits about as long as the others.
+ * Back-pressure: delays chunks while they arrive faster than space is reclaimed. Hosts and upkeep
+ * each have a queue with a token bucket, so that all chunks wait about equally long.
  */
 
 /** Chunks that are let through together share a flush of the log, and its padding. */
 const tickMs = 10;
 /** Unused tokens are kept for this long. */
 const burstMs = 100;
-/** A chunk that has waited this long is turned away, before its sender's call times out. */
+/** A chunk that has waited this long is rejected, before its sender's call times out. */
 export const waitMsMax = 2000;
 /** After a chunk had to wait, its queue counts as throttled for this long. */
 const throttledForMs = 3000;
@@ -18,7 +18,7 @@ const throttledForMs = 3000;
  * chunk, upkeep may have to rewrite fifteen others.
  */
 const hostShareBesideUpkeep = 1 / 16;
-/** Upkeep counts as at work for this long after its last chunk. */
+/** Upkeep counts as active for this long after its last chunk. */
 const upkeepLastsMs = 300;
 
 interface Waiting {
@@ -30,7 +30,7 @@ interface Waiting {
 interface Queue {
   readonly isUpkeep: boolean;
   readonly waiting: Waiting[];
-  /** Negative after a chunk that was longer than what had been saved up. */
+  /** Goes negative when a chunk is larger than the available tokens. */
   tokenBytes: number;
   filledMs: number;
   /** When a chunk last had to wait. */
@@ -39,13 +39,13 @@ interface Queue {
 
 interface ThrottleDeps {
   readonly clock: Clock;
-  /** The most that may wait. */
+  /** Chunks are rejected while more than this many bytes are queued. */
   readonly waitingBytesMax: number;
   bytesPerSecond(isUpkeep: boolean): number;
 }
 
 export class Throttle {
-  /** The time that chunks of hosts have waited, added up. */
+  /** The total time that hosts' chunks have waited. */
   waitedMs = 0;
   readonly #deps: ThrottleDeps;
   readonly #hosts = newQueue(false);
@@ -85,7 +85,7 @@ export class Throttle {
     this.#tickSoon();
   }
 
-  /** Turns all waiting chunks away. */
+  /** Rejects all queued chunks. */
   close(): void {
     this.#isClosed = true;
     for (const { waiting } of [this.#hosts, this.#upkeep]) {

@@ -3,10 +3,10 @@ import { checkpointKvKey } from "../index/store-keys.ts";
 import { type DiskImage, type TraceEvent, TraceHost } from "./trace-disk.ts";
 
 /**
- * Makes every state that a power cut could leave of a recorded run. The trace of the run is cut
- * after each disk operation. At each cut, many choices decide how much of the unflushed data had
- * reached the medium, sector by sector. Each state is opened and examined, and then cut again
- * during its recovery or right after it.
+ * Generates every disk state that a power cut could leave of a recorded run. Power is cut after
+ * each disk operation of the trace, with many choices of which unflushed sectors reached the
+ * medium. Each state is opened and verified, and then loses power again during or right after
+ * recovery.
  */
 
 /** The requests to the code under test and its answers, up to some point of the trace. */
@@ -14,14 +14,14 @@ export interface Story {
   /** Takes the next event of the trace, including marks. */
   note(event: TraceEvent): void;
   /**
-   * Opens the remains; throws if something is lost, invented, or cannot be opened. If `isWhole`,
-   * nothing arrived partly, so nothing may look torn.
+   * Opens the crashed disk; throws if that fails or data is lost or invented. `isWhole` means that
+   * no write arrived partly, so no torn tail may be reported.
    */
   recover(host: TraceHost, what: string, isWhole?: boolean): Promise<Recovered>;
 }
 
 export interface Recovered {
-  /** Continues after the recovery. */
+  /** The story from the recovery on. */
   readonly story: Story;
   /** Does some work on the recovered store. */
   work(prng: Prng): Promise<void>;
@@ -32,14 +32,14 @@ export interface Recording {
   readonly before: DiskImage;
   readonly trace: readonly TraceEvent[];
   readonly story: Story;
-  /** Cuts begin after this many events. */
+  /** Power cuts begin after this many events. */
   readonly fromEvent?: number;
 }
 
 export interface CrashOptions {
-  /** States opened at each cut, if there are as many. */
+  /** The most disk states to open for each power cut. */
   readonly statesPerCut: number;
-  /** Share of the possible cuts that are made. */
+  /** The share of possible power cuts that are simulated. */
   readonly cutShare: number;
   /** Share of the recovered states in which more work is done. */
   readonly workShare: number;
@@ -63,7 +63,7 @@ export async function exploreCrashes(
     for (const arrived of arrivals(prng, image, options.statesPerCut)) {
       const what = `${name}, cut after operation ${at} (${kind}), choice ${number}`;
       number += 1;
-      const isWhole = arrived.every((one) => one === 0);
+      const isWhole = arrived.every((flag) => flag === 0);
       const left = image.cut((unit) => arrived[unit] === 1);
       await exploreState({ left, kind, what, isWhole }, story, {
         prng,
@@ -118,8 +118,8 @@ async function cutAgain(
 }
 
 /**
- * Chooses which units arrive. If there are few, all combinations; otherwise none, all, some
- * prefixes and suffixes, whole operations, and random sectors. No choice is repeated.
+ * Chooses which unflushed units reach the medium. With few units, tries all combinations; otherwise
+ * none, all, prefixes, suffixes, whole operations and random sectors. No choice is repeated.
  */
 function* arrivals(prng: Prng, image: DiskImage, countMax: number): Iterable<Uint8Array> {
   const units = image.unitCount;

@@ -11,8 +11,8 @@ export interface StoreRecording extends Recording {
 }
 
 /**
- * Works until `writesMin` operations have written. The run has several boots; each ends with a
- * close, or with a kill at any moment, after which the page cache still has everything written.
+ * Records a run of at least `writesMin` disk writes, over several boots. Each boot ends with a
+ * close or with a kill at a random point, which leaves the page cache intact.
  */
 export async function recordStore(prng: Prng, writesMin: number): Promise<StoreRecording> {
   const host = new TraceHost();
@@ -125,7 +125,7 @@ export async function recordSequence(
   };
   const given = { unwanted: working.live(), reopen };
   await settle();
-  // All sequences start alike, so the cuts begin after the start.
+  // All sequences share the same startup, so power cuts begin after it.
   const fromEvent = host.trace.length;
   for (const operation of sequence) await operations[operation](work, given);
   await work.flush();

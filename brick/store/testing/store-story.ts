@@ -10,7 +10,7 @@ import type { StoreParticipant } from "../store-options.ts";
 import type { Recovered, Story } from "./crash-states.ts";
 import type { TraceEvent } from "./trace-disk.ts";
 
-/** A store on a traced disk, with all requests and answers, over several boots. */
+/** Drives a store on a traced disk, and records its requests and answers over several boots. */
 
 const identity = { clusterId: "00112233445566778899aabbccddeeff", brick: 7, uuid: "ab".repeat(16) };
 const origin = { branch: 3, grain: 11, firstSector: 0, sequence: 5 };
@@ -33,7 +33,7 @@ export type Mark =
   | { type: "drop"; seed: number }
   | { type: "submitRecord"; id: number }
   | { type: "ackRecord"; id: number }
-  /** Another process has started after a kill; what it found counts from now on. */
+  /** A new process has started after a kill; what it found is the new expected state. */
   | { type: "restart"; found: ReadonlySet<number>; applied: number };
 
 interface ChunkFate {
@@ -98,7 +98,7 @@ export class StoreStory implements Story {
   chunks = new Map<number, ChunkFate>();
   submittedRecord = 0;
   ackedRecord = 0;
-  /** How often the end of the log may have been torn. */
+  /** How many recoveries reported a torn tail. */
   readonly seen: { cut: number };
 
   constructor(seen = { cut: 0 }) {
@@ -242,7 +242,7 @@ export class StoreWork {
     await settle();
   }
 
-  /** Frees space, because no record may be refused: they are numbered. */
+  /** Frees space, because a refused record would leave a gap in the numbering. */
   async makeSpace(): Promise<void> {
     while (this.#opened.store.gauge.unwrittenBytes() < spareBytes) await this.#collectGarbage();
   }
@@ -276,8 +276,8 @@ export class StoreWork {
     const known = inline ? chunkOf(prng.uint32(), 512 * prng.between(1, 3)) : null;
     if (known !== null) this.#mark({ type: "submitChunk", chunk: known });
     const parts = known === null ? [head] : [head, known.bytes];
-    const place = { offsetBytes: head.length, lengthBytes: known?.bytes.length ?? 0, origin };
-    const chunk = known === null ? null : { key: known.key, ...place };
+    const location = { offsetBytes: head.length, lengthBytes: known?.bytes.length ?? 0, origin };
+    const chunk = known === null ? null : { key: known.key, ...location };
     const claim = store.gauge.unwrittenBytes() < spareBytes ? "reserve" : "ordinary";
     const done = new Promise<void>((resolve) => {
       const answer = (ok: boolean) => {
@@ -347,7 +347,7 @@ export class StoreWork {
     await this.#opened.store.close();
   }
 
-  /** Sometimes omits the checkpoint that the next step needs. */
+  /** Drops, sweeps, cleans and recycles at random, sometimes without the checkpoint in between. */
   async #collectGarbage(): Promise<void> {
     const prng = this.#prng;
     const unwanted: KnownChunk[] = [];

@@ -38,7 +38,7 @@ export class DiskImage {
   readonly contents = new Map<number, Buffer>();
   #pending: TraceEvent[] = [];
 
-  /** Contents by name. They belong to this image, so a test may damage them. */
+  /** File contents by name. A test may modify them to simulate damage. */
   get files(): Map<string, Buffer> {
     return filesOf(this.names, this.contents);
   }
@@ -65,7 +65,7 @@ export class DiskImage {
     } else this.#pending.push(event);
   }
 
-  /** Number of units that may each arrive or not: sectors, name changes, batches. */
+  /** The number of unflushed units that a power cut may lose: sectors, name changes, batches. */
   get unitCount(): number {
     return this.#pending.reduce((sum, event) => sum + unitsOf(event), 0);
   }
@@ -281,7 +281,9 @@ export class TraceHost implements Host {
     this.#timers.length = 0;
   }
 
-  /** Kills the process before the next such call, after `operations` more; resolves then. */
+  /**
+   * After `operations` more, kills the process just before its next write or sync, and resolves.
+   */
   killAfter(operations: number, before: "write" | "sync"): Promise<void> {
     this.#operationsLeft = operations;
     this.#killBefore = before;

@@ -2,13 +2,13 @@ import { KiB, sectorBytes } from "../../sizes.ts";
 import { type StampPlace, Stamps } from "./stamps.ts";
 
 /**
- * Splitting a chunk frees nothing while another grain names it, as after a copy between volumes or
- * a write of equal data. It even costs space. No map record tells of such sharing, but the chunk's
- * holder sees it: a second grain marks the chunk in the same epoch. So beside the stamps that
- * protect chunks, it keeps stamps of when they were last found shared. These are only a hint.
+ * Splitting a chunk frees nothing, and even costs space, while another grain references it, as
+ * after a copy between volumes or a write of equal data. No map record shows such sharing, but the
+ * chunk's holder sees a second grain mark the chunk in the same epoch. So the holder also records
+ * when each chunk was last found shared. This is only a hint.
  *
  * A chunk is also stamped twice in the epoch in which it is written, or in which its shard changes
- * its primary. So it counts as shared only when that has happened in two epochs in a row.
+ * primary. So it counts as shared only after two stamps in each of two consecutive epochs.
  */
 
 /** Coarse, so that this takes 32 MiB for each TiB. Neighbours in a slot count as shared too. */
@@ -33,7 +33,7 @@ export class ChunkStamps extends Stamps {
     this.#shared = new Stamps(segmentBytes, sharedSlotBytes);
   }
 
-  /** A present record names the chunk. Call this before the chunk is stamped for it. */
+  /** Notes that a current (not snapshot) map record references the chunk. Call before `stamp`. */
   noteNamed(chunk: StampedChunk): void {
     if (chunk.lengthBytes <= untrackedBytesMax || this.epochOf(chunk) !== this.newestEpoch) return;
     if (this.#twice.epochOf(chunk) === this.newestEpoch - 1) this.#shared.stamp(chunk);

@@ -66,7 +66,7 @@ export class Scrub {
     this.#atBytes = this.#checkedTo.offsetBytes;
   }
 
-  /** The position, for a checkpoint. */
+  /** The scrub's position, for a checkpoint to store. */
   collect(): KvChange[] {
     return [{ key: scrubKvKey, value: encodeScrubPosition(this.#checkedTo) }];
   }
@@ -149,13 +149,13 @@ export class Scrub {
       // The segment was recycled during the read.
       if (segment.epoch !== epoch) return;
       const header = decodeBatchHeader(head, 0, salt);
-      const right =
+      const isValid =
         header !== null &&
         header.segment === segment.number &&
         header.epoch === segment.epoch &&
         header.offsetBytes === at &&
         at + header.lengthBytes <= reader.sizeBytes;
-      if (!right) {
+      if (!isValid) {
         if (damagedFrom < 0) damagedFrom = at;
         this.#atBytes += batchAlignBytes;
         step.scannedBytes += batchAlignBytes;
@@ -193,7 +193,7 @@ export class Scrub {
     const entry = this.#deps.index.find(key);
     if (entry === null) return;
     if (entry.segment !== segment.number || entry.offsetBytes !== offsetBytes) return;
-    // Still damaged since it was found before: reports it again.
+    // The chunk was found damaged earlier and is still not repaired, so it is reported again.
     if (entry.damaged) {
       this.#reads.onDamaged(key);
       return;
@@ -204,7 +204,7 @@ export class Scrub {
     step.damagedKeys.push(key);
   }
 
-  /** Without headers the log cannot tell which chunks it held, so this searches the whole index. */
+  /** Searches the whole index for chunks in damaged ranges, whose record headers may be lost. */
   async #findDamagedEntries(step: ScrubStep): Promise<void> {
     if (step.damagedRanges.length === 0) return;
     const { index, kv } = this.#deps;

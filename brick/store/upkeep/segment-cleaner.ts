@@ -89,7 +89,7 @@ export class SegmentCleaner {
   #atBytes = 0;
   /** Set for a second pass over a segment, which looks up every chunk. */
   #looksUpAll = false;
-  /** Some chunks of the segment were taken for dead without a look-up. */
+  /** True if some chunks of the segment were assumed dead without a look-up. */
   #hasSkipped = false;
 
   constructor(identity: LogIdentity, deps: CleanerDeps) {
@@ -99,9 +99,9 @@ export class SegmentCleaner {
   }
 
   /**
-   * Reads about `budgetBytes`, and begins no segment with more than `liveBytesMax`. Only one step
-   * at a time. With `sweptBefore`, chunks last protected before that epoch count as dead. If the
-   * segment still has live chunks afterwards, a second pass looks up each chunk.
+   * Reads about `budgetBytes`, and starts no segment with more than `liveBytesMax` of live data.
+   * Only one step at a time. Chunks last protected before epoch `sweptBefore` are assumed dead. If
+   * the segment still has live chunks afterwards, a second pass looks up each chunk.
    */
   async step(
     budgetBytes: number,
@@ -162,7 +162,7 @@ export class SegmentCleaner {
     this.#segment = null;
   }
 
-  /** The chunks of the next whole batches that may be live. They lie in the reader's memory. */
+  /** Reads the next batches and returns their possibly live chunks, in the reader's memory. */
   async #readChunks(
     segment: Segment,
     reader: SegmentReader,
@@ -174,7 +174,7 @@ export class SegmentCleaner {
     const first = this.#headerAt(segment, await reader.read(fromBytes, batchAlignBytes));
     const window = await reader.read(fromBytes, Math.max(budgetBytes, first?.lengthBytes ?? 0));
     const chunks: ReadChunk[] = [];
-    // A file that has lost its end has nothing more to copy.
+    // A truncated file has nothing more to copy.
     if (window.length === 0) this.#atBytes = segment.flushedBytes;
     while (this.#atBytes < fromBytes + window.length && segment.epoch === this.#epoch) {
       const batchAt = this.#atBytes;
@@ -199,7 +199,7 @@ export class SegmentCleaner {
     return chunks;
   }
 
-  /** The header with which the bytes begin; null: it is damaged, or does not belong there. */
+  /** Decodes the batch header at the cursor. Null if it is damaged, stale or misplaced. */
   #headerAt({ number, epoch }: Segment, bytes: Buffer): BatchHeader | null {
     const header = decodeBatchHeader(bytes, 0, this.#identity.salt);
     const belongs =
@@ -208,8 +208,8 @@ export class SegmentCleaner {
   }
 
   /**
-   * Whether a live chunk may begin in the batch at that offset, or without `batchBytes` at the
-   * offset itself. Most batches of an old segment are all dead.
+   * Whether a live chunk may begin within `batchBytes` of the offset, or exactly at the offset if
+   * that is null. Most batches of an old segment are entirely dead.
    */
   #mayLive(
     { number, epoch }: Segment,
@@ -286,7 +286,7 @@ export class SegmentCleaner {
     });
   }
 
-  /** The chunk's index entry; null: it was dropped, or stored elsewhere, since it was found. */
+  /** The chunk's current index entry, or null if the chunk has since been dropped or moved. */
   #entryNow(segment: Segment, found: LiveChunk): ChunkEntry | null {
     const now = this.#deps.index.findAgain(found.chunk.key, found.entry, found.version);
     return now !== null && isAt(now, segment, found.offsetBytes) ? now : null;

@@ -6,18 +6,18 @@ import { epochsKept, Stamps, slotBytes } from "./stamps.ts";
 
 const segmentBytes = 64 * KiB;
 
-test("stamps agree with a plain map over epochs and recycled segments", () => {
+test("stamps match a simple model as epochs advance and segments are recycled", () => {
   const prng = new Prng(4);
   const stamps = new Stamps(segmentBytes);
   const model = new Map<string, number>();
   const uses = new Map<number, number>();
   const slots = segmentBytes / slotBytes;
-  const place = () => {
+  const anyLocation = () => {
     const segment = prng.between(1, 3);
     const offsetBytes = prng.between(0, slots - 1) * slotBytes + prng.between(0, slotBytes - 1);
     return { segment, epoch: uses.get(segment) ?? 1, offsetBytes };
   };
-  const nameOf = ({ segment, epoch, offsetBytes }: ReturnType<typeof place>) =>
+  const nameOf = ({ segment, epoch, offsetBytes }: ReturnType<typeof anyLocation>) =>
     `${segment}/${epoch}/${Math.floor(offsetBytes / slotBytes)}`;
   const expected = (name: string) => {
     const epoch = model.get(name);
@@ -26,28 +26,28 @@ test("stamps agree with a plain map over epochs and recycled segments", () => {
   let found = 0;
   for (let step = 0; step < 200_000; step += 1) {
     const dice = prng.unit();
-    const one = place();
+    const location = anyLocation();
     if (dice < 0.5) {
-      stamps.stamp(one);
-      model.set(nameOf(one), stamps.newestEpoch);
+      stamps.stamp(location);
+      model.set(nameOf(location), stamps.newestEpoch);
     } else if (dice < 0.6) {
-      const other = place();
-      const epoch = expected(nameOf(one));
-      stamps.copy(one, other);
-      if (epoch !== null) model.set(nameOf(other), epoch);
+      const target = anyLocation();
+      const epoch = expected(nameOf(location));
+      stamps.copy(location, target);
+      if (epoch !== null) model.set(nameOf(target), epoch);
     } else if (dice < 0.605) stamps.advanceTo(stamps.newestEpoch + prng.between(-2, 4));
     else if (dice < 0.606) {
-      stamps.forget(one.segment);
-      uses.set(one.segment, one.epoch + 1);
+      stamps.forget(location.segment);
+      uses.set(location.segment, location.epoch + 1);
     } else {
-      if (expected(nameOf(one)) !== null) found += 1;
-      assert.equal(stamps.epochOf(one), expected(nameOf(one)));
+      if (expected(nameOf(location)) !== null) found += 1;
+      assert.equal(stamps.epochOf(location), expected(nameOf(location)));
     }
   }
   assert.ok(found > 5000, `only ${found} stamps were found again`);
 });
 
-test("finds whether part of a segment has a chunk protected since an epoch", () => {
+test("a range query finds whether any chunk in it was protected since a given epoch", () => {
   const stamps = new Stamps(64 * 1024 * KiB);
   const at = (offsetBytes: number) => ({ segment: 1, epoch: 1, offsetBytes });
   stamps.advanceTo(7);
@@ -78,7 +78,7 @@ test("the stamps of a segment take 1/2048 of its size", () => {
   assert.equal(stamps.memoryBytes, (64 * 1024 * KiB) / 2048);
 });
 
-test("small chunks that share a long slot are protected as long as any of them", () => {
+test("small chunks that share a slot all get the newest stamp among them", () => {
   const stamps = new Stamps(64 * 1024 * KiB, 4 * KiB);
   const at = (offsetBytes: number) => ({ segment: 1, epoch: 1, offsetBytes });
   stamps.advanceTo(5);

@@ -19,7 +19,7 @@ export function slotBytesFor(capacityBytes: number, memoryBytesMax: number): num
   return bytes;
 }
 
-/** Where a chunk lies. After a segment is recycled, the same offset is another place. */
+/** A chunk's location. The segment's epoch distinguishes reuses of the same offset. */
 export interface StampPlace {
   readonly segment: number;
   readonly epoch: number;
@@ -63,16 +63,16 @@ export class Stamps {
     return this.#pages.size * this.#pageBytes;
   }
 
-  /** A peer or the cluster state names this epoch: new stamps are at least as recent. */
+  /** Adopts a newer epoch, learned from a peer or the cluster state, for all new stamps. */
   advanceTo(epoch: number): void {
     this.#clock = Math.max(this.#clock, epoch);
   }
 
-  stamp(place: StampPlace): void {
-    this.#setStamp(place, this.#clock);
+  stamp(location: StampPlace): void {
+    this.#setStamp(location, this.#clock);
   }
 
-  /** Copies the stamp of a chunk that was copied to another place. */
+  /** Carries a chunk's stamp over to the location of its copy. */
   copy(from: StampPlace, to: StampPlace): void {
     const epoch = this.epochOf(from);
     if (epoch !== null) this.#setStamp(to, epoch);
@@ -93,8 +93,8 @@ export class Stamps {
   }
 
   /** Whether the chunk was protected in this epoch or later. */
-  isProtectedSince(epoch: number, place: StampPlace): boolean {
-    const last = this.epochOf(place);
+  isProtectedSince(epoch: number, location: StampPlace): boolean {
+    const last = this.epochOf(location);
     return last !== null && last >= epoch;
   }
 
@@ -166,8 +166,8 @@ function onlyKept(clock: number): number {
 /** Tables 1 to 3 clear slots with that value; 4 to 6 clear all others. */
 const keepTables: readonly (Uint8Array | null)[] = [
   null,
-  ...[1, 2, 3].map((value) => tableKeeping((one) => one !== value)),
-  ...[1, 2, 3].map((value) => tableKeeping((one) => one === value)),
+  ...[1, 2, 3].map((value) => tableKeeping((stamp) => stamp !== value)),
+  ...[1, 2, 3].map((value) => tableKeeping((stamp) => stamp === value)),
 ];
 
 function tableKeeping(keeps: (value: number) => boolean): Uint8Array {

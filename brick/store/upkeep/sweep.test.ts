@@ -44,7 +44,7 @@ test("a sweep drops chunks that are neither protected nor pinned, in steps", asy
 test("a chunk that moved while the index was read is examined again", async () => {
   const { index, kv } = await written();
   const step = sweepStep({ index, kv }, null, 100, () => even);
-  // Moves to a protected place. When the sweep continues, only the key-value store knows it.
+  // The chunk moves to a protected location, which a checkpoint writes during the scan.
   index.set(keyName(keyOf(5)), entryOf(100), entryOf(5));
   checkpoint(index, kv);
   assert.equal((await step)!.droppedChunks, 0);
@@ -53,7 +53,7 @@ test("a chunk that moved while the index was read is examined again", async () =
   assert.deepEqual(index.find(keyOf(5)), entryOf(100));
 });
 
-test("a chunk that moved since the last checkpoint is judged by its new place", async () => {
+test("a chunk that moved since the last checkpoint is judged by its new location", async () => {
   const { index, kv } = await written();
   const step = sweepStep({ index, kv }, null, 100, () => even);
   index.set(keyName(keyOf(5)), entryOf(100), entryOf(5));
@@ -62,7 +62,7 @@ test("a chunk that moved since the last checkpoint is judged by its new place", 
   assert.deepEqual(index.find(keyOf(5)), entryOf(100));
 });
 
-test("a sweep stops when it no longer has rules", async () => {
+test("a sweep drops nothing if its rules are withdrawn during the scan", async () => {
   const { index, kv } = await written();
   assert.equal(await sweepStep({ index, kv }, null, 100, () => null), null);
   assert.equal(left(index).length, 20);

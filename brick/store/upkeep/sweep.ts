@@ -12,19 +12,19 @@ export interface SweepStep {
 }
 
 export interface SweepRules {
-  /** Whether the chunk at this place was protected recently enough. */
+  /** Whether the chunk at this location was protected recently enough. */
   isProtected(entry: ChunkEntry): boolean;
   /** Whether an unprotected chunk must stay anyway. */
   isPinned(name: string): boolean;
 }
 
-/** Called after the index was read, since that takes time. null: the sweep must stop. */
+/** Returns the current rules after each slow index scan, or null if the sweep must stop. */
 export type RulesNow = () => SweepRules | null;
 
 /**
  * Examines up to `limit` chunks of the index, in key order, and drops those that no rule protects.
  * It reads the index as of the last checkpoint: newer chunks are too young to be garbage. Most
- * chunks stay, and for these only the place is decoded.
+ * chunks stay, and for those only the location is decoded.
  */
 export async function sweepStep(
   { index, kv }: { index: ChunkIndex; kv: Kv },

@@ -8,7 +8,7 @@ import type { ChunkEntry } from "../store-keys.ts";
 /** The key of an invented chunk. */
 export const keyOf = (number: number) => createHash("sha256").update(String(number)).digest();
 
-/** Its place, in the only segment. */
+/** The location of an invented chunk; all are in segment 1. */
 export const entryOf = (number: number): ChunkEntry => {
   return { segment: 1, epoch: 1, offsetBytes: 4096 * number, lengthBytes: 4096, damaged: false };
 };
