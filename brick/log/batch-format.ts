@@ -135,7 +135,7 @@ export function encodeBatchHeader(header: BatchHeader, out: Buffer, salt: number
   return checksum;
 }
 
-/** The header at `at`, or null if there is no whole one. */
+/** Decodes the batch header at `at`. Null if it is missing, damaged or of another version. */
 export function decodeBatchHeader(bytes: Buffer, at: number, salt: number): BatchHeader | null {
   if (bytes.length - at < batchHeaderBytes) return null;
   if (bytes.readUInt32BE(at) !== batchMagic) return null;
@@ -157,7 +157,7 @@ export function decodeBatchHeader(bytes: Buffer, at: number, salt: number): Batc
   return header;
 }
 
-/** The checksum stored in a whole batch header. */
+/** The checksum stored in a valid batch header. */
 export function batchHeaderChecksum(bytes: Buffer, at: number): number {
   return bytes.readUInt32BE(at + 60);
 }

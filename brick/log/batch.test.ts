@@ -28,7 +28,7 @@ const batchHeader = {
   recordsChecksum: 0x1a1b1c1d,
 };
 
-test("golden bytes of the batch header", () => {
+test("a batch header encodes to its golden bytes, and decodes only with the right salt", () => {
   const bytes = Buffer.alloc(batchHeaderBytes, 0xff);
   encodeBatchHeader(batchHeader, bytes, salt);
   assert.equal(
@@ -55,7 +55,7 @@ const recordHeader = {
   },
 };
 
-test("golden bytes of the record header", () => {
+test("a record header encodes to its golden bytes and decodes from them", () => {
   const bytes = Buffer.alloc(recordHeaderBytes, 0xff);
   encodeRecordHeader(recordHeader, bytes, salt);
   assert.equal(
@@ -68,7 +68,7 @@ test("golden bytes of the record header", () => {
   assert.deepEqual(decodeRecordHeader(bytes, 0, salt), recordHeader);
 });
 
-const place = {
+const location = {
   brick: 7,
   segment: 2,
   epoch: 1,
@@ -90,7 +90,7 @@ const bodies = fc.array(fc.uint8Array({ maxLength: 3000 }), { minLength: 1, maxL
 test("a batch consists of whole pages, and its records decode", () => {
   fc.assert(
     fc.property(bodies, (list) => {
-      const batch = encodeBatch(place, list.map(recordOf), salt);
+      const batch = encodeBatch(location, list.map(recordOf), salt);
       const bytes = Buffer.concat(batch.buffers);
       assert.equal(bytes.length, batch.paddedBytes);
       assert.equal(bytes.length % 4096, 0);
@@ -98,7 +98,7 @@ test("a batch consists of whole pages, and its records decode", () => {
       const { records, intact } = decodeBatch(bytes, header, salt);
       assert.equal(intact, true);
       for (const [at, { bodyAt, header: found }] of records.entries()) {
-        assert.equal(batch.bodyOffsets[at], place.offsetBytes + bodyAt);
+        assert.equal(batch.bodyOffsets[at], location.offsetBytes + bodyAt);
         const body = bytes.subarray(bodyAt, bodyAt + found.bodyBytes);
         assert.deepEqual(body, Buffer.from(list[at]!));
       }
@@ -107,10 +107,10 @@ test("a batch consists of whole pages, and its records decode", () => {
   );
 });
 
-test("one flipped bit is detected, and damages at most one record", () => {
+test("a flipped bit in a batch is detected, and damages at most one record", () => {
   fc.assert(
     fc.property(bodies, fc.nat(), fc.nat(7), (list, where, bit) => {
-      const batch = encodeBatch(place, list.map(recordOf), salt);
+      const batch = encodeBatch(location, list.map(recordOf), salt);
       const bytes = Buffer.concat(batch.buffers);
       const length = decodeBatchHeader(bytes, 0, salt)!.lengthBytes;
       const at = where % length;

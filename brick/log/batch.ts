@@ -31,7 +31,7 @@ export interface BatchRecord {
   readonly chunk: RecordChunk | null;
 }
 
-/** Where a batch goes, and its link to the batch before. */
+/** A batch's location in the log, and its link to the previous batch. */
 export type BatchPlace = Omit<BatchHeader, "recordCount" | "lengthBytes" | "recordsChecksum">;
 
 export interface EncodedBatch {
@@ -45,7 +45,7 @@ export interface EncodedBatch {
 
 /** Encodes a batch. Long bodies are not copied. */
 export function encodeBatch(
-  place: BatchPlace,
+  location: BatchPlace,
   records: readonly BatchRecord[],
   salt: number,
 ): EncodedBatch {
@@ -63,7 +63,7 @@ export function encodeBatch(
     let bodyChecksum = salt;
     for (const part of record.parts) bodyChecksum = crc32(part, bodyChecksum);
     const { type, bodyBytes, chunk } = record;
-    const { position, boot } = place;
+    const { position, boot } = location;
     encodeRecordHeader(
       { type, position, boot, index, bodyBytes, bodyChecksum, chunk },
       header,
@@ -71,7 +71,7 @@ export function encodeBatch(
     );
     recordsChecksum = crc32(header, recordsChecksum);
     slabAt += recordHeaderBytes;
-    bodyOffsets.push(place.offsetBytes + lengthBytes + recordHeaderBytes);
+    bodyOffsets.push(location.offsetBytes + lengthBytes + recordHeaderBytes);
     if (bodyBytes < copyBytesMax) {
       for (const part of record.parts) slabAt += part.copy(slab, slabAt);
     } else {
@@ -88,12 +88,12 @@ export function encodeBatch(
   if (slabFrom < slabAt) buffers.push(slab.subarray(slabFrom, slabAt));
   const paddedBytes = alignUp(lengthBytes, batchAlignBytes);
   if (paddedBytes > lengthBytes) buffers.push(zeros.subarray(0, paddedBytes - lengthBytes));
-  const header = { ...place, recordCount: records.length, lengthBytes, recordsChecksum };
+  const header = { ...location, recordCount: records.length, lengthBytes, recordsChecksum };
   const checksum = encodeBatchHeader(header, slab.subarray(0, batchHeaderBytes), salt);
   return { buffers, paddedBytes, checksum, bodyOffsets };
 }
 
-/** Bytes that are not in the callers' buffers: headers, short bodies, padding. */
+/** The size of everything that is copied into the slab: headers, short bodies and padding. */
 function slabBytes(records: readonly BatchRecord[]): number {
   let bytes = batchHeaderBytes;
   for (const { bodyBytes } of records) {
@@ -151,7 +151,7 @@ export function decodeBatch(
   return { records: scanned, intact: false };
 }
 
-/** Finds every whole record header in a damaged range that `wanted` accepts, in order. */
+/** Scans a damaged range for intact record headers that `wanted` accepts, in order. */
 export function salvageRecords(
   bytes: Buffer,
   wanted: (header: RecordHeader) => boolean,

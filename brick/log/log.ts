@@ -8,7 +8,7 @@ import type { SegmentFiles } from "./segment-files.ts";
 import type { Segments } from "./segments.ts";
 import type { Claim } from "./space-claims.ts";
 
-/** Where a record's body lies. */
+/** The location of a record's body in the log. */
 export interface RecordLocation {
   segment: number;
   epoch: number;
@@ -21,12 +21,12 @@ export interface LogRecord extends BatchRecord {
   readonly claim: Claim;
   /** Records with the same number are never reordered, for instance those of one shard. */
   readonly stream: number;
-  /** No host waits for it: it is a copy that repair makes, for instance. */
+  /** True if no host waits for the record, as with a copy made by repair. */
   readonly isBackground?: boolean;
   /**
-   * Runs once, when the record is durable at `location`, or with null if it was refused for lack of
-   * space or given up. Records finish in append order, except that control records may pass waiting
-   * records of other streams.
+   * Runs once: with the location when the record is durable, or with null if it was refused.
+   * Records complete in append order, except that control records may overtake waiting records of
+   * other streams.
    */
   readonly done: (location: RecordLocation | null) => void;
 }
@@ -59,9 +59,9 @@ export interface LogCounters {
 const zeroPage = Buffer.alloc(batchAlignBytes);
 
 /**
- * Writes the log with group commit: records that queue up during one commit form the next batch,
- * with a single write and a single flush. There is one commit at a time, so a power cut can tear
- * only the last batch.
+ * A write may be acknowledged only once it is durable, and a flush is slow. So the log uses group
+ * commit: records that queue up during one commit form the next batch, with a single write and a
+ * single flush. One commit runs at a time, so a power cut can tear only the last batch.
  */
 export class Log {
   readonly counters: LogCounters = {
@@ -113,7 +113,9 @@ export class Log {
     segments.onChange = () => this.#wake();
   }
 
-  /** Covers exactly the records whose callbacks have run; null while a batch's callbacks run. */
+  /**
+   * The boundary after the last record whose callback has run; null while callbacks are running.
+   */
   get answered(): LogPlace | null {
     return this.#isInCallbacks ? null : this.#answeredEnd;
   }
@@ -130,11 +132,11 @@ export class Log {
   refuseWaiting(stream: number): boolean {
     if (!this.#segments.isWaitingForSpace) return false;
     const waiting = this.#queue.slice(this.#queueAt);
-    const given = waiting.filter((record) => record.stream === stream);
-    if (given.length === 0) return false;
+    const refused = waiting.filter((record) => record.stream === stream);
+    if (refused.length === 0) return false;
     this.#queue = waiting.filter((record) => record.stream !== stream);
     this.#queueAt = 0;
-    for (const record of given) {
+    for (const record of refused) {
       this.#countQueued(record, -1);
       record.done(null);
     }
@@ -209,8 +211,8 @@ export class Log {
   }
 
   /**
-   * A record that must be logged is waiting for space. Meanwhile ordinary records are refused, and
-   * control records pass, unless an earlier record of their own stream is waiting.
+   * Takes a batch while a mandatory record waits for space. Ordinary records are refused. Control
+   * records overtake, unless an earlier record of their own stream is waiting.
    */
   #takeBatchPastWaiting(records: LogRecord[], written: LogRecord[]): void {
     const held = new Set<number>();
@@ -263,15 +265,15 @@ export class Log {
     for (const resolve of this.#idleWaiters.splice(0)) resolve();
   }
 
-  /** Writes and flushes a batch. A failed flush ends the brick and is never retried. */
+  /** Writes and flushes a batch. A failed flush stops the brick and is never retried. */
   async #write(written: readonly LogRecord[]): Promise<RecordLocation[]> {
     const segment = this.#segments.table.current;
     const { brick, boot, salt } = this.#identity;
     const { position, previousChecksum } = this.#end;
     const epoch = segment.epoch;
     const offsetBytes = segment.writtenBytes;
-    const place = { brick, segment: segment.number, epoch, offsetBytes, boot };
-    const batch = encodeBatch({ ...place, position, previousChecksum }, written, salt);
+    const location = { brick, segment: segment.number, epoch, offsetBytes, boot };
+    const batch = encodeBatch({ ...location, position, previousChecksum }, written, salt);
     this.#segments.noteCommit(batch.paddedBytes, position);
     const endBytes = offsetBytes + batch.paddedBytes;
     // In a recycled segment a page of zeros follows the batch. Otherwise old bytes there would look

@@ -1,22 +1,22 @@
 import { MiB } from "../sizes.ts";
 
-/** The log is judged anew after this many bytes. */
+/** The policy decides again after this many bytes. */
 export const judgedBytesMin = 4 * MiB;
-/** It is cached if at least this share of them will be read here. */
+/** Writes are cached if at least this share of recent bytes will be read on this brick. */
 const readShareMin = 1 / 8;
 
-/** A log that grows more slowly is hardly used: all of it may be cached. */
+/** A log that takes longer than this to grow by `judgedBytesMin` is nearly idle, and is cached. */
 const judgedWithinMs = 5000;
 
-/** This much large data in a row is cached. */
+/** A burst of large chunks is cached up to this size. */
 export const burstBytesMax = 288 * MiB;
-/** More of it, arriving faster than this, is a stream that the cache would drop before any read. */
+/** Longer bursts above this rate are streams, which the cache would evict before any read. */
 const burstBytesPerMs = MiB / 1000;
 
 /**
- * Decides whether the log's writes should stay in the page cache. The gateway of a volume reads its
- * small writes from its own log; a backup's log is read only in emergencies. Large data may be read
- * anywhere, unless it arrives in long streams.
+ * Decides whether the log's writes should stay in the page cache. A volume's gateway reads its
+ * small writes from its own log; a backup replica's log is read only after a failure. Large chunks
+ * may be read on any brick, unless they arrive in long streams.
  */
 export class PageCachePolicy {
   #readBytes = 0;
@@ -37,7 +37,7 @@ export class PageCachePolicy {
     this.add(bytes, isBurst);
   }
 
-  /** Judges what was added since the last judgement, or repeats that one if there is too little. */
+  /** Decides from the data added since the last decision, or repeats it if there is too little. */
   shouldCache(nowMs: number): boolean {
     const isLittle = this.#allBytes < judgedBytesMin;
     const sinceMs = nowMs - this.#judgedMs;

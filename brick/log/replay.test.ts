@@ -39,8 +39,8 @@ class Segments {
     const { bytes, epoch } = this.segment(number);
     const parts = [Buffer.from(text)];
     const record = { type: recordType.map, parts, bodyBytes: text.length, chunk: null };
-    const place = { brick: 7, segment: number, epoch, offsetBytes, boot: 1, ...more };
-    const batch = encodeBatch(place, [record], more.salt ?? salt);
+    const location = { brick: 7, segment: number, epoch, offsetBytes, boot: 1, ...more };
+    const batch = encodeBatch(location, [record], more.salt ?? salt);
     Buffer.concat(batch.buffers).copy(bytes, offsetBytes);
     return batch.checksum;
   }
@@ -106,7 +106,7 @@ test("no records are salvaged from a torn batch that a later boot has replaced",
   assert.deepEqual(damage.length, 2);
 });
 
-test("a batch with another predecessor does not belong to the chain", async () => {
+test("a batch that names a different predecessor is not replayed", async () => {
   const { segments, second } = twoBatches();
   segments.batch(2, 0, "three?", { position: 3, previousChecksum: (second ^ 1) >>> 0 });
   const { records, clean } = await segments.replay();
@@ -129,7 +129,7 @@ test("stale batches, copied batches and other bricks' batches are ignored", asyn
   assert.equal(clean, false);
 });
 
-test("a stale batch of lower position never counts as a later one", async () => {
+test("a leftover batch with an old position is not mistaken for damage before it", async () => {
   const { segments, second } = twoBatches();
   segments.batch(1, 8192, "old", { position: 2, previousChecksum: 77 });
   const { records, damage, clean } = await segments.replay();
@@ -150,25 +150,25 @@ test("the replay continues after an unreadable page", async () => {
   ]);
 });
 
-test("a seal of the previous boot ends the log, whatever follows it", async () => {
+test("a seal from the previous boot proves a clean end, even if garbage follows it", async () => {
   const { segments, second } = twoBatches();
   const file = segments.segment(1);
   file.bytes.fill(0xee, 12288);
   const record = { type: recordType.seal, parts: [], bodyBytes: 0, chunk: null };
-  const place = { brick: 7, segment: 1, epoch: 1, offsetBytes: 8192, boot: 8, position: 3 };
-  const seal = encodeBatch({ ...place, previousChecksum: second }, [record], salt);
+  const location = { brick: 7, segment: 1, epoch: 1, offsetBytes: 8192, boot: 8, position: 3 };
+  const seal = encodeBatch({ ...location, previousChecksum: second }, [record], salt);
   Buffer.concat(seal.buffers).copy(file.bytes, 8192);
   assert.equal((await segments.replay(9)).clean, true);
   // Another boot has been in between, and could have written records that are missing now.
   assert.equal((await segments.replay(10)).clean, false);
 });
 
-test("a file that ends right after a batch has lost its end, unless the segment is full", async () => {
+test("a file that ends right after a batch counts as truncated, unless the segment is full", async () => {
   const { segments } = twoBatches();
   const file = segments.segment(1);
   file.bytes = file.bytes.subarray(0, 4096);
-  const cut = await segments.replay();
-  assert.deepEqual([cut.records, cut.clean], [["one"], false]);
+  const truncated = await segments.replay();
+  assert.deepEqual([truncated.records, truncated.clean], [["one"], false]);
   const full = await segments.replay(9, 4096);
   assert.deepEqual([full.records, full.clean], [["one"], true]);
 });

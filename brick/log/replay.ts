@@ -14,17 +14,17 @@ import type { LogIdentity, LogPlace, RecordLocation } from "./log.ts";
 import { isZero, type SegmentReader } from "./segment-reader.ts";
 
 /**
- * Reads the log from a checkpoint on. It has to tell three things apart:
+ * Reads the log from a checkpoint on. It has to tell three cases apart:
  *
- * - A **stale** batch is left from before its segment was recycled: its epoch or position is old.
- * - A **torn tail** is the commit in progress when the power went: no later batch of the chain
- *   exists. It is cut off, because none of its records was acknowledged.
- * - A **damaged middle** has later batches of the chain behind it. It is reported and repaired from
- *   other bricks; all whole records before and after it count.
+ * - A **stale** batch predates the recycling of its segment: its epoch or position is old.
+ * - A **torn tail** is the commit that was in flight at a power cut: no later batch of the chain
+ *   exists. It is discarded, because none of its records was acknowledged.
+ * - A **damaged middle** is followed by later batches of the chain. It is reported and repaired
+ *   from other bricks; all intact records before and after it are kept.
  *
- * Each batch names its position, without gaps, and the checksum of the header before it. After a
- * cut the next boot continues in another segment. So if two batches claim the same position, the
- * one with the newer boot number is right.
+ * Each batch carries its position, without gaps, and the checksum of the previous header. After a
+ * torn tail the next boot continues in another segment. So if two batches claim the same position,
+ * the one with the newer boot number wins.
  */
 
 /** A segment that may hold batches from the checkpoint on. */
@@ -83,7 +83,7 @@ export class LogReplay {
   readonly #reached = new Map<number, { lastPosition: number; endBytes: number }>();
   /** Segments already read; the chain cannot continue at their start. */
   readonly #visited = new Set<number>();
-  #place: LogPlace;
+  #cursor: LogPlace;
   #boot = 0;
   /** Boot number of the last record if it was a seal, else -1. */
   #sealedBoot = -1;
@@ -98,7 +98,7 @@ export class LogReplay {
     this.#host = host;
     this.#identity = identity;
     this.#segments = new Map(segments.map((segment) => [segment.number, segment]));
-    this.#place = start;
+    this.#cursor = start;
     this.#visited.add(start.segment);
     this.#sinks = sinks;
   }
@@ -132,11 +132,11 @@ export class LogReplay {
 
   /** The next batch of the chain: in the same segment, or at the start of another one. */
   async #findNext(): Promise<FoundBatch | null> {
-    const { segment, offsetBytes, position, previousChecksum } = this.#place;
+    const { segment, offsetBytes, position, previousChecksum } = this.#cursor;
     const candidates: (FoundBatch | null)[] = [];
     const here = this.#segments.get(segment);
     if (here !== undefined) candidates.push(await this.#batchAt(here, offsetBytes));
-    for (const other of this.#unreadSegments()) candidates.push(await this.#readHead(other));
+    for (const unread of this.#unreadSegments()) candidates.push(await this.#readHead(unread));
     let best: FoundBatch | null = null;
     for (const found of candidates) {
       if (found === null || found.header.position !== position) continue;
@@ -149,10 +149,10 @@ export class LogReplay {
 
   /** The first surviving batch after the expected one; null at the end of the log. */
   async #findLater(): Promise<FoundBatch | null> {
-    const { segment, offsetBytes } = this.#place;
+    const { segment, offsetBytes } = this.#cursor;
     const here = this.#segments.get(segment);
     const candidates = here === undefined ? [] : [await this.#searchFrom(here, offsetBytes)];
-    for (const other of this.#unreadSegments()) candidates.push(await this.#searchFrom(other, 0));
+    for (const unread of this.#unreadSegments()) candidates.push(await this.#searchFrom(unread, 0));
     let best: FoundBatch | null = null;
     for (const found of candidates) {
       if (found === null) continue;
@@ -166,7 +166,7 @@ export class LogReplay {
   async #searchFrom(segment: ReplaySegment, fromBytes: number): Promise<FoundBatch | null> {
     for (let at = fromBytes; at < segment.reader.sizeBytes; at += batchAlignBytes) {
       const found = await this.#batchAt(segment, at);
-      if (found === null || found.header.position <= this.#place.position) continue;
+      if (found === null || found.header.position <= this.#cursor.position) continue;
       if (found.header.boot >= this.#boot) return found;
     }
     return null;
@@ -174,7 +174,7 @@ export class LogReplay {
 
   /** Continues after a damaged range, from which whole records are salvaged. */
   async #skipTo(later: FoundBatch): Promise<void> {
-    const { segment, offsetBytes, position } = this.#place;
+    const { segment, offsetBytes, position } = this.#cursor;
     const lastPosition = later.header.position - 1;
     // Only records of the same boot: an older boot's torn tail may lie here as well.
     const wanted = (header: RecordHeader) =>
@@ -198,7 +198,7 @@ export class LogReplay {
     }
     this.#sealedBoot = -1;
     this.#visited.add(later.segment.number);
-    this.#place = {
+    this.#cursor = {
       position: later.header.position,
       segment: later.segment.number,
       offsetBytes: later.offsetBytes,
@@ -231,7 +231,7 @@ export class LogReplay {
     const endBytes = endOf(batch);
     const segment = batch.segment.number;
     this.#boot = boot;
-    this.#place = {
+    this.#cursor = {
       position: position + 1,
       segment,
       offsetBytes: endBytes,
@@ -244,7 +244,7 @@ export class LogReplay {
   async #finish(torn: FoundBatch | null): Promise<ReplayResult> {
     const clean = torn === null && (await this.#isClean());
     return {
-      end: this.#place,
+      end: this.#cursor,
       clean,
       torn: torn && { segment: torn.segment.number, offsetBytes: torn.offsetBytes },
       damage: this.#damage,
@@ -253,21 +253,21 @@ export class LogReplay {
   }
 
   /**
-   * A seal from the previous boot proves that nothing was written after it. Without one, there must
-   * be zeros wherever the next batch could have begun. Space is prepared ahead of the log, so a
-   * file that ends at that place, and is not full, has lost its end. On a full disk the log may
-   * rightly end there: then the brick catches up without need.
+   * A seal from the previous boot proves that nothing was written after it. Without a seal, there
+   * must be zeros wherever the next batch could have begun. Space is preallocated ahead of the log,
+   * so a file that ends at the last batch, and is not full, has been truncated. On a full disk this
+   * can be a false alarm, which costs the brick only a needless catch-up.
    */
   async #isClean(): Promise<boolean> {
     if (this.#sealedBoot === this.#identity.boot - 1) return true;
-    const { segment, offsetBytes } = this.#place;
+    const { segment, offsetBytes } = this.#cursor;
     const here = this.#segments.get(segment);
     if (here !== undefined) {
       if (here.reader.sizeBytes < Math.min(offsetBytes + 1, here.fullBytes)) return false;
       if (!(await this.#isZeroFrom(here, offsetBytes))) return false;
     }
-    for (const other of this.#unreadSegments()) {
-      if (!(await this.#isUnused(other)) && !(await this.#isZeroFrom(other, 0))) return false;
+    for (const unread of this.#unreadSegments()) {
+      if (!(await this.#isUnused(unread)) && !(await this.#isZeroFrom(unread, 0))) return false;
     }
     return true;
   }

@@ -39,14 +39,14 @@ test("a file in use is never open both cached and uncached", async () => {
   assert.equal(await files.with(1, async (file) => file), first);
 });
 
-test("large chunks of an uncached segment bypass the cache until read again", async () => {
+test("large reads of an uncached segment bypass the cache until its size has been read", async () => {
   const { disk, seen } = watchedDisk();
   const files = new SegmentFiles(disk);
   const long = 64 * KiB;
   const short = 4 * KiB;
   files.setUncached(1, true);
   await files.with(1, async () => {});
-  // While being written, the segment is open in one way only.
+  // While it is being written, the segment is open in only one mode.
   await files.readChunk(1, 0, short);
   assert.deepEqual(seen.splice(0), ["open 1 past the cache", "read 1 past the cache"]);
   files.endWriting(1, 3 * long);
@@ -69,7 +69,7 @@ test("large chunks of an uncached segment bypass the cache until read again", as
   assert.deepEqual(seen, Array(2).fill("read 1 through the cache"));
 });
 
-test("a recycled segment is open in one way only, even while it is read", async () => {
+test("a recycled segment switches to direct I/O only after its cached readers finish", async () => {
   const { disk, seen } = watchedDisk();
   const files = new SegmentFiles(disk);
   files.setUncached(1, true);

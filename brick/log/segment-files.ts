@@ -39,16 +39,16 @@ interface UseOptions {
 
 /**
  * Keeps a limited number of the log's files open. A segment is written either through the page
- * cache or past it. While it is being written, the file is open in only one of the two ways,
- * because both at once could conflict. Large chunks of a segment that was written past the cache
- * are also read past it, until as much has been read as the segment holds.
+ * cache or with direct I/O. While it is being written, it is open in only one mode, because mixing
+ * them could conflict. Large chunks of a segment written with direct I/O are also read that way,
+ * until as many bytes have been read as the segment holds.
  */
 export class SegmentFiles {
   readonly #disk: Disk;
   readonly #open = new Map<number, OpenFile>();
-  /** Segments being written past the cache. */
+  /** Segments being written with direct I/O. */
   readonly #uncached = new Set<number>();
-  /** Finished segments written past the cache: how many bytes may still be read past it. */
+  /** For each finished direct-I/O segment, how many more bytes to read with direct I/O. */
   readonly #readableUncached = new Map<number, number>();
   #useCount = 0;
   #readCount = 0;
@@ -57,7 +57,7 @@ export class SegmentFiles {
     this.#disk = disk;
   }
 
-  /** How many reads of chunks there were. */
+  /** The number of chunk reads so far. */
   get readCount(): number {
     return this.#readCount;
   }
@@ -69,7 +69,7 @@ export class SegmentFiles {
     else this.#uncached.delete(segment);
   }
 
-  /** The segment is complete and holds `lengthBytes`. */
+  /** Call when the segment is complete and holds `lengthBytes`. */
   endWriting(segment: number, lengthBytes: number): void {
     if (this.#uncached.delete(segment)) this.#readableUncached.set(segment, lengthBytes);
   }
@@ -156,7 +156,7 @@ export class SegmentFiles {
     const through = this.#open.get(handleOf(segment, false));
     const past = this.#open.get(handleOf(segment, true));
     if (!this.#readableUncached.has(segment)) {
-      // The cached and the uncached way must never be in use at the same time.
+      // The cached and the direct handle must never be in use at the same time.
       if (through !== undefined && through.users > 0) return through;
       if (past !== undefined && past.users > 0) return past;
     }
@@ -188,7 +188,7 @@ export class SegmentFiles {
   }
 }
 
-/** Identifies a segment's file together with the way in which it is open. */
+/** A key for a segment's file in one mode: cached or direct. */
 function handleOf(segment: number, uncached: boolean): number {
   return 2 * segment + (uncached ? 1 : 0);
 }

@@ -10,14 +10,14 @@ import { ZeroFill } from "./zero-fill.ts";
 
 /** Space is reserved in steps of this size. */
 const reserveStepBytes = 64 * MiB;
-/** Prepared ahead of a log that has hardly been written. */
+/** The space prepared ahead of a log that has barely been written. */
 const aheadBytesMin = 4 * MiB;
-/** Prepared at most ahead of a busy log, in segments and as a share of the capacity. */
+/** Limits on the space prepared ahead of a busy log: in segments, and as a share of capacity. */
 const aheadSegmentsMax = 8;
 const aheadCapacityShare = 1 / 8;
 /** While the log is busy, preparation waits until fewer than this many segments are left. */
 const aheadSegmentsUrgent = 1;
-/** With this many segments prepared, there is a rest after each step. */
+/** Once this many segments are prepared, preparation pauses after each step. */
 const aheadSegmentsAtOnce = 2;
 /** After this long without a write the log is not busy. */
 const quietMs = 20;
@@ -25,14 +25,14 @@ const quietMs = 20;
 const idleMs = 5000;
 /** How often a full disk is checked again. */
 const retryMs = 1000;
-/** The disk counts as full until this part of the floor is free above it. */
+/** A full disk counts as full until its free space exceeds the floor by this share of the floor. */
 export const spaceAboveFloorShare = 1 / 4;
 
 /** Control records may use a little of the space below the floor. */
 const belowFloor = { floorBytes: 0, stepBytes: zeroBlockBytes };
 
 export interface PreparationEvents {
-  /** Space was prepared, or there turned out to be none. */
+  /** Called when space was prepared, or preparation found no space. */
   changed(): void;
   /** The disk is no longer full. */
   diskHasSpace(): void;
@@ -59,9 +59,9 @@ export class SegmentPreparation {
   #writtenAtIdleBytes = -1;
   #hasIdleTimer = false;
   #isPreparing = false;
-  /** Resolves when the work begun last has ended. */
+  /** Resolves when the latest preparation has finished. */
   #preparing: Promise<void> = Promise.resolve();
-  /** The file system reserved space when last asked, so there is no need to write zeros. */
+  /** True if fallocate worked last time, so there is no need to write zeros. */
   #canReserve = false;
   #isDiskFull = false;
   #hasRetryTimer = false;
@@ -100,7 +100,7 @@ export class SegmentPreparation {
     this.#writtenThisBootBytes += bytes;
   }
 
-  /** Takes note of the file system's free space, which others use as well. */
+  /** Records the file system's free space, which other programs also consume. */
   noteFreeSpace(freeBytes: number): void {
     if (!this.#isDiskFull && freeBytes < this.#limits.diskFloorBytes) {
       this.#noteDiskFull(`${freeBytes} bytes are left of the file system`);
@@ -144,7 +144,7 @@ export class SegmentPreparation {
     return true;
   }
 
-  /** Once the log is idle, decides anew whether its segment is read through the page cache. */
+  /** Once the log is idle, decides again whether its segment uses the page cache. */
   #watchForIdle(): void {
     const writtenBytes = this.#writtenThisBootBytes;
     if (this.#hasIdleTimer || this.#writtenAtIdleBytes === writtenBytes) return;
@@ -250,7 +250,7 @@ export class SegmentPreparation {
   #segmentToPrepare(): Segment | null {
     const { current, ready, segmentBytes } = this.table;
     const [next] = ready;
-    // After a full disk several segments may be incomplete. The log needs the first ones first.
+    // After a full disk several segments may be incomplete. They are completed in order of use.
     if (next !== undefined && this.#endsSoon(current)) return current;
     if (next !== undefined && this.#endsSoon(next)) return next;
     if (this.table.preparedAheadBytes() >= this.#wantedAheadBytes()) return null;
@@ -270,14 +270,14 @@ export class SegmentPreparation {
     return this.table.ready.length < Math.max(1, this.table.leftCount);
   }
 
-  /** Whether the prepared space ends before the file does, so that a batch may not fit. */
+  /** Whether the segment's prepared space is incomplete and so short that a batch may not fit. */
   #endsSoon({ preparedBytes, writtenBytes, wipe }: Segment): boolean {
     const { segmentBytes } = this.table;
     const enoughBytes = Math.min(aheadBytesMin, segmentBytes - writtenBytes);
     return !wipe && preparedBytes < segmentBytes && preparedBytes - writtenBytes < enoughBytes;
   }
 
-  /** Little at first; then as much as this boot has written, within bounds. */
+  /** How much to prepare ahead: little at first, then as much as this boot wrote, within limits. */
   #wantedAheadBytes(): number {
     const { segmentBytes } = this.table;
     const written = this.#writtenThisBootBytes;

@@ -9,9 +9,8 @@ const nothing = Buffer.alloc(0);
 const unreadable = Buffer.alloc(batchAlignBytes, 0xff);
 
 /**
- * Reads a segment's file in large steps. Pages that the disk cannot read are replaced by garbage.
- * With `reuses`, each new read reuses the memory of the last one, so slices returned earlier become
- * empty.
+ * Reads a segment's file in large windows. Unreadable pages are replaced by garbage. With `reuses`,
+ * each new window takes over the previous one's memory, and slices of that become empty.
  */
 export class SegmentReader {
   readonly sizeBytes: number;

@@ -1,7 +1,7 @@
 import { assert } from "../assert.ts";
 import { newSegment, type Segment } from "./segment.ts";
 
-/** With fewer segments there would be none between the reserved one and the current one. */
+/** The minimum: one reserved segment, the current one, and one more. */
 export const segmentCountMin = 3;
 
 /** The segments of one brick's log and what each is used for. Plain state, without any I/O. */
@@ -110,7 +110,7 @@ export class SegmentTable {
     return closed;
   }
 
-  /** Counts the records of indexed chunks, unless the segment was recycled since. */
+  /** Adds to the segment's live bytes, unless it has been recycled since `epoch`. */
   addLive(number: number, epoch: number, bytes: number): void {
     const segment = this.byNumber.get(number);
     if (segment === undefined || segment.epoch !== epoch) return;
@@ -120,8 +120,8 @@ export class SegmentTable {
   }
 
   /**
-   * Closed segments without live chunks, whose records a durable checkpoint covers. Their own rows
-   * must be as recent, so that the checkpoint does not point into them either.
+   * Closed segments without live chunks, whose records a durable checkpoint covers. Their rows must
+   * be checkpointed too, so that the checkpoint does not point into them either.
    */
   recyclable(coveredPosition: number): Segment[] {
     const found: Segment[] = [];

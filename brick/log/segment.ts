@@ -7,10 +7,12 @@ export type SegmentState = "free" | "ready" | "current" | "closed";
 
 export interface Segment {
   readonly number: number;
-  /** Increments when the file is recycled, which voids all pointers to the old contents. */
+  /** Increments when the file is recycled, which invalidates all pointers to the old contents. */
   epoch: number;
   state: SegmentState;
-  /** Bytes prepared on the medium; only they may be written. Unknown for a segment found closed. */
+  /**
+   * Preallocated bytes; only these may be written. Unknown if the segment was closed at startup.
+   */
   preparedBytes: number;
   /** Bytes taken by batches, including the commit in progress. */
   writtenBytes: number;
@@ -41,7 +43,7 @@ export function newSegment(number: number): Segment {
   };
 }
 
-/** Voids the contents. This must be durable before the segment is written again. */
+/** Starts a new epoch, discarding the contents. It must be durable before the next write. */
 export function beginAnew(segment: Segment): void {
   segment.epoch += 1;
   segment.lastPosition = 0;

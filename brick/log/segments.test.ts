@@ -37,7 +37,7 @@ async function settled(): Promise<void> {
   for (let turn = 0; turn < 50; turn += 1) await new Promise((resolve) => setImmediate(resolve));
 }
 
-test("reserved space is not written with zeros", async () => {
+test("space reserved with fallocate is not also zeroed for large commits", async () => {
   const { host, segments } = started(64 * segmentBytes, { allocates: true });
   await settled();
   for (let position = 1; position <= 12; position += 1) {
@@ -49,7 +49,7 @@ test("reserved space is not written with zeros", async () => {
   await segments.stop();
 });
 
-test("as much is prepared as the log has written, up to an eighth of its capacity", async () => {
+test("the log prepares as much space as it has written, up to an eighth of its capacity", async () => {
   const { host, segments } = started(64 * segmentBytes);
   await settled();
   for (let position = 1; position <= 12; position += 1) {
@@ -59,7 +59,7 @@ test("as much is prepared as the log has written, up to an eighth of its capacit
     const ahead = zeroed(host) - position;
     assert.ok(ahead <= Math.min(8, position), `${ahead} segments ahead of ${position}`);
   }
-  for (let look = 0; look < 80; look += 1) await later(host);
+  for (let round = 0; round < 80; round += 1) await later(host);
   assert.equal(zeroed(host), 12 + 8);
   await segments.stop();
 });

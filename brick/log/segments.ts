@@ -37,7 +37,7 @@ export class Segments {
   readonly table: SegmentTable;
   /** Called when waiting records should try again. */
   onChange: () => void = () => {};
-  /** Whether what is logged now will probably be read soon, and should stay in the page cache. */
+  /** Whether new records will probably be read soon, and should stay in the page cache. */
   shouldCache: () => boolean = () => true;
   readonly #files: SegmentFiles;
   readonly #preparation: SegmentPreparation;
@@ -52,7 +52,7 @@ export class Segments {
     this.table = new SegmentTable(segmentBytes, capacityBytes);
     this.#preparation = new SegmentPreparation(host, files, this.table, limits, {
       changed: () => this.onChange(),
-      // Waiting records try again now, and there may be none.
+      // Any waiting records retry now, and set the flag again if they still find no space.
       diskHasSpace: () => {
         this.#isWaitingForSpace = false;
       },
@@ -71,7 +71,7 @@ export class Segments {
     return this.#preparation.isDiskFull;
   }
 
-  /** A record that must be logged is waiting for space. */
+  /** True while a mandatory record (one that cannot be refused) is waiting for space. */
   get isWaitingForSpace(): boolean {
     return this.#isWaitingForSpace;
   }
@@ -94,17 +94,16 @@ export class Segments {
   }
 
   /**
-   * Finds space for a batch of `bytes` (whole pages), in the next segment if necessary. Records
-   * that must be logged are never refused while the brick serves: they wait, unacknowledged, until
-   * there is space.
+   * Finds space for a batch of `bytes` (whole pages), in the next segment if necessary. Mandatory
+   * records are never refused while the brick serves: they wait, unacknowledged, for space.
    */
   findSpace(bytes: number, claim: Claim): "now" | "later" | "never" {
-    const place = findPlace(this.#preparation, bytes, claim);
-    if (place === "next") this.#switchToNext();
-    const found = place === "current" || place === "next" ? "now" : place;
+    const target = findPlace(this.#preparation, bytes, claim);
+    if (target === "next") this.#switchToNext();
+    const found = target === "current" || target === "next" ? "now" : target;
     if (claim === "ordinary" || claim === "cleaning") return found;
     const waits = found === "never" && this.#mayWait;
-    // That a control record finds space says nothing about the others.
+    // A control record that finds space does not clear the flag: other records may still wait.
     if (claim === "reserve" || waits) this.#isWaitingForSpace = waits;
     return waits ? "later" : found;
   }
@@ -114,7 +113,7 @@ export class Segments {
     return fitsCurrent(this.#preparation, bytes, claim);
   }
 
-  /** A batch of `bytes` is about to be written at the end of the current segment. */
+  /** Call before a batch of `bytes` is written at the end of the current segment. */
   noteCommit(bytes: number, position: number): void {
     const { current } = this.table;
     current.writtenBytes += bytes;
@@ -134,12 +133,12 @@ export class Segments {
     this.onChange();
   }
 
-  /** Takes note of the file system's free space, which others use as well. */
+  /** Records the file system's free space, which other programs also consume. */
   noteFreeSpace(freeBytes: number): void {
     this.#preparation.noteFreeSpace(freeBytes);
   }
 
-  /** The brick stops serving: waiting records are refused from now on. */
+  /** Call at shutdown: from now on, records are refused instead of waiting for space. */
   endWaiting(): void {
     this.#mayWait = false;
     this.onChange();

@@ -3,33 +3,33 @@ import type { Segment } from "./segment.ts";
 import type { SegmentTable } from "./segment-table.ts";
 
 /**
- * A full log must still take the records that make space again. So each record has a claim, which
- * says how much of the last free space it may use.
+ * A full log must still accept the records that free space. So each record has a claim, which says
+ * how much of the last free space it may use.
  *
  * - `ordinary` records, such as chunks, leave two segments of the brick's capacity free.
  * - `cleaning` records are the segment cleaner's copies.
  * - `reserve` records are map entries, which trim and delete.
- * - `control` records are small ones without which a shard could not get a new leader.
+ * - `control` records are small ones without which a shard could not get a new primary.
  *
- * Only ordinary records are ever refused because of the capacity. The others normally fit into the
- * two segments, and take a further one if they do not: the cleaner soon frees what they took. In a
- * full file system that is not possible, and each claim leaves some space for the next.
+ * Only ordinary records are refused at the capacity limit. The others normally fit into the two
+ * segments, and take another if they do not; the cleaner soon frees it. A full file system has no
+ * further segment, so there each claim leaves some space for the next one in this list.
  */
 export type Claim = "ordinary" | "cleaning" | "reserve" | "control";
 
 /** Logs with fewer segments keep only one free. */
 const twoKeptSegmentsMin = 16;
 /**
- * With a full disk, the part of the prepared space that only reserve records may use. It lasts for
- * a second or two of full load, until all bricks know that this one is full, and then for long.
+ * On a full disk, the part of the prepared space that only reserve records may use. It covers a
+ * second or two of full load, until all bricks know that this one is full, and a long time after.
  */
 const reserveBytesMax = 32 * MiB;
 const reserveSegmentShare = 1 / 2;
-/** The part of that for control records alone: enough for a shard to change leaders a few times. */
+/** The part of the reserve for control records only: enough for a few failovers of a shard. */
 const controlBytesMax = 1 * MiB;
 const controlSegmentShare = 1 / 8;
 
-/** What decides whether a record finds space. */
+/** The state that decides whether a record finds space. */
 export interface LogSpace {
   readonly table: SegmentTable;
   /** The file system is full: only space that is prepared already can be used. */
@@ -48,7 +48,7 @@ export function findPlace(space: LogSpace, bytes: number, claim: Claim): Place {
   const { preparedBytes, writtenBytes } = table.current;
   if (writtenBytes + bytes <= space.writableBytes(table.current)) return "current";
   const endBytes = isDiskFull ? preparedBytes : table.segmentBytes;
-  // Only the preparation of the current segment is in the way.
+  // The batch fits into the current segment once more of it is prepared.
   if (writtenBytes + bytes <= endBytes) return "later";
   if (!mayTake(space, endBytes - writtenBytes + bytes, claim)) return "never";
   const [next] = table.ready;

@@ -29,7 +29,7 @@ class SlowFile {
         for (const { from, to } of this.inFlight) {
           assert.ok(write.to <= from || write.from >= to, `${write.from} meets ${from} to ${to}`);
         }
-        if (buffers.every((one) => one[0] === 0)) this.zeroedBytes += lengthBytes;
+        if (buffers.every((buffer) => buffer[0] === 0)) this.zeroedBytes += lengthBytes;
         this.inFlight.add(write);
         await turns(this.#prng.between(0, 6));
         await file.write(offsetBytes, buffers);
@@ -73,7 +73,7 @@ function scene(prng: Prng): Scene {
     const batch = Buffer.alloc(bytes, 1 + (position % 255));
     await files.with(number, (file) => file.write(writtenBytes, [batch]));
   };
-  const zeroedBytes = () => [...slow.values()].reduce((sum, one) => sum + one.zeroedBytes, 0);
+  const zeroedBytes = () => [...slow.values()].reduce((sum, file) => sum + file.zeroedBytes, 0);
   return { host, slow, segments, commit, zeroedBytes };
 }
 
@@ -106,7 +106,7 @@ test("zeroing never overlaps the log's writes", async () => {
   assert.ok(zeroed > 12 * MiB, `only ${zeroed} bytes of zeros`);
 });
 
-test("only small commits get zeros while the log is busy", async () => {
+test("while the log is busy, space is zeroed ahead of small commits but not of large ones", async () => {
   for (const { bytes, share } of [
     { bytes: 2 * pageBytes, share: 1 },
     { bytes: MiB, share: 0 },
@@ -125,12 +125,12 @@ test("only small commits get zeros while the log is busy", async () => {
   }
 });
 
-test("an idle log gets zeros for as much as it has written", async () => {
+test("an idle log zeroes as much space ahead as it has written", async () => {
   for (const bytes of [2 * pageBytes, MiB]) {
     const { host, segments, commit, zeroedBytes } = scene(new Prng(4));
     segments.start(null);
     const rest = async () => {
-      for (let look = 0; look < 100; look += 1) {
+      for (let round = 0; round < 100; round += 1) {
         await turns(10);
         host.fireTimers();
       }

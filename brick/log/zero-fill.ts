@@ -6,7 +6,7 @@ import type { Segment } from "./segment.ts";
 import type { SegmentFiles } from "./segment-files.ts";
 import { ZeroFillPace } from "./zero-fill-pace.ts";
 
-/** For longer commits zeroing pays only while the disk is idle. */
+/** Ahead of commits larger than this, zeroing pays off only while the disk is idle. */
 const smallBytesMax = 16 * KiB;
 /**
  * Bytes zeroed in one write; a commit may have to wait for it. A smaller write would block the
@@ -34,7 +34,7 @@ export class ZeroFill {
   readonly #files: SegmentFiles;
   /** The current segment and the prepared ones, in order. */
   readonly #ahead: () => readonly Segment[];
-  /** How many zeros there should be ahead of the log. */
+  /** How many bytes should be zeroed ahead of the log. */
   readonly #wantedBytes: () => number;
   /** Called when a slice is done and the log may write there. */
   readonly #onFilled: () => void;
@@ -69,7 +69,7 @@ export class ZeroFill {
     return segment === this.#filling ? this.#filledBytes.get(segment)! : segment.preparedBytes;
   }
 
-  /** Space was reserved in the segment, behind `preparedBytes`. */
+  /** Call when more space was reserved in the segment, after `preparedBytes`. */
   noteReserved(segment: Segment): void {
     const filledBytes = this.#filledBytes.get(segment) ?? Number.POSITIVE_INFINITY;
     // The minimum, because the file may have been emptied since.
@@ -134,7 +134,7 @@ export class ZeroFill {
     return null;
   }
 
-  /** Small commits will soon reach the end of the zeros. */
+  /** True if commits are small and will soon reach the end of the zeroed space. */
   #isUrgent(): boolean {
     if (this.#writtenBytes === 0 || this.#meanBytes > smallBytesMax) return false;
     const [current] = this.#ahead();
@@ -144,7 +144,7 @@ export class ZeroFill {
 
   #begin(segment: Segment): void {
     this.#filling = segment;
-    // A separate flag, because the work may end before the promise is assigned.
+    // `#filling` is a separate flag, because the work may end before this promise is assigned.
     this.#inFlight = this.#fill(segment);
   }
 

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { isWildcard, withHostFor } from "./address.ts";
 
-test("a wildcard is known in every spelling", () => {
+test("a wildcard host is recognised in all its IPv4 and IPv6 spellings", () => {
   for (const host of ["0.0.0.0", "0", "0x0", "::", "0:0:0:0:0:0:0:0", "::0", "::ffff:0.0.0.0"]) {
     assert.ok(isWildcard(host), host);
   }
@@ -11,7 +11,7 @@ test("a wildcard is known in every spelling", () => {
   }
 });
 
-test("only a wildcard host is replaced", () => {
+test("withHostFor replaces a wildcard host and leaves other addresses unchanged", () => {
   assert.equal(withHostFor("0.0.0.0:3260", "192.0.2.1"), "192.0.2.1:3260");
   assert.equal(withHostFor("[::]:3260", "2001:db8::1"), "[2001:db8::1]:3260");
   assert.equal(withHostFor("[::]:3260", "192.0.2.1"), "192.0.2.1:3260");

@@ -3,8 +3,8 @@ import type { BrickNumber } from "../sizes.ts";
 import type { CallReply, Calls } from "./calls.ts";
 
 /** The first retry follows after this time; the delay doubles each time. */
-const againMsFirst = 1000;
-const againMsMax = 8000;
+const retryMsFirst = 1000;
+const retryMsMax = 8000;
 
 export interface Request {
   readonly to: BrickNumber;
@@ -14,9 +14,9 @@ export interface Request {
 }
 
 /**
- * Repeats a request until it is answered or its time is over, since messages may be lost silently.
- * The first answer counts; `done` also learns how often the request was sent. Use it only for
- * requests that may run more than once, or whose server recognises repeats. `stop` cancels it.
+ * Resends a request until it is answered or times out, since messages may be lost silently. `done`
+ * gets the first answer and the number of sends. Use it only for idempotent requests, or those
+ * whose server detects duplicates. `stop` cancels it.
  */
 export function callWithRetries(
   host: Host,
@@ -25,7 +25,7 @@ export function callWithRetries(
   done: (reply: CallReply, sendings: number) => void,
 ): { stop(): void } {
   const deadlineMs = host.clock.nowMs() + timeoutMs;
-  let pauseMs = againMsFirst;
+  let pauseMs = retryMsFirst;
   let timer: TimerHandle | null = null;
   let sendings = 0;
   let ended = false;
@@ -38,7 +38,7 @@ export function callWithRetries(
     stop();
     done(reply, sendings);
   };
-  const ask = () => {
+  const send = () => {
     const leftMs = deadlineMs - host.clock.nowMs();
     if (leftMs <= 0) {
       finish({ ok: false, fault: { code: "timeout" } });
@@ -46,12 +46,12 @@ export function callWithRetries(
     }
     sendings += 1;
     calls.call(to, type, body, leftMs, (reply) => {
-      // "busy" is not final: the next try is due anyway.
+      // "busy" is not final: the next retry is already scheduled.
       if (reply.ok || reply.fault.code === "timeout") finish(reply);
     });
-    timer = host.clock.after(Math.min(pauseMs, leftMs), ask);
-    pauseMs = Math.min(2 * pauseMs, againMsMax);
+    timer = host.clock.after(Math.min(pauseMs, leftMs), send);
+    pauseMs = Math.min(2 * pauseMs, retryMsMax);
   };
-  ask();
+  send();
   return { stop };
 }

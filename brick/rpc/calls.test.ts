@@ -47,7 +47,7 @@ class Start {
   }
 }
 
-/** A server that replies when the test says so. */
+/** A server that holds each reply until the test releases it. */
 function server(): { start: Start; answers: (() => void)[] } {
   const start = new Start(2, 1);
   const answers: (() => void)[] = [];
@@ -57,7 +57,7 @@ function server(): { start: Start; answers: (() => void)[] } {
   return { start, answers };
 }
 
-test("a request is answered once, to its sender", () => {
+test("the reply to a request reaches the caller's callback", () => {
   const { start, answers } = server();
   const asker = new Start(4, 1);
   const asked = asker.ask("write");
@@ -67,7 +67,7 @@ test("a request is answered once, to its sender", () => {
   assert.ok(asked.reply?.ok && asked.reply.body.toString() === "done: write");
 });
 
-test("a request of an earlier boot is not answered once a newer boot was heard", () => {
+test("a request is not answered once its sender is known to have restarted", () => {
   const { start, answers } = server();
   const before = new Start(4, 1);
   before.ask("old");
@@ -83,7 +83,7 @@ test("a request of an earlier boot is not answered once a newer boot was heard",
   assert.ok(asked.reply?.ok && asked.reply.body.toString() === "done: new");
 });
 
-test("a reply to an earlier boot does not answer a request of the next one", () => {
+test("a reply meant for an earlier boot is not matched to a request of the new boot", () => {
   const { start, answers } = server();
   const before = new Start(4, 1);
   for (let count = 0; count < 100; count += 1) {
@@ -116,7 +116,7 @@ function listener(brick: BrickNumber): { start: Start; heard: unknown[]; reply: 
   return { start, heard, reply: () => answer! };
 }
 
-test("a message to oneself is not encoded, one to others is", () => {
+test("a brick's message to itself is passed by reference; one to another brick is encoded", () => {
   for (const brick of [2, 4]) {
     const { start, heard, reply } = listener(brick);
     const asker = brick === 2 ? start : new Start(2, 1);
@@ -136,7 +136,7 @@ test("a message to oneself is not encoded, one to others is", () => {
   }
 });
 
-test("a message to oneself can be read with another codec", () => {
+test("a brick's message to itself is encoded if the receiver uses a different codec", () => {
   const { start } = listener(2);
   const lengths: Codec<number> = { encode: () => [], decode: (body) => body.length };
   let length: number | null = null;

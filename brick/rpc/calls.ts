@@ -49,7 +49,7 @@ export class Received {
 
 export type CallReply = Received | { ok: false; fault: CallFault };
 
-/** `release` and `sealedParts`: see `Message`. */
+/** Sends the reply to a request. See `Message` for `release` and `sealedParts`. */
 export type Reply = (
   body: readonly Buffer[] | LocalMessage,
   release?: () => void,
@@ -81,9 +81,9 @@ interface Outstanding {
 }
 
 /**
- * Requests and replies over the network's one-way messages, with numbers and deadlines but without
- * a promise for each call. A reply counts only if it comes from the brick that was asked, and only
- * for the boot that asked: an earlier boot may have used the same number.
+ * The network delivers one-way messages and may lose them. This class adds requests and replies,
+ * with request numbers and timeouts, and uses callbacks to avoid a promise per call. A reply is
+ * accepted only from the brick that was called, and only by the boot that sent the request.
  */
 export class Calls {
   /**
@@ -91,10 +91,10 @@ export class Calls {
    * they are served when another brick sends them first.
    */
   level = 1;
-  /** Asked for every message; true drops it. null: nothing is dropped. */
+  /** If set, called for each incoming message; the message is dropped if it returns true. */
   isIgnored: ((from: BrickNumber) => boolean) | null = null;
   readonly #host: Host;
-  /** Messages to oneself are not encoded. null: this brick's number is not known. */
+  /** This brick's number, or null if unknown. Messages to it are not encoded. */
   readonly #self: BrickNumber | null;
   readonly #levels: FeatureLevels;
   readonly #handlers = new Map<number, DataHandler>();
@@ -108,7 +108,7 @@ export class Calls {
     this.#host = host;
     this.#self = self;
     this.#levels = levels;
-    // Replies to an earlier boot may still arrive, so numbers start at another place each time. Two
+    // Replies to an earlier boot may still arrive, so each boot starts at a different number. Two
     // boots can collide only within the same 17 minutes, at over 4096 calls a millisecond, or when
     // the wall clock goes back.
     this.#requestNext = (Math.floor(host.clock.wallMs()) % 2 ** 20) * 2 ** 12;
@@ -174,7 +174,7 @@ export class Calls {
     this.#host.clock.soon(() => done({ ok: false, fault: { code } }));
   }
 
-  /** Sends a message that needs no reply, or is answered by a message of its own. */
+  /** Sends a one-way message, which gets no reply. */
   tell(to: BrickNumber, type: number, body: readonly Buffer[]): void {
     if (this.#isTooNew(type)) return;
     this.#host.network.send(to, { type, request: 0, reply: false, boot: 0, body });
@@ -205,7 +205,7 @@ export class Calls {
     }
     const { type, request } = message;
     const reply: Reply = (body, release, sealedParts) => {
-      // The sender has restarted: its new boot uses the same numbers for other requests.
+      // No reply to a one-way message, or to a restarted sender, which may have reused the number.
       if (request === 0 || boot < (this.#boots.get(from) ?? 0)) {
         release?.();
         return;

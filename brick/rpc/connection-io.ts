@@ -47,7 +47,7 @@ export type CloseReason =
 type ConnectionFault =
   | FrameFault
   | { code: "frame_from"; from: BrickNumber }
-  /** The bytes were changed on their way. */
+  /** The bytes were altered in transit. */
   | { code: "tls_record" };
 
 /** One TCP connection to a peer: first the handshake, then frames both ways. */
@@ -57,7 +57,7 @@ export class Connection {
   readonly dialed: boolean;
   authenticated = false;
   encrypted = false;
-  /** It carries one question and its answer (`Inquiries` of host.ts). */
+  /** True if the connection carries only one question and its answer (`Inquiries` in host.ts). */
   isInquiry = false;
   lastReceivedMs = performance.now();
   lastSentMs = performance.now();
@@ -217,11 +217,11 @@ export class Connection {
   /** Takes one record of the handshake; returns false if the connection ends. */
   #takeHandshakeRecord(handshake: Handshake, record: Buffer): boolean {
     let next = handshake.receive(record);
-    // What follows before TLS has begun was put there by somebody else.
+    // Bytes that arrive between the handshake and TLS were injected by a third party.
     if (next.type === "encrypt" && !this.#reader.isEmpty) next = handshake.refuse("malformed");
     if (next.type === "refused") {
       this.#why = { code: "refused", reason: next.reason };
-      // A stranger gets the reason and a closed socket, nothing more.
+      // An unauthenticated peer gets only the reason, and then the socket is closed.
       if (next.record !== null) this.#socket.write(next.record);
       this.#handshake = null;
       this.#socket.destroySoon();
@@ -248,7 +248,7 @@ export class Connection {
     this.#watch(this.#socket);
   }
 
-  /** The peer has proven itself. Frames follow. */
+  /** Switches to frames once the peer is authenticated. */
   #begin({ peer, frameVersion }: { peer: BrickNumber; frameVersion: number }): void {
     clearTimeout(this.#deadline);
     this.peer = peer;

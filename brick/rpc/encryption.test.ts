@@ -10,7 +10,7 @@ import { encodeFrameHeader, frameHeaderBytes } from "./frame.ts";
 import { Handshake, handshakeRecordBytes, nonceBytes } from "./handshake.ts";
 import { openNetwork, type RealNetwork, strangersMax } from "./network-io.ts";
 
-/** Bytes of a connection in one direction, as somebody on the way between two bricks sees them. */
+/** Bytes of a connection in one direction, as a man in the middle sees them. */
 interface Passing {
   readonly from: "dialer" | "accepter";
   /** Where the bytes begin in that direction. */
@@ -18,11 +18,11 @@ interface Passing {
   readonly bytes: Buffer;
 }
 
-/** Somebody on the way between brick 1, which dials, and brick 2. */
+/** A man in the middle between brick 1, which dials, and brick 2. */
 class Middle {
   /** What the dialer of the last connection sent first. */
   recorded = Buffer.alloc(0);
-  /** What is passed on instead; null stops that direction. */
+  /** Returns the bytes to forward instead; null stalls that direction. */
   pass: (passing: Passing) => Buffer | null = ({ bytes }) => bytes;
   /** The side of the last connection where the dialer's bytes arrive. */
   dialer: net.Socket | null = null;
@@ -139,7 +139,7 @@ async function until(holds: () => boolean): Promise<void> {
   }
 }
 
-test("on the way between bricks, only unencrypted messages can be read", async (t) => {
+test("an eavesdropper can read messages only if encryption is off", async (t) => {
   for (const encrypt of [true, false]) {
     const { middle, arrived, send } = await open(t, { encrypt });
     send("the text of a message");
@@ -163,7 +163,7 @@ test("a recorded connection cannot be replayed", async (t) => {
   }
 });
 
-test("a byte that is changed on its way ends the connection, and the next one works", async (t) => {
+test("a byte altered in transit closes the connection, and the bricks reconnect", async (t) => {
   const { accepter, middle, arrived, log, send } = await open(t);
   send("one");
   await until(() => arrived.length === 1);
@@ -181,7 +181,7 @@ test("a byte that is changed on its way ends the connection, and the next one wo
   assert.ok(log.some((line) => /^brick 2: .*lost brick 1: .*changed on their way/.test(line)));
 });
 
-test("bytes put between the handshake and TLS are not taken for a message", async (t) => {
+test("a frame injected between the handshake and TLS is not accepted", async (t) => {
   const forged: Message = { type: 9, request: 0, reply: false, boot: 1, body: [] };
   const frame = Buffer.alloc(frameHeaderBytes);
   encodeFrameHeader(forged, { from: 1, version: 1 }, frame, 0);
@@ -196,7 +196,7 @@ test("bytes put between the handshake and TLS are not taken for a message", asyn
   assert.equal(arrived[0]!.type, 1);
 });
 
-test("bricks with different secrets refuse each other, and both say why", async (t) => {
+test("bricks with different secrets refuse each other, and both log the reason", async (t) => {
   for (const encrypt of [true, false]) {
     const { dialer, accepter, arrived, log, send } = await open(t, {
       encrypt,
@@ -211,7 +211,7 @@ test("bricks with different secrets refuse each other, and both say why", async 
   }
 });
 
-test("a certificate is no proof", async (t) => {
+test("an impostor with a TLS certificate but without the secret is refused", async (t) => {
   const { dialer, log } = await open(t);
   const identity = { self: 2, clusterId: "cluster", secret: Buffer.alloc(32, "x"), encrypt: true };
   const impostor = net.createServer((socket) => {
@@ -231,7 +231,7 @@ test("a certificate is no proof", async (t) => {
   assert.equal(dialer.stats.connections, 0);
 });
 
-test("handshakes that stop half-way end at the deadline, and then bricks get in", async (t) => {
+test("stalled handshakes time out, and real bricks can then connect", async (t) => {
   const { dialer, accepter, middle, arrived, send } = await open(t);
   // The hello passes, the first bytes of TLS do not.
   middle.pass = ({ from, at, bytes }) => (from === "dialer" && at > 0 ? null : bytes);
@@ -250,7 +250,7 @@ test("handshakes that stop half-way end at the deadline, and then bricks get in"
   for (const stranger of strangers) stranger.destroy();
 });
 
-test("a stranger that says nothing is logged with its address", async (t) => {
+test("a connection that sends nothing is refused and logged with its address", async (t) => {
   const { accepter, log } = await open(t);
   const stranger = dial(accepter.address);
   await until(() => log.some((line) => line.includes("no handshake in time")));
@@ -258,7 +258,7 @@ test("a stranger that says nothing is logged with its address", async (t) => {
   assert.match(log.join("\n"), /network: refused 127\.0\.0\.1:\d+: no handshake in time/);
 });
 
-test("what waited for a slow brick is encrypted piece by piece", async (t) => {
+test("a backlog for a slow peer is encrypted in pieces of at most 2 MiB", async (t) => {
   const { middle, arrived, send } = await open(t);
   send("first");
   await until(() => arrived.length === 1);

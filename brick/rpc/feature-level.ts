@@ -31,16 +31,16 @@ export const ownLevels: FeatureLevels = {
   commands: new Map(),
 };
 
-/** Why a brick with these levels cannot join at that level, and what to do; null if it can. */
+/** Why a brick with this range cannot join a cluster at `level`, with advice; null if it can. */
 export function levelRefusal(level: number, { oldest, newest }: LevelRange): string | null {
   if (newest < level) {
-    const facts = `it knows feature levels up to ${newest}, and the cluster is at level ${level}`;
-    return `${facts}, which does not fall: run a newer build on it`;
+    const reason = `it knows feature levels up to ${newest}, and the cluster is at level ${level}`;
+    return `${reason}, which does not fall: run a newer build on it`;
   }
   if (oldest > level) {
-    const facts = `it knows feature levels from ${oldest} on, and the cluster is at level ${level}`;
+    const reason = `it knows feature levels from ${oldest} on, and the cluster is at level ${level}`;
     const build = `a build on it that knows level ${level}, as on the others`;
-    return `${facts}: run ${build}, and upgrade step by step`;
+    return `${reason}: run ${build}, and upgrade step by step`;
   }
   return null;
 }

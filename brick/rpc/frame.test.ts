@@ -38,7 +38,7 @@ function read(reader: FrameReader, bytes: Buffer, pieces: readonly number[]) {
   return { frames, fault: null };
 }
 
-test("the header's bytes are as documented", () => {
+test("a frame header encodes to the documented bytes", () => {
   const body = [Buffer.from("ab"), Buffer.from("c")];
   const bytes = frame(
     { type: 0x0102, request: 0x03040506, reply: true, boot: 2 ** 33 + 7, body },
@@ -55,7 +55,7 @@ test("the header's bytes are as documented", () => {
   );
 });
 
-test("frames come back whole, however the stream is cut", () => {
+test("frames are reassembled however the byte stream is split", () => {
   const message = fc.record({
     type: fc.integer({ min: 1, max: 0xffff }),
     request: fc.nat(0xffffffff),
@@ -80,10 +80,10 @@ test("frames come back whole, however the stream is cut", () => {
       for (const [at, { header, body }] of frames.entries()) {
         const sent = messages[at]!;
         const { type, request, reply, boot } = sent;
-        const { sealedCrc: _, ...facts } = header;
+        const { sealedCrc: _, ...fields } = header;
         const bodyBytes = sent.body[0]!.length;
         const sealedBytes = bodyBytes;
-        assert.deepEqual(facts, { type, request, reply, boot, from: 3, bodyBytes, sealedBytes });
+        assert.deepEqual(fields, { type, request, reply, boot, from: 3, bodyBytes, sealedBytes });
         assert.ok(body.equals(sent.body[0]!));
       }
     }),
@@ -91,7 +91,7 @@ test("frames come back whole, however the stream is cut", () => {
   );
 });
 
-test("the longest body passes, and crosses slabs", () => {
+test("frames with the maximum body size, larger than a receive slab, are read intact", () => {
   const body = Buffer.alloc(frameBodyBytesMax, 5);
   assert.ok(body.length > receiveSlabBytes);
   const message = { type: 1, request: 1, reply: false, boot: 1, body: [body] };
@@ -101,7 +101,7 @@ test("the longest body passes, and crosses slabs", () => {
   for (const each of frames) assert.ok(each.body.equals(body));
 });
 
-test("a long body has its own memory, which can be given back", () => {
+test("a long body is received into its own buffer, which can be released", () => {
   const sizes = [10, lentBytesMin, 300, lentBytesMin - 1, 2 * lentBytesMin, 3 * lentBytesMin, 5];
   const bodies = sizes.map((size, at) => Buffer.alloc(size, at + 1));
   const messages = bodies.map((body, at) => {
@@ -128,7 +128,7 @@ function withFlippedBit(bytes: Buffer, bit: number): Buffer {
   return bad;
 }
 
-test("any flipped bit is a fault, never another frame", () => {
+test("any flipped bit in a frame is reported as a fault", () => {
   const message = { type: 7, request: 8, reply: false, boot: 9, body: [Buffer.from("some body")] };
   const bytes = frame(message, 2);
   for (let bit = 0; bit < bytes.length * 8; bit += 1) {
@@ -138,7 +138,7 @@ test("any flipped bit is a fault, never another frame", () => {
   }
 });
 
-test("a flipped bit is noticed anywhere in the sealed parts", () => {
+test("the frame checksum detects flipped bits in the sealed parts, and only there", () => {
   const body = [Buffer.from("what is in it"), Buffer.from("chunks"), Buffer.from("more")];
   const message = { type: 7, request: 8, reply: true, boot: 9, body, sealedParts: 1 };
   const sealedBits = 8 * (frameHeaderBytes + body[0]!.length);

@@ -27,9 +27,9 @@ import { KiB, MiB } from "../sizes.ts";
  * Only chunks are outside the sealed bytes: the receiver checks each of them by its key.
  */
 export const frameHeaderBytes = 48;
-/** A mebibyte of data and what describes it. */
+/** A mebibyte of data plus its metadata. */
 export const messageBodyBytesMax = 1 * MiB + 64 * KiB;
-/** A relayed message is this much longer (relay-messages.ts). */
+/** The header that a relayed message adds (relay-messages.ts). */
 export const relayHeaderBytes = 24;
 export const frameBodyBytesMax = messageBodyBytesMax + relayHeaderBytes;
 export const keepaliveType = 0;
@@ -143,7 +143,7 @@ const peekBytes = 4 * KiB;
 export interface Frame {
   header: FrameHeader;
   body: Buffer;
-  /** The body has its memory for itself, so that it may be given back. */
+  /** True if the body has its own pooled buffer, which the receiver may give back. */
   lent: boolean;
 }
 
@@ -171,7 +171,7 @@ export class FrameReader {
   #longBytes = 0;
   #peeks = false;
 
-  /** No bytes wait for the rest of a frame or record. */
+  /** True if no partial frame or handshake record is buffered. */
   get isEmpty(): boolean {
     return this.#long === null && this.#parsedAt === this.#filledAt;
   }
@@ -194,7 +194,7 @@ export class FrameReader {
     return this.#slab.subarray(this.#filledAt, end);
   }
 
-  /** `count` bytes have arrived in the buffer that `nextBuffer` returned last. */
+  /** Call when `count` bytes have arrived in the last buffer from `nextBuffer`. */
   noteReceived(count: number): void {
     if (this.#long !== null) {
       this.#longBytes += count;
@@ -234,7 +234,7 @@ export class FrameReader {
     return { header, body, lent };
   }
 
-  /** Gives a long body its own memory, and moves the bytes there that have arrived. */
+  /** Gives a long body its own buffer, and copies the bytes received so far into it. */
   #beginLong({ bodyBytes }: FrameHeader): void {
     const from = this.#parsedAt + frameHeaderBytes;
     this.#long = lend(bodyBytes);

@@ -9,18 +9,18 @@ import {
 } from "./handshake.ts";
 
 const secret = Buffer.alloc(32, "secret");
-const identity = (self: number, other: Partial<HandshakeIdentity> = {}): HandshakeIdentity => ({
+const identity = (self: number, overrides: Partial<HandshakeIdentity> = {}): HandshakeIdentity => ({
   self,
   clusterId: "cluster",
   secret,
   encrypt: false,
-  ...other,
+  ...overrides,
 });
 const nonce = (fill: number) => Buffer.alloc(nonceBytes, fill);
 
 /**
- * Brick 1 dials brick 2; `spoil` may change each record in transit. Tells for each side which peer
- * it accepted, and by which key if any, or why it refused.
+ * Brick 1 dials brick 2; `spoil` may alter each record in transit. Returns for each side the peer
+ * that it accepted and any TLS key, or why it refused.
  */
 function shake(
   options: {
@@ -68,7 +68,7 @@ test("a connection is encrypted if either brick wants it", () => {
   assert.equal(keys.size, 3, "the key depends on what was said");
 });
 
-test("nobody in the middle can talk two bricks out of encryption", () => {
+test("a man in the middle cannot downgrade a connection to plaintext", () => {
   const conceal = (record: Buffer) => {
     record[11] = 0;
     return record;
@@ -80,7 +80,7 @@ test("nobody in the middle can talk two bricks out of encryption", () => {
   }
 });
 
-test("bricks with different secrets, or changed records, have no key in common", () => {
+test("different secrets or altered handshake records yield different TLS keys", () => {
   const encrypt = true;
   const stranger = shake({ dialer: { encrypt, secret: Buffer.alloc(32, "guess") } });
   assert.notEqual(keyOf(stranger.dialer), keyOf(stranger.accepter));
@@ -96,13 +96,13 @@ test("bricks with different secrets, or changed records, have no key in common",
   }
 });
 
-test("a brick dialed without a number names its own, unless it is the dialer", () => {
+test("dialing any brick reveals its number, but a brick cannot connect to itself", () => {
   assert.deepEqual(shake({ peer: anyBrick }), { accepter: "peer 1", dialer: "peer 2" });
   const refused = { accepter: "refused brick", dialer: "refused brick" };
   assert.deepEqual(shake({ dialer: { self: 2 }, peer: anyBrick }), refused);
 });
 
-test("another secret, cluster or number is refused with the reason", () => {
+test("a wrong secret, cluster id or brick number is refused with that reason", () => {
   const cases: [Parameters<typeof shake>[0], string][] = [
     [{ dialer: { secret: Buffer.alloc(32, "guess") } }, "refused proof"],
     [{ dialer: { clusterId: "other" } }, "refused cluster"],
@@ -117,17 +117,17 @@ test("another secret, cluster or number is refused with the reason", () => {
 test("two bricks agree on the newest frame version that both know", () => {
   const settled = (dialer: [number, number], accepter: [number, number]) => {
     const range = ([oldest, newest]: [number, number]) => ({ frames: { oldest, newest } });
-    const one = new Handshake(identity(1, range(dialer)), nonce(1), 2);
-    const other = new Handshake(identity(2, range(accepter)), nonce(2), null);
-    const challenge = other.receive(Buffer.from(one.hello()));
+    const dialing = new Handshake(identity(1, range(dialer)), nonce(1), 2);
+    const accepting = new Handshake(identity(2, range(accepter)), nonce(2), null);
+    const challenge = accepting.receive(Buffer.from(dialing.hello()));
     if (challenge.type === "refused") {
-      const told = one.receive(challenge.record!);
+      const told = dialing.receive(challenge.record!);
       assert.equal(told.type === "refused" && told.reason, challenge.reason);
       return challenge.reason;
     }
-    const proof = one.receive(challenge.record!);
-    const welcome = other.receive(proof.record!);
-    const done = one.receive(welcome.record!);
+    const proof = dialing.receive(challenge.record!);
+    const welcome = accepting.receive(proof.record!);
+    const done = dialing.receive(welcome.record!);
     assert.ok(welcome.type === "done" && done.type === "done");
     assert.equal(welcome.frameVersion, done.frameVersion);
     return done.frameVersion;
@@ -140,19 +140,19 @@ test("two bricks agree on the newest frame version that both know", () => {
   assert.equal(settled([1, 1], [2, 2]), "version");
 });
 
-test("a changed version range is noticed", () => {
+test("a version range altered in transit fails the handshake", () => {
   const frames = { oldest: 1, newest: 3 };
   for (const at of [0, 1]) {
-    const one = new Handshake(identity(1, { frames }), nonce(1), 2);
-    const other = new Handshake(identity(2, { frames }), nonce(2), null);
+    const dialer = new Handshake(identity(1, { frames }), nonce(1), 2);
+    const accepter = new Handshake(identity(2, { frames }), nonce(2), null);
     const narrowed = (record: Buffer, index: number) => {
       const copy = Buffer.from(record);
       if (index === at) copy[15] = 1;
       return copy;
     };
-    const challenge = other.receive(narrowed(one.hello(), 0));
-    const proof = one.receive(narrowed(challenge.record!, 1));
-    const end = other.receive(proof.record!);
+    const challenge = accepter.receive(narrowed(dialer.hello(), 0));
+    const proof = dialer.receive(narrowed(challenge.record!, 1));
+    const end = accepter.receive(proof.record!);
     assert.equal(end.type === "refused" && end.reason, "proof");
   }
 });
@@ -198,10 +198,10 @@ test("a proof replayed under another nonce, or reflected, is refused", () => {
   assert.deepEqual(dialer.receive(reflected), { type: "refused", record: null, reason: "proof" });
 });
 
-test("records out of turn are malformed", () => {
+test("a handshake record that arrives out of order is refused as malformed", () => {
   const accepter = new Handshake(identity(2), nonce(2), null);
-  const other = new Handshake(identity(1), nonce(1), 2);
-  const hello = Buffer.from(other.hello());
+  const dialer = new Handshake(identity(1), nonce(1), 2);
+  const hello = Buffer.from(dialer.hello());
   assert.equal(accepter.receive(hello).type, "send");
   const again = accepter.receive(hello);
   assert.ok(again.type === "refused" && again.reason === "malformed");

@@ -54,7 +54,7 @@ const handshakeVersion = 1;
 const clusterBytes = 16;
 const step = { hello: 1, challenge: 2, proof: 3, welcome: 4, refusal: 5 };
 
-/** Stands for a brick's number: any brick that listens at the dialed address. */
+/** In place of a brick number: accept whichever brick listens at the dialed address. */
 export const anyBrick: BrickNumber = 0;
 
 export const refusalReasons = {
@@ -74,7 +74,7 @@ export const refusalTexts: Readonly<Record<RefusalReason, string>> = {
   proof: "another cluster secret",
 };
 
-/** Versions of frames. */
+/** A range of frame versions, both ends included. */
 export interface FrameVersions {
   readonly oldest: number;
   readonly newest: number;
@@ -87,9 +87,9 @@ export interface HandshakeIdentity {
   self: BrickNumber;
   clusterId: string;
   secret: Buffer;
-  /** Whether connections shall be encrypted. They also are if the peer wants it. */
+  /** Whether this brick requires encryption. A connection is also encrypted if the peer does. */
   encrypt: boolean;
-  /** The dialer asks one question, and is not to be taken for the brick's connection. */
+  /** True for a one-question connection, which must not replace the brick's regular one. */
   isInquiry?: boolean;
   /** For tests: other versions than this build's. */
   frames?: FrameVersions;
@@ -149,7 +149,7 @@ export class Handshake {
     return this.#peer;
   }
 
-  /** Whether the dialer asks one question only; proven only after the handshake. */
+  /** Whether this is a one-question connection. Trustworthy only after the handshake. */
   get isInquiry(): boolean {
     return this.#hello?.[12] === 1;
   }
@@ -161,7 +161,7 @@ export class Handshake {
     return this.#hello;
   }
 
-  /** Takes the next record of the other side: 96 bytes that may be anything. */
+  /** Processes the peer's next record: 96 untrusted bytes. */
   receive(record: Buffer): HandshakeStep {
     assert(record.length === handshakeRecordBytes);
     const fault = this.#check(record);

@@ -16,7 +16,7 @@ export type Listener =
   | { readonly type: "brick"; readonly number: BrickNumber }
   /** The asking brick itself listens at the address. */
   | { readonly type: "self" }
-  /** No brick of this cluster answers there; `why` is for people. */
+  /** No brick of this cluster answers there; `why` is a human-readable reason. */
   | { readonly type: "none"; readonly why: string };
 
 /**
@@ -33,7 +33,7 @@ export function identifyBrick(identity: HandshakeIdentity, address: string): Pro
   };
   const nothing = (why: string) => end({ type: "none", why });
   const deadline = setTimeout(() => nothing("no answer"), handshakeDeadlineMs);
-  let came = Buffer.alloc(0);
+  let received = Buffer.alloc(0);
   socket.on("connect", () => socket.write(handshake.hello()));
   socket.on("error", (error) => nothing(error.message));
   socket.on("close", () => {
@@ -41,11 +41,11 @@ export function identifyBrick(identity: HandshakeIdentity, address: string): Pro
     nothing("it hangs up");
   });
   socket.on("data", (bytes) => {
-    came = Buffer.concat([came, bytes]);
-    if (came.length < handshakeRecordBytes) return;
-    const next = handshake.receive(came.subarray(0, handshakeRecordBytes));
+    received = Buffer.concat([received, bytes]);
+    if (received.length < handshakeRecordBytes) return;
+    const next = handshake.receive(received.subarray(0, handshakeRecordBytes));
     if (next.type !== "refused") end({ type: "brick", number: handshake.peer });
-    // We did not ask for a certain brick, so only the one with our own number refuses with this.
+    // The hello named no brick, so this refusal can only come from a brick with our own number.
     else if (next.reason === "brick") end({ type: "self" });
     else nothing(`it refuses: ${refusalTexts[next.reason]}`);
   });

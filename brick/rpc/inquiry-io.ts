@@ -10,7 +10,7 @@ export function inquiryMessage(body: Buffer): Message {
   return { type: messageType.lineage, request: 0, reply: false, boot: 0, body: [body] };
 }
 
-/** The asking side of `Inquiries` (host.ts): dials, asks, and hangs up. */
+/** The client side of `Inquiries` (host.ts): connects, sends one question, and disconnects. */
 export function inquire(
   identity: HandshakeIdentity,
   { peer, address, timeoutMs }: { peer: BrickNumber; address: string; timeoutMs: number },

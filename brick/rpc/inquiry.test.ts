@@ -11,7 +11,7 @@ async function open(context: TestContext, self: number, secret = Buffer.alloc(32
 
 const message = { type: 1, request: 0, reply: false, boot: 0, body: [Buffer.from("x")] };
 
-test("a clone's inquiry leaves the original's connection alone", async (context) => {
+test("an inquiry from a cloned brick does not displace the original brick's connection", async (context) => {
   const [original, clone, peer] = [
     await open(context, 1),
     await open(context, 1),

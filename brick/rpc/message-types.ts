@@ -10,22 +10,24 @@ export const messageType = {
   shardReport: 4,
   /** control/recovery: merge the reported logs on one brick. */
   shardMerge: 5,
-  /** control: a brick's figures for `endisk status`. */
+  /** control: a brick's statistics for `endisk status`. */
   brickStats: 6,
-  /** control: what hosts do at a brick now, and did in the last minutes, for the dashboard. */
+  /** control: current and recent host activity on a brick, for the dashboard. */
   brickActivity: 7,
   trafficHistory: 8,
-  /** backup: work on a repository, for the brick that serves it. */
+  /** backup: a repository operation, sent to the brick that serves the repository. */
   backupWork: 9,
   /** backup: read grains of a backup that a volume is being restored from. */
   backupRead: 10,
-  /** rpc: which links work; another message, on its way around a link that does not. */
+  /** rpc: link health; a message that is relayed around a broken link. */
   heartbeat: 11,
   relayed: 12,
-  /** control: force a quorum, for the survivor with the newest log; these bricks are expelled. */
+  /**
+   * control: tells the survivor with the newest log to force a quorum; announces expelled bricks.
+   */
   forceQuorum: 13,
   expelled: 14,
-  /** control/membership: how far the sender's store is, and what it last saw of the receiver's. */
+  /** control/membership: the sender's store progress, and the last it saw of the receiver's. */
   lineage: 15,
 
   /** map: gateway to primary. */
@@ -42,7 +44,7 @@ export const messageType = {
   mapGroup: 23,
   /** map: primary to gateway, a grain has moved to another chunk. */
   mapForget: 24,
-  /** map: reader of a snapshot to primary: what grains held then, and what changed before that. */
+  /** map: snapshot reader to primary: grains as of a snapshot, and the changes that led to it. */
   mapPast: 25,
   mapChanges: 26,
 
@@ -56,11 +58,13 @@ export const messageType = {
   chunkMark: 36,
   /** chunk: fetch parts of chunks. */
   chunkSlices: 37,
-  /** chunk: the map names this brick as a holder of chunks that it lacks; it should fetch them. */
+  /**
+   * chunk: the map lists the receiver as a holder of chunks that it lacks; it should fetch them.
+   */
   chunkHeal: 38,
   /** chunk: store several at once. */
   chunkPuts: 39,
-  /** chunk: ask whether several grains name these chunks. */
+  /** chunk: ask whether several grains reference these chunks. */
   chunkShared: 47,
 
   /** crypt: store a new data key; fetch a missing one; ask whether a retired one is gone. */
@@ -79,13 +83,15 @@ export const messageType = {
   volumeCopy: 55,
   /** volume: asks the holder of the attachment to pass it to another brick. */
   volumeMove: 56,
-  /** volume: asks whether a brick has applied a unit's record and finished what it ended. */
+  /**
+   * volume: asks whether a brick has applied a logical unit's record and drained what it aborted.
+   */
   unitSettle: 57,
   /** volume: more commands from a portal to the gateway. */
   volumeWriteAtomic: 58,
   /** volume: one part of a read that does not fit into a message. */
   volumeReadPart: 59,
-  /** volume: which initiators use it at a portal. */
+  /** volume: lists the initiators that use a volume at a portal. */
   volumeUsers: 60,
   /** volume: a step of a snapshot, for the gateway. */
   volumeCut: 61,

@@ -12,21 +12,21 @@ import { inquire, inquiryMessage } from "./inquiry-io.ts";
 /**
  * The network between bricks: one TCP connection for each pair, used in both directions.
  *
- * The brick with the lower number dials as soon as it knows the address, and keeps trying. The
- * other one dials only if it has something to send and has not been called for a while. If a pair
+ * The brick with the lower number dials as soon as it knows the address, and keeps retrying. The
+ * other dials only if it has something to send and no connection has arrived for a while. If a pair
  * ends up with two connections, both sides send on the one that the lower number dialed.
  *
- * A brick also answers callers that it has no address for: the handshake has proved cluster, number
- * and secret. A brick that was away may not know the address of the current leader.
+ * A brick also answers peers that it has no address for: the handshake has proved cluster, number
+ * and secret. A brick that was down may not know the address of the current leader.
  */
 
 /** Accepted connections still in their handshake. Further ones are closed at once. */
 export const strangersMax = 64;
-/** A peer has several connections only until dead ones are noticed. */
+/** A limit per peer. A peer has several connections only until dead ones are detected. */
 const connectionsPerPeerMax = 4;
 const redialDelayMsMin = 20;
 const redialDelayMsMax = 2000;
-/** How long the brick with the higher number waits to be called. */
+/** How long the brick with the higher number waits for the other to connect. */
 const higherDialDelayMs = 100;
 const keepaliveEveryMs = 1000;
 /** A connection that was silent for this long is dead: keepalives would have arrived. */
@@ -37,10 +37,10 @@ const lingerTurnsMax = 3;
 /** Messages wait only if recent flushes sent at least this many on average. */
 const lingerMessagesMin = 1.5;
 /**
- * This many messages for one peer are sent at once, even within a turn. Otherwise two bricks would
- * take turns: each idle while the other one works through a long batch.
+ * This many queued messages for one peer are sent at once, even within a turn. Otherwise two bricks
+ * would alternate, each idle while the other works through a long batch.
  */
-const companyMessages = 8;
+const flushAtMessages = 8;
 /** The average covers about this many flushes. */
 const flushesAveraged = 16;
 
@@ -126,9 +126,9 @@ class TcpNetwork implements RealNetwork {
   /** Peers with queued messages and a connection, to be flushed soon. */
   #unflushed: Peer[] = [];
   #flushAsked = false;
-  /** Messages queued so far, now and at the last look of `#mayLinger`. */
+  /** The total number of messages queued, now and at the last call of `#mayLinger`. */
   #queuedCount = 0;
-  #queuedAtLook = 0;
+  #queuedAtLastCheck = 0;
   #lingered = 0;
   /** Average number of messages in a flush. */
   #flushMessagesMean = 1;
@@ -194,7 +194,7 @@ class TcpNetwork implements RealNetwork {
     peer.queuedBytes += bytes;
     if (peer.current === null) {
       this.#dialSoon(peer);
-    } else if (peer.queue.length === companyMessages) {
+    } else if (peer.queue.length === flushAtMessages) {
       this.#flushPeer(peer);
     } else if (peer.queue.length === 1) {
       if (!this.#unflushed.includes(peer)) this.#unflushed.push(peer);
@@ -264,8 +264,8 @@ class TcpNetwork implements RealNetwork {
   }
 
   /**
-   * The peer has a new address. Connections dialed to the old one are closed. Those made by the
-   * peer stay: the new address may have become known through them.
+   * Closes connections dialed to the old address. Connections that the peer made stay open: the new
+   * address may have been learned through them.
    */
   #changeAddress(peer: Peer, address: string): void {
     peer.address = address;
@@ -283,7 +283,6 @@ class TcpNetwork implements RealNetwork {
     peer.redialDelayMs = redialDelayMsMin;
   }
 
-  /** The brick is no longer a peer. */
   #removePeer(peer: Peer): void {
     peer.address = null;
     this.#stopRedial(peer);
@@ -302,12 +301,12 @@ class TcpNetwork implements RealNetwork {
     for (const message of dropped) message.release?.();
   }
 
-  /** Recent messages were mostly sent alone. */
+  /** True if recent flushes mostly sent a single message. */
   get #isTrafficSparse(): boolean {
     return this.#flushMessagesMean < lingerMessagesMin;
   }
 
-  /** A lone message leaves after the current callback, others at the end of the turn. */
+  /** Flushes after the current callback if traffic is sparse, else at the end of the turn. */
   #askForFlush(): void {
     if (this.#flushAsked) return;
     this.#flushAsked = true;
@@ -337,13 +336,13 @@ class TcpNetwork implements RealNetwork {
   }
 
   /**
-   * Under load a flush waits for a few more turns of the event loop while each brings more to send:
-   * writing to the socket costs more than everything else done for a message. A lone message does
-   * not wait, so it leaves before the sender's own disk write blocks the thread.
+   * Under load, a flush waits a few more event-loop turns while each adds messages: the socket
+   * write costs more than all other work for a message. A single message does not wait, so it
+   * leaves before the sender's own disk write blocks the thread.
    */
   #mayLinger(): boolean {
-    const grew = this.#queuedCount !== this.#queuedAtLook;
-    this.#queuedAtLook = this.#queuedCount;
+    const grew = this.#queuedCount !== this.#queuedAtLastCheck;
+    this.#queuedAtLastCheck = this.#queuedCount;
     if (this.#isTrafficSparse) return false;
     if (!grew || this.#unflushed.length === 0 || this.#lingered >= lingerTurnsMax) return false;
     this.#lingered += 1;
@@ -407,7 +406,7 @@ class TcpNetwork implements RealNetwork {
   }
 
   #noteAuthenticated(connection: Connection): void {
-    // It stays among the strangers, whose number is limited, until it is closed.
+    // An inquiry counts against `strangersMax` until it is closed.
     if (connection.isInquiry) return;
     this.#strangers.delete(connection);
     const peer = this.#findOrAddPeer(connection.peer);
@@ -419,12 +418,12 @@ class TcpNetwork implements RealNetwork {
       peer.connections[0]!.close({ code: "closed", detail: "too many connections" });
     }
     this.#chooseConnection(peer);
-    for (const other of [...peer.connections]) {
-      if (other === peer.current) continue;
-      // The side that dialed it ends it, so that both agree. Of two calls the newer one counts.
-      if (other.dialed) other.end();
-      else if (other.dialed === connection.dialed && other !== connection) {
-        other.close({ code: "closed", detail: "the peer called again" });
+    for (const duplicate of [...peer.connections]) {
+      if (duplicate === peer.current) continue;
+      // The dialer closes a duplicate, so both sides agree. Of two accepted ones, the newer wins.
+      if (duplicate.dialed) duplicate.end();
+      else if (duplicate.dialed === connection.dialed && duplicate !== connection) {
+        duplicate.close({ code: "closed", detail: "the peer called again" });
       }
     }
   }
@@ -477,7 +476,7 @@ class TcpNetwork implements RealNetwork {
     else if (this.#options.self < peer.number || peer.queue.length > 0) this.#dialSoon(peer);
   }
 
-  /** Limited, so that strangers cannot fill the log. */
+  /** Rate-limited, so that unauthenticated peers cannot flood the log. */
   #logRefusal(connection: Connection, why: CloseReason): void {
     const nowMs = performance.now();
     if (nowMs - this.#refusalLoggedAtMs < refusalLogEveryMs) return;
@@ -491,7 +490,7 @@ class TcpNetwork implements RealNetwork {
   /** Once a second: sends keepalives on quiet connections and closes dead ones. */
   #checkConnections(): void {
     const nowMs = performance.now();
-    // If this process itself was stalled, keepalives wait to be read: judge next time.
+    // If this process was stalled, keepalives may be waiting unread, so no peer is timed out now.
     const stoodStill = nowMs - this.#checkedAtMs > 2 * keepaliveEveryMs;
     this.#checkedAtMs = nowMs;
     for (const stranger of this.#strangers) {

@@ -13,7 +13,7 @@ const version = 1;
  *     which the sender's link is broken
  */
 export interface Heartbeat {
-  /** Named as the receiver sees it. */
+  /** Whether the heartbeat's sender hears its receiver ("us"). */
   readonly hearsUs: boolean;
   readonly unreached: readonly BrickNumber[];
 }
@@ -26,7 +26,7 @@ export function encodeHeartbeat({ hearsUs, unreached }: Heartbeat): Buffer[] {
   return [body];
 }
 
-/** null: malformed. */
+/** Returns null if the heartbeat is malformed. */
 export function decodeHeartbeat(body: Buffer | undefined): Heartbeat | null {
   if (body?.[0] !== version || body.length % 2 !== 0 || body[1]! > 1) return null;
   const length = body.length / 2 - 1;
@@ -61,7 +61,7 @@ export function wrap(message: Message, { from, to }: Ends): Message {
   return { ...outer, body: [header, ...message.body], ...(release !== undefined && { release }) };
 }
 
-/** Takes a received message, whose body is one part. null: malformed. */
+/** Unwraps a received message, whose body is a single part. Null if it is malformed. */
 export function unwrap({ body: [body], release }: Message): (Ends & { message: Message }) | null {
   if (body === undefined || body.length < relayHeaderBytes) return null;
   const boot = readUint64(body, 16);

@@ -5,24 +5,24 @@ import { messageType } from "./message-types.ts";
 import { decodeHeartbeat, encodeHeartbeat, unwrap, wrap } from "./relay-messages.ts";
 
 /**
- * A firewall rule or a bad switch port can part two bricks that both still reach the leader. Both
- * stay up, so nobody takes over for either: whatever needs the two of them would wait for ever, be
- * it a forwarded command, a shard's replication or garbage collection.
+ * A firewall rule or a bad switch port can partition two bricks that both still reach the leader.
+ * Both stay up, so there is no failover, and anything that needs both would hang: a forwarded
+ * command, a shard's replication, garbage collection.
  *
- * So messages go around a broken link, through a third brick. Each brick sends each peer a
- * heartbeat every second. It says whether the sender hears that peer, and lists the peers with
- * which the sender's own link is broken. A link counts as broken when either direction is. Its
- * messages then go through a brick that has a working link to both ends, until heartbeats cross it
- * again. The layers above notice nothing: they expect messages to be lost and reordered.
+ * So messages are relayed around a broken link, through a third brick. Each brick sends each peer a
+ * heartbeat every second, which says whether it hears that peer and lists its own broken links. A
+ * link is broken if either direction is. Its messages then go through a brick with working links to
+ * both ends, until heartbeats cross it again. The layers above tolerate lost and reordered
+ * messages.
  *
- * Declaring one end down would give up its copies and its vote for no fault of its own, and it
- * would come back with its next keepalive (Ceph calls this flapping). Relaying is the remedy of
- * Alfatafta et al., "Toward a Generic Fault Tolerance Technique for Partial Network Partitioning",
- * OSDI 2020, here with one hop at most.
+ * Declaring one end down would discard a healthy brick's copies and vote, and it would return with
+ * its next keepalive (Ceph calls this flapping). Relaying is the remedy of Alfatafta et al.,
+ * "Toward a Generic Fault Tolerance Technique for Partial Network Partitioning", OSDI 2020, here
+ * with one hop at most.
  */
 
 const heartbeatEveryMs = 1000;
-/** A peer is not heard once this many of our own heartbeats have left since its last message. */
+/** A peer counts as silent once we have sent this many heartbeats since its last message. */
 const silentBeatsMax = 3;
 /** A link is reported once it has been broken for so many heartbeats while both ends were up. */
 const reportAfterBeats = 3;
@@ -44,7 +44,7 @@ interface RelayDeps {
   readonly clock: Clock;
   readonly network: Network;
   readonly self: BrickNumber;
-  /** Whether this brick and that one both count as up. */
+  /** Whether the cluster considers both this brick and `peer` up. */
   areBothUp(peer: BrickNumber): boolean;
 }
 
@@ -68,7 +68,7 @@ export class Relay implements Network {
     const detour =
       link === undefined || works(link)
         ? undefined
-        : this.#links.find((other) => works(other) && !other.unreached.includes(to));
+        : this.#links.find((via) => works(via) && !via.unreached.includes(to));
     if (detour === undefined) network.send(to, message);
     else network.send(detour.peer, wrap(message, { from: self, to }));
   }
@@ -83,7 +83,7 @@ export class Relay implements Network {
     });
   }
 
-  /** A new peer's link counts as working until it has been silent like any other. */
+  /** A new peer's link counts as working until the peer has been silent for the usual time. */
   setPeers(peers: ReadonlyMap<BrickNumber, string>): void {
     this.#deps.network.setPeers(peers);
     const links = [...peers.keys()].map(
@@ -123,7 +123,7 @@ export class Relay implements Network {
     if (to === self) receiver(from, message);
     else if (from === sender) {
       this.relayedCount += 1;
-      // Only the first hop tells under which boot the message was sent.
+      // The original sender's boot number is known only from the first hop's frame.
       network.send(to, wrap({ ...message, boot: outer.boot }, { from, to }));
     }
   }

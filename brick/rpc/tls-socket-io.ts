@@ -5,9 +5,8 @@ import { MiB } from "../sizes.ts";
 import { type OnRead, takeHandle } from "./adopt-socket-io.ts";
 
 /**
- * TLS 1.3 between two ends that have a key in common (RFC 8446 §2.2). It needs no certificates:
- * each end proves the key to the other one. What was recorded stays secret even if the key becomes
- * known later.
+ * TLS 1.3 with a pre-shared key (RFC 8446 §2.2). It needs no certificates: each end proves that it
+ * knows the key. Recorded traffic stays secret even if the key leaks later.
  */
 
 let context: tls.SecureContext | null = null;
@@ -17,7 +16,7 @@ function sharedKeyContext(): tls.SecureContext {
     minVersion: "TLSv1.3",
     // The only suite that OpenSSL uses with such a key.
     ciphers: "TLS_AES_128_GCM_SHA256",
-    // Each connection proves the key anew, none by a ticket of an earlier one.
+    // No session tickets: each connection must prove the key itself.
     secureOptions: constants.SSL_OP_NO_TICKET,
     // There are no certificates. By default, Node would load the system's authorities.
     ca: [],
@@ -26,7 +25,7 @@ function sharedKeyContext(): tls.SecureContext {
 }
 
 declare module "node:tls" {
-  /** What Node's types leave out. */
+  /** Internals that Node's type declarations omit. */
   interface TLSSocket {
     readonly _tlsOptions: TlsOptions;
     _wrapHandle(wrap: null, handle: object | undefined, isWriting: boolean): object;
@@ -44,8 +43,8 @@ interface TlsOptions extends tls.TLSSocketOptions {
 }
 
 /**
- * Bytes that are encrypted at once, because that takes memory for two copies of them. The largest
- * message fits in; what is left over waits for the next turn of the event loop.
+ * The most bytes encrypted at once, since that takes memory for two copies. The largest message
+ * fits; any remainder waits for the next turn of the event loop.
  */
 const encryptedBytesMax = 2 * MiB;
 
@@ -54,18 +53,18 @@ interface TlsStart {
   /** One end has to be the server, as TLS calls it. */
   readonly isServer: boolean;
   readonly onread: OnRead;
-  /** The other end has proven that it has the key. */
+  /** Called once the other end has proven that it has the key. */
   readonly proven: () => void;
 }
 
 type Chunks = Parameters<NonNullable<net.Socket["_writev"]>>[0];
 
 /**
- * Goes on with TLS on an open connection. Errors of TLS itself have codes that begin with ERR_SSL.
+ * Upgrades an open connection to TLS. TLS errors have codes that begin with ERR_SSL.
  *
  * It receives into our own memory: the buffers that Node would allocate cost a busy brick 70 MiB
- * and a quarter more CPU. Node offers that only to a TLS socket that makes its connection itself,
- * so this one is given the connection where it would make one.
+ * and a quarter more CPU. Node allows that only for a TLS socket that creates its own handle, so
+ * `_wrapHandle` substitutes the existing one.
  */
 export class SharedKeySocket extends tls.TLSSocket {
   constructor(connected: net.Socket, { key, isServer, onread, proven }: TlsStart) {
@@ -80,7 +79,7 @@ export class SharedKeySocket extends tls.TLSSocket {
     Object.assign(this, { connecting: false });
     this.on("secure", () => {
       this._releaseControl();
-      // OpenSSL counts a shared key as a session that goes on. A server could use a certificate.
+      // OpenSSL reports a pre-shared key as a resumed session. Anything else used a certificate.
       if (this.isSessionReused()) proven();
       else this.destroy(Object.assign(new Error("no shared key"), { code: "ERR_SSL_NO_KEY" }));
     });
@@ -92,7 +91,7 @@ export class SharedKeySocket extends tls.TLSSocket {
     return super._wrapHandle(null, this._tlsOptions.handle, isWriting);
   }
 
-  /** Everything that waits for a slow peer arrives here at once. */
+  /** Splits the write, because a slow peer's whole backlog arrives here at once. */
   override _writev(chunks: Chunks, done: (error?: Error | null) => void): void {
     let bytes = 0;
     const end = chunks.findIndex(({ chunk }, at) => {

@@ -15,7 +15,7 @@ export const moduleMutants: readonly Mutant[] = [
       file: "brick/log/replay.ts",
       text: "Math.min(offsetBytes + 1, here.fullBytes)",
       instead: "Math.min(offsetBytes, here.fullBytes)",
-      scenario: "a file that ends right after a batch has lost its end, unless the segment is full",
+      scenario: "a file that ends right after a batch counts as truncated, unless the segment is full",
     },
   ]),
   ...inFile("test/crash-states/rescue-without-index.test.ts", [
@@ -502,7 +502,7 @@ export const moduleMutants: readonly Mutant[] = [
       file: "brick/log/segment-files.ts",
       text: "if (leftBytes > 0) this.#readableUncached.set(segment, leftBytes);",
       instead: "if (leftBytes > -lengthBytes * 64) this.#readableUncached.set(segment, leftBytes);",
-      scenario: "large chunks of an uncached segment bypass the cache until read again",
+      scenario: "large reads of an uncached segment bypass the cache until its size has been read",
     },
   ]),
   ...inFile("brick/machine/uncached-file.test.ts", [
