@@ -132,7 +132,7 @@ const fourWords: Arithmetic = {
   },
 };
 
-/** The rounds of one compression, on 16 locals from `state` on and 16 from `message` on. */
+/** Emits one compression's rounds. `state` and `message` are each the first of 16 locals. */
 function compression(
   words: Arithmetic,
   locals: { state: number; message: number; scratch: number },
@@ -170,7 +170,7 @@ function compression(
   return code;
 }
 
-/** parent(from 0, to 1, flags 2). */
+/** The body of `parent`. Its locals 0, 1 and 2 are `from`, `to` and `flags`. */
 function parentBody(): Code {
   const state = 3;
   const message = state + 16;
@@ -210,7 +210,7 @@ function loadWords(offset: number, locals: number, scratch: number): Code {
   return code;
 }
 
-/** leaves4(from 0, counter 1, to 2). */
+/** The body of `leaves4`. Its locals 0, 1 and 2 are `from`, `counter` and `to`. */
 function leavesBody(): Code {
   const block = 3;
   const chaining = 4;
@@ -298,7 +298,7 @@ export function makeBlake3Tree(memoryPages: number): Blake3Tree {
   return { memory: Buffer.from(memory.buffer), leaves4, parent };
 }
 
-/** The engine's WebAssembly interface; its types come only with the browser's. */
+/** Types for the WebAssembly global, which TypeScript declares only for browsers. */
 const engine = globalThis as unknown as {
   readonly WebAssembly: {
     readonly Module: new (bytes: Uint8Array) => object;

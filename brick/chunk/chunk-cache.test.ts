@@ -14,7 +14,7 @@ function keyOf(number: number): Buffer {
 /** Keys whose hashes collide. */
 const crowdedKeyOf = (number: number) => keyOf(number).fill(number % 3, 0, 4);
 
-test("stays within its limit, and returns what was put", () => {
+test("the chunk cache stays within its limit and returns the bytes that were put", () => {
   const step = fc.record({
     put: fc.boolean(),
     number: fc.nat(250),
@@ -46,10 +46,10 @@ const put = (cache: ChunkCache, number: number) =>
   cache.put(keyOf(number), Buffer.alloc(entryBytes, number));
 const holds = (cache: ChunkCache, number: number) => cache.get(keyOf(number)) !== undefined;
 
-/** Puts entries 1, 2, ... until the unused entry 2 is dropped. Returns the last one put. */
+/** Puts entries 1, 2, ... until the unused entry 2 is evicted. Returns the last number put. */
 function fill(cache: ChunkCache): number {
   let number = 2;
-  for (const one of [1, 2]) put(cache, one);
+  for (const first of [1, 2]) put(cache, first);
   while (cache.has(keyOf(2))) {
     number += 1;
     put(cache, number);
@@ -57,11 +57,11 @@ function fill(cache: ChunkCache): number {
   return number;
 }
 
-test("uses nearly all of its memory", () => {
+test("the chunk cache fills over 85% of its memory before it evicts", () => {
   assert.ok((fill(new ChunkCache(MiB)) - 1) * entryBytes > 0.85 * MiB);
 });
 
-test("used entries survive when the oldest piece is dropped", () => {
+test("entries that were read survive the eviction of the oldest piece", () => {
   const cache = new ChunkCache(MiB);
   for (let number = 1; number <= 16; number += 1) put(cache, number);
   assert.ok(holds(cache, 1) && holds(cache, 9));
@@ -70,7 +70,7 @@ test("used entries survive when the oldest piece is dropped", () => {
   for (const number of [2, 8, 10, 16]) assert.ok(!holds(cache, number), `${number} is there`);
 });
 
-test("new entries find space even if all others are in use", () => {
+test("new entries are admitted even if all cached ones are being read", () => {
   const cache = new ChunkCache(MiB);
   const last = fill(cache);
   for (let number = last + 1; number < 3 * last; number += 1) {
@@ -81,7 +81,7 @@ test("new entries find space even if all others are in use", () => {
   }
 });
 
-test("a full cache keeps a chunk only on its second visit", () => {
+test("a full cache admits a chunk only on its second put, so a scan evicts nothing", () => {
   const cache = new ChunkCache(MiB);
   const last = fill(cache);
   const kept = [];
@@ -93,7 +93,7 @@ test("a full cache keeps a chunk only on its second visit", () => {
   assert.ok(holds(cache, last + 60));
 });
 
-test("outboards are cached at once, and parts of a chunk are distinct", () => {
+test("a full cache admits an outboard at once, and keeps a chunk's parts separate", () => {
   const cache = new ChunkCache(MiB);
   const number = fill(cache) + 1;
   cache.put(keyOf(number), Buffer.alloc(512, 1), outboardPart);
@@ -104,7 +104,7 @@ test("outboards are cached at once, and parts of a chunk are distinct", () => {
   assert.equal(cache.get(keyOf(number)), undefined);
 });
 
-test("data is copied in and out", () => {
+test("the cache copies data in and out, so callers may reuse their buffers", () => {
   const cache = new ChunkCache(MiB);
   const received = Buffer.alloc(entryBytes, 7);
   cache.put(keyOf(0), received);

@@ -6,26 +6,26 @@ import { chunkKeyBytes } from "./key.ts";
 const pieceShare = 1 / 16;
 const pieceBytesMin = 64 * KiB;
 const pieceBytesMax = MiB;
-/** Two in use, of which the older one may be dropped, and the spare one. */
+/** The minimum: two pieces in use, of which the older may be evicted, and a spare. */
 const piecesMin = 3;
 const entriesMin = 64;
-/** Hash table places for each entry. */
+/** Hash table buckets per entry. */
 const tableShare = 2;
-/** Remembered first visits for each entry. */
+/** How many keys seen only once are remembered, per entry. */
 const firstVisitsShare = 4;
 
-/** What is cached of a chunk, as a number: all of it, its outboard, or some slices. */
+/** Part numbers say what an entry holds: a whole chunk, its outboard, or some slices. */
 export const wholePart = 0;
 export const outboardPart = 1;
 /** Upper bound for the number of slices in a chunk. */
 const slicesMax = 256;
 
-/** Stands for slices [first, first + count) of a chunk. */
+/** The part number of slices [first, first + count) of a chunk. */
 export function slicesPart(first: number, count: number): number {
   return outboardPart + 1 + first * slicesMax + count;
 }
 
-const nobody = -1;
+const noEntry = -1;
 
 /**
  * Caches chunks and parts of chunks by key, within `bytesMax` including its tables.
@@ -51,8 +51,8 @@ export class ChunkCache {
   #spare: Buffer | null = null;
   /** Number of the oldest piece; wraps around at 2^32. */
   #firstPiece = 0;
-  /** Open addressing: the number of an entry, or `nobody`. */
-  #table = new Int32Array(entriesMin * tableShare).fill(nobody);
+  /** A hash table with open addressing: each bucket holds an entry's number, or `noEntry`. */
+  #table = new Int32Array(entriesMin * tableShare).fill(noEntry);
   /** Entry numbers form a ring, in the order of the entries' data. */
   #first = 0;
   #count = 0;
@@ -65,7 +65,7 @@ export class ChunkCache {
   #lengths = new Uint32Array(entriesMin);
   /** Set when the entry is used. */
   #used = new Uint8Array(entriesMin);
-  /** First visits: a word of the key, by hash. null until the cache was full for the first time. */
+  /** Fingerprints of keys seen only once. Null until the cache has been full. */
   #firstVisits: Uint32Array | null = null;
   hits = 0;
   misses = 0;
@@ -85,10 +85,10 @@ export class ChunkCache {
 
   /** Whether the whole chunk is cached. Does not count as a use. */
   has(key: Buffer): boolean {
-    return this.#find(key, wholePart, hashOf(key, wholePart)) !== nobody;
+    return this.#find(key, wholePart, hashOf(key, wholePart)) !== noEntry;
   }
 
-  /** A copy of the part, or of a range of it. Long copies may be given back after use. */
+  /** A copy of the part, or of a range of it. A long copy may be released with `giveBack`. */
   get(
     key: Buffer,
     part = wholePart,
@@ -96,7 +96,7 @@ export class ChunkCache {
     lengthBytes = Number.POSITIVE_INFINITY,
   ): Buffer | undefined {
     const entry = this.#find(key, part, hashOf(key, part));
-    if (entry === nobody) {
+    if (entry === noEntry) {
       this.misses += 1;
       return undefined;
     }
@@ -108,12 +108,12 @@ export class ChunkCache {
     return copy;
   }
 
-  /** Caches a copy of verified bytes, unless this is a first visit. */
+  /** Caches a copy of verified bytes. A full cache admits a chunk only on its second put. */
   put(key: Buffer, bytes: Buffer, part = wholePart): void {
     if (bytes.length > this.#pieceBytes || this.#bytesMax < piecesMin * this.#pieceBytes) return;
     const hash = hashOf(key, part);
     // Equal keys mean equal bytes, so an existing entry is never replaced.
-    if (this.#find(key, part, hash) !== nobody) return;
+    if (this.#find(key, part, hash) !== noEntry) return;
     if (part !== outboardPart && !this.#isSecondVisit(key, part, hash)) return;
     this.#add(key, part, hash, bytes);
     // A dropped piece stays allocated until it is reused.
@@ -122,7 +122,7 @@ export class ChunkCache {
   }
 
   clear(): void {
-    this.#table.fill(nobody);
+    this.#table.fill(noEntry);
     this.#pieces.length = 0;
     this.#spare = null;
     this.#first = 0;
@@ -145,7 +145,7 @@ export class ChunkCache {
     const mask = this.#table.length - 1;
     for (let at = hash & mask; ; at = (at + 1) & mask) {
       const entry = this.#table[at]!;
-      if (entry === nobody) return nobody;
+      if (entry === noEntry) return noEntry;
       if (this.#hashes[entry] !== hash || this.#parts[entry] !== part) continue;
       if (this.#isKeyOf(entry, key)) return entry;
     }
@@ -182,11 +182,11 @@ export class ChunkCache {
   #insertIntoTable(entry: number): void {
     const mask = this.#table.length - 1;
     let at = this.#hashes[entry]! & mask;
-    while (this.#table[at] !== nobody) at = (at + 1) & mask;
+    while (this.#table[at] !== noEntry) at = (at + 1) & mask;
     this.#table[at] = entry;
   }
 
-  /** The ring is full: copies its entries, in order, into tables of twice the size. */
+  /** Doubles the tables when the ring is full, keeping the entries in order. */
   #grow(): void {
     const first = this.#first;
     this.#keys = unrolled(this.#keys, first * chunkKeyBytes, Uint8Array);
@@ -197,23 +197,22 @@ export class ChunkCache {
     this.#lengths = unrolled(this.#lengths, first, Uint32Array);
     this.#used = unrolled(this.#used, first, Uint8Array);
     this.#first = 0;
-    this.#table = new Int32Array(this.#hashes.length * tableShare).fill(nobody);
+    this.#table = new Int32Array(this.#hashes.length * tableShare).fill(noEntry);
     for (let entry = 0; entry < this.#count; entry += 1) this.#insertIntoTable(entry);
   }
 
-  /** Removes the entry from the hash table. */
   #removeFromTable(entry: number): void {
     const mask = this.#table.length - 1;
     let gap = this.#hashes[entry]! & mask;
     while (this.#table[gap] !== entry) gap = (gap + 1) & mask;
     // Moves later entries into the gap if a look-up would otherwise stop there.
-    for (let at = (gap + 1) & mask; this.#table[at] !== nobody; at = (at + 1) & mask) {
-      const pin = this.#hashes[this.#table[at]!]! & mask;
-      if (((at - pin) & mask) < ((at - gap) & mask)) continue;
+    for (let at = (gap + 1) & mask; this.#table[at] !== noEntry; at = (at + 1) & mask) {
+      const home = this.#hashes[this.#table[at]!]! & mask;
+      if (((at - home) & mask) < ((at - gap) & mask)) continue;
       this.#table[gap] = this.#table[at]!;
       gap = at;
     }
-    this.#table[gap] = nobody;
+    this.#table[gap] = noEntry;
   }
 
   #isSecondVisit(key: Buffer, part: number, hash: number): boolean {
@@ -245,7 +244,7 @@ export class ChunkCache {
   }
 }
 
-/** Table memory for one entry: key, five numbers, a flag, and its hash table places. */
+/** Table memory for one entry: key, five numbers, a flag, and its hash buckets. */
 const entryTableBytes = chunkKeyBytes + 5 * 4 + 1 + tableShare * 4;
 
 function hashOf(key: Buffer, part: number): number {

@@ -25,14 +25,14 @@ import { chunkKey, putPurposes } from "./key.ts";
 const keyOf = (seed: number) => chunkKey(Buffer.from([seed]));
 const keys = [keyOf(1), keyOf(2), keyOf(3)];
 
-test("a put and its reply come back as they were sent", () => {
+test("a chunkPut request and its reply survive encoding and decoding", () => {
   const origin = { branch: 2 ** 40, grain: 2 ** 37, firstSector: 127, sequence: 2 ** 50 };
   const bytes = Buffer.alloc(1024, 7);
   const body = Buffer.concat(
     encodeChunkPut(keyOf(1), origin, [bytes.subarray(0, 9), bytes.subarray(9)], 2 ** 32 - 1),
   );
-  const facts = { key: keyOf(1), origin, lengthBytes: bytes.length, gcEpoch: 2 ** 32 - 1 };
-  assert.deepEqual(decodeChunkPut([body]), { ...facts, purpose: "new", data: [bytes] });
+  const fields = { key: keyOf(1), origin, lengthBytes: bytes.length, gcEpoch: 2 ** 32 - 1 };
+  assert.deepEqual(decodeChunkPut([body]), { ...fields, purpose: "new", data: [bytes] });
   for (const purpose of putPurposes) {
     assert.equal(
       decodeChunkPut(encodeChunkPut(keyOf(1), origin, bytes, 1, purpose))?.purpose,
@@ -46,7 +46,7 @@ test("a put and its reply come back as they were sent", () => {
   assert.equal(decodeChunkPut([body, Buffer.alloc(1)]), null);
 });
 
-test("gets and presence requests come back as they were sent", () => {
+test("chunkGet and chunkHas messages survive encoding and decoding", () => {
   assert.deepEqual(decodeChunkGet(Buffer.concat(encodeChunkGet(keys))), keys);
   assert.deepEqual(decodeChunkHas(Buffer.concat(encodeChunkHas(keys))), keys);
   const results: GetResult[] = [
@@ -61,14 +61,14 @@ test("gets and presence requests come back as they were sent", () => {
   assert.deepEqual(decodeChunkHasReply(Buffer.concat(encodeChunkHasReply(has))), has);
 });
 
-test("the length of a reply is limited", () => {
+test("a chunkGet reply omits the chunks that exceed its size limit", () => {
   const bytes = Buffer.alloc(getReplyBytesMax / 2 - 1);
   const reads = [1, 2, 3].map(() => ({ ok: true as const, bytes }));
   const statuses = getResults(reads).map((result) => result.status);
   assert.deepEqual(statuses, [getStatus.found, getStatus.found, getStatus.omitted]);
 });
 
-test("no received bytes crash a decoder", () => {
+test("truncated or corrupted messages never make a decoder throw", () => {
   const valid = fc.constantFrom(
     encodeChunkGet(keys),
     encodeChunkHas(keys),

@@ -4,7 +4,7 @@ import { decodeChunkHeal, encodeChunkHeal, healKeysMax } from "./heal-messages.t
 
 const keys = [1, 2, 3].map((byte) => Buffer.alloc(32, byte));
 
-test("golden bytes of a request to heal, and back", () => {
+test("a heal request encodes to its golden bytes and decodes again", () => {
   const body = Buffer.concat(encodeChunkHeal(keys.slice(0, 1)));
   assert.equal(body.toString("hex"), `0100000100000000${"01".repeat(32)}`);
   assert.deepEqual(decodeChunkHeal(Buffer.concat(encodeChunkHeal(keys))), keys);

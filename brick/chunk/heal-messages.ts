@@ -18,7 +18,7 @@ export function encodeChunkHeal(keys: readonly Buffer[]): Buffer[] {
   return [header, ...keys];
 }
 
-/** null if the body does not match this description exactly. The keys are copies. */
+/** Returns copies of the keys, or null if the body is malformed. */
 export function decodeChunkHeal(body: Buffer): Buffer[] | null {
   if (body.length < headerBytes || body[0] !== version || body[1] !== 0) return null;
   const count = body.readUInt16BE(2);

@@ -9,8 +9,9 @@ export const chunkKeyBytes = 32;
 const hasher = new Blake3Hasher();
 
 /**
- * The key of a chunk: the BLAKE3-256 hash of its bytes as stored. The digest is taken as hex:
- * parsing text costs less than the external buffer that the native call would allocate.
+ * A chunk is named by its content, so that equal data is stored once and any copy can be verified.
+ * Its key is the BLAKE3-256 hash of its bytes as stored. The digest is taken as hex: parsing text
+ * costs less than the external buffer that the native call would allocate.
  */
 export function chunkKey(bytes: Buffer | readonly Buffer[]): Buffer {
   hasher.reset();

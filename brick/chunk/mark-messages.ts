@@ -11,8 +11,8 @@ const headerBytes = 8;
 export const markKeysMax = 1024;
 
 /**
- * What names the chunks, by its number in the format: `present` records of the map, one mark for
- * each grain; a `copy`, which is about to name them once more; or something `other`.
+ * What references the marked chunks: current map records (`present`, one mark per grain), a `copy`
+ * that is about to add a reference, or anything `other`. The index is the wire value.
  */
 const markSources = ["other", "present", "copy"] as const;
 export type MarkSource = (typeof markSources)[number];
@@ -33,7 +33,7 @@ export function encodeChunkMark({ gcEpoch, source, keys }: ChunkMarks): Buffer[]
   return [header, ...keys];
 }
 
-/** null if the body does not match this description exactly. The keys are slices. */
+/** Returns null if the body is malformed. The keys are slices of the body. */
 export function decodeChunkMark(body: Buffer): ChunkMarks | null {
   const source = markSources[body[1] ?? -1];
   if (body.length < headerBytes || body[0] !== version || source === undefined) return null;

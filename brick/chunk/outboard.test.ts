@@ -21,7 +21,7 @@ test("an outboard matches its chunk's key and no other", () => {
   }
 });
 
-test("an outboard proves each slice only at its own place", () => {
+test("an outboard verifies a slice only at its own offset, and only if unchanged", () => {
   for (const size of sizes) {
     const chunk = randomBytes(size);
     const outboard = outboardOf(chunk);

@@ -59,7 +59,7 @@ export function isOutboardOf(outboard: Buffer, key: Buffer): boolean {
   return tree.memory.compare(key, 0, chunkKeyBytes, at.outboard, at.outboard + chunkKeyBytes) === 0;
 }
 
-/** Whether these bytes are the slices from `first` on of the chunk with this outboard. */
+/** Verifies `bytes` against the outboard, as consecutive slices starting at slice `first`. */
 export function areSlicesOf(outboard: Buffer, first: number, bytes: Buffer): boolean {
   const count = bytes.length / hashSliceBytes;
   const slices = outboard.length / chainingValueBytes;
@@ -87,9 +87,8 @@ function hashSlice(parts: readonly Buffer[], slice: number, to: number): void {
 }
 
 /**
- * Hashes `count` chaining values of the outboard in memory, from `first` on, into the first one's
- * place. The left half of a BLAKE3 tree has the largest power of two that leaves something for the
- * right half.
+ * Hashes `count` chaining values of the outboard in memory, starting at `first`, and overwrites the
+ * first with the result. A BLAKE3 tree's left subtree holds the largest power of two below `count`.
  */
 function hashRange(first: number, count: number, flags: number): void {
   if (count === 1) return;

@@ -14,17 +14,17 @@ import {
 
 function chunkToPut(seed: number, lengthBytes: number): ChunkToPut {
   const bytes = Buffer.alloc(lengthBytes, seed);
-  const cut = lengthBytes / 4;
+  const splitAt = lengthBytes / 4;
   return {
     key: chunkKey(bytes),
     origin: { branch: 2 ** 40 + seed, grain: seed, firstSector: 127, sequence: 2 ** 50 },
-    data: [bytes.subarray(0, cut), bytes.subarray(cut)],
+    data: [bytes.subarray(0, splitAt), bytes.subarray(splitAt)],
     lengthBytes,
     purpose: putPurposes[(seed + 2) % 3]!,
   };
 }
 
-test("several puts come back as they were sent, and as many as one message holds", () => {
+test("batched puts survive encoding and decoding, and the largest batch fits a message", () => {
   for (const count of [1, 2, putsMax]) {
     const sent = Array.from({ length: count }, (_, at) => {
       return chunkToPut(at, at % 2 === 0 ? chunkBytesMax : 512);
@@ -34,7 +34,7 @@ test("several puts come back as they were sent, and as many as one message holds
       return { ...same, data: [Buffer.concat(data)], gcEpoch: 2 ** 32 - 1 };
     });
     assert.deepEqual(decodeChunkPuts([body]), received);
-    // A message to oneself arrives in parts, and its data is not copied.
+    // A brick's message to itself arrives in parts, and its data is not copied.
     const own = decodeChunkPuts(encodeChunkPuts(sent, 2 ** 32 - 1))!;
     for (const [at, { data }] of own.entries()) {
       assert.deepEqual(data, sent[at]!.data);
@@ -62,7 +62,7 @@ test("the bytes of two puts are laid out as docs/formats.md says", () => {
   assert.equal(reply.toString("hex"), "010200000002");
 });
 
-test("malformed messages are refused", () => {
+test("malformed chunkPuts requests and replies are refused", () => {
   const body = Buffer.concat(encodeChunkPuts([chunkToPut(1, 512), chunkToPut(2, 1024)], 7));
   const changed = (at: number, value: number) => {
     const copy = Buffer.from(body);

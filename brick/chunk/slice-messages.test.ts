@@ -23,7 +23,7 @@ const results: SliceResult[] = [
   { status: getStatus.io },
 ];
 
-test("requests and replies come out as they went in", () => {
+test("slice requests and replies survive encoding and decoding", () => {
   assert.deepEqual(decodeSliceRequest(Buffer.concat(encodeSliceRequest(wishes))), wishes);
   assert.deepEqual(decodeSliceReply(Buffer.concat(encodeSliceReply(results))), results);
 });
