@@ -4,12 +4,12 @@ import fs from "node:fs";
 export const directAlignBytes = 4096;
 /** A chunk of 64 KiB touches at most this many pages, wherever it begins. */
 const blockBytes = 17 * directAlignBytes;
-/** Alignment is found by trial for this many blocks at once, about 1 MiB: a slab. */
+/** The blocks in one slab (about 1 MiB). The alignment is found once per slab. */
 const slabBlocks = 15;
 const slabBytes = slabBlocks * blockBytes + directAlignBytes;
 /** The C library aligns memory to this. */
 const stepBytes = 16;
-/** Slabs kept though none of their blocks is lent. */
+/** The most completely unused slabs that are kept for reuse. */
 const idleSlabsMax = 5;
 
 /**
@@ -25,7 +25,7 @@ export class AlignedMemory {
     this.#probe = probe;
   }
 
-  /** `probePath`: a file that may be made and removed. null: direct I/O is not available here. */
+  /** Returns null if direct I/O is unavailable. Creates and removes a file at `probePath`. */
   static open(probePath: string): AlignedMemory | null {
     const { O_RDWR, O_CREAT, O_DIRECT } = fs.constants;
     if (O_DIRECT === undefined) return null;

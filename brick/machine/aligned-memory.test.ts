@@ -7,7 +7,7 @@ import { Prng } from "../host/prng.ts";
 import { MiB } from "../sizes.ts";
 import { AlignedMemory } from "./aligned-memory-io.ts";
 
-test("most returned memory is freed, whatever the order of its return", (t) => {
+test("aligned memory shrinks below 6 MiB once all blocks are returned, in any order", (t) => {
   const folder = mkdtempSync(join(tmpdir(), "endisk-aligned-"));
   t.after(() => rmSync(folder, { recursive: true }));
   const memory = AlignedMemory.open(join(folder, "probe"));

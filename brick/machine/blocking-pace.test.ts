@@ -22,11 +22,11 @@ function run(pace: BlockingPace, elapsedMs: (call: number) => number, forMs: num
   return { share: blocked / calls, lostMs };
 }
 
-test("quick calls block", () => {
+test("calls to a fast disk all run on the main thread", () => {
   assert.equal(run(new BlockingPace(options), () => 0.3, 10_000).share, 1);
 });
 
-test("calls keep blocking after an occasional stall", () => {
+test("an occasional stall does not move calls off the main thread", () => {
   const stalls = (call: number) => (call % 1000 === 999 ? 5 : 0.2);
   assert.equal(run(new BlockingPace(options), stalls, 60_000).share, 1);
 });
@@ -39,13 +39,13 @@ test("calls to a slow disk block for at most a fiftieth of the time", () => {
   }
 });
 
-test("a higher limit lets more slow calls block", () => {
+test("a higher share of lost time keeps more slow calls on the main thread", () => {
   const stalls = (call: number) => (call % 50 === 49 ? 5 : 0.2);
   assert.ok(run(new BlockingPace(options), stalls, 60_000).share < 0.5);
   assert.equal(run(new BlockingPace({ ...options, lostShareMax: 1 / 8 }), stalls, 60_000).share, 1);
 });
 
-test("ten seconds after the longest stall calls may block again", () => {
+test("even after a very long stall, calls may block again ten seconds later", () => {
   const pace = new BlockingPace(options);
   assert.ok(pace.mayBlock(0));
   pace.recordCall(100_000);
@@ -54,7 +54,7 @@ test("ten seconds after the longest stall calls may block again", () => {
   assert.equal(run(pace, () => 0.3, 1000, 10_100).share, 1);
 });
 
-test("calls keep blocking after one that was slow without using the device", () => {
+test("a slow call that did no device I/O does not move calls off the main thread", () => {
   let waited = false;
   const pace = new BlockingPace({ ...options, mayHaveWaited: () => waited });
   pace.recordCall(50);

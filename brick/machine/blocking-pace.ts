@@ -5,11 +5,11 @@
  * stall now and then; calls to a disk that is usually slow go to a thread.
  */
 export interface BlockingPaceOptions {
-  /** What a thread would cost anyway: no time is lost by calls that are quicker. */
+  /** The cost of using a thread. Calls that are faster than this count as losing no time. */
   readonly quickMs: number;
   /**
-   * Whether the device may have been involved since the last time this was asked. A slow call
-   * without it was merely preempted, which a thread would not have prevented. Absent: always true.
+   * Whether there may have been device I/O since the previous call of this function. A slow call
+   * without any was only preempted, which a thread would not have prevented. Defaults to true.
    */
   readonly mayHaveWaited?: () => boolean;
   /** The share of the time that slow calls may take. */
@@ -17,7 +17,7 @@ export interface BlockingPaceOptions {
 }
 
 const lostShareMaxDefault = 1 / 50;
-/** What may be lost at once after a quiet time: one stall of the disk. */
+/** The most blocking time that can be saved up: enough for one stall of the disk. */
 const allowanceMsMax = 10;
 /** Even after a very slow call, others may block again after this long. */
 const debtForMsMax = 10_000;

@@ -67,7 +67,7 @@ const pollEvents = new Int16Array(polled.buffer, 4);
 /** POLLRDHUP of Linux. A reset is reported without being asked for. */
 const peerHasClosed = 0x2000;
 
-/** Whether the peer has closed or reset a TCP socket, even if unread data lie before that. */
+/** Whether the peer has closed or reset a TCP socket, even if unread data is still queued. */
 export function isSocketClosedByPeer(fd: number): boolean {
   polled[0] = fd;
   pollEvents[0] = peerHasClosed;

@@ -29,7 +29,7 @@ test("reserved space reads as zeros", async (t) => {
   assert.ok(buffer.every((byte) => byte === 0));
 });
 
-test("a full file system is told from one that cannot reserve space", async (t) => {
+test("reserving more space than the file system has rejects with a no-space error", async (t) => {
   // tmpfs refuses a too large request at once; other file systems might fill up first.
   const file = await fileIn(t, "/dev/shm");
   await assert.rejects(reserveFileSpace(file.fd, 0, 1024 * 1024 * GiB), (error) =>

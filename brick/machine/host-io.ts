@@ -20,7 +20,10 @@ import { call, toDiskError } from "./disk-call-io.ts";
 import { type KvMemory, openRealKv } from "./kv-io.ts";
 import { UncachedFile } from "./uncached-file-io.ts";
 
-/** The real `Host`: node:fs, RocksDB and the process's clock. */
+/**
+ * The real `Host`, on node:fs, RocksDB and the process's clock. Everything else in a brick uses
+ * only that interface, so that it can also run in the simulator.
+ */
 
 /** Exit code after a failed assertion or flush. */
 export const crashExitCode = 70;
@@ -29,12 +32,12 @@ const folderMode = 0o700;
 const fileMode = 0o600;
 /** Name of a short-lived file for testing direct I/O. */
 const probeName = "probe";
-/** Longer calls always run on a thread. */
+/** Larger reads and writes always run on a worker thread. */
 const blockingReadBytesMax = 64 * KiB;
 const blockingWriteBytesMax = 256 * KiB;
 /** Up to this size a commit holds one or two commands, so the brick has little else to do. */
 const loneWriteBytesMax = 16 * KiB;
-/** Such a brick keeps blocking on a disk that stalls once in a hundred commits. */
+/** Such small writes stay on the main thread even if one commit in a hundred stalls. */
 const loneLostShareMax = 1 / 8;
 
 export interface RealHostOptions {
@@ -66,7 +69,7 @@ export async function openRealHost(options: RealHostOptions): Promise<Host> {
   };
 }
 
-/** A stack says nothing of a disk that fails; the folder says which disk it is. */
+/** For a disk error, the folder identifies the failing disk; a stack trace would not help. */
 function crashText(reason: unknown, dataFolder: string): string {
   if (reason instanceof DiskError) return `${reason.message}, in ${dataFolder}`;
   return reason instanceof Error ? (reason.stack ?? reason.message) : String(reason);
@@ -143,8 +146,8 @@ export async function openRealDisk(
     },
     syncFolder: (folder) => syncFolder(at(folder)),
     freeBytes: async () => {
-      const facts = await call<fs.StatsFs>((done) => fs.statfs(root, done));
-      return facts.bavail * facts.bsize;
+      const stats = await call<fs.StatsFs>((done) => fs.statfs(root, done));
+      return stats.bavail * stats.bsize;
     },
     openKv: async (folder) => {
       await makeFolder(at(folder));
@@ -154,8 +157,8 @@ export async function openRealDisk(
 }
 
 /**
- * Returns a function that says whether this process has read from a device since the last call.
- * Systems that count reads also count writes, and there are always some; without any, assume so.
+ * Returns a function that tells whether this process has read from a device since its last call. If
+ * no writes are counted either, the system keeps no such statistics, and the answer is yes.
  */
 function deviceReads(): () => boolean {
   let before = 0;
@@ -315,7 +318,7 @@ class RealFile implements DiskFile {
     return call((done) => fs.close(this.#fd, done));
   }
 
-  /** Another file may have the descriptor of a closed one. */
+  /** Guards against use after close, when another file may have the same descriptor. */
   #check(): void {
     assert(this.#open, `${this.#name} is closed`);
   }

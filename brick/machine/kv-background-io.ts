@@ -25,7 +25,7 @@ export interface KvBackground {
   write(batch: EncodedBatch, done: Done): void;
   scan(range: KvRange): Promise<EncodedBatch>;
   getMany(keys: readonly Buffer[]): Promise<(Buffer | undefined)[]>;
-  /** Runs `act` while no read is in progress. */
+  /** Runs `act` while no background read is in progress. */
   runExclusively(act: () => void): void;
   end(): Promise<void>;
 }
@@ -84,7 +84,7 @@ export class KvThread implements KvBackground {
   /** Callbacks for the tasks in flight, in order. */
   #callbacks: ((answer: KvAnswer) => void)[] = [];
   #idle: NodeJS.Timeout | undefined;
-  /** Resolves when all threads that were told to end have ended. */
+  /** Resolves when all terminated threads have exited. */
   #ending: Promise<unknown> = Promise.resolve();
 
   constructor(data: Omit<KvThreadData, "lock">, idleMsMax = idleMsDefault) {

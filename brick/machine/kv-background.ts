@@ -18,7 +18,7 @@ export interface SentRange {
   readonly limit: number;
 }
 
-/** Write a synced batch, read a range, or look up keys, which are packed like removals. */
+/** A task: write a synced batch, scan a range, or look up keys (encoded with null values). */
 export type KvTask =
   | { readonly write: EncodedBatch }
   | { readonly range: SentRange }
@@ -30,7 +30,7 @@ export function memoryOfTask(task: KvTask): ArrayBuffer[] {
   return memoryOf("write" in task ? task.write : task.keys);
 }
 
-/** Tasks are answered in order: a write with no pairs, keys with a change to each one's value. */
+/** Answers come in task order. `pairs` holds the results of a read, and is empty for a write. */
 export type KvAnswer = { readonly pairs: EncodedBatch } | { readonly failure: string };
 
 /** Takes the lock, blocking this thread until it is free. Returns the function that releases it. */

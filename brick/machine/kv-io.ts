@@ -24,9 +24,9 @@ import { startThread } from "./threads-io.ts";
  * log stays on, but only batches that ask for it are synced.
  */
 
-/** Cached blocks of table files, recent writes not in tables yet, and background threads. */
+/** Memory settings: the block cache, the memtables and the number of background threads. */
 export type KvMemory = Pick<MemoryParts, "kvCacheBytes" | "kvMemtableBytes" | "kvThreads">;
-/** Absent keys are found without reading, except for one in a hundred. */
+/** With this Bloom filter, 99% of look-ups for absent keys need no disk read. */
 const kvBloomBitsPerKey = 10;
 const kvBlockBytes = 8 * KiB;
 const kvBackgroundThreads = 2;
@@ -63,8 +63,8 @@ export async function openRealKv(
   const options = {
     createIfMissing: true,
     cacheSize: kvCacheBytes,
-    // Filters and block indexes stay in memory, beside the cache. Inside it they push each other
-    // out from about 230 GiB of data on: at 1 TiB a look-up then read 30 KiB instead of 5.
+    // Filters and block indexes stay in memory, outside the cache. Inside it they evict each other
+    // above about 230 GiB of data: at 1 TiB a look-up then read 30 KiB instead of 5.
     cacheIndexAndFilterBlocks: false,
     filterPolicy: `bloomfilter:${kvBloomBitsPerKey}`,
     blockSize: kvBlockBytes,
@@ -143,7 +143,7 @@ export async function openRealKv(
       try {
         await promised((done) => rocks.db_close(store, done));
       } catch (error) {
-        // The store is closed; the error only repeats why it took no writes.
+        // The store has closed anyway; the error only repeats the earlier lack of space.
         if (!isNoSpace(error)) throw error;
       }
     },

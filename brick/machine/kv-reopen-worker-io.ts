@@ -15,7 +15,7 @@ interface Binding {
 const { bindingPath, handle, options, state } = workerData as KvReopening;
 const rocks = createRequire(import.meta.url)(bindingPath) as Binding;
 const store = rocks.db_init(handle);
-// An error on closing only repeats why the store took no writes.
+// An error on closing only repeats the earlier write failure, so it is ignored.
 rocks.db_close(store, () => {
   rocks.db_open(store, options, (error) => {
     Atomics.store(state, 0, error === null ? reopenDone : reopenFailed);

@@ -12,7 +12,7 @@ export interface RocksBatches {
   batch_write(store: RocksStore, batch: RocksBatch, options: { sync: boolean }): void;
 }
 
-/** The part that reads. */
+/** The part of RocksDB's native binding that reads. */
 export interface RocksReads {
   db_get_many_sync(
     store: RocksStore,
@@ -66,12 +66,12 @@ export function getMany(
 ): (Buffer | undefined)[] {
   if (keys.length === 0) return [];
   const values = rocks.db_get_many_sync(store, keys, readOptions);
-  // null means a read beyond a limit, which we never set.
+  // The binding returns null only if a read limit is exceeded, and we set none.
   for (const value of values) assert(value !== null);
   return values as (Buffer | undefined)[];
 }
 
-/** Like `getMany`, for keys packed like removals; the result can move to another thread. */
+/** Like `getMany`, with keys and results encoded as batches that can move between threads. */
 export function packValues(rocks: RocksReads, store: RocksStore, keys: EncodedBatch): EncodedBatch {
   const values = getMany(
     rocks,

@@ -9,9 +9,9 @@ interface DirectFile extends DiskFile {
 }
 
 /**
- * Bypasses the page cache (O_DIRECT), for data that is written and hardly read again. On some
- * virtual machines a new page in the cache costs ten times as much as writing it. Partial pages use
- * the cache, as does everything that the file system refuses.
+ * Bypasses the page cache (O_DIRECT), for data that is written and rarely read again. On some
+ * virtual machines a new page in the cache costs ten times as much as writing it. Partial pages go
+ * through the cache, as does any call for which the file system refuses direct I/O.
  */
 export class UncachedFile implements DiskFile {
   readonly #cached: DiskFile;
@@ -38,7 +38,7 @@ export class UncachedFile implements DiskFile {
       }
       const skipped = offsetBytes - from;
       const foundBytes = Math.max(0, Math.min(filled - skipped, lengthBytes));
-      // Copied, because the blocks are lent to others next.
+      // Copied, because the aligned blocks are about to be reused.
       const bytes = allocateForRead(foundBytes);
       copyInto([bytes], slicesOf(blocks, skipped, foundBytes));
       return bytes;
