@@ -7,7 +7,7 @@ interface Entry extends Keyed<Entry> {
   readonly value: number;
 }
 
-test("a table behaves like a Map, and removed entries link to nothing", () => {
+test("a KeyTable behaves like a Map, and removed entries keep no others alive", () => {
   const prng = new Prng(1);
   const table = new KeyTable<Entry>();
   const model = new Map<string, Entry>();

@@ -10,8 +10,8 @@ export interface Keyed<T> {
 const bucketCount = 1024;
 
 /**
- * Work in flight for chunks, by key. It replaces a Map for the reason given at `NumberMap`: a
- * removed entry keeps nothing else alive. Keys are hashes, so their first bytes serve as the hash.
+ * A table of in-flight operations by chunk key. Unlike in a Map (see `NumberMap`), a removed entry
+ * keeps nothing else alive. Keys are hashes, so their first bytes serve as the table's hash.
  */
 export class KeyTable<T extends Keyed<T>> {
   size = 0;

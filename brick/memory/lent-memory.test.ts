@@ -10,7 +10,7 @@ import {
   spareMemoryBytes,
 } from "./lent-memory.ts";
 
-test("after giving memory back every view of it is empty", () => {
+test("giving a buffer back detaches it, so that every view of it is empty", () => {
   const bytes = Buffer.allocUnsafeSlow(100).fill(7);
   const views = [bytes.subarray(0, 10), bytes.subarray(50), new Uint8Array(bytes.buffer)];
   giveBack(bytes);
@@ -26,7 +26,7 @@ test("a slice of shared memory cannot be given back", () => {
   assert.throws(() => giveBack(bytes));
 });
 
-test("the last release gives all memory back, once", () => {
+test("LentMemory frees all its pieces on the last release, and only once", () => {
   const memory = new LentMemory();
   const given: number[] = [];
   memory.add(() => given.push(1));
@@ -56,7 +56,7 @@ test("memory that was given back is lent again, for data of about the same lengt
   giveBack(second);
 });
 
-test("spare memory is limited", () => {
+test("the pool keeps at most 8 MiB of returned memory", () => {
   dropSpareMemory();
   const lent = Array.from({ length: 40 }, (_, at) => lend((at % 2 === 0 ? 1 : 2) * 2 ** 20));
   for (const bytes of lent) giveBack(bytes);
@@ -68,7 +68,7 @@ test("spare memory is limited", () => {
   assert.equal(spareMemoryBytes(), 0);
 });
 
-test("bytes in shared memory are not whole", () => {
+test("isWhole is true only for a buffer that owns all of its memory", () => {
   const bytes = lend(3 * lentBytesMin);
   assert.ok(isWhole(bytes));
   assert.ok(!isWhole(bytes.subarray(1)));

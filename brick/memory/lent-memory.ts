@@ -2,18 +2,18 @@ import { assert } from "../assert.ts";
 import { MiB } from "../sizes.ts";
 
 /**
- * Reused memory for large data that is received or read. V8 counts such buffers towards its heap
- * and runs a full collection for every few dozen MiB of them; buffers that are given back by hand
- * do not count.
+ * A pool for large receive and read buffers. V8 counts such buffers towards its heap and runs a
+ * full collection for every few dozen MiB of them; buffers that are given back explicitly do not
+ * count.
  *
- * Giving memory back detaches it: every remaining view has length 0, so a late reader never sees
- * another buffer's bytes. Memory that is not given back is garbage-collected as usual.
+ * Giving a buffer back detaches it: every remaining view has length 0, so a late reader never sees
+ * another buffer's bytes. A buffer that is not given back is garbage-collected as usual.
  *
- * Some of it is kept for the next `lend`, because the C library would split it up and then need new
- * memory for the next large buffer.
+ * Some memory is kept for the next `lend`, because the C library would fragment it and then need
+ * new memory for the next large buffer.
  */
 
-/** Shorter data share memory with others and are never given back. */
+/** Shorter buffers share their memory with others and are never given back. */
 export const lentBytesMin = 64 * 1024;
 
 const spareBytesMax = 8 * MiB;
@@ -30,7 +30,7 @@ export function lend(lengthBytes: number): Buffer {
   return Buffer.from(memory, 0, lengthBytes);
 }
 
-/** Whether the bytes have their memory for themselves, so that it may be given back. */
+/** Whether the buffer owns all of its underlying memory, so that it may be given back. */
 export function isWhole(bytes: Buffer): boolean {
   return (
     bytes.length > 0 &&
@@ -40,7 +40,7 @@ export function isWhole(bytes: Buffer): boolean {
   );
 }
 
-/** Whether the bytes should be given back after use: long ones that have their own memory. */
+/** Whether the buffer should be given back after use: it is long and owns its memory. */
 export function isLent(bytes: Buffer): boolean {
   return bytes.length >= lentBytesMin && isWhole(bytes);
 }

@@ -3,8 +3,8 @@ import { describe, it } from "node:test";
 import { Prng } from "../host/prng.ts";
 import { LinkedSet, type ListNode } from "./linked-set.ts";
 
-describe("a linkedSet", () => {
-  it("keeps the order of entering, whoever leaves", () => {
+describe("a LinkedSet", () => {
+  it("keeps insertion order through random insertions and removals", () => {
     const prng = new Prng(5);
     const linkedSet = new LinkedSet<number>();
     let listNodes: ListNode<number>[] = [];

@@ -1,15 +1,15 @@
-/** A member's node in a `LinkedSet`; kept by the code that entered it. */
+/** A value's node in a `LinkedSet`. The caller keeps it in order to remove the value. */
 export interface ListNode<T> {
   readonly value: T;
   before: ListNode<T> | null;
   after: ListNode<T> | null;
-  /** null after leaving. */
+  /** Null once the node has been removed. */
   linkedSet: LinkedSet<T> | null;
 }
 
 /**
- * A set in insertion order, for things that come and go with every command. It replaces a Set for
- * the reason given at `NumberMap`: a removed node keeps no other node alive.
+ * A set in insertion order, for entries that are added and removed with every command. Unlike in a
+ * Set (see `NumberMap`), a removed node keeps no other node alive.
  */
 export class LinkedSet<T> {
   size = 0;
@@ -29,7 +29,7 @@ export class LinkedSet<T> {
     return listNode;
   }
 
-  /** Returns false if the node had left before. */
+  /** Removes the node. Returns false if it is not in this set. */
   leave(listNode: ListNode<T>): boolean {
     if (listNode.linkedSet !== this) return false;
     const { before, after } = listNode;
@@ -54,7 +54,7 @@ export class LinkedSet<T> {
     return all;
   }
 
-  /** No member may leave during the iteration. */
+  /** No value may be removed during the iteration. */
   *[Symbol.iterator](): IterableIterator<T> {
     for (let listNode = this.#first; listNode !== null; listNode = listNode.after)
       yield listNode.value;

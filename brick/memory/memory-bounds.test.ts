@@ -15,14 +15,14 @@ const parts = memoryParts(256 * MiB);
 
 function keyOf(number: number): Buffer {
   const key = Buffer.alloc(32);
-  // Varies the bytes that the filter and the place cache use.
+  // Varies the bytes that the filter and the location cache use.
   for (let word = 0; word < 8; word += 1) {
     key.writeUInt32BE(Math.imul(number + 1, 0x9e3779b1 + 2 * word) >>> 0, 4 * word);
   }
   return key;
 }
 
-/** An index with this many chunks, which are invented when they are read. */
+/** A fake key-value store that generates this many chunk entries as they are read. */
 function endlessKv(entries: number): Kv {
   const entry = { segment: 1, epoch: 1, offsetBytes: 4096, lengthBytes: 4096, damaged: false };
   const value = encodeChunkEntry(entry);
@@ -49,7 +49,7 @@ function endlessKv(entries: number): Kv {
   };
 }
 
-test("an index of any size stays within its memory", () => {
+test("the chunk index of a 512 GiB brick stays within its memory budget", () => {
   const segments = { byNumber: new Map([[1, { epoch: 1 }]]) } as unknown as SegmentTable;
   // One brick's share of 1 TiB in chunks of 4 KiB. The start reads the first part of the index.
   const totals = { count: 2 ** 27, bytes: 2 ** 39 };
@@ -79,7 +79,7 @@ test("an overfull map cache stays within its limit", () => {
   assert.ok(cache.grainCount > grainsMax / 2);
 });
 
-test("stamps for all of half a terabyte fit into their memory", () => {
+test("garbage-collection stamps for a full 512 GiB brick fit into their memory budget", () => {
   const capacityBytes = 0.5 * TiB;
   const segmentBytes = 64 * MiB;
   const stamps = new Stamps(segmentBytes, slotBytesFor(capacityBytes, parts.stampBytes));

@@ -31,7 +31,7 @@ function fullBytes(parts: MemoryParts): number {
   );
 }
 
-test("full caches leave memory for work in progress, whatever the budget", () => {
+test("with any budget, full caches leave memory for requests in flight", () => {
   for (const bytes of [memoryBytesMin, 256 * MiB, 300 * MiB, 512 * MiB, 1 * GiB, 8 * GiB]) {
     const parts = memoryParts(bytes);
     assert.ok(memoryBaseBytes + fullBytes(parts) <= bytes, `${bytes / MiB} MiB`);
@@ -48,7 +48,7 @@ test("full caches leave memory for work in progress, whatever the budget", () =>
   }
 });
 
-test("a larger budget never shrinks any part", () => {
+test("a larger memory budget never shrinks any cache or queue", () => {
   let last = memoryParts(memoryBytesMin);
   for (let mib = 200; mib <= 4096; mib += 8) {
     const parts = memoryParts(mib * MiB);
@@ -67,7 +67,7 @@ test("the default budget is a small part of the machine's memory", () => {
   assert.equal(memoryBytesOn(2 * TiB), 4 * GiB);
 });
 
-test("V8 gets its limits as options", () => {
+test("the memory budget sets V8's heap flags and the allocator's trim threshold", () => {
   const { nodeFlags, environment } = memoryRuntime(256 * MiB);
   assert.deepEqual(nodeFlags, ["--max-old-space-size=1024", "--max-semi-space-size=8"]);
   assert.equal(environment.MALLOC_TRIM_THRESHOLD_, String(14 * MiB));
@@ -75,7 +75,7 @@ test("V8 gets its limits as options", () => {
   assert.deepEqual(ofMuch, ["--max-old-space-size=4096", "--max-semi-space-size=16"]);
 });
 
-test("longer slots let the stamps of a terabyte fit", () => {
+test("with a small budget, stamps use longer slots so that a 512 GiB brick fits", () => {
   const { stampBytes } = memoryParts(256 * MiB);
   // 1 TiB in two copies on four bricks.
   const capacityBytes = 0.5 * TiB;
@@ -87,7 +87,7 @@ test("longer slots let the stamps of a terabyte fit", () => {
   assert.equal(slotBytesFor(8 * GiB, stampBytes), slotBytes);
 });
 
-test("stamps of very large bricks take 64 MiB a terabyte", () => {
+test("garbage-collection stamps of very large bricks take at most 64 MiB per TiB", () => {
   for (const capacityBytes of [1 * TiB, 4 * TiB, 20 * TiB]) {
     const slot = slotBytesFor(capacityBytes, memoryParts(1 * GiB).stampBytes);
     const stampBytes = capacityBytes / slot / 4;

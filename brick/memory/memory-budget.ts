@@ -1,11 +1,11 @@
 import { GiB, KiB, MiB } from "../sizes.ts";
 
 /**
- * Divides the memory of a brick's process among its larger users: every bound follows from one
- * number. tools/endisk/server/brick-process.ts applies the parts.
+ * A brick must stay within the memory that the operator gives it. So the limit of every cache and
+ * queue is derived from that one number. tools/endisk/server/brick-process.ts applies the limits.
  */
 
-/** Not divided: program text, V8's basic heap, threads, and tables of fixed size. */
+/** The fixed overhead: program text, V8's basic heap, threads, and tables of fixed size. */
 export const memoryBaseBytes = 144 * MiB;
 export const memoryBytesMin = 192 * MiB;
 export const memoryBytesMax = 1024 * GiB;
@@ -19,7 +19,7 @@ export function memoryBytesOn(machineBytes: number): number {
   return Math.min(memoryBytesDefaultMax, Math.max(memoryBytesDefault, share));
 }
 
-/** One place in the cache of chunk places (store/index/place-cache.ts). */
+/** The size of one slot in the cache of chunk locations (store/index/location-cache.ts). */
 export const placeBytes = 32;
 
 export interface MemoryParts {
@@ -36,7 +36,7 @@ export interface MemoryParts {
   /** Grains and extents cached for each volume attached here. */
   readonly mapCacheGrainsMax: number;
   readonly mapCacheCellsMax: number;
-  /** Records of this brick's replicas. */
+  /** The cache of map records for this brick's shard replicas. */
   readonly mapTableBytes: number;
   /** Changes since the last checkpoint: entries of the chunk index, and records of replicas. */
   readonly changedChunksMax: number;
@@ -79,21 +79,25 @@ const grainBytes = 2 * 13;
 /** Enough for the largest record, message or grain. */
 const queueBytesMin = 8 * MiB;
 const cellsMin = 1024;
-/** More brings nothing, however large the budget. */
+/** A larger memtable gains nothing, however large the budget. */
 const kvMemtableBytesMax = 64 * MiB;
 /** Bytes that may queue for one peer; further messages are dropped. */
 export const sendQueueBytesMax = 64 * MiB;
 const logQueueBytesMax = 256 * MiB;
-/** Slots of 512 bytes up to half a terabyte; of 4 KiB, the longest, from four terabytes on. */
+/**
+ * Allows stamp slots of 512 bytes up to 512 GiB; from 4 TiB on, slots have their maximum, 4 KiB.
+ */
 const stampBytesMax = 256 * MiB;
 const grainsMax = 2 ** 20;
-const placesMax = 2 ** 20;
+const locationsMax = 2 ** 20;
 /**
- * Writing this many changes with their records takes 20 to 100 ms, during which a brick without a
- * background thread stands still.
+ * Checkpointing this many changes takes 20 to 100 ms, which stalls a brick that has no background
+ * thread.
  */
 const changedChunksMin = 8192;
-/** Just below the size at which the table of changes doubles; some arrive during a checkpoint. */
+/**
+ * Just below the size at which the table of changes doubles, leaving a margin for late arrivals.
+ */
 const changedChunksMax = 30_000;
 const changedRecordBytesMin = 8 * MiB;
 
@@ -105,7 +109,7 @@ export function memoryParts(memoryBytes: number): MemoryParts {
   const mapBytes = restBytes * shares.mapCache;
   // Two extents for each grain.
   const grains = Math.min(grainsMax, Math.floor(mapBytes / (grainBytes + 2 * cellBytes)));
-  const places = (restBytes * shares.placeCache) / placeBytes;
+  const locations = (restBytes * shares.placeCache) / placeBytes;
   const kvThreads = memoryBytes < kvThreadMemoryBytesMin ? 0 : 1;
   return {
     kvCacheBytes: share(shares.kvCache),
@@ -120,7 +124,7 @@ export function memoryParts(memoryBytes: number): MemoryParts {
     changedChunksMax: kvThreads === 0 ? changedChunksMin : changedChunksMax,
     changedRecordBytes: Math.max(changedRecordBytesMin, share(shares.mapTable)),
     keyFilterBytes: powerOfTwo(share(shares.keyFilter)),
-    placeCacheSlots: powerOfTwo(Math.min(places, placesMax)),
+    placeCacheSlots: powerOfTwo(Math.min(locations, locationsMax)),
     stampBytes: share(shares.stamps, stampBytesMax),
     sendQueueBytes: Math.max(queueBytesMin, share(1 / 8, sendQueueBytesMax)),
     logQueueBytes: Math.max(queueBytesMin, share(1 / 4, logQueueBytesMax)),

@@ -3,8 +3,8 @@ import { describe, it } from "node:test";
 import { Prng } from "../host/prng.ts";
 import { NumberMap } from "./number-map.ts";
 
-describe("a map from numbers", () => {
-  it("does what a Map does, in the same order", () => {
+describe("a NumberMap", () => {
+  it("behaves like a Map, including its iteration order", () => {
     for (let seed = 1; seed <= 40; seed += 1) {
       const prng = new Prng(seed);
       const map = new NumberMap<number>();
@@ -37,7 +37,7 @@ describe("a map from numbers", () => {
     }
   });
 
-  it("may lose keys while it is gone through", () => {
+  it("allows keys to be deleted during iteration", () => {
     const map = new NumberMap<string>();
     for (let key = 0; key < 100; key += 1) map.set(key, `${key}`);
     const seen: number[] = [];
@@ -53,7 +53,7 @@ describe("a map from numbers", () => {
     assert.equal(map.size, 0);
   });
 
-  it("keeps keys that share the low bits apart", () => {
+  it("distinguishes keys that differ only above their low 32 bits", () => {
     const map = new NumberMap<number>();
     for (let at = 0; at < 1000; at += 1) map.set(at * 2 ** 32 + 7, at);
     for (let at = 0; at < 1000; at += 1) assert.equal(map.get(at * 2 ** 32 + 7), at);

@@ -12,22 +12,22 @@
 export class NumberMap<V> {
   size = 0;
   /** Hash table with open addressing, twice as long as the slots: 0 is empty, else slot + 1. */
-  #places: Int32Array;
+  #buckets: Int32Array;
   #keys: Float64Array;
   #values: (V | undefined)[];
   /** Slots in use, holes included. */
   #filled = 0;
 
   constructor(entries?: Iterable<readonly [number, V]>) {
-    this.#places = new Int32Array(2 * slotsMin);
+    this.#buckets = new Int32Array(2 * slotsMin);
     this.#keys = new Float64Array(slotsMin);
     this.#values = new Array<V | undefined>(slotsMin).fill(undefined);
     if (entries !== undefined) for (const [key, value] of entries) this.set(key, value);
   }
 
   get(key: number): V | undefined {
-    const place = this.#find(key);
-    return place < 0 ? undefined : this.#values[this.#places[place]! - 1];
+    const bucket = this.#find(key);
+    return bucket < 0 ? undefined : this.#values[this.#buckets[bucket]! - 1];
   }
 
   has(key: number): boolean {
@@ -37,7 +37,7 @@ export class NumberMap<V> {
   set(key: number, value: V): this {
     const found = this.#find(key);
     if (found >= 0) {
-      this.#values[this.#places[found]! - 1] = value;
+      this.#values[this.#buckets[found]! - 1] = value;
       return this;
     }
     if (this.#filled === this.#keys.length) this.#makeSpace();
@@ -53,7 +53,7 @@ export class NumberMap<V> {
   delete(key: number): boolean {
     const found = this.#find(key);
     if (found < 0) return false;
-    const slot = this.#places[found]! - 1;
+    const slot = this.#buckets[found]! - 1;
     this.#keys[slot] = hole;
     this.#values[slot] = undefined;
     this.size -= 1;
@@ -64,7 +64,7 @@ export class NumberMap<V> {
 
   clear(): void {
     if (this.#filled === 0) return;
-    this.#places.fill(0);
+    this.#buckets.fill(0);
     this.#values.fill(undefined);
     this.#filled = 0;
     this.size = 0;
@@ -88,43 +88,43 @@ export class NumberMap<V> {
     }
   }
 
-  /** Index in `#places` of the key's slot, or -1. */
+  /** The index in `#buckets` of the key's slot, or -1. */
   #find(key: number): number {
-    const places = this.#places;
-    const mask = places.length - 1;
-    for (let place = hashOf(key) & mask; ; place = (place + 1) & mask) {
-      const slot = places[place]!;
+    const buckets = this.#buckets;
+    const mask = buckets.length - 1;
+    for (let bucket = hashOf(key) & mask; ; bucket = (bucket + 1) & mask) {
+      const slot = buckets[bucket]!;
       if (slot === 0) return -1;
-      if (this.#keys[slot - 1] === key) return place;
+      if (this.#keys[slot - 1] === key) return bucket;
     }
   }
 
   #put(slot: number, key: number): void {
-    const places = this.#places;
-    const mask = places.length - 1;
-    let place = hashOf(key) & mask;
-    while (places[place] !== 0) place = (place + 1) & mask;
-    places[place] = slot + 1;
+    const buckets = this.#buckets;
+    const mask = buckets.length - 1;
+    let bucket = hashOf(key) & mask;
+    while (buckets[bucket] !== 0) bucket = (bucket + 1) & mask;
+    buckets[bucket] = slot + 1;
   }
 
-  /** Empties a place, and moves up later entries that had been displaced by it. */
-  #close(place: number): void {
-    const places = this.#places;
-    const mask = places.length - 1;
-    let empty = place;
-    for (let next = (place + 1) & mask; ; next = (next + 1) & mask) {
-      const slot = places[next]!;
+  /** Empties a bucket, and shifts back later entries that had collided with it. */
+  #close(bucket: number): void {
+    const buckets = this.#buckets;
+    const mask = buckets.length - 1;
+    let empty = bucket;
+    for (let next = (bucket + 1) & mask; ; next = (next + 1) & mask) {
+      const slot = buckets[next]!;
       if (slot === 0) break;
       const home = hashOf(this.#keys[slot - 1]!) & mask;
-      // An entry stays if its home lies between the empty place and itself, cyclically.
+      // An entry stays if its home bucket lies between the empty bucket and itself, cyclically.
       if (((next - home) & mask) < ((next - empty) & mask)) continue;
-      places[empty] = slot;
+      buckets[empty] = slot;
       empty = next;
     }
-    places[empty] = 0;
+    buckets[empty] = 0;
   }
 
-  /** All slots are used: closes the holes if there are many, else doubles the tables. */
+  /** When all slots are used: compacts them if many are holes, else doubles the tables. */
   #makeSpace(): void {
     const keys = this.#keys;
     const values = this.#values;
@@ -132,8 +132,8 @@ export class NumberMap<V> {
     if (2 * this.size > slots) {
       this.#keys = new Float64Array(2 * slots);
       this.#values = new Array<V | undefined>(2 * slots).fill(undefined);
-      this.#places = new Int32Array(4 * slots);
-    } else this.#places.fill(0);
+      this.#buckets = new Int32Array(4 * slots);
+    } else this.#buckets.fill(0);
     let to = 0;
     for (let slot = 0; slot < slots; slot += 1) {
       const key = keys[slot]!;

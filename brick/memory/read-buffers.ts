@@ -2,7 +2,7 @@ import { KiB } from "../sizes.ts";
 import { lend, lentBytesMin } from "./lent-memory.ts";
 import { SmallBufferPool } from "./small-buffers.ts";
 
-/** Short reads share memory: separate memory costs a 4 KiB read as much as the read itself. */
+/** Short reads share a pool: a separate allocation would cost as much as a 4 KiB read itself. */
 const shortReads = new SmallBufferPool(64 * KiB);
 
 /** Memory for data read from a file. Long buffers may be given back after use. */

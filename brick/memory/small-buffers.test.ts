@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { copyIfPinning, SmallBufferPool } from "./small-buffers.ts";
 
-test("a long-lived buffer keeps little other memory alive", () => {
+test("copyIfPinning copies a small slice of a large buffer, but not a large slice", () => {
   const received = Buffer.alloc(4096, 7);
   const small = copyIfPinning(received.subarray(100, 200));
   assert.deepEqual(small, Buffer.alloc(100, 7));
@@ -11,7 +11,7 @@ test("a long-lived buffer keeps little other memory alive", () => {
   assert.equal(copyIfPinning(most), most);
 });
 
-test("a pool's buffers do not overlap, and share small pieces", () => {
+test("buffers from a pool share its pieces of memory without overlapping", () => {
   const pool = new SmallBufferPool(1024);
   const lengths = [300, 300, 300, 300, 513, 0, 512, 1, 2000];
   const taken = lengths.map((length, at) => pool.take(length).fill(at + 1));

@@ -6,7 +6,7 @@
 /** A buffer may keep at most this many times its own length alive. */
 const pinnedRatioMax = 2;
 
-/** The bytes themselves, or a copy if they are only a small part of their memory. */
+/** Returns the buffer, or a copy if it would keep much more memory alive than it uses. */
 export function copyIfPinning(bytes: Buffer): Buffer {
   if (bytes.buffer.byteLength <= bytes.length * pinnedRatioMax) return bytes;
   const copy = Buffer.allocUnsafeSlow(bytes.length);
@@ -15,8 +15,8 @@ export function copyIfPinning(bytes: Buffer): Buffer {
 }
 
 /**
- * Small buffers of one kind, cut from pieces that they share with nothing else. That is cheaper
- * than separate memory for each, and buffers made together are usually freed together.
+ * Allocates small buffers of one kind from pieces of memory reserved for that kind. That is cheaper
+ * than separate allocations, and buffers made together are usually freed together.
  */
 export class SmallBufferPool {
   readonly #pieceBytes: number;
