@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { SimWorld } from "../../test/sim/host/sim-host.ts";
 import { ChangeWaits } from "./change-waits.ts";
 
-test("a caller waits for a change until its time is over", async () => {
+test("a waiter is woken by a change or by its timeout, and is then removed", async () => {
   const world = new SimWorld(1);
   const { clock } = world.host(1);
   const waits = new ChangeWaits(clock);

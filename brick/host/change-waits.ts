@@ -1,8 +1,8 @@
 import type { Clock } from "./host.ts";
 
 /**
- * Callers that wait for the next change, each for a limited time. Those whose time is over are
- * removed: without a quorum nothing changes for hours, while commands keep being retried.
+ * Lets callers wait for the next change, with a timeout. Timed-out waiters are removed, or they
+ * would pile up: without a quorum nothing changes for hours, while commands keep being retried.
  */
 export class ChangeWaits {
   readonly #clock: Clock;

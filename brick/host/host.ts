@@ -18,8 +18,8 @@ export interface Host {
   /** One line of text for the operator. Never a secret, never user data. */
   log(line: string): void;
   /**
-   * Ends this brick at once, as a crash would, so that it answers nothing more: for a failed
-   * assertion or a failed flush. In the simulator only this brick stops.
+   * Stops this brick at once, as a crash would, after a failed assertion or a failed flush. In the
+   * simulator only this brick stops.
    */
   crash(reason: unknown): never;
 }
@@ -27,7 +27,7 @@ export interface Host {
 export interface Clock {
   /** Milliseconds since an arbitrary moment, with a fraction; never goes backwards. */
   nowMs(): number;
-  /** Wall-clock milliseconds since 1970; may jump. For people and origins, never for leases. */
+  /** Wall-clock milliseconds since 1970; may jump. For display and origins, never for leases. */
   wallMs(): number;
   /** Runs `action` once, not before `delayMs` has passed. The handle cancels it. */
   after(delayMs: number, action: () => void): TimerHandle;
@@ -92,7 +92,7 @@ export interface DiskFile {
    * probably not in the page cache, so the read must not block the thread.
    */
   read(offsetBytes: number, lengthBytes: number, isCold?: boolean): Promise<Buffer>;
-  /** Reads at once if that does not block for long; null: use `read`. */
+  /** Reads synchronously if that will not block for long. On null, use `read`. */
   readNow?(offsetBytes: number, lengthBytes: number): Buffer | null;
   /** One gathered write. The buffers belong to the call until it resolves. */
   write(offsetBytes: number, buffers: readonly Buffer[]): Promise<void>;
@@ -102,7 +102,7 @@ export interface DiskFile {
   /**
    * Reserves space for this range without writing it; new bytes read as zeros. Durable after
    * `sync`. Returns false if the file system cannot do this. A failed call may leave some space
-   * reserved behind the end of the file.
+   * reserved beyond the end of the file.
    */
   allocate?(offsetBytes: number, lengthBytes: number): Promise<boolean>;
   truncate(sizeBytes: number): Promise<void>;
@@ -117,7 +117,7 @@ export interface DiskFile {
 export interface Kv {
   get(key: Buffer): Buffer | undefined;
   getMany(keys: readonly Buffer[]): (Buffer | undefined)[];
-  /** Like `getMany`, without blocking the thread. All values are from one moment. */
+  /** Like `getMany`, without blocking the thread. The values come from one consistent view. */
   getManyLater(keys: readonly Buffer[]): Promise<(Buffer | undefined)[]>;
   /** Applies all or nothing. With `sync`, it and all batches before it survive a power cut. */
   write(batch: readonly KvChange[], options: { sync: boolean }): void;
@@ -130,13 +130,13 @@ export interface Kv {
   /** At most `limit` pairs with start <= key < end, in order of keys. */
   range(start: Buffer, end: Buffer, limit: number): [Buffer, Buffer][];
   /**
-   * Like `range`, without blocking the thread, with the pairs packed as a batch. For long reads
-   * that can wait. All pairs are from one moment.
+   * Like `range`, without blocking the thread, with the pairs encoded as a batch. For long reads
+   * that can wait. The pairs come from one consistent view.
    */
   scan(range: KvRange): Promise<EncodedBatch>;
-  /** A write or a background job found no space. The store takes no writes until it is reopened. */
+  /** True after a write or background job found no space. Writes then fail until `reopen`. */
   hasFailed(): boolean;
-  /** About how much is only in memory and the store's own log. Opening writes as much. */
+  /** Roughly how many bytes are only in memtables and the store's own log. A reopen writes them. */
   unflushedBytes(): number;
   /**
    * Closes and reopens the store in place. Blocks the thread meanwhile, so that no read meets a
@@ -154,7 +154,7 @@ export interface KvRange {
   readonly limit: number;
 }
 
-/** Changes, or pairs, encoded by kv-batch.ts. */
+/** Changes, or the key-value pairs of a read, encoded by kv-batch.ts. */
 export type EncodedBatch = readonly Uint8Array[];
 
 export interface KvChange {
@@ -175,33 +175,32 @@ export interface Network {
    * been sent.
    */
   send(to: BrickNumber, message: Message): void;
-  /** The receiver of everything. Set once, before the first message can arrive. */
+  /** Sets the receiver of all messages. Call once, before the first message can arrive. */
   onMessage(receiver: (from: BrickNumber, message: Message) => void): void;
   /** Current addresses. A brick without one can be sent to only after it has connected to us. */
   setPeers(peers: ReadonlyMap<BrickNumber, string>): void;
 }
 
 /**
- * One question to another brick, on a connection of its own. The network knows a brick by its
- * number alone, so a second copy of a brick that used it would take over the connections of the
- * first.
+ * Asks another brick one question, on a separate connection. The network identifies a brick only by
+ * its number, so a clone of a brick that used it would take over the original's connections.
  */
 export interface Inquiries {
-  /** The answer of that brick at that address; null: there is none within `timeoutMs`. */
+  /** Resolves to the brick's answer, or to null if none arrives within `timeoutMs`. */
   ask(
     to: BrickNumber,
     address: string,
     question: Buffer,
     timeoutMs: number,
   ): Promise<Buffer | null>;
-  /** Set once. Questions that come before that get no answer. */
+  /** Sets the handler, once. Questions that arrive earlier get no answer. */
   onQuestion(answer: (from: BrickNumber, question: Buffer) => Buffer): void;
 }
 
 export interface Message {
   /** One of messageType in rpc/message-types.ts. */
   type: number;
-  /** Pairs a reply with its request; 0 when neither. */
+  /** Pairs a reply with its request; 0 in a one-way message. */
   request: number;
   /** True in replies. */
   reply: boolean;
@@ -214,7 +213,7 @@ export interface Message {
    * which the receiver checks by their keys.
    */
   sealedParts?: number;
-  /** The unencoded body of a message to oneself; `body` is empty then. */
+  /** The unencoded body of a brick's message to itself; `body` is then empty. */
   localBody?: LocalMessage;
   /**
    * Gives the body's memory back; called once. The network calls it when a message has been sent or

@@ -4,7 +4,7 @@ import type { KvChange } from "./host.ts";
 import { decodeBatch, encodeBatch } from "./kv-batch.ts";
 import { Prng } from "./prng.ts";
 
-test("a batch is read as it was written, empty values and removed keys included", () => {
+test("a batch survives encoding and decoding, including empty values and deletions", () => {
   const prng = new Prng(5);
   const bytes = (length: number) => Buffer.alloc(length, prng.between(0, 255));
   for (let round = 0; round < 50; round += 1) {
@@ -17,7 +17,7 @@ test("a batch is read as it was written, empty values and removed keys included"
   }
 });
 
-test("a batch that ends within a change is refused", () => {
+test("decoding a truncated batch throws", () => {
   const [whole] = encodeBatch([{ key: Buffer.from("key"), value: Buffer.from("value") }]);
   assert.throws(() => [...decodeBatch([whole!.subarray(0, whole!.length - 1)])]);
 });

@@ -1,16 +1,16 @@
 import type { Clock } from "./host.ts";
 
 interface RepeatedWork {
-  /** Until the next step, after one that had something to do. */
+  /** The pause after a step that did some work. */
   readonly pauseMs: number;
-  /** Until the next step, after one that had not. */
+  /** The pause after a step that found nothing to do. */
   readonly idleMs: number;
   isClosed(): boolean;
-  /** Answers whether there was something to do. */
+  /** Resolves to whether the step did any work. */
   step(): Promise<boolean>;
 }
 
-/** Does one step after the other until the work is closed. The first one begins after `delayMs`. */
+/** Runs steps one after another until `isClosed`. The first begins after `delayMs`. */
 export function repeatSteps(clock: Clock, work: RepeatedWork, delayMs = work.idleMs): void {
   clock.after(delayMs, () => {
     if (work.isClosed()) return;

@@ -19,13 +19,13 @@ export class ShortTurns {
     this.#clock = clock;
   }
 
-  /** Counts a chunk of `lengthBytes`, and says whether to call `next` before the following one. */
+  /** Accounts for a chunk of `lengthBytes`. If it returns true, await `next` before continuing. */
   spend(lengthBytes: number): boolean {
     this.#leftBytes -= chunkCostBytes + lengthBytes;
     return this.#leftBytes <= 0;
   }
 
-  /** Resolves after everything that was ready has run. */
+  /** Yields to the event loop, and starts a new turn's budget. */
   next(): Promise<void> {
     this.#leftBytes = turnBytes;
     return new Promise((resolve) => this.#clock.soon(resolve));
