@@ -3,7 +3,7 @@ const minute = 60 * second;
 const hour = 60 * minute;
 const day = 24 * hour;
 
-/** A span of time for people, rounded down: "40 s", "3 min", "2 h 5 min", "4 d 3 h". */
+/** Formats a duration, rounded down: "40 s", "3 min", "2 h 5 min", "4 d 3 h". */
 export function durationText(spanMs: number): string {
   const ms = Math.max(0, spanMs);
   if (ms < minute) return `${Math.floor(ms / second)} s`;
@@ -15,7 +15,7 @@ export function durationText(spanMs: number): string {
   return rest === 0 ? whole : `${whole} ${rest} ${smallName}`;
 }
 
-/** For a span that an operator chose and may type in again: nothing is left out, "1 min 30 s". */
+/** Formats a duration without rounding, so that an operator can type it back: "1 min 30 s". */
 export function exactDurationText(spanMs: number): string {
   const parts = [
     [Math.floor(spanMs / day), "d"],

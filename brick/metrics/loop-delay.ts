@@ -10,9 +10,9 @@ import type { Clock, TimerHandle } from "../host/host.ts";
 const sampleEveryMs = 500;
 /** A turn of the event loop takes a few milliseconds under full load. */
 const lateMs = 200;
-/** Half a minute, if none of them is late. */
+/** The window of samples: half a minute, if none is late. */
 const samplesKept = 60;
-/** So many late samples begin starvation, and so few end it. */
+/** Starvation begins at the first number of late samples in the window, and ends at the second. */
 const lateSamplesToBegin = 8;
 const lateSamplesToEnd = 2;
 

@@ -4,7 +4,7 @@ import { percentDone, progressOf, progressText } from "./progress.ts";
 
 const MiB = 2 ** 20;
 
-test("progress says how much is done, how fast it goes and how long it takes", () => {
+test("progress reports the amount done, the rate and the time left", () => {
   const progress = progressOf(24 * MiB, 76 * MiB, MiB);
   assert.deepEqual(progress, {
     doneBytes: 24 * MiB,
@@ -15,7 +15,7 @@ test("progress says how much is done, how fast it goes and how long it takes", (
   assert.equal(progressText(progress), "24MiB of 100MiB (24 %), 1MiB/s, about 1 min left");
 });
 
-test("progress promises nothing that it does not know", () => {
+test("progress text omits the total, rate and time left while they are unknown", () => {
   assert.equal(progressText(progressOf(0, 0, 0)), "still counting how much there is to copy");
   assert.equal(progressText(progressOf(MiB, 2 * MiB, 0)), "1MiB of 3MiB (33 %)");
 });

@@ -2,20 +2,20 @@ import { durationText } from "./duration-text.ts";
 import { sizeText } from "./size-text.ts";
 
 /**
- * How far a long job is: a repair, a drain, a restore. Every one of them is reported in this shape,
- * by the command line, the API and the dashboard.
+ * The progress of a long job, such as a repair, a drain or a restore. The command line, the API and
+ * the dashboard report all jobs in this form.
  */
 export interface Progress {
   readonly doneBytes: number;
-  /** All that there is to do, as far as it is known; 0: not known yet. */
+  /** The job's total size as known so far; 0 if it is not known yet. */
   readonly totalBytes: number;
-  /** The present speed; 0: it stands still, or has just begun. */
+  /** The current rate; 0 if the job is stalled or has just begun. */
   readonly bytesPerSecond: number;
-  /** Milliseconds until it is done, at the present speed; 0: nothing is left, or not known. */
+  /** The time left at the current rate; 0 if the job is done or the time is unknown. */
   readonly leftMs: number;
 }
 
-/** Adds the time left to what a job has counted. */
+/** Computes the total and the time left from a job's counters. */
 export function progressOf(doneBytes: number, leftBytes: number, bytesPerSecond: number): Progress {
   const totalBytes = doneBytes + leftBytes;
   const isKnown = leftBytes > 0 && bytesPerSecond > 0;

@@ -13,7 +13,7 @@ export class ServedWatch {
     this.#servedBytes = servedBytes;
   }
 
-  /** When a poll last saw progress. The real moment lies between that poll and the one before. */
+  /** When a poll last saw the counter change. The I/O happened since the poll before that one. */
   lastServedMs(): number {
     const bytes = this.#servedBytes();
     if (bytes !== this.#bytes) {

@@ -14,8 +14,8 @@ export function sizeText(bytes: number): string {
 }
 
 /**
- * For a size that an operator chose and may type in again, such as that of a volume: as `sizeText`
- * if that loses nothing, else a whole number of the largest unit that fits, as in "9537MiB".
+ * Formats a size without rounding, so that an operator can type it back: like `sizeText` if that is
+ * exact, else as a whole number of the largest possible unit, as in "9537MiB".
  */
 export function exactSizeText(bytes: number): string {
   const short = sizeText(bytes);

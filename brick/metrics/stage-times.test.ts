@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { type Stage, StageTimes, stage, stageSampling, stageTable } from "./stage-times.ts";
 
-test("stage names match the rows of the table", () => {
+test("each stage constant points to the row of stageTable with the same name", () => {
   for (const [name, row] of Object.entries(stage)) {
     const [operation, step] = stageTable[row]!;
     assert.equal(name, operation + step[0]!.toUpperCase() + step.slice(1));
@@ -36,7 +36,7 @@ test("each stage is sampled evenly, whatever the order of stages", () => {
   }
 });
 
-test("a stage with a known start is sampled as well", () => {
+test("a stage whose start time is passed in is sampled at the same rate", () => {
   const times = new StageTimes({ nowMs: () => 30 });
   for (let command = 0; command < 3 * stageSampling; command += 1) {
     times.took(stage.readWait, times.sample(stage.readWait, 20));

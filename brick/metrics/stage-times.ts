@@ -53,7 +53,7 @@ export const stage = {
 } as const;
 export type Stage = (typeof stage)[keyof typeof stage];
 
-/** Stands for the start of a stage that is not sampled. */
+/** The start time returned for a run of a stage that is not sampled. */
 const notTimed = 0;
 
 /** The stage times of one brick. An unsampled stage costs one addition. */

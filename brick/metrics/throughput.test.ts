@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Throughput } from "./throughput.ts";
 
-test("a steady rate is reported soon, and fades when it ends", () => {
+test("a steady rate is measured within seconds, and decays once the bytes stop", () => {
   const throughput = new Throughput(1000);
   assert.equal(throughput.bytesPerSecond(0), 0);
   for (let nowMs = 100; nowMs <= 3000; nowMs += 100) throughput.add(nowMs, 5000);
@@ -13,7 +13,7 @@ test("a steady rate is reported soon, and fades when it ends", () => {
   assert.equal(throughput.bytesPerSecond(60_000), 0);
 });
 
-test("work that has stopped has no rate, from which years of waiting would be predicted", () => {
+test("after 30 s without bytes the rate is 0, not a tiny value that predicts years", () => {
   const throughput = new Throughput();
   throughput.add(0, 2 ** 30);
   assert.equal(throughput.bytesPerSecond(40_000), 0);

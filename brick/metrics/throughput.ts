@@ -1,4 +1,4 @@
-/** After this long without a byte the work stands still: an average would only fade. */
+/** After this long without a byte the rate is 0; the average alone would only approach it. */
 const idleMsMax = 30_000;
 
 /** Bytes a second, averaged over about the last `spanMs`. */
@@ -25,7 +25,7 @@ export class Throughput {
   bytesPerSecond(nowMs: number): number {
     this.#fade(nowMs);
     if (this.#sinceMs === null) return 0;
-    // At first less time has passed than the span.
+    // Corrects the average at the start, when less time has passed than the span.
     const passedMs = Math.max(1, nowMs - this.#sinceMs);
     const measuredMs = this.#spanMs * (1 - Math.exp(-passedMs / this.#spanMs));
     return (this.#bytes / measuredMs) * 1000;
