@@ -33,7 +33,7 @@ export type Matrix = readonly (readonly number[])[];
 /** The inverse of a square matrix, by elimination (Gauss-Jordan). */
 export function inverseMatrix(matrix: Matrix): number[][] {
   const size = matrix.length;
-  // Beside each row stands the same row of the unit matrix, which becomes the inverse.
+  // Each row is augmented with a row of the identity matrix, which becomes the inverse.
   const rows = matrix.map((row, index) => [
     ...row,
     ...Array.from({ length: size }, (_, column) => Number(column === index)),

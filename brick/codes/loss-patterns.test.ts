@@ -4,22 +4,22 @@ import { Prng } from "../host/prng.ts";
 import { availability } from "./availability.ts";
 import { ReedSolomon } from "./reed-solomon.ts";
 
-/** All patterns of loss, which takes too long for `npm run check`. */
+/** Tests all patterns of lost fragments, which takes too long for `npm run check`. */
 
 const bitsOf = (mask: number, count: number) =>
   Array.from({ length: count }, (_, index) => (mask >> index) & 1);
 
 const countBits = (mask: number) => bitsOf(mask, 16).reduce((sum, bit) => sum + bit, 0);
 
-/** Whether the members in the mask give the data back. */
+/** Whether the fragments selected by the mask restore the data. */
 function isRestored(code: ReedSolomon, members: readonly Buffer[], mask: number): boolean {
   const left = members.map((member, index) => ((mask >> index) & 1 ? member : null));
   const data = code.restore(left);
   return data.every((member, index) => member.equals(members[index]!));
 }
 
-test("any k of 16 members give back the data, for every k", () => {
-  // The first members of a code with 16 are the code with fewer parity members.
+test("any k of 16 fragments restore the data, for every k", () => {
+  // This covers codes with less parity too: their fragments are a prefix of these.
   const prng = new Prng(3);
   let patterns = 0;
   for (let dataCount = 1; dataCount <= 16; dataCount += 1) {
@@ -35,13 +35,13 @@ test("any k of 16 members give back the data, for every k", () => {
   assert.equal(patterns, 2 ** 16 - 1);
 });
 
-test("8+8 is there as often as the formula says, in ten million trials", () => {
+test("the availability of an 8+8 code matches the formula over ten million trials", () => {
   const presence = 0.9;
   const trials = 10_000_000;
   const code = new ReedSolomon(8, 8);
   const data = Array.from({ length: 8 }, (_, index) => Buffer.from([index + 1]));
   const members = [...data, ...code.parity(data)];
-  // Each pattern is decoded once. Fewer than 8 members cannot be enough.
+  // Each pattern is decoded once. Fewer than 8 fragments cannot be enough.
   const restores = new Uint8Array(2 ** 16);
   const prng = new Prng(5);
   let successes = 0;

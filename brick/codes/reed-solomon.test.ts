@@ -4,7 +4,7 @@ import { Prng } from "../host/prng.ts";
 import { availability } from "./availability.ts";
 import { ReedSolomon } from "./reed-solomon.ts";
 
-test("any members that are enough give back the data", () => {
+test("a k+m code restores the data after losing up to m fragments", () => {
   const prng = new Prng(6);
   for (let round = 0; round < 200; round += 1) {
     const [dataCount, parityCount] = [prng.between(1, 16), prng.between(0, 16)];
@@ -19,7 +19,7 @@ test("any members that are enough give back the data", () => {
   }
 });
 
-test("a code with less parity has the first parity members of one with more", () => {
+test("the parity fragments of a code are a prefix of those of a code with more parity", () => {
   const prng = new Prng(4);
   const data = Array.from({ length: 5 }, () => prng.fill(Buffer.alloc(10_000)));
   const many = new ReedSolomon(5, 9).parity(data);
@@ -31,7 +31,7 @@ test("a code with less parity has the first parity members of one with more", ()
   assert.ok(many[0]!.equals(sum), "the first parity member is the XOR of the data");
 });
 
-test("the chance that enough members are there", () => {
+test("availability matches known values for small codes", () => {
   assert.equal(availability(1, 1, 0.9), 0.9);
   assert.ok(Math.abs(availability(1, 2, 0.9) - 0.99) < 1e-12);
   assert.ok(Math.abs(availability(2, 4, 0.99) - 0.99999603) < 1e-9);

@@ -2,25 +2,26 @@ import { assert } from "../assert.ts";
 import { inverse, inverseMatrix, type Matrix, multiply } from "./galois-field.ts";
 
 /**
- * The Reed-Solomon code k+m: k data members get m parity members, and any k of the k + m give back
- * all others. All members are equally long.
+ * Erasure coding survives losses with less space than full copies. In the Reed-Solomon code k+m, k
+ * data fragments get m parity fragments of the same length, and any k of them restore the rest. The
+ * code below calls the fragments members.
  *
- * Each parity member is a sum of the data members, each times a factor. The factors are a Cauchy
- * matrix, in which every square part has an inverse. Its columns are scaled so that the first
- * parity member is the plain XOR of the data.
+ * Each parity fragment is a weighted sum of the data fragments. The weights are a Cauchy matrix, in
+ * which every square submatrix is invertible. Its columns are scaled so that the first parity
+ * fragment is the plain XOR of the data.
  */
 
 export const membersMax = 255;
 
-/** Four parity members are computed at once, in the bytes of one 32-bit word. */
+/** Four parity fragments are computed at once, in the bytes of one 32-bit word. */
 const rowsAtOnce = 4;
-/** Its sums stay in the processor's first cache. */
+/** Bytes processed per step, so that the sums stay in the processor's L1 cache. */
 const stepBytes = 4096;
 
 export class ReedSolomon {
   readonly dataCount: number;
   readonly parityCount: number;
-  /** One row of factors for each member; those of the data are the unit matrix. */
+  /** One row of factors for each fragment; the data fragments' rows are the identity matrix. */
   readonly #rows: Matrix;
   readonly #parityTables: Tables;
 
@@ -31,7 +32,7 @@ export class ReedSolomon {
     const columns = Array.from({ length: dataCount }, (_, column) => column);
     const parity = Array.from({ length: parityCount }, (_, index) =>
       columns.map((column) =>
-        // The second factor is the inverse of what the first row would have here.
+        // The second factor scales the column so that the first parity row is all ones.
         multiply(inverse((dataCount + index) ^ column), dataCount ^ column),
       ),
     );
@@ -39,13 +40,13 @@ export class ReedSolomon {
     this.#parityTables = tablesOf(parity);
   }
 
-  /** The parity members of these data members. */
+  /** Computes the parity fragments of these data fragments. */
   parity(data: readonly Buffer[]): Buffer[] {
     assert(data.length === this.dataCount);
     return combine(this.#parityTables, data, this.parityCount);
   }
 
-  /** All data members; null stands for a member that is missing. At least k must be there. */
+  /** Restores all data fragments. Missing fragments are null; at least k must be present. */
   restore(members: readonly (Buffer | null)[]): Buffer[] {
     const { dataCount } = this;
     assert(members.length === dataCount + this.parityCount);
@@ -68,7 +69,7 @@ export class ReedSolomon {
   }
 }
 
-/** For each four rows and each column: what a byte of that column adds to the four sums. */
+/** For each group of four rows and each column: what each byte value adds to the four sums. */
 type Tables = readonly (readonly Uint32Array[])[];
 
 function tablesOf(rows: Matrix): Tables {
@@ -80,12 +81,12 @@ function tablesOf(rows: Matrix): Tables {
   return groups;
 }
 
-/** Every byte times each of the factors. */
+/** The products of every byte value with up to four factors, packed into one word each. */
 function tableOf(factors: readonly number[]): Uint32Array {
   const table = new Uint32Array(256);
   for (let bit = 1; bit < 256; bit *= 2) {
     for (const [at, factor] of factors.entries()) table[bit]! |= multiply(bit, factor) << (8 * at);
-    // A product with a sum is the sum of the products.
+    // Multiplication distributes over XOR, so the other entries follow from those of single bits.
     for (let below = 1; below < bit; below += 1) table[bit + below] = table[bit]! ^ table[below]!;
   }
   return table;
