@@ -14,15 +14,15 @@ import { type BrickRecord, type ClusterState, keptVolumes } from "../cluster/clu
  */
 export interface WantedKey {
   readonly domain: number;
-  /** The volume or repository that it was made for. */
+  /** The volume or repository that the key was made for. */
   readonly uuid: string;
-  /** keyCheckOf the key. */
+  /** The key's check value, from `keyCheckOf`. */
   readonly check: string;
 }
 
 /**
- * Domains of repositories, and of volumes that can be read and written, or restored. Clones share a
- * key. Snapshots need no look, because they go with their volume.
+ * The keys of repositories, and of volumes that are in use or can be restored. Clones share a key.
+ * Snapshots need not be listed, because they are deleted with their volume.
  */
 export function liveKeys(state: ClusterState): WantedKey[] {
   const live = new Map<number, WantedKey>();
@@ -38,22 +38,19 @@ export function liveKeys(state: ClusterState): WantedKey[] {
   return [...live.values()];
 }
 
-/** The domain's key while bricks may keep it; null once it is retired. */
+/** The domain's key record while it is pending or live; null once it is retired. */
 export function wantedKey(state: ClusterState, domain: number): WantedKey | null {
   const pending = state.pendingKeys[domain];
   if (pending !== undefined) return { domain, uuid: pending.uuid, check: pending.check };
   return liveKeys(state).find((key) => key.domain === domain) ?? null;
 }
 
-/**
- * Whether no brick may keep a key of the domain. False for numbers that this state does not know
- * yet.
- */
+/** Whether the domain's key must be destroyed. False for numbers newer than this state. */
 export function isRetired(state: ClusterState, domain: number): boolean {
   return domain < state.keyDomainNext && wantedKey(state, domain) === null;
 }
 
-/** Bricks that keep keys, and must destroy retired ones: members that are not given up. */
+/** The bricks that store keys and must destroy retired ones: those up, down or draining. */
 export function keepers(state: ClusterState): BrickRecord[] {
   return Object.values(state.bricks).filter(
     ({ status }) => status === "up" || status === "down" || status === "draining",

@@ -31,7 +31,7 @@ test("the key file format is unchanged", () => {
   assert.equal(golden.includes(key.subarray(0, 8)), false);
 });
 
-test("a flipped bit is damage, and so is a changed byte with a matching checksum", () => {
+test("a modified key file is reported as damaged, even with a matching checksum", () => {
   for (let bit = 0; bit < keyFileBytes * 8; bit += 1) {
     const bytes = Buffer.from(golden);
     bytes[bit >> 3]! ^= 1 << (bit & 7);
@@ -52,9 +52,9 @@ test("a flipped bit is damage, and so is a changed byte with a matching checksum
   assert.equal(decodeKeyFile(masterKey, owner, longer).ok, false);
 });
 
-test("a wrong master key is told from damage; another domain or cluster cannot open a key", () => {
-  const other = decodeKeyFile(Buffer.alloc(32, 2), owner, golden);
-  assert.deepEqual(other, { ok: false, fault: "other_master" });
+test("a key file opens only with its own master key, domain and cluster", () => {
+  const wrongMaster = decodeKeyFile(Buffer.alloc(32, 2), owner, golden);
+  assert.deepEqual(wrongMaster, { ok: false, fault: "other_master" });
   const moved = Buffer.from(golden);
   moved.writeUInt16BE(0x0103, 6);
   moved.writeUInt32BE(crc32(moved.subarray(0, 124)), 124);
@@ -64,7 +64,7 @@ test("a wrong master key is told from damage; another domain or cluster cannot o
   assert.deepEqual(decodeKeyFile(masterKey, stranger, golden), { ok: false, fault: "damaged" });
 });
 
-test("names of key files and their domains", () => {
+test("key file names map to domain numbers, and other names are rejected", () => {
   assert.equal(keyFileName(7), "00007.key");
   assert.equal(domainOfName("65535.key"), 65_535);
   for (const name of ["00000.key", "65536.key", "7.key", "00007.key.new", "x"]) {

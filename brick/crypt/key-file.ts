@@ -32,7 +32,7 @@ export function keyFileName(domain: number): string {
   return `${String(domain).padStart(5, "0")}.key`;
 }
 
-/** null: not the name of a key file. */
+/** The domain number in a key file's name, or null for any other name. */
 export function domainOfName(name: string): number | null {
   const digits = /^(\d{5})\.key$/.exec(name)?.[1];
   const domain = Number(digits);

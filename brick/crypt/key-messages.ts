@@ -33,7 +33,7 @@ export function encodeKey(
   return [...encodeDomain(address.domain), nonce, sealed];
 }
 
-/** null: no key, or one that was not sealed for that address. */
+/** Returns null if the body holds no key, or one sealed for another address. */
 export function decodeKey(clusterSecret: Buffer, address: KeyAddress, body: Buffer): Buffer | null {
   if (body.length !== keyBytes || domainIn(body) !== address.domain) return null;
   const nonce = body.subarray(headBytes, headBytes + nonceBytes);
@@ -49,7 +49,7 @@ export function encodeDomain(domain: number): Buffer[] {
   return [out];
 }
 
-/** The domain that a keyPut, keyGet or keyGone message names; null: malformed. */
+/** The domain that a keyPut, keyGet or keyGone message names, or null if it is malformed. */
 export function domainIn(body: Buffer): number | null {
   if (body.length < headBytes || body[0] !== version || body[1] !== 0) return null;
   return body.readUInt16BE(2);

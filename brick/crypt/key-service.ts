@@ -59,33 +59,28 @@ export type NewKey =
   | { readonly ok: true; readonly domain: number }
   | { readonly ok: false; readonly reason: string };
 
-const askTimeoutMs = 1000;
-const againMs = 100;
+const callTimeoutMs = 1000;
+const retryMs = 100;
 /** Pause before the next try to fetch a missing key or to destroy a retired one. */
-const reconcileAgainMs = 500;
-/**
- * A key is reported as missing after this time: a brick that was away needs a moment to fetch its
- * keys.
- */
+const reconcileRetryMs = 500;
+/** A key is reported missing only after this long: a restarted brick needs time to fetch it. */
 const reportLackingAfterMs = 5000;
-/**
- * How long to wait until all reachable bricks have a new key. After that, the required number is
- * enough.
- */
+/** How long to try to store a new key on all reachable bricks, before a quorum is enough. */
 const distributeMsMax = 5000;
 
 /**
- * The keys of encrypted volumes and of repositories on one brick: makes new keys and sends them to
- * the other bricks, fetches missing ones, destroys retired ones. Keys never pass through the
- * control plane, which knows only the number and the key check of each domain (key-domains.ts).
+ * Encrypted volumes and repositories need their keys on every brick, and a destroyed key must be
+ * gone from all of them. This service makes and distributes new keys, fetches missing ones and
+ * destroys retired ones. The control plane knows only each key's number and check value
+ * (key-domains.ts).
  */
 export class KeyService implements CipherSource {
   readonly #deps: KeyServiceDeps;
-  /** Changes of the keyring, one after the other. */
+  /** Serializes changes to the keyring. */
   #turn: Promise<unknown> = Promise.resolve();
   #isReconciling = false;
   #runAgain = false;
-  /** The leader has said that this brick was removed. */
+  /** True once the leader has reported that this brick was removed. */
   #left = false;
   #lackingSinceMs: number | null = null;
   #closed = false;
@@ -116,14 +111,14 @@ export class KeyService implements CipherSource {
     );
   }
 
-  /** Keys of volumes and repositories, while this brick is a member of the cluster. */
+  /** The live keys that this brick lacks; none if it is not a member of the cluster. */
   get #missingKeys(): readonly WantedKey[] {
     const { keyring, state, self } = this.#deps;
     if (this.#hasLeft || !keepers(state()).some(({ number }) => number === self)) return [];
     return liveKeys(state()).filter(({ domain }) => keyring.keyOf(domain) === null);
   }
 
-  /** The number of volumes whose keys are missing, once that has lasted a while. */
+  /** The number of volumes whose keys are missing, or 0 during the first seconds. */
   get lackingLong(): number {
     const sinceMs = this.#lackingSinceMs;
     if (sinceMs === null) return 0;
@@ -143,7 +138,7 @@ export class KeyService implements CipherSource {
 
   isReady(volume: VolumeRecord): boolean {
     if (volume.keyDomain === undefined) return true;
-    // Keys that were retired while this brick was away are destroyed first.
+    // Keys that were retired while this brick was down must be destroyed first.
     return this.hasKey(volume) && !this.#hasRetired();
   }
 
@@ -174,9 +169,7 @@ export class KeyService implements CipherSource {
     );
   }
 
-  /**
-   * The same for the reachable bricks only, tried until it is true; false when the time is over.
-   */
+  /** Like `isGone` for reachable bricks only. Retries until true, or returns false on timeout. */
   async goneWhereReachable(domain: number, timeMsMax: number): Promise<boolean> {
     const { clock } = this.#deps.host;
     const untilMs = clock.nowMs() + timeMsMax;
@@ -190,11 +183,11 @@ export class KeyService implements CipherSource {
       )
         return true;
       if (clock.nowMs() >= untilMs || this.#closed) return false;
-      await pauseFor(this.#deps.host.clock, againMs);
+      await pauseFor(this.#deps.host.clock, retryMs);
     }
   }
 
-  /** Makes a domain with a new key, durable on enough bricks, that a volume can then be given. */
+  /** Creates a key domain for a volume, and stores its new key durably on enough bricks. */
   async make(uuid: string, copies: number): Promise<NewKey> {
     const { submit, state } = this.#deps;
     const all = keepers(state());
@@ -257,7 +250,7 @@ export class KeyService implements CipherSource {
     else this.#lackingSinceMs ??= this.#deps.host.clock.nowMs();
     const left = this.#missingKeys.length > 0 || this.#hasRetired();
     if (left && !this.#closed)
-      this.#deps.host.clock.after(reconcileAgainMs, () => this.#reconcile());
+      this.#deps.host.clock.after(reconcileRetryMs, () => this.#reconcile());
   }
 
   /** The domain is retired, or this brick has left the cluster for good. */
@@ -275,7 +268,7 @@ export class KeyService implements CipherSource {
       if (number === self || this.#closed) continue;
       const body = await new Promise<Buffer | null>((resolve) => {
         const asked = encodeDomain(wanted.domain);
-        calls.call(number, messageType.keyGet, asked, askTimeoutMs, (reply) =>
+        calls.call(number, messageType.keyGet, asked, callTimeoutMs, (reply) =>
           resolve(reply.ok ? reply.body : null),
         );
       });
@@ -305,7 +298,7 @@ export class KeyService implements CipherSource {
     });
   }
 
-  /** True once the state says that no key of the domain may be here, and none is. */
+  /** Destroys the domain's key if it is retired. Resolves to true once the key is gone. */
   #destroyIfRetired(domain: number): Promise<boolean> {
     return this.#inTurn(async () => {
       const { keyring } = this.#deps;
@@ -318,7 +311,7 @@ export class KeyService implements CipherSource {
     });
   }
 
-  /** A full disk stores no key now. A failed disk ends the brick, as it does in the store. */
+  /** Runs keyring changes one at a time. A full disk yields false; other errors stop the brick. */
   #inTurn(action: () => Promise<boolean>): Promise<boolean> {
     const run = async (): Promise<boolean> => {
       if (this.#closed) return false;
@@ -336,9 +329,7 @@ export class KeyService implements CipherSource {
 
   // The other bricks.
 
-  /**
-   * Sends a new key to every reachable brick; null: enough bricks have it, else the reason why not.
-   */
+  /** Sends a new key to all reachable bricks. Returns null on success, else the reason. */
   async #distribute(wanted: WantedKey, key: Buffer, copies: number): Promise<string | null> {
     const { clock } = this.#deps.host;
     const { self, state } = this.#deps;
@@ -357,7 +348,7 @@ export class KeyService implements CipherSource {
       const storedCount = all.filter((number) => stored.has(number)).length;
       const needed = keepersNeeded(all.length, copies);
       const allStored = asked.every((number) => stored.has(number));
-      // Most bricks may be on one machine, and the key must outlive that.
+      // Most bricks may be on one machine, and the key must survive its loss.
       const isApart = !areTogether(state(), [...stored], 2);
       const isLate = clock.nowMs() >= untilMs;
       if (storedCount >= needed && (allStored || (isLate && isApart))) return null;
@@ -366,7 +357,7 @@ export class KeyService implements CipherSource {
           ? `${storedCount} of ${needed} have it`
           : "only one failure domain has it";
       }
-      await pauseFor(this.#deps.host.clock, againMs);
+      await pauseFor(this.#deps.host.clock, retryMs);
     }
   }
 
@@ -388,7 +379,7 @@ export class KeyService implements CipherSource {
 
   #ask(to: BrickNumber, type: number, body: readonly Buffer[]): Promise<boolean> {
     return new Promise((resolve) => {
-      this.#deps.calls.call(to, type, body, askTimeoutMs, (reply) => {
+      this.#deps.calls.call(to, type, body, callTimeoutMs, (reply) => {
         resolve(reply.ok && decodeKeyStatus(reply.body));
       });
     });

@@ -11,7 +11,7 @@ import {
 import { nonceBytes } from "./master-key.ts";
 import { Xts } from "./xts.ts";
 
-/** The key files are intact: the brick must not start, or it would replace them. */
+/** The key files are intact but sealed under another master key. Starting would overwrite them. */
 export class WrongMasterKeyError extends Error {
   override readonly name = "WrongMasterKeyError";
   /** Relative to the brick's store. */

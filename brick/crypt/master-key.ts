@@ -33,7 +33,9 @@ export function seal(sealing: Buffer, nonce: Buffer, owner: Buffer, key: Buffer)
   return Buffer.concat([cipher.update(key), cipher.final(), cipher.getAuthTag()]);
 }
 
-/** `sealed`: the encrypted key, then its tag. null: sealed for another owner, or changed since. */
+/**
+ * Decrypts `sealed` (ciphertext, then tag). Null if the key or owner is wrong, or it was altered.
+ */
 export function open(sealing: Buffer, nonce: Buffer, owner: Buffer, sealed: Buffer): Buffer | null {
   const tagAt = sealed.length - tagBytes;
   if (tagAt < 0) return null;

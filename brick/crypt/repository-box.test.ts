@@ -9,7 +9,7 @@ const nonce = Buffer.alloc(nonceBytes, 1);
 const owner = { clusterId: "a".repeat(32), id: "b".repeat(32) };
 const secrets = { accessKeyId: "me", secretAccessKey: "pässword", identity: "AGE-SECRET-KEY-1X" };
 
-test("the secrets of a repository open with its key, and for it alone", () => {
+test("a repository's secrets open only with its own key, id and cluster", () => {
   const box = sealRepository(key, owner, secrets, nonce);
   assert.deepEqual(openRepository(key, owner, box), secrets);
   assert.equal(openRepository(Buffer.alloc(dataKeyBytes, 8), owner, box), null);
@@ -17,7 +17,7 @@ test("the secrets of a repository open with its key, and for it alone", () => {
   assert.equal(openRepository(key, { ...owner, clusterId: "c".repeat(32) }, box), null);
 });
 
-test("a changed box does not open, and shows no secret", () => {
+test("sealed secrets contain no plaintext, and do not open once altered", () => {
   const box = sealRepository(key, owner, secrets, nonce);
   const bytes = Buffer.from(box, "base64");
   assert.ok(!bytes.includes("AGE-SECRET") && !bytes.includes("word"));
@@ -29,7 +29,7 @@ test("a changed box does not open, and shows no secret", () => {
   assert.equal(openRepository(key, owner, ""), null);
 });
 
-test("golden: the box of known secrets (docs/formats.md)", () => {
+test("sealed secrets match the golden bytes in docs/formats.md", () => {
   const known = { accessKeyId: "me", secretAccessKey: "secret", identity: "" };
   assert.equal(
     sealRepository(key, owner, known, nonce),

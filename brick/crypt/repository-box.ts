@@ -12,7 +12,7 @@ export type RepositorySecrets = Pick<
   "accessKeyId" | "secretAccessKey" | "identity"
 >;
 
-/** It opens for no other repository. */
+/** Authenticated with the secrets, so that they open for no other repository. */
 export interface RepositoryOwner {
   readonly clusterId: string;
   /** The repository's id. */
@@ -32,7 +32,7 @@ export function sealRepository(
   return Buffer.concat([nonce, sealed]).toString("base64");
 }
 
-/** null: it was sealed with another key, or for another repository. */
+/** Returns null if the box was sealed with another key, or for another repository. */
 export function openRepository(
   dataKey: Buffer,
   owner: RepositoryOwner,

@@ -4,7 +4,7 @@ import { sectorBytes, sectorsPerGrain } from "../sizes.ts";
 import type { Piece } from "../volume/piece.ts";
 import { wholeUnits, type Xts } from "./xts.ts";
 
-/** Gives gateways the ciphers of their volumes, and a sanitize its new keys. */
+/** Provides volume ciphers to gateways, and replaces keys for SCSI SANITIZE. */
 export interface CipherSource {
   /**
    * Whether this brick may begin to serve the volume: it has the key, and no retired key is left
@@ -13,7 +13,7 @@ export interface CipherSource {
   isReady(volume: VolumeRecord): boolean;
   /** Whether this brick may go on serving the volume. Keys retired meanwhile do not matter. */
   hasKey(volume: VolumeRecord): boolean;
-  /** null: the volume is not encrypted. Only for volumes that are ready. */
+  /** Null if the volume is not encrypted. Call only for volumes that are ready. */
   cipherOf(volume: VolumeRecord): VolumeCipher | null;
   rekey(volume: VolumeRecord): Promise<boolean>;
   isGone(domain: number): Promise<boolean>;
@@ -62,8 +62,7 @@ export class VolumeCipher {
   }
 
   /**
-   * Decrypts sectors [from, to) of an extent's grain. `stored` is its chunk from byte `fromBytes`
-   * on.
+   * Decrypts sectors [from, to) of a grain. `stored` holds the extent's chunk from `fromBytes` on.
    */
   open(
     grain: number,
@@ -72,7 +71,7 @@ export class VolumeCipher {
     stored: Buffer,
     fromBytes: number,
   ): Buffer | null {
-    const range = placeOf(extent);
+    const range = chunkRangeOf(extent);
     if (extent.keyDomain !== this.domain || range === null) return null;
     const units = wholeUnits(range, from, to);
     const start = (units.firstSector - range.startSector) * sectorBytes - fromBytes;
@@ -80,22 +79,22 @@ export class VolumeCipher {
     if (start < 0 || end > stored.length) return null;
     const firstSector = grain * sectorsPerGrain + units.firstSector;
     const plain = this.#xts.decrypt(firstSector, stored.subarray(start, end));
-    const cut = (from - units.firstSector) * sectorBytes;
-    return plain.subarray(cut, cut + (to - from) * sectorBytes);
+    const skipBytes = (from - units.firstSector) * sectorBytes;
+    return plain.subarray(skipBytes, skipBytes + (to - from) * sectorBytes);
   }
 }
 
 /**
- * What to read of the extent's chunk to decrypt sectors [firstSector, endSector) of its grain:
- * whole units, even where later writes have cut the extent. Returns the extent as it was first
- * written, and the wanted part of it.
+ * The part of a chunk to read in order to decrypt sectors [firstSector, endSector) of its grain:
+ * whole encryption units, even where later writes have shortened the extent. Returns the extent as
+ * first written, and the needed range of it.
  */
 export function neededOf(
   extent: Extent,
   firstSector: number,
   endSector: number,
 ): { extent: Extent; wanted: Wanted } {
-  const range = placeOf(extent);
+  const range = chunkRangeOf(extent);
   if (range === null) return { extent, wanted: { firstSector, endSector } };
   const { startSector, stopSector } = range;
   const whole = { ...extent, firstSector: startSector, sectorCount: extent.chunkSectors };
@@ -105,8 +104,8 @@ export function neededOf(
   return { extent: { ...whole, chunkSector: 0 }, wanted };
 }
 
-/** Where in the grain the extent's chunk was written; null: it would not fit into the grain. */
-function placeOf(extent: Extent): { startSector: number; stopSector: number } | null {
+/** The sectors of the grain that the extent's whole chunk covers; null if they exceed the grain. */
+function chunkRangeOf(extent: Extent): { startSector: number; stopSector: number } | null {
   const startSector = extent.firstSector - extent.chunkSector;
   const stopSector = startSector + extent.chunkSectors;
   return startSector < 0 || stopSector > sectorsPerGrain ? null : { startSector, stopSector };

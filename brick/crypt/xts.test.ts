@@ -7,7 +7,7 @@ import { dataKeyBytes, isDataKey, unitSectors, wholeUnits, Xts } from "./xts.ts"
 
 const hex = (text: string) => Buffer.from(text.replaceAll(/\s/g, ""), "hex");
 
-test("IEEE 1619 vectors 10 to 12: 512 bytes under AES-256-XTS", () => {
+test("Xts matches the IEEE 1619 test vectors 10 to 12", () => {
   const key = hex(`2718281828459045235360287471352662497757247093699959574966967627
     3141592653589793238462643383279502884197169399375105820974944592`);
   const plain = Buffer.from(Array.from({ length: 512 }, (_, at) => at & 0xff));
@@ -41,7 +41,7 @@ function reference(key: Buffer, firstSector: number, data: Buffer): Buffer {
   return Buffer.concat(parts);
 }
 
-test("it encrypts like node's aes-256-xts, at any address and however the data is split", () => {
+test("Xts matches Node's aes-256-xts at any address, however the input is split", () => {
   const prng = new Prng(1619);
   for (let round = 0; round < 200; round += 1) {
     const key = prng.fill(Buffer.alloc(dataKeyBytes));
@@ -49,14 +49,14 @@ test("it encrypts like node's aes-256-xts, at any address and however the data i
     const far = prng.chance(0.3) ? 2 ** 32 - 64 : prng.between(0, 2 ** 44 - 128);
     const firstSector = far + prng.between(0, 127);
     const data = prng.fill(Buffer.alloc(prng.between(1, 128) * sectorBytes));
-    const cut = prng.between(0, data.length);
-    const stored = xts.encrypt(firstSector, [data.subarray(0, cut), data.subarray(cut)]);
+    const splitAt = prng.between(0, data.length);
+    const stored = xts.encrypt(firstSector, [data.subarray(0, splitAt), data.subarray(splitAt)]);
     assert.deepEqual(stored, reference(key, firstSector, data));
     assert.deepEqual(xts.decrypt(firstSector, stored), data);
   }
 });
 
-test("part of a range, widened to whole units, decrypts by itself", () => {
+test("part of an encrypted range decrypts on its own once widened to whole units", () => {
   const prng = new Prng(7);
   const key = prng.fill(Buffer.alloc(dataKeyBytes));
   const xts = new Xts(key);
@@ -77,7 +77,7 @@ test("part of a range, widened to whole units, decrypts by itself", () => {
   }
 });
 
-test("the same bytes at another address are stored as other bytes", () => {
+test("the same plaintext at another address gives different ciphertext", () => {
   const xts = new Xts(new Prng(3).fill(Buffer.alloc(dataKeyBytes)));
   const data = Buffer.alloc(8 * sectorBytes, 0x41);
   assert.notDeepEqual(xts.encrypt(0, [data]), xts.encrypt(8, [data]));

@@ -21,7 +21,7 @@ const blockWords = blockBytes / 4;
 // Tweaks are little-endian by the standard, and computed here as machine words.
 assert(new Uint8Array(new Uint32Array([1]).buffer)[0] === 1, "a little-endian machine is needed");
 
-/** Shared by all calls: each is done with them before it returns. */
+/** Scratch memory shared by all calls, which are synchronous. */
 const maskWords = new Int32Array(grainBytes / 4);
 const maskBytes = Buffer.from(maskWords.buffer);
 const workWords = new Int32Array(grainBytes / 4);
@@ -91,7 +91,7 @@ export class Xts {
   }
 }
 
-/** 64 bytes of two different halves. */
+/** Whether the key is valid for XTS: 64 bytes, with two different halves. */
 export function isDataKey(key: Buffer): boolean {
   const half = dataKeyBytes / 2;
   return key.length === dataKeyBytes && !key.subarray(0, half).equals(key.subarray(half));
