@@ -1,4 +1,4 @@
-/** Keys from `first` up to, but without, `end`. */
+/** The keys in [first, end). */
 export interface KeyRange {
   readonly first: Buffer;
   readonly end: Buffer;

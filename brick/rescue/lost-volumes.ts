@@ -4,10 +4,10 @@ import { hasChunk } from "../map/table/grain.ts";
 import { grainBytes } from "../sizes.ts";
 import type { MergedShard } from "./merged-shard.ts";
 
-/** Which shards have the map of a volume. */
+/** The shards that hold a volume's address map. */
 export interface VolumeShards {
   readonly all: readonly number[];
-  /** null: no shard has anything near this grain. */
+  /** The grain's shard, or null if no shard has data in its run of grains. */
   of(grain: number): number | null;
 }
 
@@ -25,8 +25,8 @@ interface FoundBranch {
 }
 
 /**
- * The volumes whose data are in the map under this branch number or a later one. They are named
- * after their branches, and end with their last data.
+ * Finds volumes with data in the map under `firstBranch` or a later branch. Each is named after its
+ * branch, and its size is the end of its last mapped grain.
  */
 export function findLostVolumes(
   shards: ReadonlyMap<number, MergedShard>,

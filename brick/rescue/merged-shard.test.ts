@@ -29,19 +29,19 @@ const nextView: ShardView = { ...firstView, view: 2, primary: 2, members: [2] };
 async function stoppedMap(changes: Partial<ReplicaMetadata> = {}): Promise<StoppedMap> {
   const kv = await stoppedFiles(new SimDiskStore(new Prng(1))).emptyKv();
   const map = new StoppedMap(1, { kv, lost: [], fault: null });
-  const facts = { ...emptyMetadata(1), number: 1, promised: 1, accepted: 1, ...changes };
-  facts.windows.fence(oldBranch, 1, 1);
+  const metadata = { ...emptyMetadata(1), number: 1, promised: 1, accepted: 1, ...changes };
+  metadata.windows.fence(oldBranch, 1, 1);
   const tag = Buffer.alloc(recordTagBytes);
   tag[0] = recordType.facts;
-  map.replay(Buffer.concat([tag, encodeMetadata(0, facts, 0, facts.windows)]));
+  map.replay(Buffer.concat([tag, encodeMetadata(0, metadata, 0, metadata.windows)]));
   return map;
 }
 
 function wholeGrains(shard: MergedShard, branch: number): boolean {
-  return shard.lookup([{ branch, generation: liveGeneration }], 0, 2).every((one) => one.isWhole);
+  return shard.lookup([{ branch, generation: liveGeneration }], 0, 2).every((grain) => grain.isWhole);
 }
 
-test("a replica from before a branch existed does not say that the branch is empty", async () => {
+test("a stale replica reports a branch created after it left as unknown, not as empty", async () => {
   const map = await stoppedMap();
   const left = MergedShard.merge(0, [map], [nextView])!;
   assert.ok(left.isOutdated && !left.isComplete);
@@ -54,7 +54,7 @@ test("a replica from before a branch existed does not say that the branch is emp
   assert.ok(wholeGrains(stayed, newBranch));
 });
 
-test("a base table that the log does not have counts as missing", async () => {
+test("a base table that was only in the lost index makes the shard incomplete", async () => {
   // The records came from another brick, and were only in the index, which is lost.
   const map = await stoppedMap({
     incarnation: 2,

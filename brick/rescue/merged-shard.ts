@@ -19,18 +19,18 @@ import { type GrainKey, uint32Max } from "../map/table/map-table-keys.ts";
 import type { StoppedMap } from "./stopped-map.ts";
 
 const pageRecords = 1024;
-/** Replicas besides the first of a brick are told apart by numbers that no brick has. */
+/** A brick's additional replicas of a shard get ids above the range of brick numbers. */
 const brickNumbers = 2 ** 16;
 
-/** What is known of a grain. */
+/** The recovered mapping of a grain. */
 export interface StoppedGrain {
   readonly grain: number;
   readonly extents: readonly Extent[];
-  /** Sectors without an extent are zeros. Otherwise nobody knows what they are. */
+  /** If true, sectors without an extent are zeros. If false, their contents are unknown. */
   readonly isWhole: boolean;
 }
 
-/** What a branch has of a grain. */
+/** A grain's extents in one branch. */
 interface BranchGrain {
   readonly branch: number;
   readonly grain: number;
@@ -43,25 +43,25 @@ interface Source {
 }
 
 /**
- * One shard of the address map, merged from the replicas of all stopped bricks that there are, by
- * the rules of a recovery (docs/replication.md). Entries that may not have committed count: a write
- * that was not answered may read as written.
+ * One shard of the address map, merged from the replicas on all available stopped bricks by the
+ * rules of a recovery (docs/replication.md). Entries that may not have committed are included: an
+ * unacknowledged write may read as written.
  */
 export class MergedShard {
-  /** The replicas have everything that committed in the views that the cluster state knows. */
+  /** True if the replicas have everything that committed in the cluster state's views. */
   readonly isComplete: boolean;
-  /** Other bricks went on without these, so any number of changes may be missing. */
+  /** True if the shard continued on other bricks, so any number of changes may be missing. */
   readonly isOutdated: boolean;
   /** How many changes are missing for certain. */
   readonly missingOps: number;
   readonly #source: Source;
   readonly #sources: readonly Source[];
-  /** Older records may be missing, and not only changes of them. */
+  /** True if the oldest ops are missing, so an unmapped sector may have held data. */
   readonly #lacksBase: boolean;
-  /** What other replicas tell of grains whose records here are lost. */
+  /** The shard merged from the other replicas, to fill in grains whose records are lost here. */
   readonly #spare: MergedShard | null;
 
-  /** null: no brick has anything of the shard. */
+  /** Returns null if no brick has any of the shard. */
   static merge(
     shard: number,
     maps: readonly StoppedMap[],
@@ -85,30 +85,30 @@ export class MergedShard {
     carryOut(plan, leader, sources);
     const others = leader.map.isDamaged ? maps.filter((map) => map !== leader.map) : [];
     const spare = MergedShard.merge(shard, others, views);
-    const facts = { isComplete: sound.ok, isOutdated: !isUpToDate(views, reports) };
+    const status = { isComplete: sound.ok, isOutdated: !isUpToDate(views, reports) };
     const merged = reports.map(({ brick }) => sources.get(brick)!);
-    return new MergedShard(leader, merged, gaps, facts, spare);
+    return new MergedShard(leader, merged, gaps, status, spare);
   }
 
   private constructor(
     source: Source,
     sources: readonly Source[],
     gaps: readonly OpRange[],
-    facts: Pick<MergedShard, "isComplete" | "isOutdated">,
+    status: Pick<MergedShard, "isComplete" | "isOutdated">,
     spare: MergedShard | null,
   ) {
     this.#source = source;
     this.#sources = sources;
-    this.isComplete = facts.isComplete;
-    this.isOutdated = facts.isOutdated;
+    this.isComplete = status.isComplete;
+    this.isOutdated = status.isOutdated;
     this.missingOps = gaps.reduce((sum, { firstOp, lastOp }) => sum + lastOp + 1 - firstOp, 0);
     this.#lacksBase = gaps[0]?.firstOp === 1;
     this.#spare = spare;
   }
 
   /**
-   * The grains in the range that have data at these points, or of which something is not known; in
-   * order. Each point fills what those before it leave out.
+   * The grains in the range that have data or are partly unknown, in order. Each of the `points`
+   * (branch and generation) fills in the sectors that the earlier ones leave unmapped.
    */
   lookup(points: readonly Point[], firstGrain: number, count: number): StoppedGrain[] {
     const { replica } = this.#source;
@@ -126,8 +126,8 @@ export class MergedShard {
   }
 
   /**
-   * Whether the branch existed when one of these bricks last took part. Bricks that have left a
-   * shard may keep a replica from before. A branch is fenced in each shard before its first write.
+   * Whether the branch existed when one of these bricks last took part in the shard; a brick that
+   * has left may keep a stale replica. Each shard fences a branch before its first write.
    */
   #knows(branch: number): boolean {
     if (!this.isOutdated) return true;
@@ -141,25 +141,26 @@ export class MergedShard {
   }
 
   /**
-   * A grain whose records are lost here: what was written since, over what other replicas know. A
-   * lost record hides that it stood before an origin's, so nothing that is found there can count.
+   * Rebuilds a grain whose records are lost here: newer writes are laid over the other replicas'
+   * data. If the grain may inherit from an origin or a snapshot, `found` is ignored, because a lost
+   * record could have overridden it.
    */
   #fill(points: readonly Point[], grain: number, found: readonly Extent[]): StoppedGrain {
     const isOwn = points.length === 1 && points[0]!.generation === liveGeneration;
     const since = isOwn ? found : [];
     if (this.#spare === null) return { grain, extents: since, isWhole: false };
-    const [other] = this.#spare.lookup(points, grain, 1);
+    const [spare] = this.#spare.lookup(points, grain, 1);
     return {
       grain,
-      extents: layOver(other?.extents ?? [], since),
-      isWhole: other?.isWhole ?? true,
+      extents: layOver(spare?.extents ?? [], since),
+      isWhole: spare?.isWhole ?? true,
     };
   }
 
-  /** The present records of this branch and of all later ones. A grain may come twice. */
+  /** The current records of this branch and of all later ones. A grain may appear twice. */
   *recordsFrom(firstBranch: number): IterableIterator<BranchGrain> {
     const after = { branch: firstBranch - 1, grain: uint32Max, generation: uint32Max };
-    for (const record of this.#recordsBehind(after)) {
+    for (const record of this.#recordsAfter(after)) {
       if (isPastBranch(record.branch)) break;
       yield record;
     }
@@ -167,19 +168,19 @@ export class MergedShard {
   }
 
   /**
-   * Parts of atomic writes that this shard still keeps for the next one. The first part of each
-   * such write has taken effect, so the rest must as well.
+   * The parts of atomic writes that this shard has yet to hand off to the next shard. The first
+   * part of each such write has taken effect, so the rest must as well.
    */
   *handoffs(branch: number): IterableIterator<BranchGrain> {
     const own = handoffBranch(branch);
-    for (const record of this.#recordsBehind({ branch: own, grain: 0, generation: 0 })) {
+    for (const record of this.#recordsAfter({ branch: own, grain: 0, generation: 0 })) {
       if (record.branch !== own) return;
       yield record;
     }
   }
 
-  /** Records with extents, in the order of their keys. */
-  *#recordsBehind(key: GrainKey): IterableIterator<BranchGrain> {
+  /** The records after `key` that have extents, in key order. */
+  *#recordsAfter(key: GrainKey): IterableIterator<BranchGrain> {
     const { table, shard, facts } = this.#source.replica;
     let after: GrainKey | null = key;
     while (after !== null) {
@@ -192,7 +193,7 @@ export class MergedShard {
   }
 }
 
-/** Whether some brick is here of each view, or one that has followed the newest view. */
+/** Whether a replica has accepted the newest view, or each view has one of its bricks here. */
 function isUpToDate(views: readonly ShardView[], reports: readonly ReplicaReport[]): boolean {
   const newest = views.at(-1)?.view ?? 0;
   if (reports.some(({ accepted }) => accepted >= newest)) return true;
@@ -208,7 +209,7 @@ function carryOut(
   for (const { kind, from, firstOp, lastOp } of steps) {
     const source = sources.get(from)!.replica;
     if (kind === "overlay") {
-      const overlay = overlaysOf(source.facts).find((one) => one.fromOp === firstOp);
+      const overlay = overlaysOf(source.facts).find((candidate) => candidate.fromOp === firstOp);
       mergeOverlay(source, overlay!.incarnation, replica, map);
       continue;
     }

@@ -16,13 +16,13 @@ import type { KeyRange } from "./key-range.ts";
 import type { SalvagedKv, StoppedFiles } from "./stopped-disk.ts";
 
 const folder = "index";
-/** The map, the checkpoint and the segments: everything in the index but the places of chunks. */
+/** The map, the checkpoint and the segments: everything in the index but chunk locations. */
 const mapKeys: KeyRange = { first: indexEnd, end: Buffer.from([0xff]) };
 const pagePairs = 1024;
 
 /** The index of a stopped brick. */
 export interface OpenedIndex {
-  /** If the index is damaged, it has only what is left of the map. */
+  /** If the index is damaged, this holds only the salvaged part of the map. */
   readonly kv: Kv;
   /** Keys of the map whose records may be missing. */
   readonly lost: readonly KeyRange[];
@@ -49,26 +49,26 @@ async function orNull<T>(act: () => Promise<T>): Promise<T | null> {
   }
 }
 
-/** Where nobody knows how much is missing, the sums of the tables tell which of them are whole. */
+/** The key ranges that may be lost. After a gap of unknown length, each table's totals decide. */
 function lostIn({ kv, gaps }: SalvagedKv): KeyRange[] {
   const known = gaps.flatMap(({ first, end }) => (end === null ? [] : [{ first, end }]));
-  const cuts = gaps.filter(({ end }) => end === null).map(({ first }) => first);
-  if (gaps.length > 0 && cuts.length === 0) return known;
-  const from = cuts.sort(Buffer.compare)[0] ?? mapKeys.first;
+  const truncations = gaps.filter(({ end }) => end === null).map(({ first }) => first);
+  if (gaps.length > 0 && truncations.length === 0) return known;
+  const from = truncations.sort(Buffer.compare)[0] ?? mapKeys.first;
   const tables = incompleteTables(kv).filter(({ end }) => from.compare(end) < 0);
-  const cut = tables.map(({ first, end }) => ({
+  const truncated = tables.map(({ first, end }) => ({
     first: from.compare(first) > 0 ? from : first,
     end,
   }));
-  return [...known, ...cut];
+  return [...known, ...truncated];
 }
 
 /**
- * Compares the records of each base table with what its replica says of them. A store that has lost
- * the list of its newest files opens without them, and without a word.
+ * Finds base tables with fewer mapped sectors than their replica's checkpoint records. RocksDB
+ * silently opens without its newest files if it has lost their list.
  */
 function incompleteTables(kv: Kv): KeyRange[] {
-  /** Mapped sectors by table and branch, less those that the replica says. */
+  /** Mapped sectors by table and branch, minus the number that the replica records. */
   const differences = new Map<string, number>();
   const count = (table: Buffer, branch: number, sectors: number) => {
     const name = `${table.toString("latin1", 0, tablePrefixBytes)}${branch}`;
@@ -82,7 +82,7 @@ function incompleteTables(kv: Kv): KeyRange[] {
     const table = tablePrefix("base", state.shard, state.facts.incarnation);
     for (const [branch, sectors] of state.mapped) count(table, branch, -sectors);
   }
-  // More than its replica says is left in a table that is being swept.
+  // A surplus is harmless: it occurs in a table that is being swept.
   const short = [...differences].filter(([, difference]) => difference < 0);
   const tables = new Set(short.map(([name]) => name.slice(0, tablePrefixBytes)));
   return [...tables].map((name) => {

@@ -21,32 +21,32 @@ import { SegmentReader } from "../log/segment-reader.ts";
 import { recordBodyBytesMax } from "../log/segments.ts";
 import { MiB } from "../sizes.ts";
 
-/** Longer reads are made of steps of this size. */
+/** The size of the read-ahead window. */
 const windowBytes = 1 * MiB;
 /** How much of a segment is searched for records at a time. */
 const searchBytes = 8 * MiB;
 const nothing: Buffer = Buffer.alloc(0);
 
-/** A segment's file. Few of them are open at a time, however many there are. */
+/** A segment's file, which is opened only on demand. */
 export interface StoppedSegment {
   readonly number: number;
   readonly sizeBytes: number;
 }
 
-/** Where bytes are in the log. */
+/** A range of bytes in the log. */
 interface LogBytes {
   readonly segment: number;
   readonly offsetBytes: number;
   readonly lengthBytes: number;
 }
 
-/** What a sound index knows of the log. */
+/** The state of the log according to an intact index. */
 export interface KnownLog {
-  /** It has the effect of everything before this place. */
+  /** The index covers every record before this boundary. */
   readonly place: LogPlace;
-  /** How often each segment was used; once if it is not listed. */
+  /** Each segment's epoch; 1 if it is not listed. */
   readonly epochs: ReadonlyMap<number, number>;
-  /** Segments that have only older records. */
+  /** Segments that hold only records from before the checkpoint. */
   readonly closed: ReadonlySet<number>;
 }
 
@@ -54,7 +54,7 @@ export interface LogRead {
   /** Whether it is certain that no acknowledged record is missing at the end. */
   clean: boolean;
   damagedRanges: number;
-  /** Where the log ends; 0: it has nothing. */
+  /** The segment in which the log ends; 0 if the log is empty. */
   lastSegment: number;
 }
 
@@ -102,7 +102,7 @@ export class StoppedLog {
     this.#sizes = new Map(segments.map(({ number, sizeBytes }) => [number, sizeBytes]));
   }
 
-  /** Reads on from the checkpoint, as a start does. */
+  /** Replays the log from the checkpoint, as a normal start does. */
   async replayFrom({ place, epochs, closed }: KnownLog, sinks: ReplaySinks): Promise<LogRead> {
     const open = this.segments.filter(({ number }) => !closed.has(number));
     const segments = open.map((segment) => this.#source(segment, epochs.get(segment.number) ?? 1));
@@ -123,17 +123,14 @@ export class StoppedLog {
     return new LogReplay(this.#host, this.#identity, segments, place, sinks).run();
   }
 
-  /** Segments are numbered from 1 without gaps. `last`: one that there was for certain, or 0. */
+  /** Finds gaps in the segment numbers. `last` is a segment known to have existed, or 0. */
   missingSegments(last: number): number[] {
     const known = new Set(this.segments.map(({ number }) => number));
     const highest = Math.max(last, ...known);
-    return Array.from({ length: highest }, (_, at) => at + 1).filter((one) => !known.has(one));
+    return Array.from({ length: highest }, (_, at) => at + 1).filter((number) => !known.has(number));
   }
 
-  /**
-   * Reads every segment, in the order in which they were written. It takes no checkpoint to know
-   * where to begin.
-   */
+  /** Replays every segment in the order of writing, without needing a checkpoint. */
   async replayAll(sinks: ReplaySinks): Promise<LogRead> {
     const heads: { segment: StoppedSegment; head: BatchHeader }[] = [];
     for (const segment of this.segments) {
@@ -145,7 +142,7 @@ export class StoppedLog {
     for (const [at, { segment, head }] of heads.entries()) {
       const { position, offsetBytes, previousChecksum, epoch } = head;
       const start = { position, segment: segment.number, offsetBytes, previousChecksum };
-      // After a torn end, the next start went on with the same position in another segment.
+      // After a torn tail, the next start reused the same position in another segment.
       const until = heads[at + 1]?.head.position ?? Number.POSITIVE_INFINITY;
       const replayed = await this.#replay(start, [this.#source(segment, epoch)], {
         record: (header, ...more) => {
@@ -160,12 +157,12 @@ export class StoppedLog {
     return read;
   }
 
-  /** Whether the log's files reach as far as this. The bytes may be damaged. */
+  /** Whether the segment's file is long enough to hold the range. The bytes may be damaged. */
   hasBytes({ segment, offsetBytes, lengthBytes }: LogBytes): boolean {
     return offsetBytes + lengthBytes <= (this.#sizes.get(segment) ?? 0);
   }
 
-  /** Visits every chunk of the log whose record is whole, also those that no longer count. */
+  /** Visits every chunk with an intact record, including garbage and stale copies. */
   async eachChunk(visit: (chunk: RecordChunk, location: RecordLocation) => void): Promise<void> {
     const recordBytesMax = recordBytesInBatch(recordBodyBytesMax);
     for (const segment of this.segments) {
@@ -173,7 +170,7 @@ export class StoppedLog {
       for (let at = 0; at < segment.sizeBytes; ) {
         const bytes = await reader.read(at, searchBytes);
         const isLast = at + bytes.length >= segment.sizeBytes;
-        // A record that begins behind this may not be whole in these bytes.
+        // A record that begins after this offset may be truncated in this window.
         let next = bytes.length - recordBytesMax;
         for (const { header, bodyAt, bodyWhole } of salvageRecords(bytes, () => true, this.salt)) {
           const { bodyBytes: lengthBytes, chunk } = header;
@@ -218,7 +215,7 @@ export class StoppedLog {
       offsetBytes >= fromBytes &&
       endBytes <= fromBytes + bytes.length;
     if (!isKnown) {
-      // The first page of each segment is looked at before any of them is read on.
+      // No read-ahead at offset 0: each segment's first page is read before any is replayed.
       const aheadBytes = offsetBytes === 0 ? batchAlignBytes : windowBytes;
       const stopBytes = Math.min(sizeBytes, Math.max(endBytes, offsetBytes + aheadBytes));
       const read = await this.files.with(segment, (file) =>
@@ -230,7 +227,7 @@ export class StoppedLog {
     return this.#window.bytes.subarray(at, at + endBytes - offsetBytes);
   }
 
-  /** The first whole batch of the segment's newest use; null: it was never used. */
+  /** The first intact batch header of the segment's newest epoch; null if it was never used. */
   async #headOf(segment: StoppedSegment): Promise<BatchHeader | null> {
     const reader = this.#readerOf(segment);
     let first: BatchHeader | null = null;

@@ -23,15 +23,15 @@ import {
 import { type BrickNumber, MiB } from "../sizes.ts";
 import type { OpenedIndex } from "./opened-index.ts";
 
-/** Tables of replicas that no brick made have numbers from here on. */
+/** Replicas that the rescue creates get incarnation numbers from here on. */
 const ownIncarnations = 2 ** 31;
 const changesBytesMax = 64 * MiB;
 
 /**
- * The replicas of a stopped brick, from its checkpoint and its log. When a brick starts, it stops
- * reading a shard's records at a hole in its log, since its peers have the rest. A rescue may have
- * no peers. So another replica begins behind each hole: it knows only what comes then, like the
- * overlay of a replica that was away.
+ * The shard replicas of a stopped brick, rebuilt from its checkpoint and log. A normal start stops
+ * replaying a shard at a hole in the log, since its peers have the rest. A rescue may have no
+ * peers. So a new replica begins after each hole, and holds only the later changes, like the
+ * overlay of a replica that was down.
  */
 export class StoppedMap {
   readonly table = new MapTable();
@@ -42,7 +42,7 @@ export class StoppedMap {
   #incarnationNext = ownIncarnations;
   #canSpill = true;
 
-  /** The index has the map's part of the last checkpoint. */
+  /** Loads the replicas from the last checkpoint in the index. */
   constructor(brick: BrickNumber, { kv, lost, fault }: OpenedIndex) {
     this.#brick = brick;
     this.#kv = kv;
@@ -55,17 +55,17 @@ export class StoppedMap {
     if (fault === "index_damaged") this.#restoreStates();
   }
 
-  /** Some records of the checkpoint are lost. */
+  /** True if some records of the checkpoint are lost. */
   get isDamaged(): boolean {
     return this.#lost.length > 0;
   }
 
-  /** The shards of which there is something. */
+  /** The shards of which this brick has a replica. */
   get shards(): readonly number[] {
     return [...this.#byShard.keys()];
   }
 
-  /** What there is of a shard, in the order of the log. */
+  /** The shard's replicas in log order: the original, then one after each hole. */
   replicasOf(shard: number): readonly Replica[] {
     return this.#byShard.get(shard) ?? [];
   }
@@ -95,14 +95,14 @@ export class StoppedMap {
     }
   }
 
-  /** Acknowledged entries may be missing anywhere. */
+  /** Marks all replicas as damaged: acknowledged entries may be missing anywhere. */
   doubtAll(): void {
     for (const replicas of this.#byShard.values()) {
       for (const replica of replicas) replica.facts.damaged = true;
     }
   }
 
-  /** Takes the next record of the log, or one from before the checkpoint. */
+  /** Replays the next record of the log, which may predate the checkpoint. */
   replay(record: Buffer): void {
     const shard = shardOfRecord(record);
     if (shard === null) return;
@@ -111,10 +111,10 @@ export class StoppedMap {
     const last = replicas.at(-1)!;
     if (last === first && isFromElsewhere(first, record)) first.broken = true;
     else if (last === first || record[0] === recordType.entry) replayRecord(last, record);
-    else followFacts(last, decodeMetadata(record.subarray(recordTagBytes))!);
+    else applyMetadata(last, decodeMetadata(record.subarray(recordTagBytes))!);
     if (!last.broken) return;
     last.facts.damaged = true;
-    const next = this.#beginBehind(last, record);
+    const next = this.#beginAfterHole(last, record);
     if (next !== null) replicas.push(next);
   }
 
@@ -128,8 +128,8 @@ export class StoppedMap {
   }
 
   /**
-   * Finds tables whose replica's state was lost. A base table has everything up to the newest op in
-   * it; what it has of later ones is repeated by the log.
+   * Recreates replicas whose tables survived but whose state was lost. A base table is complete up
+   * to its newest op; the log replays any later ones.
    */
   #restoreStates(): void {
     const known = new Set(this.#byShard.keys());
@@ -141,10 +141,10 @@ export class StoppedMap {
       from = Buffer.concat([first.subarray(0, tablePrefixBytes), aboveRecords]);
       if (known.has(shard)) continue;
       const replica = this.#firstOf(shard);
-      // The newest of several tables counts. It comes last.
+      // If a shard has several tables, the newest comes last and wins.
       const op = this.#newestOpIn(shard, incarnation);
       const ops = { baseOp: op, commitOp: op, lastOp: op };
-      // Facts in the log are older than this table, or cannot be told from older ones.
+      // Metadata records in the log may be older than this table, so none may override it.
       const number = Number.MAX_SAFE_INTEGER;
       replica.facts = { ...emptyMetadata(incarnation), ...ops, number, damaged: true };
     }
@@ -161,8 +161,8 @@ export class StoppedMap {
     return newest;
   }
 
-  /** The replica that begins with the record which `last` could not follow; null: none can. */
-  #beginBehind(last: Replica, record: Buffer): Replica | null {
+  /** Starts a new replica at the record that `last` could not apply. Null if it is malformed. */
+  #beginAfterHole(last: Replica, record: Buffer): Replica | null {
     const replica = newReplica(last.shard, this.#brick, this.table, stoppedEffects);
     const facts = { ...emptyMetadata(this.#incarnationNext), damaged: true };
     this.#incarnationNext += 1;
@@ -183,8 +183,8 @@ export class StoppedMap {
 }
 
 /**
- * Whether the record speaks of a base table that the log never filled. Such a table begins empty,
- * and gets older records from another brick straight into the index.
+ * Whether the record refers to a base table whose contents never passed through the log. Such a
+ * table was copied from another brick straight into the index.
  */
 function isFromElsewhere({ facts }: Replica, record: Buffer): boolean {
   if (record[0] !== recordType.facts) return false;
@@ -192,13 +192,13 @@ function isFromElsewhere({ facts }: Replica, record: Buffer): boolean {
   return next.incarnation > facts.incarnation && next.baseOp > 0;
 }
 
-/** An overlay that begins behind this op. */
+/** The metadata of an overlay that begins after this op. */
 function endAt(commitOp: number) {
   return { commitOp, lastOp: commitOp, overlayFrom: commitOp + 1 };
 }
 
-/** What facts in the log mean for a replica that began behind a hole, with tables of its own. */
-function followFacts(replica: Replica, { facts: next, acceptedTo }: FactsImage): void {
+/** Applies a metadata record to a replica that began after a hole and has its own tables. */
+function applyMetadata(replica: Replica, { facts: next, acceptedTo }: FactsImage): void {
   const { facts, pending } = replica;
   if (next.commitOp > facts.lastOp) {
     replica.broken = true;

@@ -24,7 +24,7 @@ import { type StoppedFiles, stoppedDisk } from "./stopped-disk.ts";
 import { type KnownLog, type LogRead, StoppedLog } from "./stopped-log.ts";
 import { StoppedMap } from "./stopped-map.ts";
 
-const placesMax = 4096;
+const batchEntriesMax = 4096;
 
 /** What is wrong with a stopped brick's folder. */
 export type StoreFault =
@@ -34,7 +34,7 @@ export type StoreFault =
   | { readonly code: "index_lost" }
   /** Parts of the index cannot be read. */
   | { readonly code: "index_damaged" }
-  /** The index is older than what the log still has. */
+  /** The index predates the recycling of a segment, or lacks a checkpoint. */
   | { readonly code: "index_outdated" }
   | { readonly code: "log_damaged"; readonly ranges: number }
   | { readonly code: "segments_missing"; readonly count: number }
@@ -46,20 +46,23 @@ interface StoreParts {
   readonly maps: readonly StoppedMap[];
   readonly faults: readonly StoreFault[];
   readonly log: StoppedLog;
-  /** The copy of the index. */
+  /** The index entries of chunks that were found in the log. */
   readonly kv: Kv;
   /** Places of chunks that were found in the log. */
   readonly found: Kv;
   readonly lastSegment: number;
 }
 
-/** The store of a stopped brick. Nothing in its folder changes. */
+/**
+ * Reads the store of a brick that cannot start, so that volumes can be rescued from it. It
+ * tolerates a damaged superblock, index or log, and changes nothing in the brick's folder.
+ */
 export class StoppedStore {
   readonly superblock: Superblock;
-  /** The map by the index and the log. If the index is damaged, also the map by the log alone. */
+  /** The map from the index and the log; if the index is damaged, also one from the log alone. */
   readonly maps: readonly StoppedMap[];
   readonly faults: readonly StoreFault[];
-  /** The segment in which the log ends; 0: the log has nothing. */
+  /** The segment in which the log ends; 0 if the log is empty. */
   readonly lastSegment: number;
   readonly #log: StoppedLog;
   readonly #kv: Kv;
@@ -74,7 +77,7 @@ export class StoppedStore {
   ): Promise<StoppedStore> {
     const disk = stoppedDisk(files);
     const superblock = await readSuperblock(disk, identity);
-    // The log is read as by the next start.
+    // The log is read with the boot number that the next start would have.
     const reader = { ...logIdentity(superblock), boot: superblock.boot + 1 };
     const log = await StoppedLog.open(host, disk, reader, superblock.segmentBytes);
     const index = await openIndex(files);
@@ -92,10 +95,10 @@ export class StoppedStore {
     changes.write();
     const missing = log.missingSegments(checkpoint?.place.segment ?? 0);
     const faults = logFaults(read, missing);
-    // Closed segments have nothing of the map that a sound index lacks.
+    // Closed segments hold no map records that an intact index lacks.
     const mayLack = missing.some((number) => !checkpoint?.closed.has(number));
     const isLossy = superblock.cut || superblock.damaged || superblock.boot === 0 || mayLack;
-    // What was recycled since is in the index alone.
+    // The map records of recycled segments survive only in the index.
     const lacksRecycled = checkpoint === null && superblock.recycled > 0;
     if (isLossy || lacksRecycled || !read.clean || read.damagedRanges > 0) {
       for (const map of maps) map.doubtAll();
@@ -120,21 +123,21 @@ export class StoppedStore {
 
   /** Whether the chunk should be here. Its bytes may be damaged. */
   mayHave(key: Buffer): boolean {
-    const place = this.#placeOf(key);
-    if (typeof place === "string") return place === "unreadable";
-    return !place.damaged && this.#log.hasBytes(place);
+    const location = this.#locationOf(key);
+    if (typeof location === "string") return location === "unreadable";
+    return !location.damaged && this.#log.hasBytes(location);
   }
 
-  /** The chunk's checked bytes; null: they are not here. */
+  /** The chunk's verified bytes, or null if it is absent or damaged. */
   async read(key: Buffer): Promise<Buffer | null> {
-    let place = this.#placeOf(key);
-    if (place === "unreadable") {
+    let location = this.#locationOf(key);
+    if (location === "unreadable") {
       this.#searching ??= this.#searchLog();
       await this.#searching;
-      place = this.#placeOf(key);
+      location = this.#locationOf(key);
     }
-    if (typeof place === "string") return null;
-    const { segment, offsetBytes, lengthBytes } = place;
+    if (typeof location === "string") return null;
+    const { segment, offsetBytes, lengthBytes } = location;
     try {
       const bytes = await this.#log.files.readChunk(segment, offsetBytes, lengthBytes);
       return keyEquals(chunkKey(bytes), key) ? bytes : null;
@@ -148,8 +151,8 @@ export class StoppedStore {
     return this.#log.close();
   }
 
-  /** "unreadable": that part of the index is damaged. */
-  #placeOf(key: Buffer): ChunkEntry | "absent" | "unreadable" {
+  /** The chunk's index entry; "unreadable" if that part of the index is damaged. */
+  #locationOf(key: Buffer): ChunkEntry | "absent" | "unreadable" {
     try {
       const kvKey = chunkKvKey(key);
       const value = this.#found.get(kvKey) ?? this.#kv.get(kvKey);
@@ -160,7 +163,7 @@ export class StoppedStore {
     }
   }
 
-  /** Finds the chunks of which the index has lost the places. */
+  /** Scans the whole log for chunks whose index entries are lost. */
   async #searchLog(): Promise<void> {
     const changes = new ReplayedLog(this.#found, []);
     await this.#log.eachChunk((chunk, location) => changes.addPlace(chunk, location));
@@ -168,11 +171,11 @@ export class StoppedStore {
   }
 }
 
-/** Takes what the log tells: places of chunks, and changes of the map. */
+/** Collects the results of a replay: chunk locations and changes to the map. */
 class ReplayedLog {
   readonly sinks: ReplaySinks;
   readonly #kv: Kv;
-  #places: KvChange[] = [];
+  #entries: KvChange[] = [];
 
   constructor(kv: Kv, maps: readonly StoppedMap[]) {
     this.#kv = kv;
@@ -193,13 +196,13 @@ class ReplayedLog {
   addPlace(chunk: RecordChunk, location: RecordLocation): void {
     // The encoded entry is a slice of shared memory, which the batch may outlive.
     const value = Buffer.from(encodeChunkEntry(chunkEntry(chunk, location)));
-    this.#places.push({ key: chunkKvKey(chunk.key), value });
-    if (this.#places.length >= placesMax) this.write();
+    this.#entries.push({ key: chunkKvKey(chunk.key), value });
+    if (this.#entries.length >= batchEntriesMax) this.write();
   }
 
   write(): void {
-    if (this.#places.length > 0) this.#kv.write(this.#places, { sync: false });
-    this.#places = [];
+    if (this.#entries.length > 0) this.#kv.write(this.#entries, { sync: false });
+    this.#entries = [];
   }
 }
 
@@ -222,7 +225,7 @@ async function readSuperblock(disk: Disk, identity: StoreIdentity | null): Promi
   };
 }
 
-/** The checkpoint from which the log can be read on; null: none that is new enough. */
+/** The checkpoint from which to replay the log; null if it is damaged or stale. */
 function soundCheckpoint(kv: Kv, superblock: Superblock): KnownLog | null {
   let found: ReturnType<typeof readCheckpoint>;
   try {

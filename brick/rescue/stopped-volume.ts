@@ -16,9 +16,9 @@ import type { StoppedStore } from "./stopped-store.ts";
 
 /** Why sectors cannot be read. */
 export type Loss =
-  /** No folder has the records that say what is there, if anything. */
+  /** No brick folder has the map records of these sectors, so their contents are unknown. */
   | "unmapped"
-  /** The map names a chunk that no folder has whole. */
+  /** The map references a chunk of which no brick folder has an intact copy. */
   | "chunk";
 
 /** Neighbouring sectors of a grain. */
@@ -35,7 +35,7 @@ export interface SectorRun extends Sectors {
 export interface StoppedVolumeDeps {
   readonly shards: VolumeShards;
   readonly stores: readonly StoppedStore[];
-  /** null: no folder has anything of it. */
+  /** Returns null if no brick folder has any of the shard. */
   shard(number: number): MergedShard | null;
 }
 
@@ -43,14 +43,14 @@ export interface StoppedVolumeDeps {
 export class StoppedVolume {
   readonly record: VolumeRecord;
   readonly sizeBytes: number;
-  /** Where its data are looked for, one after the other. */
+  /** The branches and generations in which data is looked up, in order. */
   readonly #points: readonly Point[];
   readonly #deps: StoppedVolumeDeps;
   readonly #cipher: VolumeCipher | null;
   /** Parts of atomic writes that have not reached their own shard. */
   readonly #handoffs = new Map<number, readonly Extent[]>();
 
-  /** `snapshot`: the volume as it was then; null: as it was at the end. */
+  /** Reads `snapshot` if given, else the volume's latest state. */
   constructor(
     record: VolumeRecord,
     snapshot: SnapshotVolume | null,
@@ -64,7 +64,7 @@ export class StoppedVolume {
     const { origins, branch } = record;
     const { branch: own, generation } = snapshot ?? { branch, generation: liveGeneration };
     this.#points = [{ branch: own, generation }, ...(snapshot ?? { origins }).origins];
-    // No snapshot was taken while a shard kept something for another one.
+    // Snapshots are never taken while a handoff between shards is pending.
     if (snapshot !== null) return;
     for (const shard of this.shards) {
       for (const { grain, extents } of deps.shard(shard)?.handoffs(branch) ?? []) {
@@ -90,7 +90,7 @@ export class StoppedVolume {
     const byNumber = new Map(grains.map((found) => [found.grain, found]));
     const end = Math.min(firstGrain + count, unrestored.endGrain);
     for (let grain = Math.max(firstGrain, unrestored.firstGrain); grain < end; grain += 1) {
-      // Only a backup may have the rest, which must not read as zeros.
+      // These grains were not restored from the backup yet, and must not read as zeros.
       byNumber.set(grain, { grain, extents: byNumber.get(grain)?.extents ?? [], isWhole: false });
     }
     for (let grain = firstGrain; grain < firstGrain + count; grain += 1) {
@@ -111,7 +111,9 @@ export class StoppedVolume {
     return merged.lookup(this.#points, firstGrain, count);
   }
 
-  /** Whether some folder should have each part of the grain that is not zeros; nothing is read. */
+  /**
+   * Predicts from the indexes which nonzero parts of the grain are lost, without reading chunks.
+   */
   look({ extents, isWhole }: StoppedGrain): (Sectors & { readonly loss: Loss | null })[] {
     const { stores } = this.#deps;
     return partsOf(extents, isWhole).map((part) => {
@@ -122,7 +124,7 @@ export class StoppedVolume {
     });
   }
 
-  /** Everything in the grain that is not zeros. */
+  /** Reads all parts of the grain that are not known to be zeros. */
   async read({ grain, extents, isWhole }: StoppedGrain): Promise<SectorRun[]> {
     const chunks = new Map<string, Promise<Buffer | null>>();
     for (const { key } of extents) {
@@ -150,7 +152,7 @@ export class StoppedVolume {
     return null;
   }
 
-  /** The extent's sectors, decrypted; null: they are encrypted under another key. */
+  /** The extent's sectors, decrypted. Null if their key is not available. */
   #open(grain: number, extent: Extent, chunk: Buffer): Buffer | null {
     const { firstSector, sectorCount, chunkSector, keyDomain } = extent;
     if (keyDomain !== undefined) {
@@ -174,7 +176,7 @@ function unknownGrains(firstGrain: number, count: number): StoppedGrain[] {
   });
 }
 
-/** The extents, and between them the sectors of which nothing is known. */
+/** The extents and, unless `isWhole`, the unknown ranges between them. */
 function partsOf(extents: readonly Extent[], isWhole: boolean): (Extent | Sectors)[] {
   if (isWhole) return [...extents];
   const parts: (Extent | Sectors)[] = [];
