@@ -10,7 +10,7 @@ export const sectorBytes = 512;
 /** The unit of the address map. */
 export const grainBytes = 64 * KiB;
 export const sectorsPerGrain = grainBytes / sectorBytes;
-/** The sum of any two sizes or places in volumes is a number that JavaScript counts exactly. */
+/** Small enough that the sum of any two volume sizes or offsets is exact in JavaScript. */
 export const volumeBytesMax = 4096 * TiB;
 /** Volumes grow and shrink in whole steps of this size. */
 export const volumeBytesStep = 1 * MiB;
