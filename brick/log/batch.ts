@@ -32,7 +32,7 @@ export interface BatchRecord {
 }
 
 /** A batch's location in the log, and its link to the previous batch. */
-export type BatchPlace = Omit<BatchHeader, "recordCount" | "lengthBytes" | "recordsChecksum">;
+export type BatchLocation = Omit<BatchHeader, "recordCount" | "lengthBytes" | "recordsChecksum">;
 
 export interface EncodedBatch {
   /** Header, records and padding: whole pages. */
@@ -45,7 +45,7 @@ export interface EncodedBatch {
 
 /** Encodes a batch. Long bodies are not copied. */
 export function encodeBatch(
-  location: BatchPlace,
+  location: BatchLocation,
   records: readonly BatchRecord[],
   salt: number,
 ): EncodedBatch {

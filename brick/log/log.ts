@@ -32,7 +32,7 @@ export interface LogRecord extends BatchRecord {
 }
 
 /** A boundary between two batches. */
-export interface LogPlace {
+export interface LogBoundary {
   /** Position of the next batch. */
   position: number;
   /** Where the last batch ended; segment 0 before the first batch. */
@@ -92,16 +92,16 @@ export class Log {
   #isInCallbacks = false;
   #idleWaiters: (() => void)[] = [];
   /** The end of the last durable batch. */
-  #end: LogPlace;
+  #end: LogBoundary;
   /** The end of the last batch whose callbacks have all run. */
-  #answeredEnd: LogPlace;
+  #answeredEnd: LogBoundary;
 
   constructor(
     host: Host,
     identity: LogIdentity,
     segments: Segments,
     files: SegmentFiles,
-    end: LogPlace,
+    end: LogBoundary,
   ) {
     this.#host = host;
     this.stages = new StageTimes(host.clock);
@@ -116,7 +116,7 @@ export class Log {
   /**
    * The boundary after the last record whose callback has run; null while callbacks are running.
    */
-  get answered(): LogPlace | null {
+  get answered(): LogBoundary | null {
     return this.#isInCallbacks ? null : this.#answeredEnd;
   }
 

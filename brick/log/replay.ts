@@ -10,7 +10,7 @@ import {
   type RecordHeader,
   recordType,
 } from "./batch-format.ts";
-import type { LogIdentity, LogPlace, RecordLocation } from "./log.ts";
+import type { LogIdentity, LogBoundary, RecordLocation } from "./log.ts";
 import { isZero, type SegmentReader } from "./segment-reader.ts";
 
 /**
@@ -56,7 +56,7 @@ export interface ReplaySinks {
 }
 
 export interface ReplayResult {
-  end: LogPlace;
+  end: LogBoundary;
   /** Whether it is certain that no acknowledged batch is missing at the end. */
   clean: boolean;
   /** A torn last batch with a whole header, which must be destroyed. */
@@ -83,7 +83,7 @@ export class LogReplay {
   readonly #reached = new Map<number, { lastPosition: number; endBytes: number }>();
   /** Segments already read; the chain cannot continue at their start. */
   readonly #visited = new Set<number>();
-  #cursor: LogPlace;
+  #cursor: LogBoundary;
   #boot = 0;
   /** Boot number of the last record if it was a seal, else -1. */
   #sealedBoot = -1;
@@ -92,7 +92,7 @@ export class LogReplay {
     host: Pick<Host, "log">,
     identity: LogIdentity,
     segments: readonly ReplaySegment[],
-    start: LogPlace,
+    start: LogBoundary,
     sinks: ReplaySinks,
   ) {
     this.#host = host;

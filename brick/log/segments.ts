@@ -14,7 +14,7 @@ import { SegmentTable } from "./segment-table.ts";
 import {
   type Claim,
   claimableBytes,
-  findPlace,
+  findBatchTarget,
   fitsCurrent,
   unwrittenBytes,
 } from "./space-claims.ts";
@@ -98,7 +98,7 @@ export class Segments {
    * records are never refused while the brick serves: they wait, unacknowledged, for space.
    */
   findSpace(bytes: number, claim: Claim): "now" | "later" | "never" {
-    const target = findPlace(this.#preparation, bytes, claim);
+    const target = findBatchTarget(this.#preparation, bytes, claim);
     if (target === "next") this.#switchToNext();
     const found = target === "current" || target === "next" ? "now" : target;
     if (claim === "ordinary" || claim === "cleaning") return found;

@@ -39,10 +39,10 @@ export interface LogSpace {
 }
 
 /** "next": in the next segment, after switching to it. "later": once more space is prepared. */
-export type Place = "current" | "next" | "later" | "never";
+export type BatchTarget = "current" | "next" | "later" | "never";
 
 /** Where a batch of `bytes` (whole pages) can go. */
-export function findPlace(space: LogSpace, bytes: number, claim: Claim): Place {
+export function findBatchTarget(space: LogSpace, bytes: number, claim: Claim): BatchTarget {
   const { table, isDiskFull } = space;
   if (!mayTake(space, bytes, claim)) return "never";
   const { preparedBytes, writtenBytes } = table.current;

@@ -26,7 +26,7 @@ type StoreEffects = Pick<
   | "boot"
   | "hasChunk"
   | "protectChunk"
-  | "journal"
+  | "mapRecords"
   | "mayCheckpoint"
   | "isLogShort"
   | "abandonQueued"
@@ -137,16 +137,16 @@ export class MapLog implements StoreParticipant {
     this.#store = store;
     for (const replica of this.#replicas.values()) {
       await this.#readInlineChunks(replica, store);
-      if (store.cut || store.damaged || this.#isUnreadable || replica.broken) {
+      if (store.tornTail || store.damaged || this.#isUnreadable || replica.broken) {
         replica.facts.damaged = true;
       }
       if (replica.broken) this.#host.log(`map: the log of shard ${replica.shard} has a hole`);
     }
-    if (store.cut || store.damaged || this.#isUnreadable) {
+    if (store.tornTail || store.damaged || this.#isUnreadable) {
       this.#hasLostRecords = true;
       this.table.putNote(lossNote, Buffer.from([1]));
     }
-    if (store.cut || store.damaged) {
+    if (store.tornTail || store.damaged) {
       // This checkpoint remembers the loss, so the superblock need not any more.
       const settled = this.checkpoint().then(() => store.settleLoss());
       // While there is no space for a checkpoint, the superblock goes on remembering it.
@@ -205,10 +205,10 @@ export class MapLog implements StoreParticipant {
       },
       journal: (shard, record, done) => this.#journal(shard, record, done),
       mayCheckpoint: () => !this.#store!.postponesCheckpoints,
-      isLogShort: () => this.#store!.journal.isWaitingForSpace,
+      isLogShort: () => this.#store!.mapRecords.isWaitingForSpace,
       abandonQueued: (shard) => {
         this.#isAbandoning = true;
-        const hasAbandoned = this.#store!.journal.refuseWaiting(streamOf(shard));
+        const hasAbandoned = this.#store!.mapRecords.refuseWaiting(streamOf(shard));
         this.#isAbandoning = false;
         return hasAbandoned;
       },
@@ -246,7 +246,7 @@ export class MapLog implements StoreParticipant {
     // Gateways read small chunks from the primary, which is mostly on their own brick.
     const isRead = this.#replicas.get(shard)?.role.is !== "backup";
     const stream = streamOf(shard);
-    this.#store!.journal.append(parts, chunk, logged, { claim, stream, isRead, isBackground });
+    this.#store!.mapRecords.append(parts, chunk, logged, { claim, stream, isRead, isBackground });
   }
 
   /** Removes the records of tables that replicas have dropped, some at a time. */
@@ -261,7 +261,7 @@ export class MapLog implements StoreParticipant {
   }
 }
 
-/** The journal keeps the records of one stream in order. */
+/** The log keeps the records of one stream in order. */
 function streamOf(shard: number): number {
   return shard + 1;
 }

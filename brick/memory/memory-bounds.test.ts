@@ -7,7 +7,7 @@ import { ChunkIndex, keyName } from "../store/index/chunk-index.ts";
 import { chunkKvKey, encodeChunkEntry } from "../store/index/store-keys.ts";
 import { Stamps, slotBytesFor } from "../store/upkeep/stamps.ts";
 import { MapCache } from "../volume/gateway/map-cache.ts";
-import { memoryParts, placeBytes } from "./memory-budget.ts";
+import { memoryParts, locationSlotBytes } from "./memory-budget.ts";
 
 /** Checks the memory needed for a terabyte, by filling caches far beyond their limits. */
 
@@ -60,9 +60,9 @@ test("the chunk index of a 512 GiB brick stays within its memory budget", () => 
     const key = keyOf(number);
     assert.ok(index.find(key, keyName(key)) !== null, "a key that is there is never denied");
   }
-  const placesBytes = parts.placeCacheSlots * placeBytes;
-  assert.ok(index.memoryBytes <= parts.keyFilterBytes + placesBytes, `${index.memoryBytes}`);
-  assert.ok(index.memoryBytes > placesBytes);
+  const cacheBytes = parts.locationCacheSlots * locationSlotBytes;
+  assert.ok(index.memoryBytes <= parts.keyFilterBytes + cacheBytes, `${index.memoryBytes}`);
+  assert.ok(index.memoryBytes > cacheBytes);
   assert.equal(index.dirtyCount, 0);
 });
 

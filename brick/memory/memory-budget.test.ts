@@ -11,7 +11,7 @@ import {
   memoryBytesOn,
   memoryParts,
   memoryRuntime,
-  placeBytes,
+  locationSlotBytes,
 } from "./memory-budget.ts";
 
 /** Memory of all full caches, with one volume attached. */
@@ -26,7 +26,7 @@ function fullBytes(parts: MemoryParts): number {
     mapCache +
     parts.mapTableBytes +
     parts.keyFilterBytes +
-    parts.placeCacheSlots * placeBytes +
+    parts.locationCacheSlots * locationSlotBytes +
     parts.stampBytes
   );
 }
@@ -42,7 +42,7 @@ test("with any budget, full caches leave memory for requests in flight", () => {
       assert.ok(value >= least && Number.isInteger(value), `${name} of ${bytes / MiB} MiB`);
     }
     assert.equal(Math.log2(parts.keyFilterBytes) % 1, 0);
-    assert.equal(Math.log2(parts.placeCacheSlots) % 1, 0);
+    assert.equal(Math.log2(parts.locationCacheSlots) % 1, 0);
     // One grain with 128 extents of a sector each, and another one being read.
     assert.ok(parts.mapCacheCellsMax >= 2 * 128);
   }

@@ -20,7 +20,7 @@ export function memoryBytesOn(machineBytes: number): number {
 }
 
 /** The size of one slot in the cache of chunk locations (store/index/location-cache.ts). */
-export const placeBytes = 32;
+export const locationSlotBytes = 32;
 
 export interface MemoryParts {
   /** RocksDB: cached blocks of its tables, and recent writes that are not in tables yet. */
@@ -42,7 +42,7 @@ export interface MemoryParts {
   readonly changedChunksMax: number;
   readonly changedRecordBytes: number;
   readonly keyFilterBytes: number;
-  readonly placeCacheSlots: number;
+  readonly locationCacheSlots: number;
   /**
    * Garbage-collection stamps for the whole capacity (store/upkeep/stamps.ts). Very large bricks
    * may need more: slots do not get longer than 4 KiB, which takes 64 MiB for each TiB.
@@ -69,7 +69,7 @@ const shares = {
   mapCache: 1 / 16,
   mapTable: 1 / 16,
   keyFilter: 1 / 32,
-  placeCache: 1 / 22,
+  locationCache: 1 / 22,
   // With 256 MiB: the stamps of a brick of 512 GiB, in slots of 4 KiB.
   stamps: 19 / 64,
 } as const;
@@ -109,7 +109,7 @@ export function memoryParts(memoryBytes: number): MemoryParts {
   const mapBytes = restBytes * shares.mapCache;
   // Two extents for each grain.
   const grains = Math.min(grainsMax, Math.floor(mapBytes / (grainBytes + 2 * cellBytes)));
-  const locations = (restBytes * shares.placeCache) / placeBytes;
+  const locations = (restBytes * shares.locationCache) / locationSlotBytes;
   const kvThreads = memoryBytes < kvThreadMemoryBytesMin ? 0 : 1;
   return {
     kvCacheBytes: share(shares.kvCache),
@@ -124,7 +124,7 @@ export function memoryParts(memoryBytes: number): MemoryParts {
     changedChunksMax: kvThreads === 0 ? changedChunksMin : changedChunksMax,
     changedRecordBytes: Math.max(changedRecordBytesMin, share(shares.mapTable)),
     keyFilterBytes: powerOfTwo(share(shares.keyFilter)),
-    placeCacheSlots: powerOfTwo(Math.min(locations, locationsMax)),
+    locationCacheSlots: powerOfTwo(Math.min(locations, locationsMax)),
     stampBytes: share(shares.stamps, stampBytesMax),
     sendQueueBytes: Math.max(queueBytesMin, share(1 / 8, sendQueueBytesMax)),
     logQueueBytes: Math.max(queueBytesMin, share(1 / 4, logQueueBytesMax)),

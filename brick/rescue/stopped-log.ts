@@ -9,7 +9,7 @@ import {
   recordAlignBytes,
   recordBytesInBatch,
 } from "../log/batch-format.ts";
-import type { LogIdentity, LogPlace, RecordLocation } from "../log/log.ts";
+import type { LogIdentity, LogBoundary, RecordLocation } from "../log/log.ts";
 import {
   LogReplay,
   type ReplayResult,
@@ -43,7 +43,7 @@ interface LogBytes {
 /** The state of the log according to an intact index. */
 export interface KnownLog {
   /** The index covers every record before this boundary. */
-  readonly place: LogPlace;
+  readonly boundary: LogBoundary;
   /** Each segment's epoch; 1 if it is not listed. */
   readonly epochs: ReadonlyMap<number, number>;
   /** Segments that hold only records from before the checkpoint. */
@@ -103,10 +103,10 @@ export class StoppedLog {
   }
 
   /** Replays the log from the checkpoint, as a normal start does. */
-  async replayFrom({ place, epochs, closed }: KnownLog, sinks: ReplaySinks): Promise<LogRead> {
+  async replayFrom({ boundary, epochs, closed }: KnownLog, sinks: ReplaySinks): Promise<LogRead> {
     const open = this.segments.filter(({ number }) => !closed.has(number));
     const segments = open.map((segment) => this.#source(segment, epochs.get(segment.number) ?? 1));
-    const { clean, damage, end } = await this.#replay(place, segments, sinks);
+    const { clean, damage, end } = await this.#replay(boundary, segments, sinks);
     return { clean, damagedRanges: damage.length, lastSegment: end.segment };
   }
 
@@ -116,11 +116,11 @@ export class StoppedLog {
   }
 
   #replay(
-    place: LogPlace,
+    boundary: LogBoundary,
     segments: readonly ReplaySegment[],
     sinks: ReplaySinks,
   ): Promise<ReplayResult> {
-    return new LogReplay(this.#host, this.#identity, segments, place, sinks).run();
+    return new LogReplay(this.#host, this.#identity, segments, boundary, sinks).run();
   }
 
   /** Finds gaps in the segment numbers. `last` is a segment known to have existed, or 0. */

@@ -93,11 +93,11 @@ export class StoppedStore {
       ? log.replayAll(changes.sinks)
       : log.replayFrom(checkpoint, changes.sinks));
     changes.write();
-    const missing = log.missingSegments(checkpoint?.place.segment ?? 0);
+    const missing = log.missingSegments(checkpoint?.boundary.segment ?? 0);
     const faults = logFaults(read, missing);
     // Closed segments hold no map records that an intact index lacks.
     const mayLack = missing.some((number) => !checkpoint?.closed.has(number));
-    const isLossy = superblock.cut || superblock.damaged || superblock.boot === 0 || mayLack;
+    const isLossy = superblock.tornTail || superblock.damaged || superblock.boot === 0 || mayLack;
     // The map records of recycled segments survive only in the index.
     const lacksRecycled = checkpoint === null && superblock.recycled > 0;
     if (isLossy || lacksRecycled || !read.clean || read.damagedRanges > 0) {
@@ -166,7 +166,7 @@ export class StoppedStore {
   /** Scans the whole log for chunks whose index entries are lost. */
   async #searchLog(): Promise<void> {
     const changes = new ReplayedLog(this.#found, []);
-    await this.#log.eachChunk((chunk, location) => changes.addPlace(chunk, location));
+    await this.#log.eachChunk((chunk, location) => changes.addChunk(chunk, location));
     changes.write();
   }
 }
@@ -181,7 +181,7 @@ class ReplayedLog {
     this.#kv = kv;
     this.sinks = {
       record: (header, body, location) => {
-        if (header.chunk !== null) this.addPlace(header.chunk, location);
+        if (header.chunk !== null) this.addChunk(header.chunk, location);
         if (header.type !== recordType.map) return;
         for (const map of maps) {
           // A copy, because entries are kept and the read buffer is large.
@@ -193,7 +193,7 @@ class ReplayedLog {
     };
   }
 
-  addPlace(chunk: RecordChunk, location: RecordLocation): void {
+  addChunk(chunk: RecordChunk, location: RecordLocation): void {
     // The encoded entry is a slice of shared memory, which the batch may outlive.
     const value = Buffer.from(encodeChunkEntry(chunkEntry(chunk, location)));
     this.#entries.push({ key: chunkKvKey(chunk.key), value });
@@ -218,7 +218,7 @@ async function readSuperblock(disk: Disk, identity: StoreIdentity | null): Promi
     ...identity,
     boot: 0,
     segmentBytes: 0,
-    cut: false,
+    tornTail: false,
     damaged: false,
     recycled: 0,
     lineage: noLineage,
@@ -234,12 +234,12 @@ function soundCheckpoint(kv: Kv, superblock: Superblock): KnownLog | null {
     if (error instanceof StoreOpenError) return null;
     throw error;
   }
-  const { checkpoint: place, rows } = found;
+  const { checkpoint: boundary, rows } = found;
   const known = [...rows.values()];
   if (recycledIn(known) < superblock.recycled) return null;
   const closed = known.filter(({ state }) => state === "closed").map(({ number }) => number);
   const epochs = new Map(known.map(({ number, epoch }) => [number, epoch]));
-  return { place, epochs, closed: new Set(closed) };
+  return { boundary, epochs, closed: new Set(closed) };
 }
 
 function logFaults({ clean, damagedRanges }: LogRead, missing: readonly number[]): StoreFault[] {

@@ -1,6 +1,6 @@
 import type { Clock, EncodedBatch, KvChange } from "../host/host.ts";
 import { BatchEncoder } from "../host/kv-batch.ts";
-import type { Log, LogPlace } from "../log/log.ts";
+import type { Log, LogBoundary } from "../log/log.ts";
 import type { SegmentTable } from "../log/segment-table.ts";
 import type { MemoryParts } from "../memory/memory-budget.ts";
 import { isCheckpointDue } from "./checkpoint-due.ts";
@@ -112,7 +112,7 @@ export class Checkpoints {
   }
 
   /** Writes the state as of now, although encoding it takes several turns. */
-  #begin(boundary: LogPlace): void {
+  #begin(boundary: LogBoundary): void {
     const { log, index, segments, participants, scrub, counters } = this.#deps;
     this.#isRequested = false;
     this.#isInProgress = true;

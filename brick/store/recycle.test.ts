@@ -23,19 +23,19 @@ function afterTornBatch(host: TraceHost): DiskImage {
   const image = new DiskImage();
   for (const event of host.trace.slice(0, host.trace.findLastIndex(isBatch) + 1)) image.note(event);
   const { unitCount } = image;
-  return image.cut((unit) => unit < unitCount - tornSectors);
+  return image.afterPowerCut((unit) => unit < unitCount - tornSectors);
 }
 
 /** The machine after a power cut that kept only synced data. */
 function afterPowerCut(host: TraceHost, image: DiskImage): TraceHost {
   for (const event of host.trace) image.note(event);
-  return new TraceHost(image.cut(() => false));
+  return new TraceHost(image.afterPowerCut(() => false));
 }
 
 function append(store: Store): Promise<boolean> {
   return new Promise((resolve) => {
     const parts = [Buffer.alloc(recordBytes, 1)];
-    store.journal.append(parts, null, resolve, { claim: "reserve" });
+    store.mapRecords.append(parts, null, resolve, { claim: "reserve" });
   });
 }
 
@@ -67,7 +67,7 @@ test("on a full disk, a recycled segment with a short file is not written past i
   second.allocates = false;
   const recovered = await openStore(second);
   await turns();
-  assert.ok(recovered.cut);
+  assert.ok(recovered.tornTail);
   assert.equal(await append(recovered), true);
   recovered.checkpoint();
   await recovered.checkpointed();
@@ -85,7 +85,7 @@ test("on a full disk, a recycled segment with a short file is not written past i
   assert.ok(before < 2 * segmentBytes);
   let appended = 0;
   while ((await Promise.race([append(store), turns()])) === true) appended += 1;
-  assert.ok(store.journal.isWaitingForSpace);
+  assert.ok(store.mapRecords.isWaitingForSpace);
   // All prepared space of both segments is used, and nothing beyond it.
   assert.ok(appended * recordBytes > before / 2, `${appended} records`);
   assert.equal(await logBytes(third), before);

@@ -1,5 +1,5 @@
 import type { KvChange } from "../host/host.ts";
-import type { LogPlace } from "../log/log.ts";
+import type { LogBoundary } from "../log/log.ts";
 import type { Segment } from "../log/segment.ts";
 import type { SegmentTable } from "../log/segment-table.ts";
 import { encodeSegmentRow, segmentKvKey } from "./index/store-keys.ts";
@@ -14,7 +14,7 @@ export interface WrittenRow {
  * The rows of changed segments for a checkpoint at `boundary`. They exclude the commit in flight,
  * which comes after it.
  */
-export function changedRows(segments: SegmentTable, boundary: LogPlace): WrittenRow[] {
+export function changedRows(segments: SegmentTable, boundary: LogBoundary): WrittenRow[] {
   const rows: WrittenRow[] = [];
   for (const segment of segments.byNumber.values()) {
     if (!segment.dirty || segment.state === "free" || segment.state === "ready") continue;

@@ -30,7 +30,7 @@ for (const seed of [1, 2, 1020]) {
     await exploreCrashes(recording, options, { prng, counts, name: `seed ${seed}` });
     const { recycledSegments, cleanerCopiedBytes, dedupHits } = recording.counters;
     assert.ok(sum(counts) > 1000, `only ${sum(counts)} states`);
-    assert.ok(recording.story.seen.cut > 0, "no state has a torn tail");
+    assert.ok(recording.story.seen.tornTails > 0, "no state has a torn tail");
     assert.ok(recycledSegments > 0, "no segment was used twice");
     assert.ok(cleanerCopiedBytes > 0, "nothing was carried to another segment");
     assert.ok(dedupHits > 0, "nothing was put twice");
@@ -75,7 +75,7 @@ test("a flipped bit in any file of the store is detected or harmless", async () 
         if (read.ok) assert.ok(read.bytes.equals(expected.bytes), what);
         else if (read.fault.code === "absent") missing = true;
       }
-      if (missing) assert.ok(store.cut || store.damaged, `${what}: a silent loss`);
+      if (missing) assert.ok(store.tornTail || store.damaged, `${what}: a silent loss`);
     }
   }
 });

@@ -31,7 +31,7 @@ function put(store: Store, seed: number): Promise<PutResult> {
 
 function append(store: Store): Promise<boolean> {
   return new Promise((resolve) =>
-    store.journal.append([Buffer.alloc(8192)], null, resolve, { claim: "reserve" }),
+    store.mapRecords.append([Buffer.alloc(8192)], null, resolve, { claim: "reserve" }),
   );
 }
 
@@ -197,11 +197,11 @@ test("a control record overtakes waiting records of other streams, but not of it
   host.freeBytes = 0;
   const logged: string[] = [];
   const log = (name: string, claim: "reserve" | "control", stream: number) =>
-    store.journal.append([Buffer.alloc(1024)], null, (ok) => void logged.push(`${name} ${ok}`), {
+    store.mapRecords.append([Buffer.alloc(1024)], null, (ok) => void logged.push(`${name} ${ok}`), {
       claim,
       stream,
     });
-  while (!store.journal.isWaitingForSpace) {
+  while (!store.mapRecords.isWaitingForSpace) {
     log("filling", "reserve", 1);
     await turns();
   }
@@ -211,7 +211,7 @@ test("a control record overtakes waiting records of other streams, but not of it
   log("facts of 3", "control", 3);
   await turns();
   assert.deepEqual(logged, ["facts of 3 true"]);
-  assert.equal(store.journal.refuseWaiting(2), true);
+  assert.equal(store.mapRecords.refuseWaiting(2), true);
   assert.deepEqual(logged.slice(1), ["entry of 2 false", "facts of 2 false"]);
   log("facts of 2", "control", 2);
   await turns();

@@ -7,7 +7,7 @@ import {
   decodeBatchHeader,
   logSalt,
 } from "../log/batch-format.ts";
-import type { LogIdentity, LogPlace } from "../log/log.ts";
+import type { LogIdentity, LogBoundary } from "../log/log.ts";
 import {
   LogReplay,
   type ReplayResult,
@@ -93,7 +93,7 @@ export async function beginBoot(
       ...identity,
       boot: 0,
       segmentBytes,
-      cut: false,
+      tornTail: false,
       damaged: false,
       recycled: 0,
       lineage: noLineage,
@@ -253,7 +253,7 @@ export async function replayFrom(
     const { number, epoch } = segment;
     return { number, epoch, reader, fullBytes: segments.segmentBytes };
   });
-  const start: LogPlace = checkpoint;
+  const start: LogBoundary = checkpoint;
   const replayed = await new LogReplay(host, identity, sources, start, sinks).run();
   for (const { segment, file, reader } of opened) {
     // A new reader: replayed records may still refer to the memory of the first one.

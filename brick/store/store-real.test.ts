@@ -40,7 +40,7 @@ test("on a real disk, chunks in several segments survive a checkpoint and two re
     for (let restart = 1; restart <= 2; restart += 1) {
       await store.close();
       store = await openAt(folder);
-      assert.equal(store.cut, false);
+      assert.equal(store.tornTail, false);
       assert.equal(store.superblock.boot, 1 + restart);
       assert.equal(store.space().chunkCount, chunks.length);
       for (const bytes of chunks) {

@@ -27,7 +27,7 @@ function put(store: Store, bytes: Buffer): Promise<PutResult> {
 
 function append(store: Store, record: Buffer, reserve = false): Promise<boolean> {
   const claim = reserve ? "reserve" : "ordinary";
-  return new Promise((resolve) => store.journal.append([record], null, resolve, { claim }));
+  return new Promise((resolve) => store.mapRecords.append([record], null, resolve, { claim }));
 }
 
 /** The disk after a power cut that kept only synced data. */
@@ -70,11 +70,11 @@ test("a clean shutdown or a power cut between commits leaves no torn tail", asyn
   const store = await openStore(host);
   await put(store, chunkOf(1));
   const afterPowerCut = await openStore(new TraceHost(imageOf(host)));
-  assert.equal(afterPowerCut.cut, false);
+  assert.equal(afterPowerCut.tornTail, false);
   assert.equal(afterPowerCut.superblock.boot, 2);
   await store.close();
   const reopened = await openStore(new TraceHost(imageOf(host)));
-  assert.equal(reopened.cut, false);
+  assert.equal(reopened.tornTail, false);
   assert.equal(reopened.chunks.has(chunkKey(chunkOf(1))), true);
   assert.equal(reopened.space().chunkCount, 1);
 });
@@ -85,7 +85,7 @@ test("a chunk inside a map record is indexed, and the record is replayed after a
   const bytes = chunkOf(9, 2048);
   const head = Buffer.from("map record ");
   const chunk = { key: chunkKey(bytes), offsetBytes: head.length, lengthBytes: 2048, origin };
-  const ok = await new Promise((resolve) => store.journal.append([head, bytes], chunk, resolve));
+  const ok = await new Promise((resolve) => store.mapRecords.append([head, bytes], chunk, resolve));
   assert.equal(ok, true);
   assert.deepEqual(await store.chunks.read(chunk.key), { ok: true, bytes });
   const records: Buffer[] = [];
@@ -190,7 +190,7 @@ test("a segment truncated or deleted since the checkpoint is reported as a torn 
     if (keptBytes === 0) image.names.delete(name);
     else image.contents.set(file, image.contents.get(file)!.subarray(0, keptBytes));
     const reopened = await openStore(new TraceHost(image));
-    assert.equal(reopened.cut, true, `${keptBytes} bytes are left`);
+    assert.equal(reopened.tornTail, true, `${keptBytes} bytes are left`);
   }
 });
 
@@ -385,7 +385,7 @@ test("damage in the middle of the log is reported; records before and after it a
     const reopened = await openStore(new TraceHost(image));
     assert.equal(reopened.damage.length, 1, `flip at ${at}`);
     assert.equal(reopened.damaged, true);
-    assert.equal(reopened.cut, false);
+    assert.equal(reopened.tornTail, false);
     const seen: boolean[] = [];
     for (let seed = 0; seed < 4; seed += 1) {
       const read = await reopened.chunks.read(chunkKey(chunkOf(seed)));
@@ -410,7 +410,7 @@ test("a torn tail is discarded, and stays flagged across restarts until it is se
   image.files.get("log/segment-00000001")![2 * 4096 + 300]! ^= 1;
   const secondHost = new TraceHost(image);
   const second = await openStore(secondHost);
-  assert.equal(second.cut, true);
+  assert.equal(second.tornTail, true);
   assert.equal(second.chunks.has(chunkKey(chunkOf(2))), false);
   assert.equal(second.chunks.has(chunkKey(chunkOf(1))), true);
   // The torn batch is destroyed, and the log continues in another segment.
@@ -424,9 +424,9 @@ test("a torn tail is discarded, and stays flagged across restarts until it is se
       .every((byte) => byte === 0),
   );
   const third = await openStore(new TraceHost(imageOf(secondHost, image)));
-  assert.equal(third.cut, true);
+  assert.equal(third.tornTail, true);
   assert.equal(third.damage.length, 0);
   assert.equal(third.chunks.has(chunkKey(chunkOf(5))), true);
   await third.settleLoss();
-  assert.equal(third.cut, false);
+  assert.equal(third.tornTail, false);
 });

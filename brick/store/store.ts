@@ -13,7 +13,7 @@ import { ChunkStore } from "./chunk-store.ts";
 import { FatalKv } from "./fatal-kv.ts";
 import { ChunkIndex } from "./index/chunk-index.ts";
 import { FilterLearning } from "./index/filter-learning.ts";
-import { Journal } from "./journal.ts";
+import { MapRecordWriter } from "./map-record-writer.ts";
 import { ChunkReads } from "./reads/chunk-reads.ts";
 import { EarlyOutboards } from "./reads/early-outboards.ts";
 import { OutboardFile } from "./reads/outboard-file.ts";
@@ -70,7 +70,7 @@ export class Store {
   readonly superblock: Superblock;
   readonly kv: Kv;
   readonly chunks: ChunkStore;
-  readonly journal: Journal;
+  readonly mapRecords: MapRecordWriter;
   readonly upkeep: StoreUpkeep;
   readonly gauge: SpaceGauge;
   readonly throttle: Throttle;
@@ -130,10 +130,10 @@ export class Store {
     const replayed = await replayFrom(host, identity, table, checkpoint, sinks);
     if (!replayed.clean) host.log("log: its last write is incomplete, as a power cut leaves it");
     // 4. Record any loss durably before the log is written again.
-    const cut = superblock.cut || !replayed.clean;
+    const tornTail = superblock.tornTail || !replayed.clean;
     const damaged = superblock.damaged || replayed.damage.length > 0;
-    const known: Superblock = { ...superblock, cut, damaged };
-    if (cut !== superblock.cut || damaged !== superblock.damaged) await copies.write(known);
+    const known: Superblock = { ...superblock, tornTail, damaged };
+    if (tornTail !== superblock.tornTail || damaged !== superblock.damaged) await copies.write(known);
     // 5. Destroy a torn batch, and continue the log in another segment.
     if (replayed.torn !== null) await eraseTorn(files, replayed.torn);
     const last = replayed.clean ? table.byNumber.get(replayed.end.segment) : undefined;
@@ -213,7 +213,7 @@ export class Store {
       slices: new SliceReads({ index, files, reads, outboardFile }, memory.outboardCacheBytes),
       earlyOutboards: new EarlyOutboards(clock, outboardFile),
     });
-    this.journal = new Journal({ ...shared, cachePolicy, chunks: this.chunks });
+    this.mapRecords = new MapRecordWriter({ ...shared, cachePolicy, chunks: this.chunks });
     this.upkeep = new StoreUpkeep({
       ...shared,
       superblock,
@@ -243,8 +243,8 @@ export class Store {
    * True if the log's tail was or may have been torn, so acknowledged records may be missing. Stays
    * set across restarts until `settleLoss`.
    */
-  get cut(): boolean {
-    return this.superblock.cut;
+  get tornTail(): boolean {
+    return this.superblock.tornTail;
   }
 
   /** True if records in the middle of the log were lost. Stays set until `settleLoss`. */
@@ -252,9 +252,9 @@ export class Store {
     return this.superblock.damaged;
   }
 
-  /** Clears `cut` and `damaged`, once the participants have durably dealt with the loss. */
+  /** Clears `tornTail` and `damaged`, once the participants have durably dealt with the loss. */
   settleLoss(): Promise<void> {
-    return this.changeSuperblock({ cut: false, damaged: false });
+    return this.changeSuperblock({ tornTail: false, damaged: false });
   }
 
   /** Resolves when the change is durable in both copies. Rejects with DiskError. */

@@ -12,7 +12,7 @@ const superblock = {
   uuid: "f0e0d0c0b0a090807060504030201000",
   boot: 0x0a0b0c0d,
   segmentBytes: 0x04000000,
-  cut: true,
+  tornTail: true,
   damaged: false,
   recycled: 0x01_0203_0405,
   lineage: {

@@ -13,7 +13,7 @@ import { type Lineage, lineageStartsMax } from "./lineage.ts";
  *   at  field
  *    0  magic[4] = "ENDs"
  *    4  version[1] = 1
- *    5  flags[1]             1: the log's tail was cut; 2: records were lost in the middle
+ *    5  flags[1]             1: the log's tail was torn; 2: records were lost in the middle
  *    6  brick number[2]
  *    8  segment size in bytes[4]
  *   12  boot number[4]
@@ -36,7 +36,7 @@ export interface Superblock {
   boot: number;
   segmentBytes: number;
   /** The log's tail was torn. Stays set until the participants have dealt with the loss. */
-  cut: boolean;
+  tornTail: boolean;
   damaged: boolean;
   /** Segments recycled so far. An index that knows of fewer has lost its last checkpoints. */
   recycled: number;
@@ -49,15 +49,15 @@ export const superblockVersion = 1;
 const superblockBytes = 512;
 const superblockFileBytes = 4096;
 const superblockMagic = 0x454e4473;
-const flagCut = 1;
+const flagTornTail = 1;
 const flagDamaged = 2;
 
 export function encodeSuperblock(superblock: Superblock, writeCount: number): Buffer {
   const out = Buffer.alloc(superblockFileBytes);
-  const { cut, damaged } = superblock;
+  const { tornTail, damaged } = superblock;
   let at = out.writeUInt32BE(superblockMagic, 0);
   at = out.writeUInt8(superblockVersion, at);
-  at = out.writeUInt8((cut ? flagCut : 0) | (damaged ? flagDamaged : 0), at);
+  at = out.writeUInt8((tornTail ? flagTornTail : 0) | (damaged ? flagDamaged : 0), at);
   at = out.writeUInt16BE(superblock.brick, at);
   at = out.writeUInt32BE(superblock.segmentBytes, at);
   at = out.writeUInt32BE(superblock.boot, at);
@@ -90,7 +90,7 @@ export function decodeSuperblock(
     uuid: bytes.toString("hex", 40, 56),
     boot: bytes.readUInt32BE(12),
     segmentBytes: bytes.readUInt32BE(8),
-    cut: (flags & flagCut) !== 0,
+    tornTail: (flags & flagTornTail) !== 0,
     damaged: (flags & flagDamaged) !== 0,
     recycled: readUint64(bytes, 56),
     lineage: {

@@ -228,7 +228,7 @@ export class BrickNode {
       ...(segmentBytes !== undefined && { segmentBytes }),
       ...(identity !== undefined && { identity }),
     });
-    const cut = store.cut || store.damaged;
+    const cut = store.tornTail || store.damaged;
     // From here on the replicas themselves record what may be missing.
     await map.log.attach(store);
     serveChunks(calls, store, self);

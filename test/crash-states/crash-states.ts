@@ -48,7 +48,7 @@ async function inStore(prng: Prng, name: string, print: (line: string) => void):
   const counts: StateCounts = new Map();
   const options = { statesPerCut, cutShare: 1, workShare };
   await exploreCrashes(recording, options, { prng, counts, name });
-  print(`  ${recording.story.seen.cut} states with a log that ends torn`);
+  print(`  ${recording.story.seen.tornTails} states with a log that ends torn`);
   return printed(counts, print);
 }
 

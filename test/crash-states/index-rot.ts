@@ -171,7 +171,7 @@ async function examine(
   const real = await RotHost.open(folder);
   try {
     const { store, counting } = await openStore(real.host);
-    const known = store.cut || store.damaged;
+    const known = store.tornTail || store.damaged;
     const forgets = counting.gap || counting.applied < story.ackedRecord;
     if (forgets && !known) {
       const text = `of ${story.ackedRecord} records ${counting.applied} are known`;

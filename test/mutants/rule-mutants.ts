@@ -59,7 +59,7 @@ const recovering = inFile("test/sim/rules/recovery.test.ts", [
   {
     name: "a replica with a truncated log counts as complete",
     file: "brick/map/map-log.ts",
-    text: "if (store.cut || store.damaged || this.#isUnreadable || replica.broken) {",
+    text: "if (store.tornTail || store.damaged || this.#isUnreadable || replica.broken) {",
     instead: "if (store.damaged || this.#isUnreadable || replica.broken) {",
     scenario: "a replica that truncated its log ranks behind one that did not",
   },

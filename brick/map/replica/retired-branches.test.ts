@@ -104,12 +104,12 @@ test("a full log is not asked to forget destroyed volumes, because fences must p
   await turnOver(cluster, 1000);
   const { store } = cluster.nodes.get(1)!;
   const { windows } = replicaOf(cluster, 1).facts;
-  Object.defineProperty(store.journal, "isWaitingForSpace", { value: true, configurable: true });
+  Object.defineProperty(store.mapRecords, "isWaitingForSpace", { value: true, configurable: true });
   const before = windows.size;
   await fenceAll(cluster, [branch]);
   await cluster.world.runFor(1000);
   assert.equal(windows.size, before);
-  Object.defineProperty(store.journal, "isWaitingForSpace", { value: false });
+  Object.defineProperty(store.mapRecords, "isWaitingForSpace", { value: false });
   await fenceAll(cluster, [branch]);
   await cluster.world.runFor(1000);
   assert.ok(windows.size < before);

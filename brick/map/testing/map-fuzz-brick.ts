@@ -52,7 +52,7 @@ export async function openBrick(
     store,
     map,
     // A batch torn by a power cut looks like one that was damaged later.
-    cut: store.cut && prng.chance(0.5),
+    cut: store.tornTail && prng.chance(0.5),
     state: emptyClusterState,
     upkeep: new FuzzUpkeep(() => opened.state, host, prng.fork()),
   };

@@ -121,11 +121,11 @@ test("locations written by a checkpoint are cached and need no disk look-up", as
   index.markDamaged(keyOf(4), entryOf(1));
   kv.write([...first], { sync: true });
   index.collected();
-  const places = () => [1, 2, 3, 4].map((number) => index.find(keyOf(number)));
+  const locations = () => [1, 2, 3, 4].map((number) => index.find(keyOf(number)));
   const now = [entryOf(1), entryOf(2), null, { ...entryOf(1), damaged: true }];
-  assert.deepEqual(places(), now);
+  assert.deepEqual(locations(), now);
   assert.equal(gets(), 0);
   checkpoint(index, kv);
-  assert.deepEqual(places(), now);
+  assert.deepEqual(locations(), now);
   assert.equal(gets(), 2, "what is gone or damaged is not kept");
 });

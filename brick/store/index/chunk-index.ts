@@ -5,9 +5,9 @@ import { keyAfter } from "../../host/kv-key.ts";
 import { recordBytesInBatch } from "../../log/batch-format.ts";
 import type { SegmentTable } from "../../log/segment-table.ts";
 import { type MemoryParts, memoryPartsDefault } from "../../memory/memory-budget.ts";
-import { ChangedPlaces } from "./changed-places.ts";
+import { ChangedLocations } from "./changed-locations.ts";
 import { GrowingKeyFilter } from "./growing-key-filter.ts";
-import { PlaceCache } from "./place-cache.ts";
+import { LocationCache } from "./location-cache.ts";
 import {
   type ChunkEntry,
   chunkKvKey,
@@ -43,11 +43,11 @@ export class ChunkIndex {
   readonly #kv: Kv;
   readonly #segments: SegmentTable;
   /** Changes since the last `collect`. Checkpoints keep their number bounded. */
-  #changed = new ChangedPlaces();
+  #changed = new ChangedLocations();
   /** Changes handed out by `collect` and not yet known to be durable. */
-  #collecting = new ChangedPlaces();
+  #collecting = new ChangedLocations();
   /** Caches recently written or read entries of the key-value store. */
-  readonly #cache: PlaceCache;
+  readonly #cache: LocationCache;
   readonly #filterBytesMax: number;
   readonly #scratch = Buffer.alloc(chunkKvKeyBytes);
   /** A Bloom filter of all keys; null until it has been filled. */
@@ -58,11 +58,11 @@ export class ChunkIndex {
     kv: Kv,
     segments: SegmentTable,
     totals: { count: number; bytes: number },
-    memory: Pick<MemoryParts, "keyFilterBytes" | "placeCacheSlots"> = memoryPartsDefault,
+    memory: Pick<MemoryParts, "keyFilterBytes" | "locationCacheSlots"> = memoryPartsDefault,
   ) {
     this.#kv = kv;
     this.#segments = segments;
-    this.#cache = new PlaceCache(memory.placeCacheSlots);
+    this.#cache = new LocationCache(memory.locationCacheSlots);
     this.#filterBytesMax = memory.keyFilterBytes;
     this.count = totals.count;
     this.bytes = totals.bytes;

@@ -64,7 +64,7 @@ export async function exploreCrashes(
       const what = `${name}, cut after operation ${at} (${kind}), choice ${number}`;
       number += 1;
       const isWhole = arrived.every((flag) => flag === 0);
-      const left = image.cut((unit) => arrived[unit] === 1);
+      const left = image.afterPowerCut((unit) => arrived[unit] === 1);
       await exploreState({ left, kind, what, isWhole }, story, {
         prng,
         counts,
@@ -113,7 +113,7 @@ async function cutAgain(
     image.note(event);
     story.note(event);
   }
-  const left = image.cut(() => prng.chance(arrives));
+  const left = image.afterPowerCut(() => prng.chance(arrives));
   await story.recover(new TraceHost(left), `${what}; again at ${stopAt}, share ${arrives}`);
 }
 

@@ -62,7 +62,7 @@ async function workForEver(dataFolder: string, seed: number): Promise<never> {
             say(`record ${id}`);
             resolve();
           };
-          store.journal.append([head], null, done, { claim: "reserve" });
+          store.mapRecords.append([head], null, done, { claim: "reserve" });
         }),
       );
     }

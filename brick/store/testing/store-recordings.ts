@@ -109,7 +109,7 @@ export async function usedStore(prng: Prng): Promise<{ image: DiskImage; story: 
     image.note(event);
     told.note(event);
   }
-  return { image: image.cut(() => true), story: told };
+  return { image: image.afterPowerCut(() => true), story: told };
 }
 
 export async function recordSequence(

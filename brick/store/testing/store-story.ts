@@ -99,9 +99,9 @@ export class StoreStory implements Story {
   submittedRecord = 0;
   ackedRecord = 0;
   /** How many recoveries reported a torn tail. */
-  readonly seen: { cut: number };
+  readonly seen: { tornTails: number };
 
-  constructor(seen = { cut: 0 }) {
+  constructor(seen = { tornTails: 0 }) {
     this.seen = seen;
   }
 
@@ -154,7 +154,7 @@ export class StoreStory implements Story {
   async recover(host: StoryHost, what: string, isWhole = false): Promise<Recovered> {
     const opened = await openStore(host);
     await this.verify(opened, what);
-    assert.ok(!isWhole || !opened.store.cut, `${what}: nothing was torn`);
+    assert.ok(!isWhole || !opened.store.tornTail, `${what}: nothing was torn`);
     const story = this.afterCrash(opened);
     const work = async (prng: Prng) => {
       await new StoreWork(opened, prng, story.copy()).bursts(prng.between(0, 3));
@@ -168,7 +168,7 @@ export class StoreStory implements Story {
     assert.ok(counting.applied >= this.ackedRecord, `${what}: record ${this.ackedRecord} is lost`);
     assert.ok(counting.applied <= this.submittedRecord, `${what}: a record nobody wrote`);
     assert.equal(store.damage.length, 0, `${what}: damage that never happened`);
-    if (store.cut) this.seen.cut += 1;
+    if (store.tornTail) this.seen.tornTails += 1;
     let chunkCount = 0;
     let chunkBytes = 0;
     for (const { chunk, acked, dropped } of this.chunks.values()) {
@@ -289,7 +289,7 @@ export class StoreWork {
         if (known !== null) this.#mark({ type: "ackChunk", seed: known.seed });
         resolve();
       };
-      store.journal.append(parts, chunk, answer, { claim });
+      store.mapRecords.append(parts, chunk, answer, { claim });
     });
     this.#waiting.push(done);
   }

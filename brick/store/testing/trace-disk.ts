@@ -80,7 +80,7 @@ export class DiskImage {
    * was written several times, the last write that arrived counts. Batches of the key-value store
    * arrive in order.
    */
-  cut(arrives: (unit: number) => boolean): DiskImage {
+  afterPowerCut(arrives: (unit: number) => boolean): DiskImage {
     const image = this.#share();
     let unit = 0;
     let kvGoesOn = true;

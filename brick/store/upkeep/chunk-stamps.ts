@@ -1,5 +1,5 @@
 import { KiB, sectorBytes } from "../../sizes.ts";
-import { type StampPlace, Stamps } from "./stamps.ts";
+import { type StampLocation, Stamps } from "./stamps.ts";
 
 /**
  * Splitting a chunk frees nothing, and even costs space, while another grain references it, as
@@ -20,7 +20,7 @@ export function mayBeShared(chunkSectors: number): boolean {
   return chunkSectors * sectorBytes > untrackedBytesMax;
 }
 
-type StampedChunk = StampPlace & { readonly lengthBytes: number };
+type StampedChunk = StampLocation & { readonly lengthBytes: number };
 
 export class ChunkStamps extends Stamps {
   /** When each chunk was last stamped twice in one epoch. */
@@ -58,7 +58,7 @@ export class ChunkStamps extends Stamps {
     this.#shared.advanceTo(epoch);
   }
 
-  override copy(from: StampedChunk, to: StampPlace): void {
+  override copy(from: StampedChunk, to: StampLocation): void {
     super.copy(from, to);
     if (from.lengthBytes <= untrackedBytesMax) return;
     this.#twice.copy(from, to);

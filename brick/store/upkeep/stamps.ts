@@ -20,7 +20,7 @@ export function slotBytesFor(capacityBytes: number, memoryBytesMax: number): num
 }
 
 /** A chunk's location. The segment's epoch distinguishes reuses of the same offset. */
-export interface StampPlace {
+export interface StampLocation {
   readonly segment: number;
   readonly epoch: number;
   readonly offsetBytes: number;
@@ -68,18 +68,18 @@ export class Stamps {
     this.#clock = Math.max(this.#clock, epoch);
   }
 
-  stamp(location: StampPlace): void {
+  stamp(location: StampLocation): void {
     this.#setStamp(location, this.#clock);
   }
 
   /** Carries a chunk's stamp over to the location of its copy. */
-  copy(from: StampPlace, to: StampPlace): void {
+  copy(from: StampLocation, to: StampLocation): void {
     const epoch = this.epochOf(from);
     if (epoch !== null) this.#setStamp(to, epoch);
   }
 
   /** The epoch of the last stamp, or null if it is older than `epochsKept`. */
-  epochOf({ segment, epoch, offsetBytes }: StampPlace): number | null {
+  epochOf({ segment, epoch, offsetBytes }: StampLocation): number | null {
     const page = this.#pages.get(segment);
     if (page === undefined || page.segmentEpoch !== epoch) return null;
     this.#expireOld(page);
@@ -93,13 +93,13 @@ export class Stamps {
   }
 
   /** Whether the chunk was protected in this epoch or later. */
-  isProtectedSince(epoch: number, location: StampPlace): boolean {
+  isProtectedSince(epoch: number, location: StampLocation): boolean {
     const last = this.epochOf(location);
     return last !== null && last >= epoch;
   }
 
   /** Whether any chunk that begins in this part of the segment was protected since the epoch. */
-  hasProtectedSince(epoch: number, from: StampPlace, lengthBytes: number): boolean {
+  hasProtectedSince(epoch: number, from: StampLocation, lengthBytes: number): boolean {
     const page = this.#pages.get(from.segment);
     if (page === undefined || page.segmentEpoch !== from.epoch) return false;
     this.#expireOld(page);
@@ -127,7 +127,7 @@ export class Stamps {
     return Math.ceil(this.#segmentBytes / this.#slotBytes / slotsPerByte);
   }
 
-  #setStamp({ segment, epoch, offsetBytes }: StampPlace, gcEpoch: number): void {
+  #setStamp({ segment, epoch, offsetBytes }: StampLocation, gcEpoch: number): void {
     let page = this.#pages.get(segment);
     if (page === undefined || page.segmentEpoch !== epoch) {
       const bits = new Uint8Array(this.#pageBytes);

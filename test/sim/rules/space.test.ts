@@ -30,8 +30,8 @@ const startupReserveMs = 10_000;
 /** Logs records of other shards until one waits for space. */
 async function useUpReserve(scene: MapScene, brick: BrickNumber): Promise<void> {
   const { store } = scene.node(brick);
-  while (!store.journal.isWaitingForSpace) {
-    store.journal.append([Buffer.alloc(64 * KiB)], null, () => {}, {
+  while (!store.mapRecords.isWaitingForSpace) {
+    store.mapRecords.append([Buffer.alloc(64 * KiB)], null, () => {}, {
       claim: "reserve",
       stream: 99,
     });
@@ -204,7 +204,7 @@ test("a replica with a full log can still promise a view, and lead with what it 
   disk.dials.capacityBytes = disk.usedBytes();
   const { store } = scene.node(2);
   const posts: { grain: number; post: ReturnType<MapScene["post"]> }[] = [];
-  for (let grain = 10; !store.journal.isWaitingForSpace; grain += 1) {
+  for (let grain = 10; !store.mapRecords.isWaitingForSpace; grain += 1) {
     posts.push({ grain, post: scene.post(grain, `of grain ${grain}`) });
     await scene.run(20);
   }

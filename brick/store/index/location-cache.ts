@@ -1,11 +1,11 @@
-import { placeBytes } from "../../memory/memory-budget.ts";
+import { locationSlotBytes } from "../../memory/memory-budget.ts";
 import { sectorBytes } from "../../sizes.ts";
 import type { ChunkEntry } from "./store-keys.ts";
 
 /** Initial size. The cache doubles when a quarter is in use. */
 const slotsMin = 4096;
 /** A slot: tag[20], segment and length[4], epoch[4], offset[4]. Two fill a CPU cache line. */
-const wordsPerSlot = placeBytes / 4;
+const wordsPerSlot = locationSlotBytes / 4;
 const tagWords = 5;
 /** The tag begins at this byte of the key. */
 const bytesBeforeTag = 2;
@@ -18,7 +18,7 @@ const segmentBits = 24;
  * tag is 20 of the key's 32 bytes; finding a collision would take 2^80 hashes. A new entry evicts
  * the older one of its set. Damaged chunks are not cached. Keys are latin1 strings.
  */
-export class PlaceCache {
+export class LocationCache {
   readonly #slotsMax: number;
   /** A slot with length 0 is empty. */
   #words: Uint32Array;

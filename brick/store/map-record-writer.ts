@@ -6,7 +6,7 @@ import type { Claim } from "../log/space-claims.ts";
 import type { ChunkStore } from "./chunk-store.ts";
 import type { StoreCounters } from "./store-counters.ts";
 
-interface JournalDeps {
+interface MapRecordWriterDeps {
   readonly log: Log;
   readonly segments: Segments;
   readonly cachePolicy: PageCachePolicy;
@@ -15,10 +15,10 @@ interface JournalDeps {
 }
 
 /** Appends the address map's records to the brick's log. */
-export class Journal {
-  readonly #deps: JournalDeps;
+export class MapRecordWriter {
+  readonly #deps: MapRecordWriterDeps;
 
-  constructor(deps: JournalDeps) {
+  constructor(deps: MapRecordWriterDeps) {
     this.#deps = deps;
   }
 

@@ -16,7 +16,7 @@ const removed = 2;
  * removal. They are kept in flat arrays, because V8's collector would copy objects just before the
  * checkpoint drops them. Keys are latin1 strings, as in the chunk index.
  */
-export class ChangedPlaces {
+export class ChangedLocations {
   size = 0;
   #table = tableOf(slotsMin);
 

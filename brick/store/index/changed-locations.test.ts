@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Prng } from "../../host/prng.ts";
-import { ChangedPlaces } from "./changed-places.ts";
+import { ChangedLocations } from "./changed-locations.ts";
 import type { ChunkEntry } from "./store-keys.ts";
 
 const prng = new Prng(1);
@@ -17,30 +17,30 @@ function keyOf(number: number): Buffer {
 function anyEntry(): ChunkEntry | null {
   if (prng.chance(0.2)) return null;
   const word = () => prng.between(0, 2 ** 32 - 1);
-  const place = { segment: word(), epoch: word(), offsetBytes: word(), lengthBytes: word() };
-  return { damaged: prng.chance(0.3), ...place };
+  const location = { segment: word(), epoch: word(), offsetBytes: word(), lengthBytes: word() };
+  return { damaged: prng.chance(0.3), ...location };
 }
 
 test("finds the last change of each key, and iterates in the order of first changes", () => {
-  const places = new ChangedPlaces();
+  const locations = new ChangedLocations();
   for (let round = 0; round < 3; round += 1) {
     const model = new Map<string, ChunkEntry | null>();
     for (let change = 0; change < 9000; change += 1) {
       const name = keyOf(prng.between(0, 5000)).toString("latin1");
       const entry = anyEntry();
-      places.set(name, entry);
+      locations.set(name, entry);
       model.set(name, entry);
     }
-    assert.equal(places.size, model.size);
+    assert.equal(locations.size, model.size);
     for (let number = 0; number < 6000; number += 1) {
       const name = keyOf(number).toString("latin1");
-      assert.deepEqual(places.get(name), model.get(name));
+      assert.deepEqual(locations.get(name), model.get(name));
     }
-    const listed = [...places].map(([key, entry]) => [key.toString("latin1"), entry]);
+    const listed = [...locations].map(([key, entry]) => [key.toString("latin1"), entry]);
     assert.deepEqual(listed, [...model]);
-    places.clear();
-    assert.equal(places.size, 0);
-    assert.equal(places.get(keyOf(1).toString("latin1")), undefined);
-    assert.deepEqual([...places], []);
+    locations.clear();
+    assert.equal(locations.size, 0);
+    assert.equal(locations.get(keyOf(1).toString("latin1")), undefined);
+    assert.deepEqual([...locations], []);
   }
 });

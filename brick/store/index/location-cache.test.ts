@@ -2,8 +2,8 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
 import { Prng } from "../../host/prng.ts";
-import { placeBytes } from "../../memory/memory-budget.ts";
-import { PlaceCache } from "./place-cache.ts";
+import { locationSlotBytes } from "../../memory/memory-budget.ts";
+import { LocationCache } from "./location-cache.ts";
 
 /** Keys that collide: the first bytes select one of five sets, the rest tell keys apart. */
 const nameOf = (number: number) =>
@@ -20,13 +20,13 @@ test("the cache returns a key's latest location, and nothing after a drop", () =
   });
   fc.assert(
     fc.property(fc.array(step, { maxLength: 200, size: "max" }), (steps) => {
-      const cache = new PlaceCache(4);
+      const cache = new LocationCache(4);
       const model = new Map<number, number>();
       for (const { act, number, offsetBytes } of steps) {
         const name = nameOf(number);
         if (act === "put") {
-          const place = { segment: number, epoch: 7, offsetBytes, lengthBytes: 512 };
-          cache.put(name, { damaged: false, ...place });
+          const location = { segment: number, epoch: 7, offsetBytes, lengthBytes: 512 };
+          cache.put(name, { damaged: false, ...location });
           model.set(number, offsetBytes);
           assert.equal(cache.get(name)?.offsetBytes, offsetBytes);
         } else if (act === "drop") {
@@ -45,46 +45,46 @@ test("the cache returns a key's latest location, and nothing after a drop", () =
 });
 
 test("each set of the cache keeps its two newest entries", () => {
-  const cache = new PlaceCache(4);
+  const cache = new LocationCache(4);
   const [first, second, third] = [1, 6, 11].map(nameOf);
-  const place = { damaged: false, segment: 1, epoch: 1, offsetBytes: 0, lengthBytes: 512 };
+  const location = { damaged: false, segment: 1, epoch: 1, offsetBytes: 0, lengthBytes: 512 };
   const kept = () => [first, second, third].map((name) => cache.get(name!) !== undefined);
-  cache.put(first!, place);
-  cache.put(second!, place);
+  cache.put(first!, location);
+  cache.put(second!, location);
   assert.deepEqual(kept(), [true, true, false]);
-  cache.put(first!, place);
-  cache.put(third!, place);
+  cache.put(first!, location);
+  cache.put(third!, location);
   assert.deepEqual(kept(), [true, false, true]);
   cache.drop(third!);
-  cache.put(second!, place);
+  cache.put(second!, location);
   assert.deepEqual(kept(), [true, true, false]);
 });
 
 test("a location whose length or segment does not fit into a slot is not cached", () => {
-  const cache = new PlaceCache(4);
-  const place = { damaged: false, segment: 1, epoch: 1, offsetBytes: 0, lengthBytes: 512 };
+  const cache = new LocationCache(4);
+  const location = { damaged: false, segment: 1, epoch: 1, offsetBytes: 0, lengthBytes: 512 };
   for (const odd of [{ lengthBytes: 513 }, { lengthBytes: 2 ** 17 }, { segment: 2 ** 24 }]) {
-    cache.put(nameOf(1), place);
-    cache.put(nameOf(1), { ...place, ...odd });
+    cache.put(nameOf(1), location);
+    cache.put(nameOf(1), { ...location, ...odd });
     assert.equal(cache.get(nameOf(1)), undefined);
   }
 });
 
 test("damaged chunks are not cached", () => {
-  const cache = new PlaceCache(4);
-  const place = { segment: 1, epoch: 1, offsetBytes: 0, lengthBytes: 512 };
-  cache.put(nameOf(1), { damaged: true, ...place });
+  const cache = new LocationCache(4);
+  const location = { segment: 1, epoch: 1, offsetBytes: 0, lengthBytes: 512 };
+  cache.put(nameOf(1), { damaged: true, ...location });
   assert.equal(cache.get(nameOf(1)), undefined);
 });
 
 test("the cache grows up to its limit and keeps most entries while growing", () => {
   const slotsMax = 2 ** 16;
-  const cache = new PlaceCache(slotsMax);
+  const cache = new LocationCache(slotsMax);
   const prng = new Prng(5);
   const names = Array.from({ length: 2 ** 15 }, () =>
     prng.fill(Buffer.alloc(32)).toString("latin1"),
   );
-  const placeOf = (at: number) => ({
+  const locationOf = (at: number) => ({
     damaged: false,
     segment: 1,
     epoch: 1,
@@ -94,19 +94,19 @@ test("the cache grows up to its limit and keeps most entries while growing", () 
   const known = (upTo: number) => {
     let count = 0;
     for (let at = 0; at < upTo; at += 1) {
-      const place = cache.get(names[at]!);
-      if (place === undefined) continue;
-      assert.equal(place.offsetBytes, at);
+      const location = cache.get(names[at]!);
+      if (location === undefined) continue;
+      assert.equal(location.offsetBytes, at);
       count += 1;
     }
     return count;
   };
-  for (let at = 0; at < 1000; at += 1) cache.put(names[at]!, placeOf(at));
+  for (let at = 0; at < 1000; at += 1) cache.put(names[at]!, locationOf(at));
   assert.ok(known(1000) > 950);
-  assert.ok(cache.memoryBytes <= (slotsMax * placeBytes) / 16);
-  for (let at = 1000; at < names.length; at += 1) cache.put(names[at]!, placeOf(at));
+  assert.ok(cache.memoryBytes <= (slotsMax * locationSlotBytes) / 16);
+  for (let at = 1000; at < names.length; at += 1) cache.put(names[at]!, locationOf(at));
   assert.ok(known(names.length) > 0.85 * names.length);
   for (const name of names) cache.drop(name);
   assert.equal(known(names.length), 0);
-  assert.ok(cache.memoryBytes <= slotsMax * placeBytes);
+  assert.ok(cache.memoryBytes <= slotsMax * locationSlotBytes);
 });
