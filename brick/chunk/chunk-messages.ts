@@ -26,7 +26,7 @@ import {
  *                    status[1], zero[3], length[4]; then the bytes of the chunks found, in the same
  *                    order. A single chunk has been checked by the holder and is covered by the
  *                    frame's checksum. Of several, the receiver checks each by its key, and asks
- *                    again for a wrong one alone
+ *                    again for any that fails, singly
  * chunkHas request:  version[1] = 1, zero[1], key count[2]; then 32 bytes a key
  * chunkHas reply:    version[1] = 1, zero[1], key count[2]; then one bit a key, highest bit first
  */

@@ -4,7 +4,7 @@ import { dataKeyBytes, isDataKey } from "./xts.ts";
 
 /**
  * Messages between bricks about keys, big-endian. A key is sealed for the brick that it is sent to,
- * because the links are authenticated, but not encrypted.
+ * because the links are authenticated, but not always encrypted.
  *
  *     keyPut: version[1] = 1, zero[1], domain[2], nonce[12], sealed key[64], tag[16]
  *     its answer: version[1] = 1, status[1]: 0 not now, 1 the key is durable

@@ -10,7 +10,7 @@ import {
   type RecordHeader,
   recordType,
 } from "./batch-format.ts";
-import type { LogIdentity, LogBoundary, RecordLocation } from "./log.ts";
+import type { LogBoundary, LogIdentity, RecordLocation } from "./log.ts";
 import { isZero, type SegmentReader } from "./segment-reader.ts";
 
 /**

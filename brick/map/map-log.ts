@@ -26,7 +26,7 @@ type StoreEffects = Pick<
   | "boot"
   | "hasChunk"
   | "protectChunk"
-  | "mapRecords"
+  | "journal"
   | "mayCheckpoint"
   | "isLogShort"
   | "abandonQueued"

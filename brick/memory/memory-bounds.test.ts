@@ -7,7 +7,7 @@ import { ChunkIndex, keyName } from "../store/index/chunk-index.ts";
 import { chunkKvKey, encodeChunkEntry } from "../store/index/store-keys.ts";
 import { Stamps, slotBytesFor } from "../store/upkeep/stamps.ts";
 import { MapCache } from "../volume/gateway/map-cache.ts";
-import { memoryParts, locationSlotBytes } from "./memory-budget.ts";
+import { locationSlotBytes, memoryParts } from "./memory-budget.ts";
 
 /** Checks the memory needed for a terabyte, by filling caches far beyond their limits. */
 

@@ -4,6 +4,7 @@ import { GiB, MiB, TiB } from "../sizes.ts";
 import { slotBytes, slotBytesFor, slotBytesMax } from "../store/upkeep/stamps.ts";
 import {
   heapGrowthPercent,
+  locationSlotBytes,
   type MemoryParts,
   memoryBaseBytes,
   memoryBytesDefault,
@@ -11,7 +12,6 @@ import {
   memoryBytesOn,
   memoryParts,
   memoryRuntime,
-  locationSlotBytes,
 } from "./memory-budget.ts";
 
 /** Memory of all full caches, with one volume attached. */

@@ -38,7 +38,9 @@ async function stoppedMap(changes: Partial<ReplicaMetadata> = {}): Promise<Stopp
 }
 
 function wholeGrains(shard: MergedShard, branch: number): boolean {
-  return shard.lookup([{ branch, generation: liveGeneration }], 0, 2).every((grain) => grain.isWhole);
+  return shard
+    .lookup([{ branch, generation: liveGeneration }], 0, 2)
+    .every((grain) => grain.isWhole);
 }
 
 test("a stale replica reports a branch created after it left as unknown, not as empty", async () => {

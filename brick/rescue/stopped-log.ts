@@ -9,7 +9,7 @@ import {
   recordAlignBytes,
   recordBytesInBatch,
 } from "../log/batch-format.ts";
-import type { LogIdentity, LogBoundary, RecordLocation } from "../log/log.ts";
+import type { LogBoundary, LogIdentity, RecordLocation } from "../log/log.ts";
 import {
   LogReplay,
   type ReplayResult,
@@ -127,7 +127,9 @@ export class StoppedLog {
   missingSegments(last: number): number[] {
     const known = new Set(this.segments.map(({ number }) => number));
     const highest = Math.max(last, ...known);
-    return Array.from({ length: highest }, (_, at) => at + 1).filter((number) => !known.has(number));
+    return Array.from({ length: highest }, (_, at) => at + 1).filter(
+      (number) => !known.has(number),
+    );
   }
 
   /** Replays every segment in the order of writing, without needing a checkpoint. */

@@ -1,3 +1,4 @@
+import { assert } from "../assert.ts";
 import type { Clock, EncodedBatch, KvChange } from "../host/host.ts";
 import { BatchEncoder } from "../host/kv-batch.ts";
 import type { Log, LogBoundary } from "../log/log.ts";
@@ -114,6 +115,8 @@ export class Checkpoints {
   /** Writes the state as of now, although encoding it takes several turns. */
   #begin(boundary: LogBoundary): void {
     const { log, index, segments, participants, scrub, counters } = this.#deps;
+    assert(!this.#isInProgress, "only one checkpoint runs at a time");
+    assert(boundary.position >= this.coveredPosition, "checkpoints never move backwards");
     this.#isRequested = false;
     this.#isInProgress = true;
     const logBytes = log.counters.writtenBytes;
@@ -166,6 +169,7 @@ export class Checkpoints {
   }
 
   #finish(): void {
+    assert(this.#isInProgress, "a checkpoint finishes once");
     this.#isInProgress = false;
     this.beginPostponed();
     if (this.#isInProgress) return;

@@ -1,3 +1,4 @@
+import { assert } from "../assert.ts";
 import {
   type ChunkPut,
   decodeChunkGet,
@@ -52,6 +53,7 @@ export function serveChunks(calls: Calls, store: Store, self: BrickNumber): void
     let waiting = puts.length;
     for (const [at, put] of puts.entries()) {
       putChecked(store, put, from === self, (status) => {
+        assert(statuses[at] === undefined, "a put is answered once");
         statuses[at] = status;
         waiting -= 1;
         if (waiting > 0) return;

@@ -1,3 +1,4 @@
+import { assert } from "../assert.ts";
 import { type ChunkOrigin, chunkBytesMax, chunkBytesMin, type PutPurpose } from "../chunk/key.ts";
 import type { ChunkMarks } from "../chunk/mark-messages.ts";
 import type { Clock } from "../host/host.ts";
@@ -245,6 +246,10 @@ export class ChunkStore {
       stamps.stamp(known);
       return;
     }
+    assert(
+      chunk.offsetBytes + chunk.lengthBytes <= location.lengthBytes,
+      "a chunk exceeds its record",
+    );
     const entry = chunkEntry(chunk, location);
     stamps.stamp(entry);
     index.set(name, entry, known);

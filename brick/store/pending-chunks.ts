@@ -1,3 +1,4 @@
+import { assert } from "../assert.ts";
 import type { RecordChunk } from "../log/batch-format.ts";
 import { type Keyed, KeyTable } from "../memory/key-table.ts";
 
@@ -19,6 +20,7 @@ export class PendingChunks {
 
   /** The name must not be pending. */
   add(name: string, parts: readonly Buffer[], chunk: RecordChunk): PendingChunk {
+    assert(!this.has(name), "a chunk is pending only once");
     const added: PendingChunk = { name, next: null, parts, chunk, waiters: [] };
     this.#table.add(added);
     return added;

@@ -1,3 +1,4 @@
+import { assert } from "../assert.ts";
 import { batchAlignBytes } from "../log/batch-format.ts";
 import { beginAnew } from "../log/segment.ts";
 import type { SegmentFiles } from "../log/segment-files.ts";
@@ -38,6 +39,8 @@ export async function recycleSegments(
   await copies.write(superblock);
   // 3. Zero the first page. Otherwise an unwritten first batch would look like a torn one.
   for (const segment of found) {
+    assert(segment.state === "closed", "a segment in use must not be overwritten");
+    assert(segment.liveBytes === 0, "live chunks must not be overwritten");
     await files.with(segment.number, async (file) => {
       await file.write(0, [Buffer.alloc(batchAlignBytes)]);
       await file.sync();

@@ -7,7 +7,7 @@ import {
   decodeBatchHeader,
   logSalt,
 } from "../log/batch-format.ts";
-import type { LogIdentity, LogBoundary } from "../log/log.ts";
+import type { LogBoundary, LogIdentity } from "../log/log.ts";
 import {
   LogReplay,
   type ReplayResult,

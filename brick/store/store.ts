@@ -133,7 +133,8 @@ export class Store {
     const tornTail = superblock.tornTail || !replayed.clean;
     const damaged = superblock.damaged || replayed.damage.length > 0;
     const known: Superblock = { ...superblock, tornTail, damaged };
-    if (tornTail !== superblock.tornTail || damaged !== superblock.damaged) await copies.write(known);
+    if (tornTail !== superblock.tornTail || damaged !== superblock.damaged)
+      await copies.write(known);
     // 5. Destroy a torn batch, and continue the log in another segment.
     if (replayed.torn !== null) await eraseTorn(files, replayed.torn);
     const last = replayed.clean ? table.byNumber.get(replayed.end.segment) : undefined;

@@ -23,7 +23,7 @@ import { type Lineage, lineageStartsMax } from "./lineage.ts";
  *   56  recycled segments[8] so far; the index must know of at least as many
  *   64  progress[8]          this and the next four: lineage.ts
  *   72  Raft term floor[8]
- *   80  set-back boot[4]
+ *   80  rollback boot[4]
  *   84  number of starts[4]  at most 24
  *   88  starts[384]          id[8] progress[8] each, then zeros
  *  472  zero[36]

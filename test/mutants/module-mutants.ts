@@ -15,7 +15,8 @@ export const moduleMutants: readonly Mutant[] = [
       file: "brick/log/replay.ts",
       text: "Math.min(offsetBytes + 1, here.fullBytes)",
       instead: "Math.min(offsetBytes, here.fullBytes)",
-      scenario: "a file that ends right after a batch counts as truncated, unless the segment is full",
+      scenario:
+        "a file that ends right after a batch counts as truncated, unless the segment is full",
     },
   ]),
   ...inFile("test/crash-states/rescue-without-index.test.ts", [

@@ -1,3 +1,4 @@
+import { assert } from "../../assert.ts";
 import { chunkKeyBytes } from "../../chunk/key.ts";
 import type { ChunkEntry } from "./store-keys.ts";
 
@@ -36,6 +37,7 @@ export class ChangedLocations {
       this.#table.keys.write(name, this.size * chunkKeyBytes, "latin1");
       this.size += 1;
       this.#table.hashed[at] = this.size;
+      assert(2 * this.size <= this.#table.hashed.length, "the table is at most half full");
     }
     const wordAt = (this.#table.hashed[at]! - 1) * wordsPerSlot;
     const words = this.#table.words;

@@ -23,8 +23,7 @@ const waysToLearn = {
 };
 
 for (const [how, learn] of Object.entries(waysToLearn)) {
-  test(`with the filter filled ${how}, absent keys need no disk look-up`, () =>
-    learnKeys(learn));
+  test(`with the filter filled ${how}, absent keys need no disk look-up`, () => learnKeys(learn));
 }
 
 async function learnKeys(

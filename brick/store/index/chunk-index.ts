@@ -1,3 +1,4 @@
+import { assert } from "../../assert.ts";
 import { chunkKeyBytes } from "../../chunk/key.ts";
 import type { Kv, KvChange } from "../../host/host.ts";
 import { visitPairs } from "../../host/kv-batch.ts";
@@ -238,6 +239,7 @@ export class ChunkIndex {
 
   /** Records progress up to key `next`, or to the end. Returns whether there is more to read. */
   #advanceLearning(learning: Learning, next: Buffer | null): boolean {
+    assert(learning === this.#learning, "only one scan fills the filter at a time");
     if (next !== null) {
       learning.from = next;
       return true;

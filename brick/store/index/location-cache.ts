@@ -1,3 +1,4 @@
+import { assert } from "../../assert.ts";
 import { locationSlotBytes } from "../../memory/memory-budget.ts";
 import { sectorBytes } from "../../sizes.ts";
 import type { ChunkEntry } from "./store-keys.ts";
@@ -76,6 +77,7 @@ export class LocationCache {
     const at = this.#find(name);
     if (at < 0) return;
     this.#words[at + tagWords] = 0;
+    assert(this.#usedCount > 0, "every used slot is counted");
     this.#usedCount -= 1;
   }
 

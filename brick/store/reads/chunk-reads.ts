@@ -1,3 +1,4 @@
+import { assert } from "../../assert.ts";
 import { chunkKey, keyEquals } from "../../chunk/key.ts";
 import { DiskError } from "../../host/host.ts";
 import type { SegmentFiles } from "../../log/segment-files.ts";
@@ -65,6 +66,7 @@ export class ChunkReads {
       for (const at of run.members) {
         const { offsetBytes, lengthBytes } = entries[at]!;
         const from = offsetBytes - run.offsetBytes;
+        assert(from >= 0 && from + lengthBytes <= read.length, "a run covers its chunks");
         bytes[at] = read.subarray(from, from + lengthBytes);
       }
     };
@@ -97,9 +99,11 @@ export class ChunkReads {
       if (this.#waiting.length >= readsWaitingMax) return null;
       await new Promise<void>((resolve) => this.#waiting.push(resolve));
     } else this.#inFlight += 1;
+    assert(this.#inFlight <= readsInFlightMax, "too many reads are in flight");
     try {
       return await act();
     } finally {
+      assert(this.#inFlight > 0, "every read in flight is counted");
       const next = this.#waiting.shift();
       if (next === undefined) this.#inFlight -= 1;
       else next();

@@ -1,3 +1,4 @@
+import { assert } from "../../assert.ts";
 import { KiB } from "../../sizes.ts";
 import type { ChunkEntry } from "../index/store-keys.ts";
 
@@ -28,6 +29,7 @@ export function runsOf(entries: readonly (ChunkEntry | null)[]): ChunkRun[] {
     const { segment, offsetBytes, lengthBytes } = entries[at]!;
     const run = runs.at(-1);
     if (run !== undefined && run.segment === segment) {
+      assert(offsetBytes >= run.offsetBytes, "entries are sorted by offset");
       const gapBytes = offsetBytes - run.offsetBytes - run.lengthBytes;
       const runBytes = offsetBytes + lengthBytes - run.offsetBytes;
       if (gapBytes <= gapBytesMax && runBytes <= runBytesMax) {

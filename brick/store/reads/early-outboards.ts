@@ -1,3 +1,4 @@
+import { assert } from "../../assert.ts";
 import { isSliced, outboardOf } from "../../chunk/outboard.ts";
 import type { Clock } from "../../host/host.ts";
 import type { RecordLocation } from "../../log/log.ts";
@@ -38,6 +39,7 @@ export class EarlyOutboards {
     this.#waiting.push(writing);
     if (this.#waiting.length === 1) this.#nextTurn();
     return (location) => {
+      assert(!writing.hasEnded, "a write completes once");
       writing.hasEnded = true;
       if (location !== null && writing.outboard !== null) {
         this.#file.write(location, writing.outboard);

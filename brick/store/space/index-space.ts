@@ -70,6 +70,7 @@ export class IndexSpace {
   /** Like `write`, without blocking the thread. No other write may begin before `done`. */
   writeLater(batch: EncodedBatch, done: (isWritten: boolean) => void): void {
     assert(!this.#isOutOfSpace);
+    assert(!this.#isWriting, "only one batch is written at a time");
     this.#isWriting = true;
     this.#kv.writeLater(batch, (failure) => {
       this.#isWriting = false;

@@ -1,3 +1,4 @@
+import { assert } from "../../assert.ts";
 import type { Clock } from "../../host/host.ts";
 
 /**
@@ -112,6 +113,7 @@ export class Throttle {
       if (!isAdmitted && nowMs - next.sinceMs < waitMsMax) return;
       queue.waiting.shift();
       this.#waitingBytes -= next.lengthBytes;
+      assert(this.#waitingBytes >= 0, "every queued chunk is counted");
       if (!queue.isUpkeep) this.waitedMs += nowMs - next.sinceMs;
       next.done(isAdmitted);
     }

@@ -1,3 +1,4 @@
+import { assert } from "../../assert.ts";
 import { chunkKey, keyEquals } from "../../chunk/key.ts";
 import { type Clock, DiskError, type DiskFile } from "../../host/host.ts";
 import { ShortTurns } from "../../host/short-turns.ts";
@@ -263,6 +264,7 @@ export class SegmentCleaner {
     const key = Buffer.from(found.chunk.key);
     const moved: RecordChunk = { ...found.chunk, key, offsetBytes: 0 };
     const pointTo = (location: RecordLocation) => {
+      assert(location.lengthBytes === moved.lengthBytes, "a copy is as long as its chunk");
       const now = this.#entryNow(segment, found);
       if (now === null || now.damaged) return;
       const entry = chunkEntry(moved, location);

@@ -128,6 +128,8 @@ export class Stamps {
   }
 
   #setStamp({ segment, epoch, offsetBytes }: StampLocation, gcEpoch: number): void {
+    assert(gcEpoch <= this.#clock, "a stamp is never from a future epoch");
+    assert(gcEpoch >= this.#clock - (epochsKept - 1), "an expired stamp would read as a new one");
     let page = this.#pages.get(segment);
     if (page === undefined || page.segmentEpoch !== epoch) {
       const bits = new Uint8Array(this.#pageBytes);
@@ -145,6 +147,7 @@ export class Stamps {
   #expireOld(page: Page): void {
     const passed = this.#clock - page.atEpoch;
     if (passed === 0) return;
+    assert(passed > 0, "the epoch never moves backwards");
     if (passed >= epochsKept) page.bits.fill(0);
     else {
       const keep = keepTables[passed === 1 ? stampOf(this.#clock) : 3 + onlyKept(this.#clock)]!;
