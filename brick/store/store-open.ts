@@ -7,7 +7,7 @@ import {
   decodeBatchHeader,
   logSalt,
 } from "../log/batch-format.ts";
-import type { LogIdentity, LogPlace } from "../log/log.ts";
+import type { LogBoundary, LogIdentity } from "../log/log.ts";
 import {
   LogReplay,
   type ReplayResult,
@@ -93,7 +93,7 @@ export async function beginBoot(
       ...identity,
       boot: 0,
       segmentBytes,
-      cut: false,
+      tornTail: false,
       damaged: false,
       recycled: 0,
       lineage: noLineage,
@@ -137,8 +137,8 @@ export function readCheckpoint(kv: Kv): {
 const rowsPerRead = 1024;
 
 /**
- * The number of checkpoints so far. Refuses an index that lacks one of the last: if RocksDB loses
- * the end of its manifest, it opens without the tables that were listed there, and without a word.
+ * The number of checkpoints so far. Refuses an index that lacks a recent one: if RocksDB loses the
+ * end of its manifest, it silently opens without the tables that were listed there.
  */
 function lastCheckpointNumber(kv: Kv): number {
   const found = kv.range(checkpointNumbersStart, checkpointNumbersEnd, checkpointNumbersKept + 1);
@@ -202,9 +202,9 @@ export async function refuseLostIndex(
 }
 
 /**
- * Refuses an outdated index. The key-value store treats damage in its own log as the end of it, and
- * then returns to an earlier state. That is harmless as long as no segment has been recycled since:
- * our log holds the rest. Otherwise acknowledged data would be missing.
+ * Refuses a stale index. The key-value store treats damage in its own log as the log's end, and
+ * reverts to an earlier state. That is harmless if no segment has been recycled since, because our
+ * log holds the rest. Otherwise acknowledged data would be missing.
  */
 function refuseOldIndex(superblock: Superblock, segments: SegmentTable): void {
   if (recycledIn(segments.byNumber.values()) >= superblock.recycled) return;
@@ -253,7 +253,7 @@ export async function replayFrom(
     const { number, epoch } = segment;
     return { number, epoch, reader, fullBytes: segments.segmentBytes };
   });
-  const start: LogPlace = checkpoint;
+  const start: LogBoundary = checkpoint;
   const replayed = await new LogReplay(host, identity, sources, start, sinks).run();
   for (const { segment, file, reader } of opened) {
     // A new reader: replayed records may still refer to the memory of the first one.
@@ -282,18 +282,18 @@ async function settleSegment(
     segment.lastPosition = reached?.lastPosition ?? segment.lastPosition;
     return;
   }
-  // Prepared but unused, recycled, or abandoned after a torn end: usable from its start.
+  // Prepared but unused, recycled, or abandoned after a torn tail: usable from its start.
   segment.state = "free";
   segment.lastPosition = 0;
   assert(segment.liveBytes === 0, "chunks are indexed in a segment that holds no batch");
-  const lookBytes = segment.epoch === 1 ? reader.sizeBytes : batchAlignBytes;
-  for (let at = 0; at < lookBytes && !segment.wipe; at += lookStepBytes) {
-    const bytes = await reader.read(at, Math.min(lookStepBytes, lookBytes - at));
+  const checkBytes = segment.epoch === 1 ? reader.sizeBytes : batchAlignBytes;
+  for (let at = 0; at < checkBytes && !segment.wipe; at += checkStepBytes) {
+    const bytes = await reader.read(at, Math.min(checkStepBytes, checkBytes - at));
     segment.wipe = !isZero(bytes);
   }
 }
 
-const lookStepBytes = 256 * 1024;
+const checkStepBytes = 256 * 1024;
 
 /** Step 5: destroys the header of a torn batch, so that it is never read again. */
 export async function eraseTorn(

@@ -20,7 +20,7 @@ function openAt(dataFolder: string): Promise<Store> {
   );
 }
 
-test("on a real disk: several segments, a checkpoint and two clean restarts", async () => {
+test("on a real disk, chunks in several segments survive a checkpoint and two restarts", async () => {
   const folder = mkdtempSync(path.join(tmpdir(), "end-store-"));
   try {
     const prng = new Prng(5);
@@ -40,7 +40,7 @@ test("on a real disk: several segments, a checkpoint and two clean restarts", as
     for (let restart = 1; restart <= 2; restart += 1) {
       await store.close();
       store = await openAt(folder);
-      assert.equal(store.cut, false);
+      assert.equal(store.tornTail, false);
       assert.equal(store.superblock.boot, 1 + restart);
       assert.equal(store.space().chunkCount, chunks.length);
       for (const bytes of chunks) {

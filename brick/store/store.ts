@@ -13,7 +13,7 @@ import { ChunkStore } from "./chunk-store.ts";
 import { FatalKv } from "./fatal-kv.ts";
 import { ChunkIndex } from "./index/chunk-index.ts";
 import { FilterLearning } from "./index/filter-learning.ts";
-import { Journal } from "./journal.ts";
+import { MapRecordWriter } from "./map-record-writer.ts";
 import { ChunkReads } from "./reads/chunk-reads.ts";
 import { EarlyOutboards } from "./reads/early-outboards.ts";
 import { OutboardFile } from "./reads/outboard-file.ts";
@@ -43,7 +43,7 @@ import { Scrub } from "./upkeep/scrub.ts";
 import { SegmentCleaner } from "./upkeep/segment-cleaner.ts";
 import { slotBytesFor } from "./upkeep/stamps.ts";
 
-/** Damaged chunks remembered from a start. The scrub finds any others. */
+/** The most damaged chunks that a replay reports. The scrub finds any others. */
 const damagedAtOpenMax = 4096;
 
 /** What `Store.open` has read and opened. */
@@ -61,12 +61,16 @@ interface OpenedStore {
   readonly lastCheckpoint: LastCheckpoint;
 }
 
-/** One brick's log, chunk index and key-value store, in one data directory. */
+/**
+ * Keeps a brick's chunks and map records durable in one data directory. Everything is appended to
+ * the log first. Checkpoints then move the chunk index and the map's state into a key-value store,
+ * so that a start replays only the end of the log.
+ */
 export class Store {
   readonly superblock: Superblock;
   readonly kv: Kv;
   readonly chunks: ChunkStore;
-  readonly journal: Journal;
+  readonly mapRecords: MapRecordWriter;
   readonly upkeep: StoreUpkeep;
   readonly gauge: SpaceGauge;
   readonly throttle: Throttle;
@@ -91,8 +95,8 @@ export class Store {
   #closed = false;
 
   /**
-   * Opens the data directory, or creates it if `identity` is given. The order of the steps makes a
-   * power cut harmless at any moment.
+   * Opens the data directory, or creates it if `identity` is given. The steps are ordered so that a
+   * power cut at any point is harmless.
    */
   static async open(host: Host, options: StoreOptions): Promise<Store> {
     const segmentBytes = options.segmentBytes ?? segmentBytesFor(options.capacityBytes);
@@ -126,10 +130,11 @@ export class Store {
     const replayed = await replayFrom(host, identity, table, checkpoint, sinks);
     if (!replayed.clean) host.log("log: its last write is incomplete, as a power cut leaves it");
     // 4. Record any loss durably before the log is written again.
-    const cut = superblock.cut || !replayed.clean;
+    const tornTail = superblock.tornTail || !replayed.clean;
     const damaged = superblock.damaged || replayed.damage.length > 0;
-    const known: Superblock = { ...superblock, cut, damaged };
-    if (cut !== superblock.cut || damaged !== superblock.damaged) await copies.write(known);
+    const known: Superblock = { ...superblock, tornTail, damaged };
+    if (tornTail !== superblock.tornTail || damaged !== superblock.damaged)
+      await copies.write(known);
     // 5. Destroy a torn batch, and continue the log in another segment.
     if (replayed.torn !== null) await eraseTorn(files, replayed.torn);
     const last = replayed.clean ? table.byNumber.get(replayed.end.segment) : undefined;
@@ -209,7 +214,7 @@ export class Store {
       slices: new SliceReads({ index, files, reads, outboardFile }, memory.outboardCacheBytes),
       earlyOutboards: new EarlyOutboards(clock, outboardFile),
     });
-    this.journal = new Journal({ ...shared, cachePolicy, chunks: this.chunks });
+    this.mapRecords = new MapRecordWriter({ ...shared, cachePolicy, chunks: this.chunks });
     this.upkeep = new StoreUpkeep({
       ...shared,
       superblock,
@@ -230,27 +235,27 @@ export class Store {
     return this.#log.flushLatency;
   }
 
-  /** Where the time of this brick's commands goes, including the stages outside the log. */
+  /** Per-stage latencies of this brick's commands, including the stages outside the log. */
   get stages(): StageTimes {
     return this.#log.stages;
   }
 
   /**
-   * The end of the log was torn, or may have been: acknowledged records may be missing. Stays set,
-   * also over restarts, until `settleLoss`.
+   * True if the log's tail was or may have been torn, so acknowledged records may be missing. Stays
+   * set across restarts until `settleLoss`.
    */
-  get cut(): boolean {
-    return this.superblock.cut;
+  get tornTail(): boolean {
+    return this.superblock.tornTail;
   }
 
-  /** Records in the middle of the log were lost. Stays set like `cut`. */
+  /** True if records in the middle of the log were lost. Stays set until `settleLoss`. */
   get damaged(): boolean {
     return this.superblock.damaged;
   }
 
-  /** Clears `cut` and `damaged`, once the participants have durably dealt with the loss. */
+  /** Clears `tornTail` and `damaged`, once the participants have durably dealt with the loss. */
   settleLoss(): Promise<void> {
-    return this.changeSuperblock({ cut: false, damaged: false });
+    return this.changeSuperblock({ tornTail: false, damaged: false });
   }
 
   /** Resolves when the change is durable in both copies. Rejects with DiskError. */
@@ -258,12 +263,12 @@ export class Store {
     return this.#copies.write(Object.assign(this.superblock, change));
   }
 
-  /** Bytes waiting for the log, those of repair included. Work that yields to repair asks this. */
+  /** Bytes queued for the log, including repair's. Used by work that yields to repair. */
   get queuedBytes(): number {
     return this.#log.queuedBytes;
   }
 
-  /** Only background records wait for the log. Repair asks this, to ignore its own writes. */
+  /** True if only background records are queued. Repair uses this to ignore its own writes. */
   get isQuiet(): boolean {
     return this.#log.queuedBytes === this.#log.backgroundBytes;
   }
@@ -282,7 +287,7 @@ export class Store {
     return this.#indexSpace.isOutOfSpace;
   }
 
-  /** Watches the file system's free space. Calls `changed` when other bricks must know. */
+  /** Watches the file system's free space. Calls `changed` when other bricks need an update. */
   watchSpace(changed: () => void): void {
     this.#spaceWatch = new SpaceWatch({
       host: this.#host,

@@ -13,7 +13,7 @@ import { type Lineage, lineageStartsMax } from "./lineage.ts";
  *   at  field
  *    0  magic[4] = "ENDs"
  *    4  version[1] = 1
- *    5  flags[1]             1: the log's tail was cut; 2: records were lost in the middle
+ *    5  flags[1]             1: the log's tail was torn; 2: records were lost in the middle
  *    6  brick number[2]
  *    8  segment size in bytes[4]
  *   12  boot number[4]
@@ -23,7 +23,7 @@ import { type Lineage, lineageStartsMax } from "./lineage.ts";
  *   56  recycled segments[8] so far; the index must know of at least as many
  *   64  progress[8]          this and the next four: lineage.ts
  *   72  Raft term floor[8]
- *   80  set-back boot[4]
+ *   80  rollback boot[4]
  *   84  number of starts[4]  at most 24
  *   88  starts[384]          id[8] progress[8] each, then zeros
  *  472  zero[36]
@@ -35,8 +35,8 @@ export interface Superblock {
   uuid: string;
   boot: number;
   segmentBytes: number;
-  /** The log's end was torn. Stays set until the participants have dealt with the loss. */
-  cut: boolean;
+  /** The log's tail was torn. Stays set until the participants have dealt with the loss. */
+  tornTail: boolean;
   damaged: boolean;
   /** Segments recycled so far. An index that knows of fewer has lost its last checkpoints. */
   recycled: number;
@@ -49,15 +49,15 @@ export const superblockVersion = 1;
 const superblockBytes = 512;
 const superblockFileBytes = 4096;
 const superblockMagic = 0x454e4473;
-const flagCut = 1;
+const flagTornTail = 1;
 const flagDamaged = 2;
 
 export function encodeSuperblock(superblock: Superblock, writeCount: number): Buffer {
   const out = Buffer.alloc(superblockFileBytes);
-  const { cut, damaged } = superblock;
+  const { tornTail, damaged } = superblock;
   let at = out.writeUInt32BE(superblockMagic, 0);
   at = out.writeUInt8(superblockVersion, at);
-  at = out.writeUInt8((cut ? flagCut : 0) | (damaged ? flagDamaged : 0), at);
+  at = out.writeUInt8((tornTail ? flagTornTail : 0) | (damaged ? flagDamaged : 0), at);
   at = out.writeUInt16BE(superblock.brick, at);
   at = out.writeUInt32BE(superblock.segmentBytes, at);
   at = out.writeUInt32BE(superblock.boot, at);
@@ -90,7 +90,7 @@ export function decodeSuperblock(
     uuid: bytes.toString("hex", 40, 56),
     boot: bytes.readUInt32BE(12),
     segmentBytes: bytes.readUInt32BE(8),
-    cut: (flags & flagCut) !== 0,
+    tornTail: (flags & flagTornTail) !== 0,
     damaged: (flags & flagDamaged) !== 0,
     recycled: readUint64(bytes, 56),
     lineage: {
@@ -109,13 +109,13 @@ export function decodeSuperblock(
   return { superblock, writeCount: readUint64(bytes, 16) };
 }
 
-/** The format version, for any version: magic, version and checksum never move. 0 if damaged. */
+/** The format version, or 0 if damaged. All versions keep magic, version and checksum in place. */
 function versionOf(bytes: Buffer): number {
   if (bytes.length < superblockBytes || bytes.readUInt32BE(0) !== superblockMagic) return 0;
   return bytes.readUInt32BE(508) === crc32(bytes.subarray(0, 508)) ? bytes[4]! : 0;
 }
 
-/** Both copies on a disk. */
+/** Reads and writes the two copies of the superblock. */
 export class SuperblockCopies {
   readonly #disk: Disk;
   /** Write count of each copy; 0 if missing or damaged. */
@@ -129,7 +129,7 @@ export class SuperblockCopies {
     this.#disk = disk;
   }
 
-  /** The newer whole copy, or null. */
+  /** The newer intact copy, or null if neither is intact. */
   async read(): Promise<Superblock | null> {
     let newest: Superblock | null = null;
     let newestCount = 0;
@@ -156,7 +156,7 @@ export class SuperblockCopies {
       this.newestVersion = Math.max(this.newestVersion, versionOf(bytes));
       return decodeSuperblock(bytes);
     } catch (error) {
-      // The other copy exists for this case.
+      // An unreadable copy counts as missing; the other copy is used.
       if (error instanceof DiskError && error.code === "EIO") return null;
       throw error;
     } finally {

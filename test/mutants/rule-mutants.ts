@@ -59,7 +59,7 @@ const recovering = inFile("test/sim/rules/recovery.test.ts", [
   {
     name: "a replica with a truncated log counts as complete",
     file: "brick/map/map-log.ts",
-    text: "if (store.cut || store.damaged || this.#isUnreadable || replica.broken) {",
+    text: "if (store.tornTail || store.damaged || this.#isUnreadable || replica.broken) {",
     instead: "if (store.damaged || this.#isUnreadable || replica.broken) {",
     scenario: "a replica that truncated its log ranks behind one that did not",
   },
@@ -470,21 +470,21 @@ const levelling = [
       file: "brick/rpc/tls-socket-io.ts",
       text: "if (this.isSessionReused()) proven();",
       instead: "if (this.encrypted) proven();",
-      scenario: "a certificate is no proof",
+      scenario: "an impostor with a TLS certificate but without the secret is refused",
     },
     {
       name: "bytes before TLS count as the first message",
       file: "brick/rpc/connection-io.ts",
       text: 'next.type === "encrypt" && !this.#reader.isEmpty',
       instead: 'next.type === "encrypt" && this.#closed',
-      scenario: "bytes put between the handshake and TLS are not taken for a message",
+      scenario: "a frame injected between the handshake and TLS is not accepted",
     },
     {
       name: "all that waits for a brick is encrypted at once",
       file: "brick/rpc/tls-socket-io.ts",
       text: "return at > 0 && bytes > encryptedBytesMax;",
       instead: "return bytes < 0;",
-      scenario: "what waited for a slow brick is encrypted piece by piece",
+      scenario: "a backlog for a slow peer is encrypted in pieces of at most 2 MiB",
     },
   ]),
 ];

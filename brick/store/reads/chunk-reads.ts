@@ -1,3 +1,4 @@
+import { assert } from "../../assert.ts";
 import { chunkKey, keyEquals } from "../../chunk/key.ts";
 import { DiskError } from "../../host/host.ts";
 import type { SegmentFiles } from "../../log/segment-files.ts";
@@ -9,7 +10,7 @@ import { type ChunkRun, runsOf } from "./chunk-runs.ts";
 export type ChunkReadFault =
   /** Not stored here: try another holder. */
   | { code: "absent" }
-  /** Damaged: try another holder, which this brick then repairs its copy from. */
+  /** The copy is damaged: try another holder. This brick repairs its copy from one. */
   | { code: "corrupt" }
   /** The disk failed, or too many reads are waiting: try another holder. */
   | { code: "io" };
@@ -25,7 +26,7 @@ export interface ChunksRead {
   readonly giveBack: () => void;
 }
 
-/** Reads chunks from the log, a limited number at a time, and checks them by their keys. */
+/** Reads chunks from the log, a limited number at a time, and verifies them against their keys. */
 export class ChunkReads {
   readonly #index: ChunkIndex;
   readonly #files: SegmentFiles;
@@ -48,8 +49,8 @@ export class ChunkReads {
   }
 
   /**
-   * Reads several chunks with few disk reads. The caller checks each by its key, and reads a wrong
-   * one again by itself. `alone` reads chunks without an entry, and those of a failed disk read.
+   * Reads several chunks with few disk reads. The caller verifies each, and retries a bad one
+   * singly. `alone` is the fallback for chunks without an entry and for failed disk reads.
    */
   async readTogether(
     entries: readonly (ChunkEntry | null)[],
@@ -65,6 +66,7 @@ export class ChunkReads {
       for (const at of run.members) {
         const { offsetBytes, lengthBytes } = entries[at]!;
         const from = offsetBytes - run.offsetBytes;
+        assert(from >= 0 && from + lengthBytes <= read.length, "a run covers its chunks");
         bytes[at] = read.subarray(from, from + lengthBytes);
       }
     };
@@ -80,7 +82,7 @@ export class ChunkReads {
     };
   }
 
-  /** null if the disk did not return all of it. */
+  /** Returns null if the read fails or is short. */
   async #readRun({ segment, offsetBytes, lengthBytes }: ChunkRun): Promise<Buffer | null> {
     try {
       const read = await this.#files.readChunk(segment, offsetBytes, lengthBytes);
@@ -91,15 +93,17 @@ export class ChunkReads {
     }
   }
 
-  /** Runs a disk read, after waiting for its turn; null if too many are waiting. */
+  /** Runs a disk read within the concurrency limit. Returns null if the queue is full. */
   async inTurn<T>(act: () => Promise<T>): Promise<T | null> {
     if (this.#inFlight >= readsInFlightMax) {
       if (this.#waiting.length >= readsWaitingMax) return null;
       await new Promise<void>((resolve) => this.#waiting.push(resolve));
     } else this.#inFlight += 1;
+    assert(this.#inFlight <= readsInFlightMax, "too many reads are in flight");
     try {
       return await act();
     } finally {
+      assert(this.#inFlight > 0, "every read in flight is counted");
       const next = this.#waiting.shift();
       if (next === undefined) this.#inFlight -= 1;
       else next();
@@ -108,7 +112,7 @@ export class ChunkReads {
 
   async #readNow(key: Buffer, entry: ChunkEntry): Promise<ChunkRead> {
     const { segment, offsetBytes, lengthBytes } = entry;
-    // Twice: a transfer error does not prove that the medium is damaged.
+    // Tries twice, because a transfer error does not prove that the medium is damaged.
     for (let attempt = 0; attempt < 2; attempt += 1) {
       let bytes: Buffer;
       try {
@@ -144,7 +148,7 @@ export class ChunkReads {
     this.onDamaged(key);
   }
 
-  /** Reads a damaged chunk once more. If it is whole after all, it counts as stored again. */
+  /** Rereads a chunk that is marked damaged, and clears the mark if it is intact. */
   async recheck(key: Buffer): Promise<boolean> {
     const entry = this.#index.find(key);
     if (entry === null || !entry.damaged) return entry !== null;

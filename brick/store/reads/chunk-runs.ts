@@ -1,3 +1,4 @@
+import { assert } from "../../assert.ts";
 import { KiB } from "../../sizes.ts";
 import type { ChunkEntry } from "../index/store-keys.ts";
 
@@ -15,7 +16,7 @@ export interface ChunkRun {
   readonly members: number[];
 }
 
-/** Groups the entries into as few runs as possible; skips null. Chunks written together adjoin. */
+/** Merges nearby entries into as few disk reads as possible. Skips null entries. */
 export function runsOf(entries: readonly (ChunkEntry | null)[]): ChunkRun[] {
   const order: number[] = [];
   for (const [at, entry] of entries.entries()) if (entry !== null) order.push(at);
@@ -28,6 +29,7 @@ export function runsOf(entries: readonly (ChunkEntry | null)[]): ChunkRun[] {
     const { segment, offsetBytes, lengthBytes } = entries[at]!;
     const run = runs.at(-1);
     if (run !== undefined && run.segment === segment) {
+      assert(offsetBytes >= run.offsetBytes, "entries are sorted by offset");
       const gapBytes = offsetBytes - run.offsetBytes - run.lengthBytes;
       const runBytes = offsetBytes + lengthBytes - run.offsetBytes;
       if (gapBytes <= gapBytesMax && runBytes <= runBytesMax) {

@@ -1,14 +1,14 @@
 import { KiB, sectorBytes } from "../../sizes.ts";
-import { type StampPlace, Stamps } from "./stamps.ts";
+import { type StampLocation, Stamps } from "./stamps.ts";
 
 /**
- * Splitting a chunk frees nothing while another grain names it, as after a copy between volumes or
- * a write of equal data. It even costs space. No map record tells of such sharing, but the chunk's
- * holder sees it: a second grain marks the chunk in the same epoch. So beside the stamps that
- * protect chunks, it keeps stamps of when they were last found shared. These are only a hint.
+ * Splitting a chunk frees nothing, and even costs space, while another grain references it, as
+ * after a copy between volumes or a write of equal data. No map record shows such sharing, but the
+ * chunk's holder sees a second grain mark the chunk in the same epoch. So the holder also records
+ * when each chunk was last found shared. This is only a hint.
  *
  * A chunk is also stamped twice in the epoch in which it is written, or in which its shard changes
- * its primary. So it counts as shared only when that has happened in two epochs in a row.
+ * primary. So it counts as shared only after two stamps in each of two consecutive epochs.
  */
 
 /** Coarse, so that this takes 32 MiB for each TiB. Neighbours in a slot count as shared too. */
@@ -20,7 +20,7 @@ export function mayBeShared(chunkSectors: number): boolean {
   return chunkSectors * sectorBytes > untrackedBytesMax;
 }
 
-type StampedChunk = StampPlace & { readonly lengthBytes: number };
+type StampedChunk = StampLocation & { readonly lengthBytes: number };
 
 export class ChunkStamps extends Stamps {
   /** When each chunk was last stamped twice in one epoch. */
@@ -33,7 +33,7 @@ export class ChunkStamps extends Stamps {
     this.#shared = new Stamps(segmentBytes, sharedSlotBytes);
   }
 
-  /** A present record names the chunk. Call this before the chunk is stamped for it. */
+  /** Notes that a current (not snapshot) map record references the chunk. Call before `stamp`. */
   noteNamed(chunk: StampedChunk): void {
     if (chunk.lengthBytes <= untrackedBytesMax || this.epochOf(chunk) !== this.newestEpoch) return;
     if (this.#twice.epochOf(chunk) === this.newestEpoch - 1) this.#shared.stamp(chunk);
@@ -58,7 +58,7 @@ export class ChunkStamps extends Stamps {
     this.#shared.advanceTo(epoch);
   }
 
-  override copy(from: StampedChunk, to: StampPlace): void {
+  override copy(from: StampedChunk, to: StampLocation): void {
     super.copy(from, to);
     if (from.lengthBytes <= untrackedBytesMax) return;
     this.#twice.copy(from, to);

@@ -19,8 +19,8 @@ export function slotBytesFor(capacityBytes: number, memoryBytesMax: number): num
   return bytes;
 }
 
-/** Where a chunk lies. After a segment is recycled, the same offset is another place. */
-export interface StampPlace {
+/** A chunk's location. The segment's epoch distinguishes reuses of the same offset. */
+export interface StampLocation {
   readonly segment: number;
   readonly epoch: number;
   readonly offsetBytes: number;
@@ -63,23 +63,23 @@ export class Stamps {
     return this.#pages.size * this.#pageBytes;
   }
 
-  /** A peer or the cluster state names this epoch: new stamps are at least as recent. */
+  /** Adopts a newer epoch, learned from a peer or the cluster state, for all new stamps. */
   advanceTo(epoch: number): void {
     this.#clock = Math.max(this.#clock, epoch);
   }
 
-  stamp(place: StampPlace): void {
-    this.#setStamp(place, this.#clock);
+  stamp(location: StampLocation): void {
+    this.#setStamp(location, this.#clock);
   }
 
-  /** Copies the stamp of a chunk that was copied to another place. */
-  copy(from: StampPlace, to: StampPlace): void {
+  /** Carries a chunk's stamp over to the location of its copy. */
+  copy(from: StampLocation, to: StampLocation): void {
     const epoch = this.epochOf(from);
     if (epoch !== null) this.#setStamp(to, epoch);
   }
 
   /** The epoch of the last stamp, or null if it is older than `epochsKept`. */
-  epochOf({ segment, epoch, offsetBytes }: StampPlace): number | null {
+  epochOf({ segment, epoch, offsetBytes }: StampLocation): number | null {
     const page = this.#pages.get(segment);
     if (page === undefined || page.segmentEpoch !== epoch) return null;
     this.#expireOld(page);
@@ -93,13 +93,13 @@ export class Stamps {
   }
 
   /** Whether the chunk was protected in this epoch or later. */
-  isProtectedSince(epoch: number, place: StampPlace): boolean {
-    const last = this.epochOf(place);
+  isProtectedSince(epoch: number, location: StampLocation): boolean {
+    const last = this.epochOf(location);
     return last !== null && last >= epoch;
   }
 
   /** Whether any chunk that begins in this part of the segment was protected since the epoch. */
-  hasProtectedSince(epoch: number, from: StampPlace, lengthBytes: number): boolean {
+  hasProtectedSince(epoch: number, from: StampLocation, lengthBytes: number): boolean {
     const page = this.#pages.get(from.segment);
     if (page === undefined || page.segmentEpoch !== from.epoch) return false;
     this.#expireOld(page);
@@ -127,7 +127,9 @@ export class Stamps {
     return Math.ceil(this.#segmentBytes / this.#slotBytes / slotsPerByte);
   }
 
-  #setStamp({ segment, epoch, offsetBytes }: StampPlace, gcEpoch: number): void {
+  #setStamp({ segment, epoch, offsetBytes }: StampLocation, gcEpoch: number): void {
+    assert(gcEpoch <= this.#clock, "a stamp is never from a future epoch");
+    assert(gcEpoch >= this.#clock - (epochsKept - 1), "an expired stamp would read as a new one");
     let page = this.#pages.get(segment);
     if (page === undefined || page.segmentEpoch !== epoch) {
       const bits = new Uint8Array(this.#pageBytes);
@@ -145,6 +147,7 @@ export class Stamps {
   #expireOld(page: Page): void {
     const passed = this.#clock - page.atEpoch;
     if (passed === 0) return;
+    assert(passed > 0, "the epoch never moves backwards");
     if (passed >= epochsKept) page.bits.fill(0);
     else {
       const keep = keepTables[passed === 1 ? stampOf(this.#clock) : 3 + onlyKept(this.#clock)]!;
@@ -166,8 +169,8 @@ function onlyKept(clock: number): number {
 /** Tables 1 to 3 clear slots with that value; 4 to 6 clear all others. */
 const keepTables: readonly (Uint8Array | null)[] = [
   null,
-  ...[1, 2, 3].map((value) => tableKeeping((one) => one !== value)),
-  ...[1, 2, 3].map((value) => tableKeeping((one) => one === value)),
+  ...[1, 2, 3].map((value) => tableKeeping((stamp) => stamp !== value)),
+  ...[1, 2, 3].map((value) => tableKeeping((stamp) => stamp === value)),
 ];
 
 function tableKeeping(keeps: (value: number) => boolean): Uint8Array {

@@ -6,7 +6,7 @@ import type { Claim } from "../log/space-claims.ts";
 import type { ChunkStore } from "./chunk-store.ts";
 import type { StoreCounters } from "./store-counters.ts";
 
-interface JournalDeps {
+interface MapRecordWriterDeps {
   readonly log: Log;
   readonly segments: Segments;
   readonly cachePolicy: PageCachePolicy;
@@ -14,19 +14,18 @@ interface JournalDeps {
   readonly counters: StoreCounters;
 }
 
-/** The records of the store's participants in the log: those of the address map. */
-export class Journal {
-  readonly #deps: JournalDeps;
+/** Appends the address map's records to the brick's log. */
+export class MapRecordWriter {
+  readonly #deps: MapRecordWriterDeps;
 
-  constructor(deps: JournalDeps) {
+  constructor(deps: MapRecordWriterDeps) {
     this.#deps = deps;
   }
 
   /**
-   * Appends a record. With `chunk` its body holds a chunk, which is indexed once durable. `done`
-   * runs when the record is durable, or with false if there was no space. `stream` and
-   * `isBackground`: see LogRecord. `isRead` says that the chunk will probably be read on this
-   * brick.
+   * Appends a record. If its body holds a `chunk`, that is indexed once durable. `done` runs when
+   * the record is durable, or with false if there was no space. `isRead` means that the chunk will
+   * probably be read on this brick. For `stream` and `isBackground`, see LogRecord.
    */
   append(
     parts: readonly Buffer[],
@@ -48,7 +47,7 @@ export class Journal {
     chunks.appendRecord(record, (location) => done(location !== null, location));
   }
 
-  /** A record that must be logged is waiting for space. */
+  /** True while a record that cannot be refused is waiting for space. */
   get isWaitingForSpace(): boolean {
     return this.#deps.segments.isWaitingForSpace;
   }
