@@ -1,12 +1,12 @@
-/** What the backups need from a cluster, and what a cluster gets from them. Grains are 64 KiB. */
+/** The interfaces between the cluster and the backup code. A grain is 64 KiB of a volume. */
 
-/** What a run has to do with a grain. */
+/** How a grain compares with the older snapshot, which decides whether a backup reads it. */
 export const grainState = {
-  /** It has no data, and reads as zeros. */
+  /** The grain has no data and reads as zeros. */
   empty: 0,
-  /** It has the same data as in the older snapshot, or no data in both. */
+  /** The grain has the same data as in the older snapshot, or is empty in both. */
   same: 1,
-  /** It has data that may be new. */
+  /** The grain has data that may have changed. */
   changed: 2,
 } as const;
 
@@ -14,15 +14,15 @@ export const grainState = {
 export interface SnapshotSource {
   readonly sizeBytes: number;
   /**
-   * The `grainState` of `count` grains, at most 1024 in one run of the map (`grainsPerShardRun`).
-   * Without an older snapshot no grain is `same`. Rejects when the snapshot cannot be read now.
+   * Returns the `grainState` of `count` grains, all within one run of 1024 (`grainsPerShardRun`).
+   * Without an older snapshot no grain is `same`. Rejects if the snapshot is unavailable.
    */
   look(firstGrain: number, count: number): Promise<Uint8Array>;
   /** The plaintext of each of these grains, 64 KiB each. */
   read(grains: readonly number[]): Promise<Buffer[]>;
 }
 
-/** A backup, as a volume reads it while it is being restored. */
+/** Read access to a backup, for a volume that is being restored from it. */
 export interface VolumeBackup {
   readonly sizeBytes: number;
   /**

@@ -5,10 +5,10 @@ import { blockHash, fanOut } from "./digest.ts";
 import { type Entries, type Entry, entryIn, isZero } from "./page.ts";
 import { DamagedBackupError, type Repository } from "./repository.ts";
 
-/** Lowest pages kept in memory: 3 MiB. */
+/** The number of leaf pages to cache: 3 MiB. */
 const pagesMax = 256;
 
-/** Reads a volume out of a backup. Whatever it answers is proven by the backup's digest. */
+/** Reads a volume from a backup, and verifies every block against the backup's digest. */
 export class BackupReader implements VolumeBackup {
   readonly record: BackupRecord;
   readonly #repository: Repository;
@@ -40,7 +40,7 @@ export class BackupReader implements VolumeBackup {
     });
   }
 
-  /** The same as far as it can be read. */
+  /** Like `read`, but marks unreadable blocks as "damaged" instead of rejecting. */
   async readSound(firstGrain: number, count: number): Promise<(Buffer | null | "damaged")[]> {
     const entries = await this.entries(firstGrain, count);
     const filled = entries.filter((entry) => !isZero(entry));

@@ -11,7 +11,7 @@ const count = z.int().min(0);
 export const repositoryFile = z.object({
   version: z.literal(1),
   id: hex(16),
-  /** The public key that objects are encrypted for; "": they are not encrypted. */
+  /** The public key that objects are encrypted for. Empty if they are not encrypted. */
   recipient: z.string(),
   madeMs: count,
 });
@@ -19,35 +19,35 @@ export type RepositoryFile = z.infer<typeof repositoryFile>;
 
 const backupSchema = z.object({
   version: z.literal(1),
-  /** Proves the whole content (digest.ts). */
+  /** A hash over the backup's whole content (digest.ts). */
   digest: hex(32),
   sizeBytes: count,
-  /** The highest page. */
+  /** The root page of the hash tree. */
   top: z.object({ hash: hex(32), place: hex(placeBytes) }),
   volume: z.object({ name: z.string(), uuid: hex(16) }),
   clusterId: hex(16),
-  /** A schedule made it, and deletes it once it is not needed any more. */
+  /** True if a schedule made the backup, so that retention may delete it. */
   isScheduled: z.boolean(),
   snapshot: z.object({
     id: hex(16),
     name: z.string(),
     /** Wall clock, ms since 1970. */
     takenMs: count,
-    /** How many volumes it has. Each gets a backup of its own. */
+    /** The number of volumes in the snapshot. Each gets its own backup. */
     volumeCount: count,
   }),
-  /** The removal lists that none of its blocks is on. */
+  /** The names of the removal lists known to contain none of this backup's blocks. */
   checkedLists: z.array(z.string()),
-  /** When its run last looked at the lists, by the store's clock; absent: it is not complete. */
+  /** When the run last read the removal lists, by the store's clock. Absent while unfinished. */
   lookedMs: count.optional(),
-  /** The lowest pages that a run has finished; absent: the backup is complete. */
+  /** The number of leaf pages that the run has finished. Absent once the backup is complete. */
   doneLeaves: count.optional(),
 });
 
-/** One snapshot of one volume. `doneLeaves`: a run is still at work on it. */
+/** Describes the backup of one snapshot of one volume. Unfinished if `doneLeaves` is set. */
 export type BackupRecord = z.infer<typeof backupSchema>;
 
-/** A backup and the object that it is recorded in. */
+/** A backup's record and the name of the object that holds it. */
 export interface NamedBackup {
   readonly name: string;
   readonly record: BackupRecord;
@@ -56,7 +56,7 @@ export interface NamedBackup {
 export const backupsFolder = "archives/";
 export const unfinishedFolder = "unfinished/";
 
-/** `unique`: random bytes, because several volumes may be equal at the same point in time. */
+/** `unique` is random, because two volumes may have the same digest and snapshot time. */
 export function backupName({ digest, snapshot }: BackupRecord, unique: Buffer): string {
   const taken = new Date(snapshot.takenMs).toISOString();
   return `${backupsFolder}${digest}/${taken}-${unique.toString("hex")}`;
@@ -87,7 +87,7 @@ export function encodeBackup({ version, digest, ...rest }: BackupRecord): Buffer
   return Buffer.from(`${JSON.stringify({ version, score: digest, ...rest }, null, 2)}\n`);
 }
 
-/** null: malformed, or the digest does not fit the rest. */
+/** Returns null if the record is malformed or its digest does not match its size and root. */
 export function decodeBackup(bytes: Buffer): BackupRecord | null {
   const record = parsed(storedBackup, bytes);
   if (record === null) return null;
@@ -100,7 +100,7 @@ export function topOf({ top }: Pick<BackupRecord, "top">): Entry {
   return hash.equals(zeroHash) ? zeroEntry : { hash, place: Buffer.from(top.place, "hex") };
 }
 
-/** null: no JSON of that shape. */
+/** Parses JSON. Returns null if it is invalid or does not match the schema. */
 export function parsed<Schema extends z.ZodType>(
   schema: Schema,
   bytes: Buffer,

@@ -26,7 +26,7 @@ async function assertHolds(repository: Repository, backup: NamedBackup, was: Mem
   assert.ok((await restored(repository, backup)).equals(was.bytes()), "the backup has other data");
 }
 
-test("a backup gives back what the snapshot held, and later ones send only what changed", async () => {
+test("a backup restores the snapshot's data, and later backups send only changes", async () => {
   const scene = new BackupScene();
   const repository = await scene.create();
   const deps = scene.deps(repository);
@@ -52,7 +52,7 @@ test("a backup gives back what the snapshot held, and later ones send only what 
   assert.notEqual(later.record.digest, backup.record.digest);
 });
 
-test("nothing is read of a volume that has not changed, though most of it was never written", async () => {
+test("a backup of an unchanged, mostly empty volume reads no data", async () => {
   const scene = new BackupScene();
   const repository = await scene.create();
   const volume = new MemoryVolume(1, 256 * MiB);
@@ -66,26 +66,26 @@ test("nothing is read of a volume that has not changed, though most of it was ne
   assert.equal(later.record.digest, backup.record.digest);
 });
 
-test("equal content has the same digest, and is sent once for all clusters", async () => {
+test("equal volumes of different clusters have the same digest and are uploaded once", async () => {
   const scene = new BackupScene();
   const repository = await scene.create();
-  const [one, other] = [new MemoryVolume(1), new MemoryVolume(2)];
-  for (let grain = 0; grain < 40; grain += 1) one.write(grain, 1);
-  // Written in another order, over something else.
-  for (let grain = 39; grain >= 0; grain -= 1) other.write(grain, 9);
-  for (let grain = 39; grain >= 0; grain -= 1) other.write(grain, 1);
+  const [firstVolume, secondVolume] = [new MemoryVolume(1), new MemoryVolume(2)];
+  for (let grain = 0; grain < 40; grain += 1) firstVolume.write(grain, 1);
+  // The same content, written in reverse order over other data.
+  for (let grain = 39; grain >= 0; grain -= 1) secondVolume.write(grain, 9);
+  for (let grain = 39; grain >= 0; grain -= 1) secondVolume.write(grain, 1);
   const first = await backUpVolume(
     scene.deps(repository),
-    scene.about(one),
-    one.snapshot().since(null),
+    scene.about(firstVolume),
+    firstVolume.snapshot().since(null),
     null,
   );
   const sentBytes = scene.store.usedBytes();
   // A cluster that has never used this repository.
   const second = await backUpVolume(
     scene.deps(repository),
-    scene.about(other),
-    other.snapshot().since(null),
+    scene.about(secondVolume),
+    secondVolume.snapshot().since(null),
     null,
   );
   assert.equal(second.record.digest, first.record.digest);
@@ -93,7 +93,7 @@ test("equal content has the same digest, and is sent once for all clusters", asy
   assert.ok(scene.store.usedBytes() - sentBytes < 2048, "blocks were sent twice");
 });
 
-test("a run stores anew what was freed of the last backup while it stood still", async () => {
+test("a backup uploads blocks again if they were pruned from its base backup", async () => {
   const { scene, repository, deps, volume, snapshot: first } = await beginScene();
   const last = await backUpVolume(deps, scene.about(volume), first.since(null), null);
   await removeBackup(repository, last.name);
@@ -108,7 +108,7 @@ test("a run stores anew what was freed of the last backup while it stood still",
   await assertHolds(repository, later, second);
 });
 
-test("a run that stood still for days notices that its own blocks were freed meanwhile", async () => {
+test("a backup that stalled for days notices that its own blocks were pruned", async () => {
   const { scene, repository, deps, volume, snapshot } = await beginScene();
   let asked = 0;
   const confirm = async () => {
@@ -122,7 +122,7 @@ test("a run that stood still for days notices that its own blocks were freed mea
   assert.equal(asked, 2);
 });
 
-test("a run stores anew what is on a removal list, also if a newer backup uses it", async () => {
+test("blocks on a removal list are uploaded again, even if a newer backup uses them", async () => {
   const { scene, repository, deps, volume, snapshot } = await beginScene();
   const backup = (known: RunDeps = deps) =>
     backUpVolume(known, scene.about(volume), snapshot.since(null), null);
@@ -131,7 +131,7 @@ test("a run stores anew what is on a removal list, also if a newer backup uses i
   await removeBackup(repository, name);
   await scene.prunes(repository, 1);
   deps.known.forgetListed((await repository.removalLists()) as readonly NamedList[]);
-  // Another run did not know of the list yet when it published this one.
+  // Another run published this backup before it had seen the removal list.
   scene.store.objects.set(name, record);
   scene.wallMs += 25 * 3_600_000;
   const confirm = async () => {
@@ -142,7 +142,7 @@ test("a run stores anew what is on a removal list, also if a newer backup uses i
   await assertHolds(repository, await backup({ ...deps, confirm }), snapshot);
 });
 
-test("a brick forgets blocks that were freed, also once the removal list is gone", async () => {
+test("the block cache forgets pruned blocks, even after their removal list has expired", async () => {
   const scene = new BackupScene();
   const repository = await scene.create();
   const deps = scene.deps(repository);
@@ -153,7 +153,7 @@ test("a brick forgets blocks that were freed, also once the removal list is gone
   const backup = (volume: MemoryVolume) =>
     backUpVolume(deps, scene.about(volume), volume.snapshot().since(null), null);
   const old = [await backup(large), await backup(alone)];
-  // Keeps one block of their common pack.
+  // This backup keeps one block of the shared pack alive.
   await backup(small);
   for (const { name } of old) await removeBackup(repository, name);
   await scene.prunes(repository, 3);
@@ -169,21 +169,21 @@ test("a brick forgets blocks that were freed, also once the removal list is gone
   await assertHolds(repository, await backup(alone), alone.snapshot());
 });
 
-test("a backup that was published days late is replaced by the next try", async () => {
+test("a retry replaces a backup that was published days late", async () => {
   const { scene, repository, deps, volume, snapshot } = await beginScene();
   const about = scene.about(volume);
   const { name } = await backUpVolume(deps, about, snapshot.since(null), null);
   const record = scene.store.objects.get(name)!;
   await removeBackup(repository, name);
   await scene.prunes(repository, 2);
-  // As if its run had been killed right after it was published, and before it saw how late it was.
+  // As if the run had been killed right after publishing, before it noticed the delay.
   scene.store.objects.set(name, record);
   const backup = await backUpVolume(deps, about, snapshot.since(null), null);
   await assertHolds(repository, backup, snapshot);
   assert.equal(scene.store.objects.has(name), false);
 });
 
-test("prunes right before a backup is published take nothing that it uses", async () => {
+test("a prune right before a backup is published frees nothing that the backup uses", async () => {
   const { scene, repository, deps, volume, snapshot } = await beginScene();
   const backup = async (confirm: () => Promise<boolean>) => {
     const source = snapshot.since(null);
@@ -192,7 +192,7 @@ test("prunes right before a backup is published take nothing that it uses", asyn
     return made.name;
   };
   const first = await backup(async () => {
-    // What was stored just now is not even listed.
+    // Packs that were just stored do not even go on a removal list.
     assert.deepEqual(await prune(deps), { freedBytes: 0, laterBytes: 0 });
     return true;
   });
@@ -205,7 +205,7 @@ test("prunes right before a backup is published take nothing that it uses", asyn
   });
 });
 
-test("a volume that is too large to be backed up is refused before memory is used", async () => {
+test("a volume too large to back up is refused before memory is allocated", async () => {
   const scene = new BackupScene();
   const repository = await scene.create();
   const volume = new MemoryVolume(1, 65 * TiB);

@@ -31,13 +31,13 @@ import { ifSound, type Repository } from "./repository.ts";
 import { storeNowMs } from "./store-time.ts";
 import { listDamaged } from "./verify.ts";
 
-/** After a crash, a run repeats at most what it did in this time. */
+/** The checkpoint interval. After a crash, a run repeats at most this much work. */
 const saveEveryMs = 10 * 60_000;
-/** A cache that was not used for this long may name places whose removal lists are gone. */
+/** A block cache unused for this long is dropped: it may have missed removal lists. */
 const cacheMsMax = 60 * 24 * 3_600_000;
 /** Blocks read from the cluster at a time: 2 MiB. */
 const readGrainsMax = 32;
-/** Lowest pages between two looks at the clock: up to 128 MiB of data. */
+/** Leaf pages processed between two checks for a due checkpoint: up to 128 MiB of data. */
 const leavesAtOnce = 8;
 
 export interface RunDeps {
@@ -47,13 +47,13 @@ export interface RunDeps {
   /** Unpredictable bytes. */
   random(bytes: number): Buffer;
   /**
-   * Whether the snapshot still exists, so that all that was read from it is right. Asked right
+   * Confirms that the snapshot still exists, so that the data read from it is valid. Called right
    * before the backup is published.
    */
   confirm(): Promise<boolean>;
-  /** Ends the run: it rejects. What it has sent can be used by the next one. */
+  /** Aborts the run. The next run can reuse the data uploaded so far. */
   readonly signal: AbortSignal;
-  /** Bytes of the volume that were backed up, of those that may be new, and bytes sent for them. */
+  /** Reports bytes backed up, bytes to back up in total, and compressed bytes uploaded. */
   progress(doneBytes: number, totalBytes: number, sentBytes: number): void;
 }
 
@@ -62,12 +62,13 @@ export class SnapshotGoneError extends Error {
   override readonly name = "SnapshotGoneError";
 }
 
-/** What the backup is about. */
+/** The metadata of a backup: which volume and snapshot it holds. */
 export type BackupAbout = Pick<BackupRecord, "volume" | "clusterId" | "snapshot" | "isScheduled">;
 
 /**
- * Backups one snapshot of one volume. `base` is the backup of the older snapshot that the source
- * compares with; null: there is none. A run that was stopped goes on from where it last saved.
+ * Backs up one snapshot of one volume. To keep uploads small, only changed grains are read, and
+ * only blocks that the repository lacks are sent. `base` is the backup of the older snapshot that
+ * `source` compares with, or null. An interrupted run resumes from its last checkpoint.
  */
 export function backUpVolume(
   deps: RunDeps,
@@ -78,7 +79,7 @@ export function backUpVolume(
   return new BackupRun(deps, about, source, base).run();
 }
 
-/** Finds the entry for a grain of a page; null: the grain has to be read. */
+/** Returns the known entry for a grain of a page, or null if the grain must be read. */
 type KnownEntry = (at: number) => Entry | null;
 
 class BackupRun {
@@ -88,16 +89,16 @@ class BackupRun {
   readonly #base: NamedBackup | null;
   readonly #blocks: PackWriter;
   readonly #pages: PackWriter;
-  /** The lowest pages of the backup. */
+  /** The leaf pages of the backup's hash tree. */
   readonly #leaves: Entries;
-  /** Which grains are not empty, and for each lowest page, how many of them may be new. */
+  /** A bitmap of the non-empty grains, and the number of changed grains in each leaf page. */
   readonly #filled: Buffer;
   readonly #changed: Uint16Array;
-  /** What new entries must not use. */
+  /** Locations on removal lists, which new entries must not use. */
   #dead = new DeadPlaces([]);
-  /** All removal lists that there were when it last looked. */
+  /** The removal lists as last read from the repository. */
   #lists: readonly NamedList[] = [];
-  /** Removal lists that no place of the backup is on. */
+  /** The removal lists known to contain none of this backup's locations. */
   readonly #checked = new Set<string>();
   #doneBytes = 0;
   #totalBytes = 0;
@@ -134,10 +135,10 @@ class BackupRun {
     await this.#loadLists();
     known.usedMs = clock.wallMs();
     if (await this.#listMissing()) await this.#loadLists();
-    await this.#survey();
+    await this.#scanChanges();
     const begun = await this.#resume();
     for (const list of this.#lists) {
-      // What comes from older backups may be on a list that these were not checked with.
+      // Entries inherited from the base or a checkpoint may be on lists that those never checked.
       const isClear = this.#base === null || isClearOf(this.#base, list);
       const isBegunClear = begun === null || begun.checkedLists.includes(list.name);
       if (isClear && isBegunClear) this.#checked.add(list.name);
@@ -148,7 +149,7 @@ class BackupRun {
       if (unchecked.length > 0) await this.#replaceDead(unchecked);
       for (const { name } of unchecked) this.#checked.add(name);
       const top = await this.#storeTree();
-      // Right before publishing: a prune that begins now will see this backup before it deletes.
+      // Check the lists right before publishing: any later prune sees this backup before deleting.
       const lookedMs = await storeNowMs(repository.objects);
       await this.#loadLists();
       if (this.#lists.some(({ name }) => !this.#checked.has(name))) continue;
@@ -161,8 +162,8 @@ class BackupRun {
   }
 
   /**
-   * null: this process stood still before the backup was published, and something of it may be
-   * gone by now. The next one takes its place.
+   * Returns null if the process stalled so long before publishing that a prune may have freed some
+   * of the backup's blocks. The caller then checks and publishes again.
    */
   async #publish(top: Entry, lookedMs: number): Promise<NamedBackup | null> {
     const { repository, random } = this.#deps;
@@ -173,10 +174,10 @@ class BackupRun {
       await unlessDenied(objects.remove([backup.name]));
       return null;
     }
-    // A store may allow its clusters to add objects, and not to delete any. Locked ones stay, too.
+    // A store may forbid deletions, and locked backups cannot be deleted either.
     for (const name of doubtful) await unlessDenied(removeBackup(repository, name));
     await unlessDenied(objects.remove([this.#unfinished]));
-    this.#tellProgress();
+    this.#reportProgress();
     return backup;
   }
 
@@ -185,7 +186,7 @@ class BackupRun {
     const found = await repository.removalLists();
     const lists = found.flatMap(({ name, list }) => (list === null ? [] : [{ name, list }]));
     if (lists.length < found.length) {
-      // Anything may be on a damaged list, but nothing that a backup uses.
+      // A damaged list may name any unused location, so rebuild the cache from the backups.
       known.forgetAll();
       await known.learn(repository);
     }
@@ -195,8 +196,8 @@ class BackupRun {
   }
 
   /**
-   * Packs that were there once, and were lost or deleted by something else than a prune, go on a
-   * removal list. So what new backups need of them is stored again. False: there are none.
+   * Puts packs that vanished without a prune on a removal list, so that new backups upload their
+   * blocks again. Returns false if no pack is missing.
    */
   async #listMissing(): Promise<boolean> {
     const { repository, known, random } = this.#deps;
@@ -219,9 +220,9 @@ class BackupRun {
     };
   }
 
-  // What is there to do.
+  // Scanning the snapshot for changes.
 
-  async #survey(): Promise<void> {
+  async #scanChanges(): Promise<void> {
     const grainCount = this.#source.sizeBytes / grainBytes;
     const runs = Array.from({ length: Math.ceil(grainCount / grainsPerShardRun) }, (_, run) => run);
     await inParallel(runs, async (run) => {
@@ -237,7 +238,7 @@ class BackupRun {
     });
   }
 
-  // Going on after a crash.
+  // Checkpoints, for resuming after a crash.
 
   get #unfinished(): string {
     return unfinishedName(this.#about.snapshot.id, this.#about.volume.uuid);
@@ -262,7 +263,7 @@ class BackupRun {
     await this.#deps.repository.objects.put(this.#unfinished, [encodeBackup(record)]);
   }
 
-  // The lowest pages.
+  // Leaf pages.
 
   async #backupLeaves(from: number): Promise<void> {
     const { repository, clock } = this.#deps;
@@ -283,13 +284,13 @@ class BackupRun {
     }
   }
 
-  /** `old`: what the older backup has there; null: nobody knows. */
+  /** Builds one leaf page. `old` is the base backup's entry for it, or null if unknown. */
   async #leaf(index: number, old: Entry | null): Promise<Entry> {
     const filled = this.#filledIn(index);
     if (filled.every((bits) => bits === 0)) return zeroEntry;
     if (old === null) return this.#storeLeaf(index, () => null);
     const isUnchanged = this.#changed[index] === 0;
-    // Grains that had no data then, and have none now, may count as filled.
+    // `filled` may include grains that are empty in both snapshots.
     if (isUnchanged && isZero(old)) return zeroEntry;
     const oldFilled = isZero(old) ? null : this.#deps.known.filledAt(old.place);
     if (isUnchanged && oldFilled && isWithin(oldFilled, filled)) return old;
@@ -307,7 +308,7 @@ class BackupRun {
     return this.#filled.subarray((index * fanOut) / 8, ((index + 1) * fanOut) / 8);
   }
 
-  /** Makes and stores a lowest page. Grains without a known entry are read and stored. */
+  /** Builds and stores a leaf page. Grains without a known entry are read and uploaded. */
   async #storeLeaf(index: number, known: KnownEntry): Promise<Entry> {
     const filled = this.#filledIn(index);
     const entries = new Array<Entry>(fanOut).fill(zeroEntry);
@@ -326,12 +327,12 @@ class BackupRun {
         entries[at] = await this.#storeBlock(blocks[position]!);
       }
       this.#doneBytes += some.length * grainBytes;
-      this.#tellProgress();
+      this.#reportProgress();
     }
     return this.#storePage(pageOf(entries));
   }
 
-  #tellProgress(): void {
+  #reportProgress(): void {
     const doneBytes = Math.min(this.#doneBytes, this.#totalBytes);
     const sentBytes = this.#blocks.sentBytes + this.#pages.sentBytes;
     this.#deps.progress(doneBytes, this.#totalBytes, sentBytes);
@@ -346,8 +347,8 @@ class BackupRun {
   }
 
   /**
-   * A page that is there already is used again only if it has the same places, too: those of a page
-   * that belonged to a deleted backup may be gone.
+   * An existing page is reused only if its block locations match as well as its hashes: the blocks
+   * named by a page of a deleted backup may have been pruned.
    */
   async #storePage(page: Buffer): Promise<Entry> {
     const hash = pageHash(page);
@@ -359,7 +360,7 @@ class BackupRun {
     return { hash, place: await this.#pages.add({ hash: whole, bytes: page, filled }) };
   }
 
-  /** Stores everything that was found, and the higher pages above it. Answers the highest one. */
+  /** Flushes all blocks, stores the inner pages of the tree, and returns the root's entry. */
   async #storeTree(): Promise<Entry> {
     await this.#blocks.flush();
     let level = this.#leaves;
@@ -374,7 +375,7 @@ class BackupRun {
     return level.at(0);
   }
 
-  /** Stores anew what the backup has on removal lists that it was not checked with yet. */
+  /** Uploads again the backup's blocks and pages that appear on these removal lists. */
   async #replaceDead(lists: readonly NamedList[]): Promise<void> {
     const dead = new DeadPlaces(lists);
     const indexes = Array.from({ length: this.#leaves.count }, (_, index) => index);

@@ -10,7 +10,7 @@ import type { CodeName } from "./store/fragment.ts";
 import { MemoryServers } from "./store/testing/memory-servers.ts";
 import { BackupScene, type MemorySnapshot, MemoryVolume } from "./testing/backup-scene.ts";
 
-/** Backups and their removal in backup servers, in simulated time. */
+/** Backing up to backup servers, and pruning there, in simulated time. */
 
 const hour = 3_600_000;
 
@@ -36,7 +36,7 @@ class ServersScene {
     return backUpVolume(deps, this.#scene.about(volume), snapshot.since(null), null);
   }
 
-  /** Lets time go on meanwhile: calls to backup servers that are away wait for others. */
+  /** Advances time until the call settles, since calls wait on timers when servers are down. */
   until<T>(call: Promise<T>): Promise<T> {
     return this.servers.time.until(call, 48 * hour);
   }
@@ -52,7 +52,7 @@ async function expectContent(repository: Repository, snapshot: MemorySnapshot): 
   }
 }
 
-test("silent damage in half of the backup servers keeps no encrypted block from being read", async () => {
+test("encrypted blocks stay readable with silent corruption on half of the servers", async () => {
   const scene = new ServersScene({ dataCount: 2, parityCount: 2 });
   const identity = await generateIdentity();
   const volume = new MemoryVolume(1);
@@ -73,7 +73,7 @@ test("silent damage in half of the backup servers keeps no encrypted block from 
   }
 });
 
-test("packs in backup servers are never replaced, and go once all of them is dead", async () => {
+test("a pack on backup servers is never rewritten, and is deleted once wholly unused", async () => {
   const scene = new ServersScene({ dataCount: 2, parityCount: 2 });
   const repository = await scene.create(await generateIdentity());
   const deps = scene.deps(repository);

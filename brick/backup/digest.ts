@@ -4,14 +4,14 @@ import { grainBytes, TiB } from "../sizes.ts";
 import { StoreError } from "./store/backup-store.ts";
 
 /**
- * A backup is a tree of hashes, as in Venti (Quinlan and Dorward, 2002). Blocks are the volume's
- * grains of 64 KiB. Pages name 256 blocks each, further pages name 256 pages each, and so on up to
- * a single page. The hash of that page and the volume's size make the backup's digest, which proves
- * all its content.
+ * A backup is a Merkle tree, as in Venti (Quinlan and Dorward, 2002). Its blocks are the volume's
+ * 64 KiB grains. A leaf page lists 256 blocks, an inner page lists 256 pages, and so on up to a
+ * single root page. The backup's digest is the hash of the root's hash and the volume's size, so it
+ * verifies the whole content.
  */
 
 export const hashBytes = 32;
-/** What a page names. */
+/** The number of entries in a page. */
 export const fanOut = 256;
 const digestStart = Buffer.from("endisk score 1\n");
 
@@ -25,19 +25,19 @@ export function blockHash(block: Buffer): Buffer {
   return block.equals(zeroBlock) ? zeroHash : chunkKey(block);
 }
 
-/** The digest of a volume of this size whose highest page has the hash `top`. */
+/** The digest of a volume of this size whose root page has the hash `top`. */
 export function digestOf(sizeBytes: number, top: Buffer): Buffer {
   const size = Buffer.alloc(8);
   size.writeBigUInt64BE(BigInt(sizeBytes));
   return chunkKey([digestStart, size, top]);
 }
 
-/** Work on a backup keeps about 80 bytes in memory for each 16 MiB of the volume's size. */
+/** The size limit: a backup needs about 80 bytes of memory for each 16 MiB of the volume. */
 export const backedUpBytesMax = 64 * TiB;
 
 /**
- * How many pages each level has, the lowest first. The last level has one page. Volumes have whole
- * blocks only. Throws a StoreError ("unsupported") if the volume is too large.
+ * The number of pages on each level of the tree, from the leaves to the single root. Volumes have
+ * whole blocks only. Throws a StoreError ("unsupported") if the volume is too large.
  */
 export function pageCounts(sizeBytes: number): number[] {
   if (sizeBytes > backedUpBytesMax) {

@@ -18,15 +18,15 @@ export async function listBackups(repository: Repository): Promise<NamedBackup[]
     .sort((a, b) => b.record.snapshot.takenMs - a.record.snapshot.takenMs);
 }
 
-/** By the backups' names: until when nobody can delete them. */
+/** Returns the expiry time of each locked backup's lock, by backup name. */
 export async function locksIn(repository: Repository): Promise<Map<string, number>> {
   const locks = await lockObjects(repository);
   return new Map(Array.from(locks, ([backup, { untilMs }]) => [backup, untilMs]));
 }
 
 /**
- * Locks are never changed: each is an object of its own, whose name has the time, and the last one
- * counts. So none can shorten another, even if two are made at once.
+ * Each lock is an immutable object with its expiry time in its name, and the latest expiry applies.
+ * So no lock can shorten another, even if two are created concurrently.
  */
 async function lockObjects({
   objects,
@@ -50,9 +50,8 @@ async function putLock({ objects }: Repository, backup: string, untilMs: number)
 }
 
 /**
- * Nobody can delete the backup before that time, ms since 1970; a longer lock stays as it is.
- * Where the store itself can lock objects, it protects everything that the backup needs. Answers
- * whether it does.
+ * Prevents deletion of the backup until `untilMs` (since 1970). A longer lock is kept. Returns true
+ * if the store supports object locks, which then protect every object that the backup needs.
  */
 export async function lockBackup(
   repository: Repository,
@@ -65,9 +64,9 @@ export async function lockBackup(
   const known = (await locksIn(repository)).get(name) ?? 0;
   if (untilMs > known) await putLock(repository, name, untilMs);
   try {
-    // Also if it was locked before: the last try may have ended halfway.
-    for (const one of [name, ...(await packsOf(repository, backup))]) {
-      await objects.lock(one, Math.max(untilMs, known));
+    // Lock the objects even if the backup was locked before: that attempt may have been cut short.
+    for (const objectName of [name, ...(await packsOf(repository, backup))]) {
+      await objects.lock(objectName, Math.max(untilMs, known));
     }
     return true;
   } catch (error) {
@@ -77,8 +76,8 @@ export async function lockBackup(
 }
 
 /**
- * Nobody deletes the backup for the next days, because a volume is being restored from it, perhaps
- * in a cluster that the others do not know.
+ * Locks the backup for a few days while a volume is being restored from it. The lock is in the
+ * repository because the restoring cluster may be unknown to the other clusters.
  */
 export async function reserveBackup(repository: Repository, name: string): Promise<void> {
   const untilMs = (await storeNowMs(repository.objects)) + reserveMs;
@@ -87,7 +86,7 @@ export async function reserveBackup(repository: Repository, name: string): Promi
   }
 }
 
-/** Rejects with a StoreError ("locked") while the backup is locked, for anybody. */
+/** Deletes a backup. Rejects with a StoreError ("locked") while the backup is locked. */
 export async function removeBackup(repository: Repository, name: string): Promise<void> {
   const { untilMs, names } = (await lockObjects(repository)).get(name) ?? { untilMs: 0, names: [] };
   if (untilMs > (await storeNowMs(repository.objects))) {
@@ -97,7 +96,7 @@ export async function removeBackup(repository: Repository, name: string): Promis
   await repository.objects.remove([name, ...names]);
 }
 
-/** The store may refuse it: that does no harm. */
+/** Awaits an optional change, ignoring "denied" and "locked" errors. */
 export async function unlessDenied(change: Promise<void>): Promise<void> {
   try {
     await change;
@@ -108,8 +107,8 @@ export async function unlessDenied(change: Promise<void>): Promise<void> {
 }
 
 /**
- * Deletes the backups that schedules have made of a volume, and that the rule does not keep. The
- * newest one of all, locked ones and those that are in use always stay.
+ * Deletes a volume's scheduled backups that the retention rule does not keep. The volume's newest
+ * backup, locked backups and backups in use are never deleted.
  */
 export async function expireBackups(
   repository: Repository,
@@ -126,7 +125,7 @@ export async function expireBackups(
       takenMs: snapshot.takenMs,
       id: snapshot.id,
     }));
-  // There may be several of a snapshot, and perhaps only one of them is whole.
+  // Keep by snapshot id: a snapshot may have several backups, of which only one is intact.
   const kept = new Set([
     backups[0]?.record.snapshot.id,
     ...keptBy(keep, taken).map(({ id }) => id),

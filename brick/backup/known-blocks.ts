@@ -32,17 +32,17 @@ export class KnownBlocks {
     return this.#kv.get(keyOf("b", hash));
   }
 
-  /** Where the page lies whose bytes, places included, have this hash. */
+  /** The location of the page whose full bytes, including block locations, have this hash. */
   page(hash: Buffer): Buffer | undefined {
     return this.#kv.get(keyOf("p", hash));
   }
 
-  /** Which entries of the page at that place are not zeros, as `filledBits` has them. */
+  /** The bitmap of non-zero entries (see `filledBits`) of the page at this location. */
   filledAt(place: Buffer): Buffer | undefined {
     return this.#kv.get(keyOf("f", place));
   }
 
-  /** Only what is durable in the repository may be added. */
+  /** Add only blocks that are already durable in the repository. */
   addBlocks(blocks: readonly Pick<Stored, "hash" | "place">[]): void {
     const changes = blocks.map(({ hash, place }) => ({ key: keyOf("b", hash), value: place }));
     this.#write([...changes, ...this.#newPacks("blocks", blocks)]);
@@ -64,9 +64,7 @@ export class KnownBlocks {
       .map((key) => ({ key, value: Buffer.alloc(0) }));
   }
 
-  /**
-   * The packs that are known, but not among these names of objects, which are all that there are.
-   */
+  /** Returns the cached packs missing from `names`, the complete listing of the repository. */
   packsMissing(names: ReadonlySet<string>): string[] {
     const missing: string[] = [];
     this.#visit("k", (key) => {
@@ -76,7 +74,7 @@ export class KnownBlocks {
     return missing;
   }
 
-  /** Learns of the backups that it does not know yet, such as those of other clusters. */
+  /** Indexes the backups that are not in the cache yet, such as those of other clusters. */
   async learn(repository: Repository): Promise<void> {
     for (const { name, record } of await repository.backups()) {
       const key = keyOf("a", Buffer.from(name));
@@ -85,7 +83,7 @@ export class KnownBlocks {
         await this.#learnBackup(repository, record);
         this.#write([{ key, value: Buffer.alloc(0) }]);
       } catch (error) {
-        // It was deleted meanwhile, or is damaged, which must not keep others from being made.
+        // A backup that is damaged or was just deleted must not block new backups.
         if (!(error instanceof DamagedBackupError)) throw error;
       }
     }
@@ -105,13 +103,13 @@ export class KnownBlocks {
       const entries = unknown.slice(at, at + fanOut);
       const pages = await repository.readPages(entries);
       for (const page of pages) this.addBlocks(entriesOf(page));
-      // A page is known once its blocks are: after a crash it is learnt again.
+      // Record a page only after its blocks, so that a crash in between repeats the page.
       this.addPages(pages.map((page, index) => storedPage(entries[index]!, page)));
     }
     this.addPages(higher);
   }
 
-  /** Forgets what is on these lists, each of which needs to be looked through only once. */
+  /** Evicts every location on these removal lists. Each list is processed only once. */
   forgetListed(lists: readonly NamedList[]): void {
     const news = lists.filter(
       ({ name }) => this.#kv.get(keyOf("l", Buffer.from(name))) === undefined,
@@ -134,7 +132,7 @@ export class KnownBlocks {
     for (const prefix of ["b", "p", "f", "k", "a", "l", "t"]) this.#removeWhere(prefix, () => true);
   }
 
-  /** When it was last used, by the wall clock; 0: never. */
+  /** When the cache was last used, by the wall clock; 0 if never. */
   get usedMs(): number {
     return Number(this.#kv.get(Buffer.from("t"))?.toString() ?? 0);
   }
@@ -164,7 +162,7 @@ export class KnownBlocks {
   }
 
   #write(changes: readonly KvChange[]): void {
-    // After a power cut the cache may lack its newest part, which is learnt again or sent twice.
+    // No sync: entries lost in a power failure are indexed again, or their blocks are sent twice.
     if (changes.length > 0) this.#kv.write(changes, { sync: false });
   }
 }

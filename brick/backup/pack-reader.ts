@@ -4,7 +4,7 @@ import type { PackFolder } from "./pack-writer.ts";
 import { decodePlace } from "./page.ts";
 import { type BackupStore, DamagedObjectError } from "./store/backup-store.ts";
 
-/** Frames with less than this between them are fetched by one request. */
+/** Frames separated by a gap up to this size are fetched in one request. */
 const gapBytesMax = 128 * KiB;
 const requestBytesMax = 4 * MiB;
 const requestsInFlightMax = 4;
@@ -29,7 +29,7 @@ export class PackReader {
     this.#folder = folder;
   }
 
-  /** The bytes at each place, not checked against any hash; null: they are damaged or gone. */
+  /** Reads the bytes at each location, without checking hashes. Null if damaged or missing. */
   async read(places: readonly Buffer[]): Promise<(Buffer | null)[]> {
     const found = await this.#read(places);
     const missing = [...found.keys()].filter((index) => found[index] === null);
@@ -42,7 +42,7 @@ export class PackReader {
     return found;
   }
 
-  /** Looks for what is still missing in the whole packs, where that can help. */
+  /** Retries failed reads from whole packs, which lets an erasure-coded store bypass damage. */
   async #readFromWhole(places: readonly Buffer[], found: (Buffer | null)[]): Promise<void> {
     const missing = [...found.keys()]
       .filter((index) => found[index] === null)
@@ -50,7 +50,7 @@ export class PackReader {
     if (!this.#objects.isInFragments) return;
     await inParallel([...new Set(missing.map(({ pack }) => pack))], async (pack) => {
       const whole = await this.whole(pack);
-      for (const { index, slot } of missing.filter((one) => one.pack === pack)) {
+      for (const { index, slot } of missing.filter((block) => block.pack === pack)) {
         const frame = whole?.frames[slot];
         if (frame === undefined) continue;
         const bytes = whole!.bytes.subarray(frame.fromBytes, frame.fromBytes + frame.lengthBytes);
@@ -59,7 +59,7 @@ export class PackReader {
     });
   }
 
-  /** null: it is damaged or gone. */
+  /** Reads a whole pack. Returns null if it is damaged or missing. */
   async whole(pack: string): Promise<{ bytes: Buffer; frames: readonly Frame[] } | null> {
     const whole = await unlessDamaged(this.#objects.get(`${this.#folder}/${pack}`));
     const frames = whole && readSeekTable(whole.bytes.subarray(-tableBytesMax), whole.sizeBytes);
@@ -94,7 +94,7 @@ export class PackReader {
     return found;
   }
 
-  /** The frames of a pack; null: it is damaged or gone. */
+  /** Returns a pack's seek table, or null if the pack is damaged or missing. */
   async frames(pack: string): Promise<readonly Frame[] | null> {
     const kept = this.#tables.get(pack);
     if (kept !== undefined) return kept;
@@ -109,7 +109,7 @@ export class PackReader {
   }
 }
 
-/** null: the object is damaged. */
+/** Awaits the read, and returns null if the object is damaged. */
 export async function unlessDamaged<Value>(read: Promise<Value>): Promise<Value | null> {
   try {
     return await read;
@@ -143,7 +143,8 @@ function planFetches(
 }
 
 /**
- * Does a few at a time. After a failure none is begun, and it is told once the others have ended.
+ * Runs `act` on the items, at most `countMax` at a time. After a failure it starts no more, waits
+ * for those in flight, and then rejects.
  */
 export async function inParallel<Item>(
   items: readonly Item[],
@@ -165,6 +166,6 @@ export async function inParallel<Item>(
   };
   const workers = Array.from({ length: Math.min(countMax, items.length) }, work);
   const ended = await Promise.allSettled(workers);
-  const failed = ended.find((one) => one.status === "rejected");
+  const failed = ended.find((result) => result.status === "rejected");
   if (failed !== undefined) throw failed.reason;
 }

@@ -2,7 +2,7 @@ import { compressed, packBytesMax, packOf, packSlotsMax } from "./pack.ts";
 import { encodePlace, packIdBytes } from "./page.ts";
 import type { BackupStore } from "./store/backup-store.ts";
 
-/** Packs on their way to the store. */
+/** The most packs that are uploaded concurrently. */
 const putsInFlightMax = 4;
 
 /** What packs hold, and the folder of the repository that they are in. */
@@ -10,7 +10,7 @@ export type PackFolder = "blocks" | "pages";
 
 /** A block, or a page. */
 export interface Packed {
-  /** Names it among those on their way. */
+  /** Identifies the block or page while it is in flight. */
   readonly hash: Buffer;
   readonly bytes: Buffer;
   /** For a page: which of its entries are not zeros. */
@@ -22,7 +22,7 @@ export interface PackWriterDeps {
   readonly folder: PackFolder;
   /** Unpredictable bytes, for the names of packs. */
   random(bytes: number): Buffer;
-  /** These are durable now. */
+  /** Called once these blocks or pages are durable. */
   stored(packed: readonly Stored[]): void;
 }
 
@@ -35,13 +35,13 @@ interface OpenPack {
   frameBytes: number;
 }
 
-/** Gathers blocks or pages in packs, and stores these. */
+/** Batches blocks or pages into packs, and uploads the packs. */
 export class PackWriter {
   /** Compressed bytes that were handed to the store. */
   sentBytes = 0;
   readonly #deps: PackWriterDeps;
   readonly #puts = new Set<Promise<void>>();
-  /** Where blocks and pages lie that are not durable yet, by their hashes. */
+  /** The locations of blocks and pages that are not durable yet, by hash. */
   readonly #places = new Map<string, Buffer>();
   #pack: OpenPack | null = null;
   #failure: { readonly error: unknown } | null = null;
@@ -50,14 +50,14 @@ export class PackWriter {
     this.#deps = deps;
   }
 
-  /** The place of something that is on its way. */
+  /** The location of a block or page that was added but is not durable yet. */
   placeOf(hash: Buffer): Buffer | undefined {
     return this.#places.get(hash.toString("latin1"));
   }
 
   /**
-   * Answers the place. It is durable once a later `flush` has resolved. Waits while too many packs
-   * are on their way.
+   * Adds a block or page and returns its location. The data is durable once a later `flush` has
+   * resolved. Waits while too many uploads are in flight.
    */
   async add({ bytes, ...about }: Packed): Promise<Buffer> {
     const frame = compressed(bytes);

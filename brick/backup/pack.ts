@@ -18,13 +18,13 @@ const tableHeadBytes = 8;
 const tableEntryBytes = 8;
 const tableFootBytes = 9;
 
-/** A pack ends when it has this much, or that many slots. */
+/** A pack is closed when it reaches either of these limits. */
 export const packBytesMax = 16 * MiB;
 export const packSlotsMax = 1024;
-/** The end of a pack that surely has its whole seek table. */
+/** Reading this many bytes from the end of a pack always includes its whole seek table. */
 export const tableBytesMax = 16 * KiB;
 
-/** Level 3: 215 MB/s of one core, and a third of the data is left; level 1 saves little time. */
+/** Level 3 compresses 215 MB/s per core to a third of the size. Level 1 is barely faster. */
 const compression = {
   params: {
     [constants.ZSTD_c_compressionLevel]: 3,
@@ -36,7 +36,7 @@ export function compressed(bytes: Buffer): Buffer {
   return zstdCompressSync(bytes, compression);
 }
 
-/** null: the frame is damaged, or has another length. */
+/** Returns null if the frame is damaged or does not decompress to `plainBytes`. */
 export function decompressed(frame: Buffer, plainBytes: number): Buffer | null {
   try {
     const bytes = zstdDecompressSync(frame, { maxOutputLength: plainBytes });
@@ -46,14 +46,14 @@ export function decompressed(frame: Buffer, plainBytes: number): Buffer | null {
   }
 }
 
-/** The place of a frame in its pack. */
+/** The position of a frame in its pack. */
 export interface Frame {
   readonly fromBytes: number;
   readonly lengthBytes: number;
   readonly plainBytes: number;
 }
 
-/** The frames, and the seek table behind them. */
+/** Builds a pack: the frames, followed by their seek table. */
 export function packOf(frames: readonly { bytes: Buffer; plainBytes: number }[]): Buffer[] {
   assert(frames.length > 0 && frames.length <= packSlotsMax);
   const table = Buffer.alloc(tableHeadBytes + frames.length * tableEntryBytes + tableFootBytes);
@@ -69,7 +69,7 @@ export function packOf(frames: readonly { bytes: Buffer; plainBytes: number }[])
   return [...frames.map(({ bytes }) => bytes), table];
 }
 
-/** The frames of a pack, from its last bytes; null: it is damaged. */
+/** Parses the seek table from a pack's last bytes. Returns null if it is damaged. */
 export function readSeekTable(end: Buffer, packBytes: number): Frame[] | null {
   if (end.length < tableHeadBytes + tableFootBytes) return null;
   const foot = end.length - tableFootBytes;

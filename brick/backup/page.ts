@@ -17,17 +17,17 @@ export const placeBytes = packIdBytes + 4;
 const hashesBytes = fanOut * hashBytes;
 export const pageBytes = hashesBytes + fanOut * placeBytes;
 
-/** Where a block or a page lies. Blocks never move. */
+/** The location of a block or page in the repository. It never changes. */
 export interface Place {
   /** 24 hex digits. */
   readonly pack: string;
   readonly slot: number;
 }
 
-/** Names a block or page by its hash, and says where it lies. */
+/** A reference to a block or page: its hash and its location. */
 export interface Entry {
   readonly hash: Buffer;
-  /** Zeros if the hash is. */
+  /** All zeros if the hash is zero. */
   readonly place: Buffer;
 }
 
@@ -49,7 +49,7 @@ export function decodePlace(place: Buffer): Place {
   return { pack: place.toString("hex", 0, packIdBytes), slot: place.readUInt32BE(packIdBytes) };
 }
 
-/** Entries of many blocks or pages, side by side: a volume of 1 TiB has 65,536 lowest pages. */
+/** A compact array of entries. A volume of 1 TiB has 65,536 leaf pages. */
 export class Entries {
   readonly count: number;
   readonly #hashes: Buffer;
@@ -76,7 +76,7 @@ export class Entries {
     place.copy(this.#places, index * placeBytes);
   }
 
-  /** The page that names the entries from `index` on; beyond the last one it has zeros. */
+  /** Builds the page of the 256 entries from `index` on, padded with zeros. */
   page(index: number): Buffer {
     const page = Buffer.alloc(pageBytes);
     this.#hashes.copy(page, 0, index * hashBytes, (index + fanOut) * hashBytes);
@@ -84,7 +84,7 @@ export class Entries {
     return page;
   }
 
-  /** Takes over what a page names. Entries that there is no backup server for must be zeros. */
+  /** Copies a page's entries in from `index` on. Entries past `count` must be zeros. */
   setPage(index: number, page: Buffer): void {
     const count = Math.min(fanOut, this.count - index);
     page.copy(this.#hashes, index * hashBytes, 0, count * hashBytes);
@@ -92,7 +92,7 @@ export class Entries {
   }
 }
 
-/** The page that names these 256 entries. */
+/** Builds a page from these 256 entries. */
 export function pageOf(entries: readonly Entry[]): Buffer {
   const page = new Entries(fanOut);
   for (const [index, entry] of entries.entries()) page.set(index, entry);
@@ -115,7 +115,7 @@ export function entryIn(page: Buffer, index: number): Entry {
   };
 }
 
-/** Which of a page's 256 entries are not zeros: one bit each, the first one highest. */
+/** A bitmap of the page's non-zero entries, most significant bit first. */
 export function filledBits(page: Buffer): Buffer {
   const bits = Buffer.alloc(fanOut / 8);
   for (let index = 0; index < fanOut; index += 1) {

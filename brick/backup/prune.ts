@@ -20,24 +20,24 @@ import { storeNowMs } from "./store-time.ts";
 import { findUsage, type UsedPlaces } from "./used-places.ts";
 
 /**
- * Frees what no backup uses. It takes two steps, at least a day apart:
+ * Garbage collection of a repository. Any number of clusters may back up and prune concurrently,
+ * without locks, so unused data is freed in two steps, at least a day apart:
  *
- * 1. A removal list names the places that nobody uses.
- * 2. A day later, what backups use by then is taken off the list, and the rest is freed.
+ * 1. A prune writes a removal list of the locations that no backup uses.
+ * 2. A later prune frees the locations on that list that are still unused.
  *
- * A run looks at all lists right before it publishes a backup, and stores anew what it has on
- * one. A backup that was published without a look at some list is there when that is carried out.
- * So any number of clusters can write and prune at the same time, and a crash at any moment costs
- * only repeated work. All times are those of the store's own clock.
+ * A backup run reads all lists right before it publishes, and uploads again any of its blocks that
+ * are listed. A backup published before it could see a list is visible by the time of step 2. A
+ * crash at any point costs only repeated work. All times come from the store's own clock.
  */
 
 const hour = 3_600_000;
 const waitMs = 24 * hour;
 /** Younger packs may belong to a run that has not saved its progress yet. */
 const graceMs = 24 * hour;
-/** A run that has not saved for this long is given up. */
+/** A backup run without a checkpoint for this long counts as abandoned. */
 const unfinishedMsMax = 30 * 24 * hour;
-/** After it was written, at least. Caches of known blocks are dropped before (backup-run.ts). */
+/** Removal lists are kept this long, which outlasts any unused block cache (backup-run.ts). */
 const listMsMax = 90 * 24 * hour;
 const folders = ["blocks", "pages"] as const;
 
@@ -49,7 +49,7 @@ export interface PruneDeps {
 
 export interface Pruned {
   readonly freedBytes: number;
-  /** What this prune has put on a list. */
+  /** Bytes newly put on a removal list, to be freed by a later prune. */
   readonly laterBytes: number;
 }
 
@@ -66,22 +66,22 @@ export async function prune(deps: PruneDeps): Promise<Pruned> {
   const ageMs = ({ name }: NamedList) => nowMs - (listedMs.get(name) ?? nowMs);
   const freed = new Set<string>();
   for await (const { name } of repository.objects.list(freedFolder)) freed.add(name);
-  const isDone = (one: NamedList) => freed.has(freedName(one));
-  const due = lists.filter((one) => !isDone(one) && ageMs(one) >= waitMs);
+  const isDone = (list: NamedList) => freed.has(freedName(list));
+  const due = lists.filter((list) => !isDone(list) && ageMs(list) >= waitMs);
   const usage = await findUsage(repository);
   for (const name of usage.spare) await unlessDenied(removeBackup(repository, name));
   let freedBytes = 0;
-  for (const one of due) freedBytes += await carryOut(repository, one, usage);
+  for (const list of due) freedBytes += await carryOut(repository, list, usage);
   const running = await unfinishedRuns(repository);
-  // A run that began before the list was written still has to look at it.
+  // Keep a list until every unfinished run has checked its blocks against it.
   const isAwaited = ({ name }: NamedList) =>
     running.some((record) => !record?.checkedLists.includes(name));
-  const old = lists.filter((one) => isDone(one) && ageMs(one) >= listMsMax && !isAwaited(one));
-  const others = lists.filter((one) => !old.includes(one));
+  const old = lists.filter((list) => isDone(list) && ageMs(list) >= listMsMax && !isAwaited(list));
+  const others = lists.filter((list) => !old.includes(list));
   const laterBytes = await listUnused(deps, usage, others, nowMs);
-  // Last: what they have of packs that are still there is on the new one.
-  for (const one of old) await repository.objects.remove([one.name, freedName(one)]);
-  // What was on damaged lists is on the new one now.
+  // Delete expired lists only now: the new list covers their packs that still exist.
+  for (const list of old) await repository.objects.remove([list.name, freedName(list)]);
+  // The new list also replaces the damaged lists.
   const damaged = found.filter(({ list }) => list === null).map(({ name }) => name);
   await repository.objects.remove(damaged);
   return { freedBytes, laterBytes };
@@ -91,7 +91,7 @@ function freedName({ name }: NamedList): string {
   return freedFolder + name.slice(removalsFolder.length);
 }
 
-/** Their newest saved state; null: it is damaged. */
+/** The latest checkpoint of each unfinished run, or null where it is damaged. */
 async function unfinishedRuns(repository: Repository): Promise<(BackupRecord | null)[]> {
   const runs: (BackupRecord | null)[] = [];
   for (const name of await repository.namesIn(unfinishedFolder)) {
@@ -109,7 +109,7 @@ async function dropAbandoned(repository: Repository, nowMs: number): Promise<voi
   await repository.objects.remove(abandoned);
 }
 
-// Step 1.
+// Step 1: list the unused locations.
 
 /** Writes a removal list, and returns how many bytes are on it. */
 async function listUnused(
@@ -133,12 +133,12 @@ async function listUnused(
     }
     await inParallel(packs, async ({ pack, sizeBytes }) => {
       const live = used[folder].get(pack) ?? noSlots;
-      if (others.some((one) => isCovered(one.list[folder][pack], live))) return;
+      if (others.some((earlier) => isCovered(earlier.list[folder][pack], live))) return;
       const isEmpty = live.equals(noSlots);
-      // There a pack is freed only as a whole, so its blocks may be used again until then.
+      // An erasure-coded store frees only whole packs, so until then their blocks stay reusable.
       if (!isEmpty && repository.objects.isInFragments) return;
       const frames = isEmpty ? [] : await repository[folder].frames(pack);
-      // A damaged pack stays: verifying names the backups that need it.
+      // Leave a damaged pack alone: verification reports the backups that need it.
       if (frames === null || (!isEmpty && frames.every((_, slot) => hasBit(live, slot)))) return;
       list[folder][pack] = liveBitsText(live);
       laterBytes += isEmpty ? sizeBytes : deadBytes(frames, live);
@@ -152,7 +152,7 @@ async function listUnused(
 
 const noSlots = Buffer.alloc(packSlotsMax / 8);
 
-/** Whether a list has all that is dead in a pack. */
+/** Whether a removal list already covers every dead slot of a pack. */
 function isCovered(listed: string | undefined, live: Buffer): boolean {
   if (listed === undefined) return false;
   const listedLive = liveBitsOf(listed);
@@ -165,27 +165,27 @@ function deadBytes(frames: readonly Frame[], live: Buffer): number {
   return bytes;
 }
 
-// Step 2.
+// Step 2: free the listed locations.
 
-/** Frees what is still unused, and returns how many bytes that gave. */
+/** Frees the list's locations that are still unused, and returns the bytes freed. */
 async function carryOut(
   repository: Repository,
-  one: NamedList,
+  removal: NamedList,
   { used }: { used: UsedPlaces },
 ): Promise<number> {
   let freedBytes = 0;
   for (const folder of folders) {
-    await inParallel(Object.entries(one.list[folder]), async ([pack, listed]) => {
+    await inParallel(Object.entries(removal.list[folder]), async ([pack, listed]) => {
       const live = liveBitsOf(listed);
       for (const [at, bits] of (used[folder].get(pack) ?? noSlots).entries()) live[at]! |= bits;
       freedBytes += await freePack(repository, folder, pack, live);
     });
   }
-  await repository.objects.put(freedName(one), [Buffer.from("carried out\n")]);
+  await repository.objects.put(freedName(removal), [Buffer.from("carried out\n")]);
   return freedBytes;
 }
 
-/** False: the store has locked it. The next list has it again. */
+/** Returns false if the store has locked the object. A later removal list will name it again. */
 async function isRemoved(repository: Repository, name: string): Promise<boolean> {
   try {
     await repository.objects.remove([name]);
@@ -197,8 +197,8 @@ async function isRemoved(repository: Repository, name: string): Promise<boolean>
 }
 
 /**
- * Deletes a pack that is wholly dead, and rewrites one that is more than half dead, unless the
- * store could lose it that way.
+ * Deletes a pack that is wholly dead, and rewrites one that is more than half dead. Erasure-coded
+ * stores never rewrite, because they can lose an object while replacing it.
  */
 async function freePack(
   repository: Repository,
@@ -212,13 +212,13 @@ async function freePack(
     return (await isRemoved(repository, name)) ? (size?.sizeBytes ?? 0) : 0;
   }
   if (repository.objects.isInFragments) return 0;
-  // The frames are those of the same bytes: another prune may have rewritten the pack just now.
+  // Read data and seek table together: another prune may have just rewritten the pack.
   const whole = await repository[folder].whole(pack);
   if (whole === null) return 0;
   const { bytes: packBytes, frames } = whole;
   const dead = deadBytes(frames, live);
   if (dead * 2 <= packBytes.length) return 0;
-  // Zeros take the place of dead blocks, so that the others keep theirs.
+  // Replace dead blocks with zeros, so that live blocks keep their slot numbers.
   const plainBytes = folder === "blocks" ? grainBytes : pageBytes;
   const zeros = { bytes: compressed(Buffer.alloc(plainBytes)), plainBytes };
   const kept = frames.map((frame, slot) => {
@@ -226,7 +226,7 @@ async function freePack(
     const bytes = packBytes.subarray(frame.fromBytes, frame.fromBytes + frame.lengthBytes);
     return { bytes, plainBytes };
   });
-  // A damaged block stays as it is, and whatever else is in its pack.
+  // Do not rewrite a pack that contains a damaged live block.
   if (kept.some((frame) => decompressed(frame.bytes, plainBytes) === null)) return 0;
   try {
     await repository.objects.put(name, packOf(kept));

@@ -27,7 +27,7 @@ const servers = {
   identity: bucket.identity,
 };
 
-test("endisk reads a recovery file as it was written, also with other line ends and indented", () => {
+test("a recovery file is parsed back, also with CRLF line ends and indentation", () => {
   for (const access of [folder, bucket, servers]) {
     const recoveryFile = recoveryFileText("offsite", access);
     assert.deepEqual(parseRecoveryFile(recoveryFile), access);
@@ -36,13 +36,13 @@ test("endisk reads a recovery file as it was written, also with other line ends 
   assert.ok(!recoveryFileText("offsite", folder).includes("Secret access key"));
 });
 
-test("a text that is no recovery file is not taken for one", () => {
+test("other text is not mistaken for a recovery file", () => {
   assert.equal(parseRecoveryFile(bucket.identity), null);
   assert.equal(parseRecoveryFile(""), null);
   assert.equal(recoveryKeyIn("AGE-SECRET-KEY-1"), null);
 });
 
-test("the key is found on a recovery file, and in a file that has nothing else", () => {
+test("the key is found in a recovery file, and in a file with only the key", () => {
   for (const text of [recoveryFileText("offsite", bucket), `${bucket.identity.toLowerCase()}\n`]) {
     assert.equal(recoveryKeyIn(text), bucket.identity);
   }

@@ -1,11 +1,11 @@
 import type { RepositoryAccess } from "./store/repository-access.ts";
 
 /**
- * The recovery file of a repository: text for people, which `endisk` reads as well. With it, any
- * machine gets the data back when the cluster and everything in it is lost.
+ * A repository's recovery file: plain text that both people and `endisk` can read. It holds all
+ * that is needed to restore backups on any machine after the whole cluster is lost.
  */
 
-/** What the lines with facts begin with. What has no value is left out. */
+/** The label of each field's line. Empty fields are left out. */
 const lines = {
   address: "Address",
   endpoint: "Endpoint",
@@ -14,7 +14,7 @@ const lines = {
   secretAccessKey: "Secret access key",
   identity: "Recovery key",
 } as const satisfies Record<keyof RepositoryAccess, string>;
-/** For backup servers, in the place of the secret: there are several. */
+/** For backup servers, one line per server replaces the secret access key. */
 const accessTokenLine = "Access token";
 
 const fields = Object.keys(lines) as (keyof RepositoryAccess)[];
@@ -30,7 +30,7 @@ function factLines(access: RepositoryAccess): string[] {
 }
 
 export function recoveryFileText(name: string, access: RepositoryAccess): string {
-  // Only endisk can put together what lies in backup servers.
+  // Only endisk can reassemble the fragments stored on backup servers.
   const isServers = access.address.startsWith("servers:");
   return [
     `Recovery file of the repository ${name}`,
@@ -49,7 +49,7 @@ export function recoveryFileText(name: string, access: RepositoryAccess): string
   ].join("\n");
 }
 
-/** What a recovery file says; null: the text has no address, so it is none. */
+/** Parses a recovery file. Returns null if the text has no address line. */
 export function parseRecoveryFile(text: string): RepositoryAccess | null {
   const valueAfter = (label: string) => {
     const start = `${label}:`;
@@ -71,7 +71,7 @@ export function parseRecoveryFile(text: string): RepositoryAccess | null {
   };
 }
 
-/** The recovery key in any text; null: there is none. */
+/** Finds a recovery key anywhere in the text, or returns null. */
 export function recoveryKeyIn(text: string): string | null {
   return /\bAGE-SECRET-KEY-1[0-9A-Z]{58}\b/i.exec(text)?.[0].toUpperCase() ?? null;
 }

@@ -5,21 +5,20 @@ import type { PackFolder } from "./pack-writer.ts";
 import { decodePlace, hasBit } from "./page.ts";
 
 /**
- * Nothing is deleted from a repository at once. A removal list names places that no backup uses.
- * It never changes. They are freed a day later at the earliest, and until long after that no new
- * backup may use them. So runs and prunes of several clusters need no locks between them
- * (prune.ts).
+ * Data is never deleted from a repository immediately. An immutable removal list first names the
+ * locations that no backup uses. They are freed a day later at the earliest, and no new backup may
+ * use them until long after that. So backups and prunes need no locks between clusters (prune.ts).
  */
 
 export const removalsFolder = "removals/";
-/** Has an object for each list that was carried out, under the same name. */
+/** Holds a marker, under the list's name, for each removal list that has been freed. */
 export const freedFolder = "freed/";
 
-/** For each pack with dead slots: the live ones, as a bit map in base64; "": none. */
+/** For each pack with dead slots: a base64 bitmap of its live slots, or "" if none is live. */
 const packs = z.record(z.string(), z.string());
 const listSchema = z.object({
   version: z.literal(1),
-  /** The complete backups that use none of these places. */
+  /** The complete backups known to use none of the listed locations. */
   backups: z.array(z.string()),
   blocks: packs,
   pages: packs,
@@ -49,7 +48,7 @@ export function liveBitsOf(text: string): Buffer {
   return bits;
 }
 
-/** The places on some removal lists. */
+/** The union of the locations on several removal lists. */
 export class DeadPlaces {
   readonly #live: Record<PackFolder, Map<string, Buffer[]>> = {
     blocks: new Map(),
@@ -73,7 +72,7 @@ export class DeadPlaces {
     return lists?.some((live) => !hasBit(live, slot)) ?? false;
   }
 
-  /** Whether all of a pack is dead; `name`: that of its object. */
+  /** Whether the pack with this object name is entirely dead. */
   hasPack(name: string): boolean {
     const [folder, pack] = name.split("/") as [PackFolder, string];
     const lists = this.#live[folder].get(pack);
@@ -81,7 +80,7 @@ export class DeadPlaces {
   }
 }
 
-/** A list of packs that are gone or damaged as a whole; `names`: those of their objects. */
+/** Builds a removal list of whole packs, by object name, that are missing or damaged. */
 export function listOfPacks(names: Iterable<string>): RemovalList {
   const list: RemovalList = { version: 1, backups: [], blocks: {}, pages: {} };
   for (const name of names) {
@@ -91,7 +90,7 @@ export function listOfPacks(names: Iterable<string>): RemovalList {
   return list;
 }
 
-/** Whether none of the backup's places can be on the list. */
+/** Whether the backup is known to use no location on the removal list. */
 export function isClearOf(
   { name, record }: { name: string; record: { checkedLists: readonly string[] } },
   removal: NamedList,

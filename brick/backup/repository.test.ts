@@ -27,7 +27,7 @@ function filled(volume: MemoryVolume, grains: number, content = 1): MemoryVolume
 const isStoreFault = (fault: string) => (error: unknown) =>
   error instanceof StoreError && error.fault === fault;
 
-test("an encrypted repository opens with its key alone, and holds nothing in the clear", async () => {
+test("an encrypted repository opens only with its key, and stores no plaintext", async () => {
   const scene = new BackupScene();
   const identity = await generateIdentity();
   const repository = await scene.create(identity);
@@ -45,7 +45,7 @@ test("an encrypted repository opens with its key alone, and holds nothing in the
   const again = await Repository.open(scene.store, identity);
   const [backup] = await listBackups(again);
   const reader = await BackupReader.open(again, backup!.record);
-  // Pieces of 64 KiB are opened one by one.
+  // Each 64 KiB piece of an object can be decrypted separately.
   for (const grain of [59, 0, 17, 60]) {
     const [block] = await reader.read(grain, 1);
     assert.deepEqual(block, snapshot.grains.get(grain) ?? null);
@@ -87,7 +87,7 @@ test("a restore writes only what the target lacks", async () => {
   );
 });
 
-test("a run that is stopped goes on from where it last saved", async () => {
+test("an interrupted backup resumes from its last checkpoint", async () => {
   const scene = new BackupScene();
   const repository = await scene.create();
   const volume = new MemoryVolume(1, 768 * MiB);
@@ -97,7 +97,7 @@ test("a run that is stopped goes on from where it last saved", async () => {
   const about = scene.about(volume);
   const stop = new AbortController();
   const progress = (doneBytes: number) => {
-    // As over a slow line: all of it takes hours.
+    // Simulate a slow link, on which the backup takes hours.
     scene.wallMs += 60_000;
     if (doneBytes >= 0.9 * all * grainBytes) stop.abort();
   };
@@ -113,7 +113,7 @@ test("a run that is stopped goes on from where it last saved", async () => {
   }
 });
 
-test("locked backups and the newest one stay, whatever the rule says", async () => {
+test("retention never deletes locked backups, backups in use or the newest backup", async () => {
   const scene = new BackupScene();
   const repository = await scene.create();
   const deps = scene.deps(repository);
@@ -130,27 +130,27 @@ test("locked backups and the newest one stay, whatever the rule says", async () 
   await lockBackup(repository, names[1]!, scene.wallMs + day);
   scene.wallMs += 2 * day;
   await assert.rejects(removeBackup(repository, names[1]!), isStoreFault("locked"));
-  const one = { clusterId: "c".repeat(32), uuid: volume.uuid };
-  await expireBackups(repository, one, { keep: {}, used: [names[2]!] });
+  const owner = { clusterId: "c".repeat(32), uuid: volume.uuid };
+  await expireBackups(repository, owner, { keep: {}, used: [names[2]!] });
   const left = (await listBackups(repository)).map(({ name }) => name);
   assert.deepEqual(left, [names[4], names[2], names[1]]);
 });
 
-test("verifying names the backups that need a damaged block", async () => {
+test("verification reports the backups that need a damaged block", async () => {
   const scene = new BackupScene();
   const repository = await scene.create();
-  const [one, other] = [filled(new MemoryVolume(1), 20), filled(new MemoryVolume(2), 20, 2)];
+  const [firstVolume, secondVolume] = [filled(new MemoryVolume(1), 20), filled(new MemoryVolume(2), 20, 2)];
   const first = await backUpVolume(
     scene.deps(repository),
-    scene.about(one),
-    one.snapshot().since(null),
+    scene.about(firstVolume),
+    firstVolume.snapshot().since(null),
     null,
   );
   const packs = new Set(scene.store.objects.keys());
   await backUpVolume(
     scene.deps(repository),
-    scene.about(other),
-    other.snapshot().since(null),
+    scene.about(secondVolume),
+    secondVolume.snapshot().since(null),
     null,
   );
   assert.deepEqual((await verifyBackups(repository, 1, 0, scene.random)).damaged, []);
@@ -163,7 +163,7 @@ test("verifying names the backups that need a damaged block", async () => {
   assert.deepEqual(missing.damaged, [first.name]);
 });
 
-test("what was lost or damaged in the repository is stored again by the next backup", async () => {
+test("the next backup uploads lost or damaged packs again", async () => {
   for (const loss of ["a pack is gone", "a pack is damaged", "a page is gone"] as const) {
     const scene = new BackupScene();
     const repository = await scene.create();
@@ -172,7 +172,7 @@ test("what was lost or damaged in the repository is stored again by the next bac
     const first = volume.snapshot();
     const backup = await backUpVolume(deps, scene.about(volume), first.since(null), null);
     const folder = loss === "a page is gone" ? "pages/" : "blocks/";
-    const name = [...scene.store.objects.keys()].find((one) => one.startsWith(folder))!;
+    const name = [...scene.store.objects.keys()].find((key) => key.startsWith(folder))!;
     if (loss === "a pack is damaged") {
       scene.store.objects.get(name)!.bytes[50]! ^= 1;
       const { damaged } = await verifyBackups(repository, 1, 0, scene.random);
@@ -188,20 +188,20 @@ test("what was lost or damaged in the repository is stored again by the next bac
   }
 });
 
-test("a damaged record or list keeps no other backup from being made, read or pruned", async () => {
+test("a damaged record or removal list does not affect other backups", async () => {
   const scene = new BackupScene();
   const repository = await scene.create(await generateIdentity());
   const deps = scene.deps(repository);
-  const [one, other] = [filled(new MemoryVolume(1), 20), filled(new MemoryVolume(2), 20, 2)];
-  const bad = await backUpVolume(deps, scene.about(one), one.snapshot().since(null), null);
-  const good = await backUpVolume(deps, scene.about(other), other.snapshot().since(null), null);
+  const [firstVolume, secondVolume] = [filled(new MemoryVolume(1), 20), filled(new MemoryVolume(2), 20, 2)];
+  const bad = await backUpVolume(deps, scene.about(firstVolume), firstVolume.snapshot().since(null), null);
+  const good = await backUpVolume(deps, scene.about(secondVolume), secondVolume.snapshot().since(null), null);
   scene.store.objects.get(bad.name)!.bytes[300]! ^= 1;
   const listed = (await listBackups(repository)).map(({ name }) => name);
   assert.deepEqual(listed, [good.name]);
   const { damaged } = await verifyBackups(repository, 1, 0, scene.random);
   assert.deepEqual(damaged, [bad.name]);
-  await backUpVolume(deps, scene.about(one), one.snapshot().since(null), null);
-  // Nobody knows what the damaged one needs, so nothing is freed before it is deleted.
+  await backUpVolume(deps, scene.about(firstVolume), firstVolume.snapshot().since(null), null);
+  // The damaged backup's blocks are unknown, so prunes fail until it is deleted.
   await assert.rejects(prune({ repository, random: scene.random }), /backup delete/);
   await removeBackup(repository, bad.name);
   await removeBackup(repository, good.name);
@@ -209,15 +209,15 @@ test("a damaged record or list keeps no other backup from being made, read or pr
   await prune({ repository, random: scene.random });
   const list = [...scene.store.objects.keys()].find((name) => name.startsWith("removals/"))!;
   scene.store.objects.get(list)!.bytes[300]! ^= 1;
-  const again = await backUpVolume(deps, scene.about(one), one.snapshot().since(null), null);
+  const again = await backUpVolume(deps, scene.about(firstVolume), firstVolume.snapshot().since(null), null);
   scene.wallMs += 3 * day;
   await prune({ repository, random: scene.random });
   assert.equal(scene.store.objects.has(list), false);
   const reader = await BackupReader.open(repository, again.record);
-  assert.deepEqual((await reader.read(7, 1))[0], one.snapshot().grains.get(7));
+  assert.deepEqual((await reader.read(7, 1))[0], firstVolume.snapshot().grains.get(7));
 });
 
-test("what a backup shares with a damaged unfinished one is not freed", async () => {
+test("a prune keeps blocks that a backup shares with a damaged unfinished backup", async () => {
   const scene = new BackupScene();
   const repository = await scene.create();
   const deps = scene.deps(repository);
@@ -230,7 +230,7 @@ test("what a backup shares with a damaged unfinished one is not freed", async ()
   const { objects } = scene.store;
   objects.set(unfinishedName(about.snapshot.id, volume.uuid), objects.get(begun.name)!);
   objects.delete(begun.name);
-  // Its last lowest page; the others are those of both.
+  // Damage the unfinished backup's last leaf page. Both backups share the other leaves.
   const pages = [...objects.keys()].filter((name) => name.startsWith("pages/"));
   objects.get(pages.at(-1)!)!.bytes[50]! ^= 1;
   for (let days = 0; days < 3; days += 1) {
@@ -241,7 +241,7 @@ test("what a backup shares with a damaged unfinished one is not freed", async ()
   assert.deepEqual(damaged, []);
 });
 
-test("a restore goes on behind a damaged block, and says where it is", async () => {
+test("a restore continues past a damaged block and reports its range", async () => {
   const scene = new BackupScene();
   const repository = await scene.create();
   const volume = filled(new MemoryVolume(1), 10);
@@ -261,7 +261,7 @@ test("a restore goes on behind a damaged block, and says where it is", async () 
   assert.ok(disk.equals(whole));
 });
 
-test("a mistyped recovery key is refused without showing it", async () => {
+test("a mistyped recovery key is refused, and the error does not reveal it", async () => {
   const scene = new BackupScene();
   const identity = await generateIdentity();
   await scene.create(identity);
@@ -271,7 +271,7 @@ test("a mistyped recovery key is refused without showing it", async () => {
   });
 });
 
-test("over a line of 50 ms, a restored volume of 128 GiB has its first data within a second", async () => {
+test("with 50 ms latency, the first read of a 128 GiB backup takes under a second", async () => {
   const scene = new BackupScene();
   const repository = await scene.create();
   const volume = new MemoryVolume(1, 128 * GiB);
@@ -293,6 +293,6 @@ test("over a line of 50 ms, a restored volume of 128 GiB has its first data with
   );
   assert.deepEqual(first[0], snapshot.grains.get(5_021 * 100));
   const tookMs = time.nowMs - begunMs;
-  // With encryption, the first look into each pack costs another request.
+  // With encryption, the first read of each pack would cost one more request.
   assert.ok(tookMs <= 600, `it took ${tookMs} ms`);
 });

@@ -25,15 +25,13 @@ import { type BackupStore, DamagedObjectError, StoreError } from "./store/backup
 import { recipientOf, SealedStore } from "./store/sealed-store.ts";
 
 export const repositoryFileName = "repository.json";
-/**
- * From a run's last look at the removal lists until its backup is there; prunes wait for a day.
- */
+/** The longest a run may take from reading the removal lists to publishing. Prunes wait a day. */
 const publishMsMax = 60 * 60_000;
 
 /** Something that a backup needs is damaged or gone. */
 export class DamagedBackupError extends Error {
   override readonly name = "DamagedBackupError";
-  /** The pack of pages that it is in; absent: it is something else. */
+  /** The pack that holds the damaged page. Undefined if something other than a page is damaged. */
   readonly pagePack: string | undefined;
   constructor(message: string, pagePack?: string) {
     super(message);
@@ -41,7 +39,7 @@ export class DamagedBackupError extends Error {
   }
 }
 
-/** null: some of it is damaged or gone. */
+/** Runs the read, and returns null if it hits damaged or missing backup data. */
 export async function ifSound<Value>(read: () => Promise<Value>): Promise<Value | null> {
   try {
     return await read();
@@ -51,28 +49,28 @@ export async function ifSound<Value>(read: () => Promise<Value>): Promise<Value 
   }
 }
 
-/** What became of a backup that was to be published. */
+/** The result of publishing a backup. */
 export interface Published {
   readonly backup: NamedBackup;
-  /** False: another process had published the same snapshot before. */
+  /** False if another process had already published a backup of the same snapshot. */
   readonly isNew: boolean;
-  /** Older ones of the same snapshot, whose blocks may be gone. */
+  /** Older backups of the same snapshot, whose blocks may have been pruned. */
   readonly doubtful: readonly string[];
 }
 
 /** A folder, bucket or group of backup servers that holds backups of any number of clusters. */
 export class Repository {
   readonly file: RepositoryFile;
-  /** Its objects as plaintext. */
+  /** The store, with transparent encryption and decryption. */
   readonly objects: BackupStore;
   readonly blocks: PackReader;
   readonly pages: PackReader;
-  /** Without encryption. */
+  /** The raw store, which bypasses encryption. */
   readonly #store: BackupStore;
 
   /**
-   * Begins a repository in an empty store. `identity`: "AGE-SECRET-KEY-1..."; "": nothing is to be
-   * encrypted. `guide`: files that say how to read it without END.
+   * Creates a repository in an empty store. `identity` is "AGE-SECRET-KEY-1...", or "" for no
+   * encryption. `guide` holds files that explain how to read the repository without END.
    */
   static async create(
     store: BackupStore,
@@ -91,7 +89,7 @@ export class Repository {
     return Repository.open(store, identity);
   }
 
-  /** Rejects with a StoreError ("wrong") if there is none, or the key is that of another one. */
+  /** Rejects with a StoreError ("wrong") if there is no repository or the key does not match. */
   static async open(store: BackupStore, identity: string): Promise<Repository> {
     const found = await store.get(repositoryFileName);
     if (found === null) throw new StoreError("wrong", `there is no repository in ${store.address}`);
@@ -141,7 +139,7 @@ export class Repository {
     return found.map(({ name, value }) => ({ name, record: value }));
   }
 
-  /** The objects that are there, decoded; null: damaged. */
+  /** Reads and decodes objects, skipping missing ones. A damaged object's value is null. */
   async #readAll<Value>(
     names: readonly string[],
     decode: (bytes: Buffer) => Value | null,
@@ -162,7 +160,7 @@ export class Repository {
     });
   }
 
-  /** null: there is none of that name. */
+  /** Returns null if no backup has that name. */
   async backup(name: string): Promise<NamedBackup | null> {
     const [found] = await this.#records([name]);
     if (found === undefined) return null;
@@ -174,8 +172,8 @@ export class Repository {
   }
 
   /**
-   * From here on the backup exists. Everything that it uses must be durable, and on none of the
-   * lists, which are all that there are. `unique`: random bytes.
+   * Commits a backup by writing its record. All its data must be durable and on none of `lists`,
+   * which must be all the removal lists. `unique` is random bytes for the name.
    */
   async publish(
     record: BackupRecord,
@@ -195,10 +193,10 @@ export class Repository {
     await this.#requireSame();
     const name = backupName(record, unique);
     await this.objects.put(name, [encodeBackup(record)]);
-    return { backup: { name, record }, isNew: true, doubtful: same.map((one) => one.name) };
+    return { backup: { name, record }, isNew: true, doubtful: same.map((twin) => twin.name) };
   }
 
-  /** Whether no prune can have freed anything of a complete backup before it saw it. */
+  /** Whether the backup was published soon enough that no prune can have freed its blocks. */
   async isInTime({ name, record }: NamedBackup): Promise<boolean> {
     for await (const found of this.objects.list(name)) {
       if (found.name === name) return found.storedMs - (record.lookedMs ?? 0) <= publishMsMax;
@@ -206,7 +204,7 @@ export class Repository {
     return false;
   }
 
-  /** Somebody may have begun another repository in its place, with another key. */
+  /** Fails if the repository was replaced by a new one, which may have another key. */
   async #requireSame(): Promise<void> {
     const found = await this.#store.get(repositoryFileName);
     const file = found && parsed(repositoryFile, found.bytes);
@@ -214,7 +212,7 @@ export class Repository {
     throw new StoreError("wrong", `there is another repository in ${this.objects.address} now`);
   }
 
-  /** A damaged list is null. It says nothing, so any place may be on it. */
+  /** Reads all removal lists. A damaged list is null, and any location may have been on it. */
   async removalLists(): Promise<{ name: string; list: RemovalList | null }[]> {
     const found = await this.#readAll(await this.namesIn(removalsFolder), decodeList);
     return found.map(({ name, value }) => ({ name, list: value }));
@@ -222,7 +220,7 @@ export class Repository {
 
   // Pages.
 
-  /** The pages, checked; rejects with a DamagedBackupError. Entries of zeros have no page. */
+  /** Reads and verifies pages, or rejects with a DamagedBackupError. Zero entries have no page. */
   async readPages(entries: readonly Entry[]): Promise<Buffer[]> {
     const pages = await this.pages.read(entries.map(({ place }) => place));
     return pages.map((page, index) => {
@@ -233,7 +231,7 @@ export class Repository {
     });
   }
 
-  /** The entries of a backup's lowest pages. `onPage` sees the higher ones. */
+  /** Returns the entries of a backup's leaf pages. `onPage` is called for each inner page. */
   async leaves(
     record: Pick<BackupRecord, "top" | "sizeBytes">,
     onPage: (entry: Entry, page: Buffer) => void = () => {},

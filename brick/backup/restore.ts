@@ -6,21 +6,21 @@ import { ifSound } from "./repository.ts";
 
 /** A file or a disk that a backup is written to. */
 export interface RestoreTarget {
-  /** 64 KiB. */
+  /** Reads one block of 64 KiB. */
   read(offsetBytes: number): Promise<Buffer>;
   write(offsetBytes: number, block: Buffer): Promise<void>;
 }
 
-/** A part of the volume that the backup cannot give back. */
+/** A range of the volume that could not be restored. */
 export interface DamagedRange {
   readonly offsetBytes: number;
   readonly lengthBytes: number;
 }
 
 /**
- * Writes a backup to a target as large as the volume. Answers what is damaged or gone, and stays
- * as it was in the target. What the target has already is not fetched, so an interrupted restore
- * goes on, and a disk that changed little is soon back.
+ * Writes a backup to a target as large as the volume. Returns the damaged or missing ranges, which
+ * are left untouched. Blocks that the target already holds are not fetched, so an interrupted
+ * restore resumes, and a disk that changed little is restored quickly.
  */
 export async function restoreTo(
   reader: BackupReader,
@@ -59,7 +59,7 @@ export async function restoreTo(
 
 const zeroBlock = Buffer.alloc(grainBytes);
 
-/** Ascending numbers as runs: where each begins, and its length. */
+/** Groups ascending numbers into consecutive runs of [start, length]. */
 function runsOf(numbers: readonly number[]): [number, number][] {
   const runs: [number, number][] = [];
   for (const number of numbers) {

@@ -16,7 +16,7 @@ import type { Repository } from "./repository.ts";
 import type { BackupStore } from "./store/backup-store.ts";
 import { beginScene, MemoryVolume } from "./testing/backup-scene.ts";
 
-/** What others do in a repository between two steps of a run, a prune or a lock. */
+/** Races: another process changes the repository in the middle of a backup, prune or lock. */
 
 const day = 24 * 3_600_000;
 
@@ -25,7 +25,7 @@ async function assertWhole(repository: Repository, { record }: NamedBackup): Pro
   assert.ok((await reader.read(0, 40)).every((block) => block !== null));
 }
 
-/** Calls `before` once, right before something is stored under a name with this beginning. */
+/** Calls `before` once, right before the first put of a name with this prefix. */
 function beforePut(store: BackupStore, prefix: string, before: () => Promise<unknown>): void {
   const put = store.put.bind(store);
   store.put = async (name, parts) => {
@@ -37,7 +37,7 @@ function beforePut(store: BackupStore, prefix: string, before: () => Promise<unk
   };
 }
 
-test("a removal list does not vouch for a backup that was deleted while it was made", async () => {
+test("a removal list does not mark a backup as safe that was deleted during the prune", async () => {
   const { scene, repository, deps, volume, snapshot } = await beginScene();
   const base = await backUpVolume(deps, scene.about(volume), snapshot.since(null), null);
   scene.wallMs += 2 * day;
@@ -49,7 +49,7 @@ test("a removal list does not vouch for a backup that was deleted while it was m
   await prune(deps);
   scene.store.get = get;
 
-  // A run that has found its base before, and takes more than a day.
+  // This run chose its base before the deletion, and takes more than a day.
   volume.write(0, 2);
   const source = volume.snapshot().since(snapshot);
   const { read } = source;
@@ -63,7 +63,7 @@ test("a removal list does not vouch for a backup that was deleted while it was m
   await assertWhole(repository, backup);
 });
 
-test("a backup that a dying brick published days late does no harm beside a whole one", async () => {
+test("a damaged backup published days late does not displace its intact twin", async () => {
   const { scene, repository, deps, volume, snapshot } = await beginScene();
   const about = scene.about(volume);
   const first = await backUpVolume(deps, about, snapshot.since(null), null);
@@ -72,8 +72,8 @@ test("a backup that a dying brick published days late does no harm beside a whol
   await scene.prunes(repository, 2);
   const whole = await backUpVolume(scene.deps(repository), about, snapshot.since(null), null);
   scene.store.objects.set(first.name, record);
-  const one = { clusterId: "c".repeat(32), uuid: volume.uuid };
-  await expireBackups(repository, one, { keep: { daily: 1 }, used: [] });
+  const owner = { clusterId: "c".repeat(32), uuid: volume.uuid };
+  await expireBackups(repository, owner, { keep: { daily: 1 }, used: [] });
   assert.ok(scene.store.objects.has(whole.name));
   await prune(deps);
   assert.deepEqual(
@@ -83,7 +83,7 @@ test("a backup that a dying brick published days late does no harm beside a whol
   await assertWhole(repository, whole);
 });
 
-test("a reservation does not shorten a lock that is made at the same time", async () => {
+test("a restore's reservation does not shorten a concurrently created lock", async () => {
   const { scene, repository, deps, volume, snapshot } = await beginScene();
   const { name } = await backUpVolume(deps, scene.about(volume), snapshot.since(null), null);
   const untilMs = scene.wallMs + 365 * day;
@@ -92,15 +92,15 @@ test("a reservation does not shorten a lock that is made at the same time", asyn
   assert.equal((await locksIn(repository)).get(name), untilMs);
 });
 
-test("a run that is repeated does not delete what it published when that is locked", async () => {
+test("a repeated run does not delete its earlier backup if that is locked", async () => {
   const { scene, repository, deps, volume, snapshot } = await beginScene();
-  const other = new MemoryVolume(2);
-  other.write(0, 7);
-  const source = other.snapshot().since(null);
-  const old = await backUpVolume(deps, scene.about(other), source, null);
+  const otherVolume = new MemoryVolume(2);
+  otherVolume.write(0, 7);
+  const source = otherVolume.snapshot().since(null);
+  const old = await backUpVolume(deps, scene.about(otherVolume), source, null);
   await removeBackup(repository, old.name);
   scene.wallMs += 2 * day;
-  // The prune's list does not know the backup that is published meanwhile.
+  // The backup is published during the prune, so the removal list does not name it.
   const about = scene.about(volume);
   const made: NamedBackup[] = [];
   const run = async () => {

@@ -7,7 +7,7 @@ import { Entries, type Entry, pageHash, zeroEntry } from "./page.ts";
 /** Blocks read at a time: 2 MiB. */
 const readGrainsMax = 32;
 
-/** The digest that a backup of the snapshot has, wherever it lies. All its data are read. */
+/** Computes the digest that any backup of this snapshot has, by reading all its data. */
 export async function digestOfSource(source: SnapshotSource): Promise<Buffer> {
   const { sizeBytes } = source;
   const leafCount = pageCounts(sizeBytes)[0]!;
@@ -40,7 +40,7 @@ async function leafOf(source: SnapshotSource, index: number): Promise<Entry> {
   return named(pageHash(page.page(0)));
 }
 
-/** Places do not matter for a digest. */
+/** An entry without a location, since digests depend on hashes alone. */
 function named(hash: Buffer): Entry {
   return { hash, place: zeroEntry.place };
 }

@@ -3,8 +3,8 @@ import { type BackupStore, StoreError } from "./store/backup-store.ts";
 const clockName = "clock";
 
 /**
- * The time by the store's own clock. What is decided by the age of objects does not depend on the
- * clocks of those who ask.
+ * Reads the store's own clock, by writing an object and listing its timestamp. Decisions based on
+ * the age of objects thus do not depend on the clocks of the clusters.
  */
 export async function storeNowMs(objects: BackupStore): Promise<number> {
   await objects.put(clockName, [Buffer.from("The date of this file tells the time here.\n")]);

@@ -8,7 +8,7 @@ import { BackupScene, MemoryVolume } from "./testing/backup-scene.ts";
 
 const day = 24 * 3_600_000;
 
-test("backups can be deleted in any order, and thirty days of changes take little", async () => {
+test("30 daily backups take little extra space, and can be deleted in any order", async () => {
   const scene = new BackupScene();
   const repository = await scene.create();
   const deps = scene.deps(repository);

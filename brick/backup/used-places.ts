@@ -14,7 +14,7 @@ import { DamagedBackupError, ifSound, type Repository } from "./repository.ts";
 /** Pages read at a time. */
 const pagesAtOnce = 64;
 
-/** The places of a repository that some backups use, one bit each. */
+/** The set of repository locations that backups use, with one bit per slot. */
 export class UsedPlaces {
   /** The live slots of each pack. */
   readonly blocks = new Map<string, Buffer>();
@@ -26,7 +26,7 @@ export class UsedPlaces {
     return bits !== undefined && hasBit(bits, slot);
   }
 
-  /** False if it was there already. */
+  /** Marks a location as used. Returns false if it was already marked. */
   add(folder: PackFolder, place: Buffer): boolean {
     const { pack, slot } = decodePlace(place);
     let bits = this[folder].get(pack);
@@ -43,28 +43,28 @@ export class UsedPlaces {
 export interface Usage {
   readonly used: UsedPlaces;
   /**
-   * Damaged backups of snapshots that another backup has as well. A brick that stood still for
-   * days may have published one, after another brick had taken its run over.
+   * Damaged backups of snapshots that also have an intact backup. A brick that stalled for days may
+   * publish one after another brick has taken over its run.
    */
   readonly spare: readonly string[];
-  /** The complete backups that were looked at. */
+  /** The complete backups that were scanned. */
   readonly backups: readonly string[];
 }
 
-/** Gets blocks that were not known to be used. */
+/** Called with the blocks that were newly marked as used. */
 type Visit = (blocks: readonly Entry[]) => Promise<void>;
 const visitNothing = async () => {};
 
 /**
- * Walks the pages of all backups. Those of unfinished ones come first: a run publishes its backup
- * before it removes the unfinished one, so none can be missed. Rejects with a DamagedBackupError
- * when a page of a complete one cannot be read: what that names would be taken for unused. Only
- * those that nobody needs may lack something.
+ * Marks every location that a backup uses. Unfinished backups are scanned first: a run publishes
+ * its backup before it removes its checkpoint, so no run is missed. Rejects with a
+ * DamagedBackupError if a page of a complete backup is unreadable, because its blocks would look
+ * unused. Damage is tolerated only in a backup that has an intact twin.
  */
 export async function findUsage(repository: Repository): Promise<Usage> {
   const used = new UsedPlaces();
   for (const name of await repository.namesIn(unfinishedFolder)) {
-    // A run that stood still may have saved pages that are gone by now. It makes them anew.
+    // A stalled run's checkpoint may name pages that were pruned. The run will recreate them.
     await ifSound(() => walkBackup(repository, name, used));
   }
   const backups: string[] = [];
@@ -93,14 +93,14 @@ async function hasTwin(
   if (backup === null) return true;
   const { snapshot, volume } = backup.record;
   const folder = name.slice(0, name.lastIndexOf("/") + 1);
-  for (const other of backups.filter((one) => one.startsWith(folder))) {
+  for (const other of backups.filter((candidate) => candidate.startsWith(folder))) {
     const twin = (await repository.backup(other))?.record;
     if (twin?.snapshot.id === snapshot.id && twin.volume.uuid === volume.uuid) return true;
   }
   return false;
 }
 
-/** The objects with everything that the backup needs besides its record. */
+/** The object names of all packs that the backup needs. */
 export async function packsOf(repository: Repository, { name }: NamedBackup): Promise<string[]> {
   const used = new UsedPlaces();
   await walkBackup(repository, name, used);
@@ -110,7 +110,7 @@ export async function packsOf(repository: Repository, { name }: NamedBackup): Pr
   ];
 }
 
-/** Adds the places that a backup uses. false: it has been deleted since it was listed. */
+/** Marks the locations that a backup uses. Returns false if the backup has been deleted. */
 export async function walkBackup(
   repository: Repository,
   name: string,
@@ -125,14 +125,14 @@ export async function walkBackup(
       return true;
     } catch (error) {
       if (!(error instanceof DamagedBackupError)) throw error;
-      // Its pages are gone rightly if it was deleted, or its run has saved a newer state.
+      // Missing pages are expected if the backup was deleted or has a newer checkpoint.
       const now = await repository.backup(name);
       if (now?.record.top.place === backup.record.top.place) throw error;
     }
   }
 }
 
-/** A page counts as known only once it was read, and all that it names is in `used`. */
+/** Marks a leaf page as used only after it was read and all its blocks are marked. */
 async function walkPages(
   repository: Repository,
   record: BackupRecord,

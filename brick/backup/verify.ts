@@ -11,15 +11,15 @@ const blocksAtOnce = 32;
 export interface Verified {
   /** Plaintext that was read and compared with its hashes. */
   readonly readBytes: number;
-  /** The names of backups that cannot be restored whole. */
+  /** The names of the backups that cannot be fully restored. */
   readonly damaged: readonly string[];
 }
 
 /**
- * Looks for damage: every page of every backup is read, every pack must be there, and of a part of
- * the packs, each block that a backup needs is compared with its hash. `share`: the size of that
- * part, 0 to 1. `turn`, 0 to 1, chooses it. Damaged packs go on a removal list. So the next
- * backups do not use them, and store again what the clusters still have.
+ * Checks a repository for damage. It reads every page of every backup, checks that every pack
+ * exists, and verifies the hashes of the used blocks in a sample of the packs. `share` is the size
+ * of the sample and `turn` selects it, both from 0 to 1. Damaged packs go on a removal list, so
+ * later backups upload their blocks again.
  */
 export async function verifyBackups(
   repository: Repository,
@@ -60,14 +60,14 @@ export async function verifyBackups(
   for (const name of names) {
     const own = new UsedPlaces();
     const fault = await faultOf(repository, name, own, async () => {});
-    // The damaged block may be one that this backup does not need, but nobody should rely on that.
+    // Report every backup that uses a damaged pack, even if it may not need the damaged block.
     const isBad = (pack: string) => bad.has(`blocks/${pack}`);
     if (fault !== null || [...own.blocks.keys()].some(isBad)) damaged.push(name);
   }
   return { readBytes, damaged: [...unreadable, ...damaged] };
 }
 
-/** Puts packs on a removal list, unless they are on one. */
+/** Puts packs on a new removal list, except those that are already on one. */
 export async function listDamaged(
   repository: Repository,
   packs: Iterable<string>,
@@ -82,7 +82,7 @@ export async function listDamaged(
   await repository.objects.put(name, [encodeList(listOfPacks(news))]);
 }
 
-/** null: all pages of the backup can be read. */
+/** Walks a backup's pages and returns the error, or null if all are readable. */
 async function faultOf(
   repository: Repository,
   name: string,
@@ -110,7 +110,7 @@ async function missingPacks(repository: Repository, used: UsedPlaces): Promise<S
   return missing;
 }
 
-/** The names of packs are random. */
+/** Whether a pack is in the sample. Pack ids are random, so they serve as the hash. */
 function isChosen(pack: string, share: number, turn: number): boolean {
   const position = Number.parseInt(pack.slice(0, 8), 16) / 2 ** 32;
   return (position + turn) % 1 < share;

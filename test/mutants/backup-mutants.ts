@@ -3,7 +3,7 @@ import { inFile, type Mutant } from "./mutant.ts";
 const sharedRepository =
   "two clusters and two pruners share a repository for weeks, and no backup loses data";
 const ranForDays =
-  "a run that stood still for days notices that its own blocks were freed meanwhile";
+  "a backup that stalled for days notices that its own blocks were pruned";
 
 /** Each mutant lets a backup lose data, or gives back something else than it should. */
 export const backupMutants: readonly Mutant[] = [
@@ -44,35 +44,35 @@ export const backupMutants: readonly Mutant[] = [
       file: "brick/backup/prune.ts",
       text: "const waitMs = 24 * hour;",
       instead: "const waitMs = 0;",
-      scenario: "prunes right before a backup is published take nothing that it uses",
+      scenario: "a prune right before a backup is published frees nothing that the backup uses",
     },
     {
       name: "new packs are taken for unused",
       file: "brick/backup/prune.ts",
       text: "const graceMs = 24 * hour;",
       instead: "const graceMs = 0;",
-      scenario: "prunes right before a backup is published take nothing that it uses",
+      scenario: "a prune right before a backup is published frees nothing that the backup uses",
     },
     {
       name: "an older backup of the same snapshot is trusted",
       file: "brick/backup/repository.ts",
       text: "if (isClear && (await this.isInTime(backup)))",
       instead: "if (isClear || (await this.isInTime(backup)) || true)",
-      scenario: "a backup that was published days late is replaced by the next try",
+      scenario: "a retry replaces a backup that was published days late",
     },
     {
       name: "what comes from the last backup is trusted",
       file: "brick/backup/backup-run.ts",
       text: "const isClear = this.#base === null || isClearOf(this.#base, list);",
       instead: "const isClear = this.#base === null || isClearOf(this.#base, list) || true;",
-      scenario: "a run stores anew what was freed of the last backup while it stood still",
+      scenario: "a backup uploads blocks again if they were pruned from its base backup",
     },
     {
       name: "runs use blocks that are on a removal list",
       file: "brick/backup/backup-run.ts",
       text: '    if (known !== undefined && !this.#dead.has("blocks", known)) return { hash, place: known };',
       instead: "    if (known !== undefined) return { hash, place: known };",
-      scenario: "a run stores anew what is on a removal list, also if a newer backup uses it",
+      scenario: "blocks on a removal list are uploaded again, even if a newer backup uses them",
     },
     {
       name: "a backup counts however late it was published",
@@ -86,14 +86,14 @@ export const backupMutants: readonly Mutant[] = [
       file: "brick/backup/known-blocks.ts",
       text: '    this.#removeWhere("b", (_key, place) => dead.has("blocks", place));\n',
       instead: "",
-      scenario: "a brick forgets blocks that were freed, also once the removal list is gone",
+      scenario: "the block cache forgets pruned blocks, even after their removal list has expired",
     },
     {
       name: "removal lists are forgotten as soon as they are carried out",
       file: "brick/backup/prune.ts",
       text: "const listMsMax = 90 * 24 * hour;",
       instead: "const listMsMax = 0;",
-      scenario: "a brick forgets blocks that were freed, also once the removal list is gone",
+      scenario: "the block cache forgets pruned blocks, even after their removal list has expired",
     },
   ]),
   ...inFile("brick/backup/several-writers.test.ts", [
@@ -102,28 +102,28 @@ export const backupMutants: readonly Mutant[] = [
       file: "brick/backup/keeping.ts",
       text: "lock.untilMs = Math.max(lock.untilMs, ",
       instead: "lock.untilMs ||= Math.max(0, ",
-      scenario: "a reservation does not shorten a lock that is made at the same time",
+      scenario: "a restore's reservation does not shorten a concurrently created lock",
     },
     {
       name: "a removal list vouches for backups that it has not seen",
       file: "brick/backup/used-places.ts",
       text: "if (await walkBackup(repository, name, used)) backups.push(name);",
       instead: "if ((await walkBackup(repository, name, used)) || true) backups.push(name);",
-      scenario: "a removal list does not vouch for a backup that was deleted while it was made",
+      scenario: "a removal list does not mark a backup as safe that was deleted during the prune",
     },
     {
       name: "a schedule may delete the only whole backup of a snapshot",
       file: "brick/backup/keeping.ts",
       text: "!kept.has(id) &&",
       instead: "(!kept.has(id) || name !== backups[0]?.name) &&",
-      scenario: "a backup that a dying brick published days late does no harm beside a whole one",
+      scenario: "a damaged backup published days late does not displace its intact twin",
     },
     {
       name: "a repeated run deletes a backup that is being restored",
       file: "brick/backup/backup-run.ts",
       text: "for (const name of doubtful) await unlessDenied(removeBackup(repository, name));",
       instead: "await unlessDenied(objects.remove(doubtful));",
-      scenario: "a run that is repeated does not delete what it published when that is locked",
+      scenario: "a repeated run does not delete its earlier backup if that is locked",
     },
   ]),
   ...inFile("brick/backup/store/s3-store.test.ts", [
@@ -132,7 +132,7 @@ export const backupMutants: readonly Mutant[] = [
       file: "brick/backup/store/s3-store-io.ts",
       text: 'const isList = xml.includes("</ListBucketResult>");',
       instead: 'const isList = xml !== "";',
-      scenario: "takes no other answer for a short list",
+      scenario: "a truncated or foreign reply is not mistaken for a complete listing",
     },
   ]),
   ...inFile("brick/backup/repository.test.ts", [
@@ -141,14 +141,14 @@ export const backupMutants: readonly Mutant[] = [
       file: "brick/backup/used-places.ts",
       text: 'if (!isZero(entry) && !used.has("pages", entry.place)) news.push(entry);',
       instead: 'if (!isZero(entry) && used.add("pages", entry.place)) news.push(entry);',
-      scenario: "what a backup shares with a damaged unfinished one is not freed",
+      scenario: "a prune keeps blocks that a backup shares with a damaged unfinished backup",
     },
     {
       name: "the last backup of a volume goes with the others",
       file: "brick/backup/keeping.ts",
       text: "    backups[0]?.record.snapshot.id,\n",
       instead: "",
-      scenario: "locked backups and the newest one stay, whatever the rule says",
+      scenario: "retention never deletes locked backups, backups in use or the newest backup",
     },
   ]),
 ];

@@ -2,8 +2,8 @@ import { inFile, type Mutant } from "./mutant.ts";
 
 const folder = "brick/backup/store/folder-store-io.ts";
 const servers = "brick/backup/store/servers-store.ts";
-const order = "an object has its name once its bytes are durable, and counts once its name is";
-const missed = "a backup server that was away gets what it missed, and loses what was deleted";
+const order = "a put syncs the file, renames it, and then syncs its folders";
+const missed = "upkeep brings a server that was down up to date with puts and deletions";
 
 /** Each mutant loses objects of a repository, or lets somebody else have them. */
 export const storeMutants: readonly Mutant[] = [
@@ -27,14 +27,14 @@ export const storeMutants: readonly Mutant[] = [
       file: folder,
       text: '    if (!name.includes("/")) return;\n',
       instead: "    if (name.length > 0) return;\n",
-      scenario: "a folder without repository.json takes no data: its file system may be away",
+      scenario: "a folder without repository.json is refused, since it may be unmounted",
     },
     {
       name: "locked objects in a folder can be deleted",
       file: folder,
       text: "      await this.#orFault(name, () => this.#requireUnlocked(name));\n",
       instead: "",
-      scenario: "a damaged lock still stands",
+      scenario: "a damaged lock file still prevents deletion",
     },
   ]),
   ...inFile("brick/backup/store/servers-store.test.ts", [
@@ -43,7 +43,7 @@ export const storeMutants: readonly Mutant[] = [
       file: "brick/backup/store/server-placement.ts",
       text: "Math.ceil((3 * serverCount) / 4)",
       instead: "Math.ceil(serverCount / 2)",
-      scenario: "a change needs 12 backup servers, and a list is never short of objects",
+      scenario: "a put needs 12 servers, and a listing fails rather than omit objects",
     },
     {
       name: "the object that seems newest counts, however few backup servers have it",
@@ -71,21 +71,21 @@ export const storeMutants: readonly Mutant[] = [
       file: servers,
       text: 'if ("header" in member && member.header.index === index) return member.bytes;',
       instead: 'if ("header" in member) return member.bytes;',
-      scenario: "damaged fragments are passed over, found by the sample, and made anew",
+      scenario: "reads bypass damaged fragments, and upkeep's sample finds and rebuilds them",
     },
     {
       name: "a range is read without asking whether the object was replaced",
       file: servers,
       text: "const isSame = header !== null && isSamePut(header, put);",
       instead: "const isSame = header !== null;",
-      scenario: "a range is that of the present object, also if another machine has replaced it",
+      scenario: "a range read returns the new data after another client replaced the object",
     },
     {
       name: "damaged fragments are used",
       file: "brick/backup/store/fragment.ts",
       text: "return isWhole && crc32(member) === header.memberChecksum ? member : null;",
       instead: "return isWhole ? member : null;",
-      scenario: "damaged fragments are passed over, found by the sample, and made anew",
+      scenario: "reads bypass damaged fragments, and upkeep's sample finds and rebuilds them",
     },
   ]),
   ...inFile("brick/backup/server/signature.test.ts", [
@@ -94,7 +94,7 @@ export const storeMutants: readonly Mutant[] = [
       file: "brick/backup/server/signature.ts",
       text: 'return isRight ? null : "SignatureDoesNotMatch";',
       instead: "return isRight ? null : null;",
-      scenario: "a request that was changed, is old, or comes from somebody else is refused",
+      scenario: "a request that is altered, expired or signed with another key is refused",
     },
   ]),
 ];

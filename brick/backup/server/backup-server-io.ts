@@ -9,10 +9,10 @@ import { createServer as createHttps } from "node:https";
 import { type BackupServer, refusal, type ServerReply } from "./backup-server.ts";
 import { type Credentials, signatureFault } from "./signature.ts";
 
-/** Offers a backup server over HTTPS, to the friend who has its credentials. */
+/** Serves a backup server over HTTPS, to the client that holds its credentials. */
 
 const bodyBytesMax = 64 * 1024 ** 2;
-/** The bodies of all requests together. */
+/** The limit for the bodies of all requests in flight. */
 const bodiesBytesMax = 4 * bodyBytesMax;
 const connectionsMax = 256;
 
@@ -72,7 +72,7 @@ export function createHttpsServer(options: HttpsServerOptions): Server {
   return server;
 }
 
-/** null: it has another length than its header says. */
+/** Returns null if the body's length differs from its Content-Length. */
 async function readBody(request: IncomingMessage, sizeBytes: number): Promise<Buffer | null> {
   const body = Buffer.allocUnsafe(sizeBytes);
   let at = 0;

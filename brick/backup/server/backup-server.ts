@@ -12,15 +12,15 @@ import { rangeWithin } from "../store/object-range.ts";
 import { element, escapeXml, textOf, textsOf } from "../store/xml-text.ts";
 
 /**
- * A backup server: space for a friend's backups, up to a limit. It answers the requests of S3 that
- * END's own client sends. Its friend's objects are encrypted before they come here.
+ * A backup server lends disk space, up to a quota, for somebody else's backups. It implements the
+ * subset of S3 that END's own client uses. Objects arrive already encrypted.
  */
 
-/** The folder in which the objects lie. */
+/** The folder that holds the server's objects. */
 export interface ServerFolder extends BackupStore {
-  /** `after`: only names behind this one. */
+  /** Lists only names that sort after `after`. */
   list(prefix: string, after?: string): AsyncIterable<StoredObject>;
-  /** 0: it is not locked. */
+  /** Returns 0 if the object is not locked. */
   lockedUntilMs(name: string): Promise<number>;
 }
 
@@ -38,7 +38,7 @@ export interface ServerReply {
   readonly body?: Buffer;
 }
 
-/** Objects lie in a folder of their own, apart from the files that make the backup server. */
+/** A subfolder keeps the client's objects apart from the server's own files. */
 const objectsFolder = "objects/";
 const pageNamesMax = 1000;
 const headBytesMax = 4096;
@@ -51,7 +51,7 @@ export class BackupServer {
   readonly #sizeBytes: number;
   #usedBytes = 0;
 
-  /** Counts what is there already. */
+  /** Opens the server, and sums the sizes of the existing objects for the quota. */
   static async open(name: string, folder: ServerFolder, sizeBytes: number): Promise<BackupServer> {
     const server = new BackupServer(name, folder, sizeBytes);
     for await (const object of folder.list(objectsFolder)) server.#usedBytes += object.sizeBytes;
@@ -137,7 +137,7 @@ export class BackupServer {
       const text = `The backup server has ${sizeText(this.#sizeBytes)}, and they are in use.`;
       return refusal(...faultCodes.full, text);
     }
-    // Counted before it is written, so that objects that come together do not exceed the limit.
+    // Charge the quota before writing, so that concurrent puts cannot exceed it.
     this.#usedBytes += bytes.length - replacedBytes;
     try {
       await this.#folder.put(name, [bytes]);
@@ -170,7 +170,7 @@ export class BackupServer {
     this.#usedBytes -= sizeBytes;
   }
 
-  /** Returns an element for an object that is still there. */
+  /** Deletes one key of a batch. Returns an XML error element if that fails. */
   async #removeListed(key: string): Promise<string[]> {
     try {
       if (isObjectName(key)) await this.#remove(`${objectsFolder}${key}`);
@@ -218,7 +218,7 @@ export class BackupServer {
     return found?.bytes.toString("base64") ?? "";
   }
 
-  /** null: there is no such object. */
+  /** Returns null if the object does not exist. */
   async #sizeOf(name: string): Promise<number | null> {
     return (await this.#folder.get(name, { lastBytes: 0 }))?.sizeBytes ?? null;
   }
@@ -228,7 +228,7 @@ const faultCodes: Readonly<Record<StoreFault, readonly [number, string]>> = {
   full: [403, "QuotaExceeded"],
   locked: [403, "ObjectLocked"],
   unsupported: [501, "NotImplemented"],
-  // These are faults of the backup server's own disk, and pass once its owner has mended them.
+  // These faults concern the server's own disk, so the client should retry later.
   denied: [503, "ServiceUnavailable"],
   unreachable: [503, "ServiceUnavailable"],
   wrong: [503, "ServiceUnavailable"],
@@ -250,7 +250,7 @@ function boundedNumber(text: string | null, otherwise: number, max: number): num
   return text !== null && /^\d{1,9}$/.test(text) ? Math.min(Number(text), max) : otherwise;
 }
 
-/** RFC 9110 §14.2: what is no range is ignored. */
+/** Parses a Range header. An invalid one is ignored (RFC 9110 §14.2). */
 function rangeOf(text: string): ObjectRange | undefined {
   const [, first = "", last = ""] = /^bytes=(\d{0,15})-(\d{0,15})$/.exec(text) ?? [];
   if (first === "") return last === "" ? undefined : { lastBytes: Number(last) };

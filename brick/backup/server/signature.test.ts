@@ -43,7 +43,7 @@ test("Amazon's own examples are accepted", () => {
   assert.equal(signatureFault(list, credentials, nowMs), null);
 });
 
-test("a request that was changed, is old, or comes from somebody else is refused", () => {
+test("a request that is altered, expired or signed with another key is refused", () => {
   const refused = (change: Partial<typeof read>, otherNowMs = nowMs) =>
     signatureFault({ ...read, ...change }, credentials, otherNowMs);
   assert.equal(refused({ target: "/other.txt" }), "SignatureDoesNotMatch");

@@ -25,7 +25,7 @@ const skewMsMax = 15 * 60_000;
 const authorizationPattern =
   /^AWS4-HMAC-SHA256 Credential=([^/,]+)\/(\d{8}\/[\w-]+\/s3\/aws4_request), ?SignedHeaders=([a-z0-9;-]+), ?Signature=([0-9a-f]{64})$/;
 
-/** null: the request comes from the owner of the credentials. */
+/** Returns null if the request is validly signed with these credentials. */
 export function signatureFault(
   request: SignedRequest,
   credentials: Credentials,
@@ -43,7 +43,7 @@ export function signatureFault(
   ];
   if (keyId !== credentials.accessKeyId) return "InvalidAccessKeyId";
   const signedNames = names.split(";");
-  // What is not signed could have been added or changed on the way.
+  // An unsigned header could have been added or changed in transit.
   const mustBeSigned = ["host", "x-amz-date", "x-amz-content-sha256", "content-md5"];
   const isOpen = (name: string) =>
     request.headers[name] !== undefined && !signedNames.includes(name);
@@ -59,13 +59,13 @@ export function signatureFault(
   return isRight ? null : "SignatureDoesNotMatch";
 }
 
-/** "20261224T170000Z" in ms since 1970; NaN: it is no such time. */
+/** Converts "20261224T170000Z" to ms since 1970, or NaN if it is invalid. */
 function timeOf(date: string): number {
   const iso = date.replace(/^(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)Z$/, "$1-$2-$3T$4:$5:$6Z");
   return Date.parse(iso);
 }
 
-/** null: path or query cannot be decoded. */
+/** Returns null if the path or query cannot be decoded. */
 function canonicalRequest(request: SignedRequest, signedNames: readonly string[]): string | null {
   const { method, target, headers } = request;
   const [path = "", query = ""] = target.split("?");
@@ -91,7 +91,7 @@ function canonicalPair(pair: string): string {
   return `${recode(name)}=${recode(value)}`;
 }
 
-/** Senders may encode more than they must; the signature is over one form. */
+/** Normalizes percent-encoding, because the signature covers the canonical form. */
 function recode(text: string): string {
   return encodeURIComponent(decodeURIComponent(text)).replace(
     /[!'()*]/g,

@@ -2,7 +2,7 @@ import { StoreError } from "./backup-store.ts";
 import type { CodeName } from "./fragment.ts";
 
 /**
- * What the owner of a backup server gives to a friend, as one line:
+ * The one-line token that the owner of a backup server gives to its client:
  * endisk-backup://KEY-ID:SECRET@HOST:PORT/NAME?size=BYTES#SHA-256-OF-THE-CERTIFICATE
  */
 export interface AccessToken {
@@ -16,10 +16,10 @@ export interface AccessToken {
   readonly fingerprint: string;
 }
 
-/** The backup servers among which a repository is spread, and how. */
+/** The backup servers that hold a repository, and its erasure code. */
 export interface ServerGroup {
   readonly servers: readonly AccessToken[];
-  /** null: the usual code for so many backup servers. */
+  /** Null selects the default code for this number of servers. */
   readonly code: CodeName | null;
 }
 
@@ -34,8 +34,8 @@ export function accessTokenText(server: AccessToken): string {
 }
 
 /**
- * Reads the access tokens, one a line. A line "code 8+8" sets the code. Empty lines and those that
- * begin with "#" are left out. Messages never show a line, since it holds a secret.
+ * Parses access tokens, one per line. A line "code 8+8" sets the erasure code. Empty lines and
+ * lines that begin with "#" are skipped. Errors never quote a line, since it holds a secret.
  */
 export function parseServerGroup(text: string): ServerGroup {
   const servers: AccessToken[] = [];
@@ -49,7 +49,7 @@ export function parseServerGroup(text: string): ServerGroup {
       continue;
     }
     const server = parseAccessToken(trimmed, index + 1);
-    // A second access token may have another address, but its key stays.
+    // Detect duplicates by key id, since a reissued token may have another address.
     if (servers.some(({ accessKeyId }) => accessKeyId === server.accessKeyId)) {
       const text = `line ${index + 1} of the access tokens is for the backup server ${server.name} again`;
       throw new StoreError("wrong", `${text}: keep only its newest line`);

@@ -8,13 +8,13 @@ export interface ServerAnswer<T> {
   readonly value: T | StoreError;
 }
 
-/** When no answer has come for so long, one more backup server is asked. */
+/** The hedging interval: each time it passes, one more server is queried. */
 const slowMs = 1000;
 
 /**
- * Asks as many backup servers as answers are lacking, in the given order, and others for those that
- * fail or are slow. Resolves when nothing is lacking, or when all backup servers have answered.
- * Answers that come later are still added to the list.
+ * Queries as many servers, in the given order, as `countLacking` says answers are missing, and
+ * further servers in place of failed or slow ones. Resolves when no answer is missing or all
+ * servers have answered. Late answers are still appended to the returned list.
  */
 export function askServers<T>(
   clock: Clock,

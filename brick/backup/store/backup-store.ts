@@ -1,54 +1,52 @@
 /**
- * Where a repository's objects lie: a folder, an S3-compatible store, or backup servers on other
- * people's machines. All of them pass the same examination (testing/store-suite.ts).
+ * The object store under a repository: a folder, an S3-compatible store, or backup servers on other
+ * people's machines. All implementations pass the same tests (testing/store-suite.ts).
  *
  * Names are paths with "/" between parts, of the characters a-z, A-Z, 0-9, "-", "_", "." and ":".
  */
 export interface BackupStore {
-  /** For people: "/srv/backup" or "s3://bucket/prefix". Never a secret. */
+  /** For display: "/srv/backup" or "s3://bucket/prefix". Never contains a secret. */
   readonly address: string;
   /**
-   * Stores a whole object, in place of an older one of that name. It is durable once this resolves.
-   * After a crash the name has the old object, the new one, or none if there was none; never a
-   * part.
+   * Atomically creates or replaces an object, which is durable once this resolves. A crash leaves
+   * either the previous state or the whole new object.
    */
   put(name: string, parts: readonly Buffer[]): Promise<void>;
-  /** null: there is no such object. */
+  /** Returns null if the object does not exist. */
   get(name: string, range?: ObjectRange): Promise<FoundObject | null>;
   /**
-   * The objects whose names begin with the prefix, in order of their names. Only "a/..." may come
-   * before or after "a-b".
+   * Lists the objects with this prefix, sorted by name. One exception: stores differ on whether
+   * "a/..." sorts before or after "a-b".
    */
   list(prefix: string): AsyncIterable<StoredObject>;
-  /** Objects that are missing already are no error. */
+  /** Deletes objects. Missing objects are not an error. */
   remove(names: readonly string[]): Promise<void>;
   /**
-   * Nobody can delete or replace the object before that time, ms since 1970. A longer lock stays as
-   * it is.
+   * Forbids deleting or replacing the object until `untilMs` (since 1970). Never shortens a lock.
    */
   lock(name: string, untilMs: number): Promise<void>;
-  /** Upkeep that the store itself needs once a day, from any process. Most need none. */
+  /** Daily maintenance, which any process may run. Most stores need none. */
   tend?(): Promise<void>;
   /**
-   * True: each object lies in fragments on several machines. Then two things are different:
+   * True if each object is erasure-coded across several machines. This has two consequences:
    *
-   * - An object can be lost while it is replaced: some machines have the old one, some the new one,
-   *   and both may be too few. So only what can be made again may be replaced.
-   * - Only a read of a whole object notices damaged fragments, and takes others in their place.
+   * - An interrupted replacement can lose the object, by leaving too few fragments of both the old
+   *   and the new version. So replace only objects that can be recreated.
+   * - Only a read of a whole object detects damaged fragments and uses others instead.
    */
   readonly isInFragments?: boolean;
-  /** Other people's machines that it consists of. */
+  /** The backup servers that make up this store, if any. */
   readonly links?: readonly StoreLink[];
 }
 
 /** One machine of a store that has several. */
 export interface StoreLink {
   readonly name: string;
-  /** Rejects with a StoreError if it does not answer now. */
+  /** Probes the machine, and rejects with a StoreError if it does not answer. */
   try(): Promise<void>;
 }
 
-/** Bytes from a place on, or the last ones. Beyond the end of an object there are none. */
+/** A byte range, or the last bytes of an object. It is clipped to the object's size. */
 export type ObjectRange =
   | { readonly fromBytes: number; readonly lengthBytes: number }
   | { readonly lastBytes: number };
@@ -67,16 +65,16 @@ export interface StoredObject {
 }
 
 export type StoreFault =
-  /** No answer, or a fault of its own: the same call may succeed later. */
+  /** No answer, or an internal error of the store. A retry may succeed. */
   | "unreachable"
   /** The credentials are wrong, or do not allow this. */
   | "denied"
   | "full"
   /** The object cannot be deleted or replaced yet. */
   | "locked"
-  /** This store cannot do that. */
+  /** The store does not support the operation. */
   | "unsupported"
-  /** The address is wrong, or what lies there is not what it should be. */
+  /** The address is wrong, or the data found there is not what was expected. */
   | "wrong";
 
 /** Every failure of a store rejects with this. */

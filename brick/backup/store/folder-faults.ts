@@ -1,6 +1,6 @@
 import { StoreError, type StoreFault } from "./backup-store.ts";
 
-/** What went wrong with a file of a repository, and what helps. */
+/** Maps system error codes to a store fault and advice for the user. */
 const faults: Readonly<Record<string, readonly [StoreFault, string]>> = {
   ENOSPC: ["full", "its file system is full: free some space"],
   EDQUOT: ["full", "the disk quota is used up: free some space, or raise the quota"],
@@ -22,7 +22,7 @@ export function folderFault(path: string, cause: unknown): StoreError {
   return new StoreError(fault, `${path}: ${text}${code && ` (${code})`}`, { cause });
 }
 
-/** As in "ENOENT"; "": it is no error of the system. */
+/** The system error code, such as "ENOENT", or "" for other errors. */
 export function codeOf(error: unknown): string {
   return (error as NodeJS.ErrnoException | null)?.code ?? "";
 }

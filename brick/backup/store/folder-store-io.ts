@@ -23,16 +23,16 @@ import { compareNames, isObjectName, requireObjectName } from "./object-name.ts"
 import { rangeWithin } from "./object-range.ts";
 
 /**
- * A repository in a folder, one file for each object. Files with "~" in their names are the store's
- * own: NAME~lock says until when an object is locked, and NAME~new-... is being written.
+ * A repository in a folder, with one file per object. Files with "~" in their names are internal:
+ * NAME~lock holds the expiry of an object's lock, and NAME~new-... is a write in progress.
  *
- * A folder without its marker, `repository.json`, is no repository. Most likely its file system is
- * not mounted: what is written there would fill another disk and be missing from the repository.
+ * A folder without its marker, `repository.json`, is refused. Most likely its file system is not
+ * mounted, so writes would fill another disk and be missing from the repository.
  */
 
 const newMark = "~new-";
 const createAttemptsMax = 5;
-/** A file that nobody has written to for so long was left behind by a crash. */
+/** A temporary file unmodified for this long was left by a crash. */
 const leftoverMs = 24 * 3_600_000;
 /** Backups may hold whole disks in plain text. */
 const fileMode = 0o600;
@@ -40,7 +40,7 @@ const folderMode = 0o700;
 
 export interface FolderOptions {
   readonly markerName?: string;
-  /** The time by which locks end. */
+  /** The clock that decides when locks expire. */
   readonly nowMs?: () => number;
 }
 
@@ -62,7 +62,7 @@ export class FolderStore implements BackupStore {
       await this.#requireMarker(name);
       await this.#requireUnlocked(name);
       await this.#write(name, parts);
-      // A file system that was unmounted meanwhile has not got the object.
+      // Check again: if the file system was unmounted meanwhile, the object went elsewhere.
       await this.#requireMarker(name);
     });
   }
@@ -92,7 +92,7 @@ export class FolderStore implements BackupStore {
     });
   }
 
-  /** `after`: only names behind this one. */
+  /** Lists only names that sort after `after`. */
   async *list(prefix: string, after = ""): AsyncIterable<StoredObject> {
     const folder = prefix.slice(0, prefix.lastIndexOf("/") + 1);
     // Such a prefix could lead out of the repository.
@@ -137,7 +137,7 @@ export class FolderStore implements BackupStore {
     return join(this.address, name);
   }
 
-  /** Only the files at the top may come before the repository's marker. */
+  /** Fails if the marker is missing, except for top-level files, which may precede it. */
   async #requireMarker(name: string): Promise<void> {
     if ((await orNull(stat(this.address))) === null) {
       const text = `${this.address} does not exist: create the folder, or mount its file system`;
@@ -149,12 +149,12 @@ export class FolderStore implements BackupStore {
     throw new StoreError("wrong", `${text}, or correct the address`);
   }
 
-  /** 0: it is not locked. */
+  /** Returns 0 if the object is not locked. */
   async lockedUntilMs(name: string): Promise<number> {
     const text = await orNull(readFile(`${this.#pathOf(name)}~lock`, "utf8"));
     if (text === null) return 0;
     const untilMs = Date.parse(text.trim());
-    // A lock that cannot be read still stands: only a person can say that it is over.
+    // An unreadable lock never expires: an operator has to remove it.
     return Number.isNaN(untilMs) ? Number.POSITIVE_INFINITY : untilMs;
   }
 
@@ -173,26 +173,26 @@ export class FolderStore implements BackupStore {
     const newPath = `${path}${newMark}${process.pid}-${this.#nowMs()}-${this.#writes}`;
     const file = await this.#create(newPath, name);
     try {
-      // 1. The bytes are on the medium, under a name that is never listed.
+      // 1. Make the data durable under a temporary name, which is never listed.
       await writeFile(file, parts);
       await file.sync();
-      // 2. The object has its name, as a whole.
+      // 2. Rename it atomically.
       await rename(newPath, path);
     } catch (error) {
-      // What cannot be deleted now is deleted as a leftover.
+      // If this unlink fails, a later listing deletes the file as a leftover.
       await unlink(newPath).catch(() => {});
       throw error;
     } finally {
       await file.close();
     }
-    // 3. The name is on the medium, and so are those of the folders above, which may be new.
+    // 3. Make the name durable, and those of the parent folders, which may be new.
     for (let folder = dirname(path); ; folder = dirname(folder)) {
       await syncFolder(folder);
       if (folder.length <= this.address.length) return;
     }
   }
 
-  /** Makes the folders below the repository's, but never that one itself. */
+  /** Creates a file and its parent folders, but never the repository's root folder. */
   async #create(path: string, name: string): Promise<FileHandle> {
     for (let attempt = 1; ; attempt += 1) {
       const parts = name.split("/").slice(0, -1);
@@ -203,7 +203,7 @@ export class FolderStore implements BackupStore {
       try {
         return await open(path, "wx", fileMode);
       } catch (error) {
-        // `remove` deletes folders that are empty, as this one was a moment ago.
+        // A concurrent `remove` may have deleted the folder while it was still empty.
         if (codeOf(error) !== "ENOENT" || attempt === createAttemptsMax) throw error;
       }
     }
@@ -260,7 +260,7 @@ export class FolderStore implements BackupStore {
 
 const typed = { withFileTypes: true } as const;
 
-/** null: there is no such file. */
+/** Returns null if the file does not exist. */
 async function orNull<T>(found: Promise<T>): Promise<T | null> {
   try {
     return await found;
@@ -279,7 +279,7 @@ function ignore(...codes: readonly string[]): (error: unknown) => void {
 async function syncFolder(path: string): Promise<void> {
   const folder = await open(path, "r");
   try {
-    // Some network file systems have no such call for folders.
+    // Some network file systems cannot fsync a folder.
     await folder.sync().catch(ignore("EINVAL", "ENOTSUP"));
   } finally {
     await folder.close();

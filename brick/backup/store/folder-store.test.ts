@@ -44,7 +44,7 @@ examineStore("folder", { locks: "refuses" }, async () => {
 });
 
 describe("a repository in a folder", () => {
-  test("a folder that is not there is never made, and never taken for an empty one", async () => {
+  test("a missing folder is neither created nor mistaken for an empty one", async () => {
     await withFolder(async (folder) => {
       const store = new FolderStore(join(folder, "not-mounted"));
       await rejectsWith("wrong", () => store.put("repository.json", some));
@@ -55,7 +55,7 @@ describe("a repository in a folder", () => {
     });
   });
 
-  test("a folder without repository.json takes no data: its file system may be away", async () => {
+  test("a folder without repository.json is refused, since it may be unmounted", async () => {
     await withFolder(async (folder, store) => {
       assert.equal(await store.get("repository.json"), null);
       await rejectsWith("wrong", () => store.put("blocks/1", some));
@@ -69,7 +69,7 @@ describe("a repository in a folder", () => {
     });
   });
 
-  test("no prefix leads out of the repository", async () => {
+  test("no list prefix escapes the repository's folder", async () => {
     await withFolder(async (folder) => {
       const inside = join(folder, "repository");
       const outside = join(folder, "notes~new-year");
@@ -85,7 +85,7 @@ describe("a repository in a folder", () => {
     });
   });
 
-  test("what a crash left behind is never listed, and deleted after a day", async () => {
+  test("temporary files left by a crash are never listed, and are deleted after a day", async () => {
     await withFolder(async (folder, store) => {
       await store.put("repository.json", some);
       await store.put("blocks/1", some);
@@ -100,7 +100,7 @@ describe("a repository in a folder", () => {
     });
   });
 
-  test("names are in the order of their bytes, also across folders, as lists of backup servers need", async () => {
+  test("names are listed in byte order, also across folders", async () => {
     await withFolder(async (_folder, store) => {
       await store.put("repository.json", some);
       const names = ["a-b", "a.b/c", "a/b", "a0"].map((name) => `x/${name}`);
@@ -109,7 +109,7 @@ describe("a repository in a folder", () => {
     });
   });
 
-  test("nothing but the repository's folder stays when all objects are removed", async () => {
+  test("removing objects also removes their lock files and empty folders", async () => {
     await withFolder(async (folder, store) => {
       await store.put("repository.json", some);
       await store.put("backups/digest/time", some);
@@ -119,7 +119,7 @@ describe("a repository in a folder", () => {
     });
   });
 
-  test("an object has its name once its bytes are durable, and counts once its name is", async (t) => {
+  test("a put syncs the file, renames it, and then syncs its folders", async (t) => {
     await withFolder(async (folder, store) => {
       await store.put("repository.json", some);
       const steps: string[] = [];
@@ -150,7 +150,7 @@ describe("a repository in a folder", () => {
     });
   });
 
-  test("a damaged lock still stands", async () => {
+  test("a damaged lock file still prevents deletion", async () => {
     await withFolder(async (folder, store) => {
       await store.put("repository.json", some);
       mkdirSync(join(folder, "blocks"));
@@ -161,7 +161,7 @@ describe("a repository in a folder", () => {
     });
   });
 
-  test("errors of the system say what helps", () => {
+  test("system errors become store faults with advice", () => {
     const faultOf = (code: string) => {
       const { fault, message } = folderFault("/srv/x", Object.assign(new Error("no"), { code }));
       return [fault, message];

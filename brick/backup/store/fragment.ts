@@ -3,24 +3,24 @@ import { ReedSolomon } from "../../codes/reed-solomon.ts";
 import { crc32 } from "../../crc32.ts";
 
 /**
- * An object in backup servers: k data members of equal length, the last one filled up with zeros,
- * and m parity members. Each lies in another backup server, behind a header of 64 bytes, version 1,
- * big-endian:
+ * The format of an object on backup servers. The object is split into k data members of equal
+ * length, the last one padded with zeros, plus m parity members. Each goes to a different server as
+ * a fragment: a big-endian header of 64 bytes, version 1, followed by the member.
  *
  *   magic[4]="ENDf" version[1]=1 dataCount[1] parityCount[1] index[1] sizeBytes[8] storedMs[8]
  *   putId[16] zero[16] memberChecksum[4] checksum[4]
  *
- * Both checksums are CRC-32. `putId` is random: members fit together only if they have the same.
+ * Both checksums are CRC-32. `putId` is random, and only members with the same one fit together.
  */
 
 export const fragmentHeaderBytes = 64;
 const magic = Buffer.from("ENDf");
 const version = 1;
 export const putIdBytes = 16;
-/** Data and parity together. */
+/** The limit for data and parity fragments together. */
 export const fragmentsMax = 16;
 
-/** What all fragments of an object say alike. */
+/** The header fields that all fragments of one put share. */
 export interface PutHeader extends CodeName {
   /** The size of the whole object. */
   readonly sizeBytes: number;
@@ -29,7 +29,7 @@ export interface PutHeader extends CodeName {
 }
 
 export interface FragmentHeader extends PutHeader {
-  /** Parity comes behind the data. */
+  /** The fragment's position in the code: data first, then parity. */
   readonly index: number;
   readonly memberChecksum: number;
 }
@@ -56,7 +56,7 @@ export function encodeFragmentHeader(put: PutHeader, index: number, member: Buff
   return out;
 }
 
-/** null: these bytes do not begin a fragment. */
+/** Returns null if the bytes do not begin with a valid fragment header. */
 export function decodeFragmentHeader(bytes: Buffer): FragmentHeader | null {
   if (bytes.length < fragmentHeaderBytes || !bytes.subarray(0, 4).equals(magic)) return null;
   if (bytes.readUInt32BE(60) !== crc32(bytes.subarray(0, 60)) || bytes[4] !== version) return null;
@@ -74,7 +74,7 @@ export function decodeFragmentHeader(bytes: Buffer): FragmentHeader | null {
   };
 }
 
-/** The member behind a header; null: it is damaged or cut short. */
+/** Returns the payload after a fragment's header, or null if it is damaged or truncated. */
 export function memberOf(header: FragmentHeader, bytes: Buffer): Buffer | null {
   const member = bytes.subarray(fragmentHeaderBytes);
   const isWhole = member.length === memberBytesOf(header);
@@ -84,8 +84,8 @@ export function memberOf(header: FragmentHeader, bytes: Buffer): Buffer | null {
 export const isSamePut = (a: PutHeader, b: PutHeader): boolean => a.putId.equals(b.putId);
 
 /**
- * The puts that these headers are of, the newest first, and how many members there are of each. Two
- * backup servers may have the same member while an object moves.
+ * Groups fragment headers by put, newest first, and counts each put's distinct fragments. Two
+ * servers may hold the same fragment while an object is being moved.
  */
 export function countPuts(
   headers: readonly FragmentHeader[],
@@ -101,7 +101,7 @@ export function countPuts(
     .sort((a, b) => b.put.storedMs - a.put.storedMs);
 }
 
-/** All members of an object. */
+/** Erasure-codes an object into its data and parity members. */
 export function cutObject(code: ReedSolomon, parts: readonly Buffer[]): Buffer[] {
   const sizeBytes = parts.reduce((sum, part) => sum + part.length, 0);
   const memberBytes = Math.ceil(sizeBytes / code.dataCount);
@@ -112,7 +112,7 @@ export function cutObject(code: ReedSolomon, parts: readonly Buffer[]): Buffer[]
   return [...data, ...code.parity(data)];
 }
 
-/** The code k+m. */
+/** An erasure code with k data and m parity fragments. */
 export interface CodeName {
   readonly dataCount: number;
   readonly parityCount: number;

@@ -28,7 +28,7 @@ examineStore("memory", { locks: "refuses" }, async () => {
 describe("the faults of the store in memory", () => {
   const some = [Buffer.from("some")];
 
-  test("a call that fails has done nothing, or only its answer was lost", async () => {
+  test("a failed call either had no effect or lost only its answer", async () => {
     const { store } = makeScene();
     store.faults.failChance = 1;
     await rejectsWith("unreachable", () => store.put("a", some));
@@ -41,19 +41,19 @@ describe("the faults of the store in memory", () => {
     assert.equal(store.objects.size, 0);
   });
 
-  test("a full store takes no more until something is removed", async () => {
+  test("a full store refuses puts until an object is removed", async () => {
     const { store } = makeScene();
     store.faults.capacityBytes = 10;
     await store.put("a", some);
     await store.put("b", some);
     await rejectsWith("full", () => store.put("c", some));
-    // Replacing an object needs backup server only for what is more.
+    // Replacing an object needs space only for its growth.
     await store.put("b", [Buffer.from("longer")]);
     await store.remove(["a"]);
     await store.put("c", some);
   });
 
-  test("a slow call takes its time, and a store that goes away meanwhile fails it", async () => {
+  test("a delayed call takes the delay, and fails if the store goes down meanwhile", async () => {
     const { time, store } = makeScene();
     store.faults.delayMs = 500;
     const fromMs = time.nowMs;

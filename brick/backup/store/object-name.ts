@@ -3,8 +3,8 @@ import { StoreError } from "./backup-store.ts";
 const nameBytesMax = 512;
 
 /**
- * Whether a store may use this as an object's name. No part begins with ".", so that no name leads
- * out of a folder, and none has "~", which marks a store's own files.
+ * Whether this is a valid object name. No part may begin with ".", so that no name escapes a
+ * folder, and none may contain "~", which marks a store's internal files.
  */
 export function isObjectName(name: string): boolean {
   return name.length <= nameBytesMax && /^(?!\.)[\w.:-]+(?:\/(?!\.)[\w.:-]+)*$/.test(name);

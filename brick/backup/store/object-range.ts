@@ -1,6 +1,6 @@
 import type { ObjectRange } from "./backup-store.ts";
 
-/** The part of an object that a range means, as in `buffer.subarray(from, to)`. */
+/** Clips a range to the object's size, giving offsets for `buffer.subarray(from, to)`. */
 export function rangeWithin(
   sizeBytes: number,
   range: ObjectRange | undefined,

@@ -14,14 +14,14 @@ import { usualCode } from "./server-placement.ts";
 import { ServersStore } from "./servers-store.ts";
 
 const serversScheme = "servers:";
-/** Other backup servers stand in for one that fails. */
+/** Few retries, because other backup servers can stand in for one that fails. */
 const serverAttemptsMax = 2;
 
-/** Those that were used last. They keep connections, and know which backup servers answer. */
+/** An LRU cache of open stores, which keep connections and know which servers are down. */
 const opened = new Map<string, BackupStore>();
 const openedMax = 64;
 
-/** Rejects an address that cannot be right; whether the store answers shows when it is used. */
+/** Throws if the address is malformed. It does not contact the store. */
 export function openStore(access: RepositoryAccess): BackupStore {
   const key = JSON.stringify({ ...access, identity: "" });
   const store = opened.get(key) ?? openNew(access);

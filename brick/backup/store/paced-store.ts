@@ -2,12 +2,12 @@ import type { Clock } from "../../host/host.ts";
 import { pauseFor } from "../../host/pause.ts";
 import type { BackupStore, FoundObject, ObjectRange, StoredObject } from "./backup-store.ts";
 
-/** Sends at most so many bytes per second, taken over a few objects. Reads are not held back. */
+/** Throttles uploads to a rate in bytes per second, averaged over objects. Reads are free. */
 export class PacedStore implements BackupStore {
   readonly #store: BackupStore;
   readonly #rateBytes: number;
   readonly #clock: Clock;
-  /** When the next object may leave. */
+  /** The earliest time at which the next upload may start. */
   #nextMs = 0;
 
   constructor(store: BackupStore, rateBytes: number, clock: Clock) {

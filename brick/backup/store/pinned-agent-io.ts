@@ -4,8 +4,8 @@ import { type ConnectionOptions, connect } from "node:tls";
 import { StoreError } from "./backup-store.ts";
 
 /**
- * Connections to a server that shows exactly this certificate. Nobody needs to vouch for it, and
- * it may be for any name. Nothing is sent before it has been compared.
+ * An HTTPS agent with certificate pinning: it accepts exactly one certificate, whatever its issuer
+ * and name. No request is sent before the fingerprint has been compared.
  */
 export class PinnedAgent extends Agent {
   readonly #fingerprint: string;
@@ -27,8 +27,7 @@ export class PinnedAgent extends Agent {
       clearTimeout(timer);
       done?.(error, socket);
     };
-    // Routers on the pinned brick often drop what comes for a machine that is off, and nothing is
-    // heard.
+    // Home routers often silently drop packets for a machine that is switched off.
     const timer = setTimeout(() => {
       socket.destroy(new Error(`no connection within ${this.#connectMsMax} ms`));
     }, this.#connectMsMax);

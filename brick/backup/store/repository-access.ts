@@ -1,17 +1,14 @@
 /** All that is needed to use a repository. It holds secrets: never log or show it. */
 export interface RepositoryAccess {
-  /**
-   * "/srv/backup", "s3://bucket/prefix", or "servers:" followed by the name of the group of backup
-   * servers.
-   */
+  /** "/srv/backup", "s3://bucket/prefix", or "servers:NAME" for a group of backup servers. */
   readonly address: string;
-  /** For S3: "https://s3.example.org"; "": Amazon's own. */
+  /** For S3: "https://s3.example.org", or "" for Amazon S3. */
   readonly endpoint: string;
   readonly region: string;
   /** For S3; "" for a folder. */
   readonly accessKeyId: string;
   /** For backup servers: their access tokens, one a line, as `parseServerGroup` reads them. */
   readonly secretAccessKey: string;
-  /** "AGE-SECRET-KEY-1...", which opens all objects; "": they are not encrypted. */
+  /** The decryption key, "AGE-SECRET-KEY-1...". Empty if the repository is not encrypted. */
   readonly identity: string;
 }

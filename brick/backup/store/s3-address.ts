@@ -2,19 +2,19 @@ import { StoreError } from "./backup-store.ts";
 import { isObjectName } from "./object-name.ts";
 import type { RepositoryAccess } from "./repository-access.ts";
 
-/** Where a repository lies in an S3-compatible store. */
+/** The location of a repository in an S3-compatible store. */
 export interface S3Place {
   /** As in "https://s3.example.org", without a path. */
   readonly origin: string;
   readonly region: string;
   readonly bucket: string;
-  /** "" or "some/folder/": what all keys begin with. */
+  /** The prefix of all keys: "" or "some/folder/". */
   readonly prefix: string;
 }
 
 const regionDefault = "us-east-1";
 
-/** Rejects an address or endpoint that cannot be right. */
+/** Parses the address and the endpoint, and throws if either is malformed. */
 export function s3Place(
   access: Pick<RepositoryAccess, "address" | "endpoint" | "region">,
 ): S3Place {

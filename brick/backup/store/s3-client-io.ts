@@ -13,10 +13,10 @@ import {
   type S3Reply,
 } from "./s3-faults.ts";
 
-/** Signs requests to an S3-compatible store, sends them, and tries again what may pass. */
+/** Signs and sends requests to an S3-compatible store, and retries transient failures. */
 
 const replyBytesMax = 1024 ** 3;
-/** For connecting, and between two pieces of data. */
+/** The timeout for connecting, and for an idle connection during a request. */
 const silenceMsMax = 30_000;
 const connectionsMax = 32;
 const firstPauseMs = 200;
@@ -27,20 +27,20 @@ export interface S3Credentials {
 }
 
 export interface S3ClientOptions {
-  /** How often a request is sent until its failure is reported. */
+  /** How many times a request is sent before its failure is reported. */
   readonly attemptsMax?: number;
-  /** Replaces the usual agent, for stores whose certificate nobody vouches for. */
+  /** Replaces the default agent, for stores with a self-signed certificate. */
   readonly agent?: HttpsAgent;
 }
 
 export interface S3Request {
   readonly method: "GET" | "HEAD" | "PUT" | "POST" | "DELETE";
-  /** Within the bucket; "": the bucket itself. */
+  /** The key within the bucket, or "" for a request about the bucket itself. */
   readonly key: string;
   readonly query?: Readonly<Record<string, string>>;
   readonly headers?: Readonly<Record<string, string>>;
   readonly body?: readonly Buffer[];
-  /** The codes of refusals that are answers here, as in "NoSuchKey". */
+  /** Error codes, such as "NoSuchKey", to return as a reply instead of throwing. */
   readonly expected?: readonly string[];
 }
 
@@ -49,7 +49,7 @@ export class S3Client {
   readonly #credentials: S3Credentials;
   readonly #attemptsMax: number;
   readonly #agent: HttpAgent;
-  /** Signing keys, which are made once a day. */
+  /** A cache of signing keys, which are derived once a day. */
   readonly #keys = new Map<string, ArrayBuffer>();
 
   constructor(place: S3Place, credentials: S3Credentials, options: S3ClientOptions = {}) {
@@ -66,7 +66,7 @@ export class S3Client {
       const outcome = await this.#try(asked);
       if ("reply" in outcome) return outcome.reply;
       if (!outcome.mayPass || attempt >= this.#attemptsMax) throw outcome.fault;
-      // Random, so that many bricks do not come back at the same point in time.
+      // Exponential backoff with jitter, so that bricks do not all retry at once.
       await pause(firstPauseMs * 2 ** (attempt - 1) * (0.5 + Math.random()));
     }
   }
@@ -101,7 +101,7 @@ export class S3Client {
       ...this.#credentials,
       method,
       url: url.href,
-      // Stores with locks demand this sum, and all others check it.
+      // Stores with Object Lock require Content-MD5, and all others verify it.
       headers: { ...headers, ...(sends ? { "content-md5": md5Of(body) } : {}) },
       service: "s3",
       region,

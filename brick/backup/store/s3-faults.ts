@@ -1,7 +1,7 @@
 import { StoreError, type StoreFault } from "./backup-store.ts";
 import { textOf } from "./xml-text.ts";
 
-/** What a store answered, or why it did not: as the fault that it means, and what would help. */
+/** Translates S3 error replies and connection errors into store faults with advice. */
 
 export interface S3Reply {
   readonly status: number;
@@ -59,12 +59,12 @@ const codes: Readonly<Record<string, Row>> = {
   MethodNotAllowed: lacksThat,
 };
 
-/** The code in the store's answer, as in "NoSuchKey"; "": it has none. */
+/** The error code in the reply, such as "NoSuchKey", or "" if it has none. */
 export function codeOfReply({ body }: S3Reply): string {
   return textOf(body.toString("utf8"), "Code");
 }
 
-/** The same request may succeed soon. */
+/** Whether the failure is transient, so that a retry may succeed. */
 export function mayPass(reply: S3Reply): boolean {
   return (
     [429, 500, 502, 503, 504].includes(reply.status) || codeOfReply(reply) === "RequestTimeout"
@@ -81,7 +81,7 @@ export function faultOfReply(target: S3Target, reply: S3Reply): StoreError {
 }
 
 function rowOf(status: number, code: string, message: string): Row {
-  // Some stores report a quota as a refusal, and say so only in words.
+  // Some stores report an exceeded quota as a denial, and mention it only in the message.
   if (/quota|cap exceeded|storage full/i.test(message) || status === 507) return full;
   const row = codes[code];
   if (row !== undefined) return row;
@@ -95,7 +95,7 @@ function rowOf(status: number, code: string, message: string): Row {
   return ["wrong", ({ origin }) => `${origin} refused the request: is it an S3 address?`];
 }
 
-/** What the codes of Node.js and of the system mean for an endpoint. */
+/** Maps error codes of Node.js and the system to a fault and advice. */
 const connectionFaults: Readonly<Record<string, readonly [StoreFault, string]>> = {
   ENOTFOUND: ["unreachable", "no host of that name is known: correct the endpoint"],
   EAI_AGAIN: ["unreachable", "no name server answers: check this machine's network"],

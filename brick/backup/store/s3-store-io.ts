@@ -18,24 +18,21 @@ import { element, elementsOf, escapeXml, textOf } from "./xml-text.ts";
  * only hides it, so `remove` deletes all its versions.
  */
 
-/** What one batch of deletions may name. */
+/** The most keys in one batch deletion. */
 const batchNamesMax = 1000;
-/** Retention times may have whole seconds. */
+/** Stores may round retention times to whole seconds. */
 const retentionStepMs = 1000;
 
-/**
- * Asks a backup server for what S3 does not have: the first bytes of objects, in lists and with
- * ranges.
- */
+/** An extension of S3 on backup servers: lists and range reads also return objects' first bytes. */
 const headParameter = "x-endisk-head-bytes";
 const headHeader = "x-endisk-head";
 
-/** The object has no lock. Amazon says the first, SeaweedFS the second. */
+/** Error codes for "the object has no lock": Amazon sends the first, SeaweedFS the second. */
 const unlockedCodes = ["NoSuchObjectLockConfiguration", "ObjectLockConfigurationNotFoundError"];
 
 interface Version {
   readonly name: string;
-  /** "": the bucket keeps no versions. */
+  /** The version id. Empty if the bucket is not versioned. */
   readonly id: string;
 }
 
@@ -61,7 +58,7 @@ export class S3Store implements ServerAccess {
     return this.#get(name, range, {});
   }
 
-  /** Only backup servers can do this. */
+  /** A range read that also returns the object's first bytes. Backup servers only. */
   getWithHead(name: string, range: ObjectRange, headBytes: number): Promise<FoundHead | null> {
     return this.#get(name, range, { [headParameter]: String(headBytes) });
   }
@@ -94,7 +91,7 @@ export class S3Store implements ServerAccess {
     return this.#list(prefix, {});
   }
 
-  /** Only backup servers can do this: with the first bytes of each object. */
+  /** A listing that includes each object's first bytes. Backup servers only. */
   listHeads(prefix: string, headBytes: number): AsyncIterable<StoredHead> {
     return this.#list(prefix, { [headParameter]: String(headBytes) });
   }
@@ -118,7 +115,7 @@ export class S3Store implements ServerAccess {
     } while (token !== "");
   }
 
-  /** `next`: the token of the next page; "": there is none. */
+  /** Fetches one page of a listing. `next` is the continuation token, or "" on the last page. */
   async #page(
     prefix: string,
     query: Readonly<Record<string, string>>,
@@ -138,7 +135,7 @@ export class S3Store implements ServerAccess {
     });
     const xml = reply.body.toString("utf8");
     const next = textOf(xml, "IsTruncated") === "true" ? textOf(xml, "NextContinuationToken") : "";
-    // Taken for an empty or a short list, such an answer would free what backups use.
+    // Mistaking such a reply for a complete list would let a prune free data that backups use.
     const isList = xml.includes("</ListBucketResult>");
     if (!isList || (next === "" && textOf(xml, "IsTruncated") === "true")) {
       throw new StoreError("unreachable", `${this.address}: the store did not send a whole list`);
@@ -172,8 +169,8 @@ export class S3Store implements ServerAccess {
 
   async lock(name: string, untilMs: number): Promise<void> {
     requireObjectName(name);
-    // Asked first: a store that does not know `retention` might take the request below for a new
-    // object of that name.
+    // Read the retention first: a store that does not know `?retention` might treat the PUT below
+    // as overwriting the object.
     if ((await this.#lockedUntilMs(name)) >= untilMs - retentionStepMs) return;
     const until = new Date(Math.ceil(untilMs / retentionStepMs) * retentionStepMs).toISOString();
     const rule = [element("Mode", "COMPLIANCE"), element("RetainUntilDate", until)];
@@ -189,7 +186,7 @@ export class S3Store implements ServerAccess {
     throw new StoreError("unsupported", `${this.address}: the store ignores locks`);
   }
 
-  /** 0: it is not locked. */
+  /** Returns 0 if the object is not locked. */
   async #lockedUntilMs(name: string): Promise<number> {
     const reply = await this.#client.call({
       method: "GET",
@@ -212,7 +209,7 @@ export class S3Store implements ServerAccess {
     return new StoreError("unsupported", `${this.address}: ${text}`);
   }
 
-  /** Stores that do not know the question, and keys that may not ask it, mean no. */
+  /** Whether the bucket is versioned. False if the request is unsupported or denied. */
   async #askForVersions(): Promise<boolean> {
     const reply = await this.#client.call({
       method: "GET",
@@ -252,7 +249,7 @@ export class S3Store implements ServerAccess {
       headers: { "content-type": "application/xml" },
       body: [Buffer.from(element("Delete", element("Quiet", "true"), ...objects))],
     });
-    // The answer is 200 even when objects are left.
+    // The status is 200 even if some objects were not deleted.
     const [left] = elementsOf(reply.body.toString("utf8"), "Error").filter(
       (error) => textOf(error, "Code") !== "NoSuchKey",
     );
@@ -263,7 +260,7 @@ export class S3Store implements ServerAccess {
     throw new StoreError(fault.fault, `${name} was not deleted: ${fault.message}`);
   }
 
-  /** S3 refuses to delete a locked object with the same code as for want of a permission. */
+  /** S3 sends the same error code for a locked object as for a missing permission. */
   async #requireUnlocked(name: string): Promise<void> {
     if (this.#keepsVersions !== true) return;
     const untilMs = await this.#lockedUntilMs(name);

@@ -42,7 +42,7 @@ async function withServer(body: (rig: ServerRig) => Promise<void>, sizeBytes?: n
 }
 
 describe("an S3-compatible store", () => {
-  test("takes no other answer for a short list", async () => {
+  test("a truncated or foreign reply is not mistaken for a complete listing", async () => {
     let answer = "";
     const server = createServer((request, response) => {
       request.resume();
@@ -61,7 +61,7 @@ describe("an S3-compatible store", () => {
     }
   });
 
-  test("says what is wrong with key, bucket, clock and host", async () => {
+  test("errors explain a wrong key, bucket, clock or host", async () => {
     await withServer(async (rig) => {
       const { origin, credentials } = rig;
       const fails = async (store: S3Store, fault: StoreFault, text: RegExp) => {
@@ -82,7 +82,7 @@ describe("an S3-compatible store", () => {
     });
   });
 
-  test("a full backup server takes no more, until something is removed", async () => {
+  test("a full backup server refuses puts until an object is removed", async () => {
     await withServer(async ({ origin, credentials }) => {
       const store = storeIn(origin, credentials);
       await store.put("a", [Buffer.alloc(600)]);
@@ -95,18 +95,18 @@ describe("an S3-compatible store", () => {
 
   test("two repositories in one bucket do not see each other", async () => {
     await withServer(async ({ origin, credentials, folder }) => {
-      const [one, other] = ["s3://lab2/one", "s3://lab2/one-more"].map((address) =>
+      const [first, second] = ["s3://lab2/one", "s3://lab2/one-more"].map((address) =>
         storeIn(origin, credentials, address),
       ) as [S3Store, S3Store];
-      await one.put("a", some);
-      await other.put("b", some);
-      assert.deepEqual(await namesIn(one, ""), ["a"]);
-      assert.deepEqual(await namesIn(other, ""), ["b"]);
+      await first.put("a", some);
+      await second.put("b", some);
+      assert.deepEqual(await namesIn(first, ""), ["a"]);
+      assert.deepEqual(await namesIn(second, ""), ["b"]);
       assert.deepEqual(readdirSync(join(folder, "objects")), ["one", "one-more"]);
     });
   });
 
-  test("a backup server at rest is asked for less than 2 KB a second, for a repository of 1 TiB", async () => {
+  test("an idle 1 TiB repository costs a backup server less than 2 KB/s of traffic", async () => {
     await withServer(async (rig) => {
       const place = s3Place({ address: "s3://lab2", endpoint: rig.origin, region: "" });
       const store = new S3Store(new S3Client(place, rig.credentials));
@@ -118,14 +118,14 @@ describe("an S3-compatible store", () => {
       let listed = 0;
       for await (const { head } of store.listHeads("", 64)) listed += head.length === 64 ? 1 : 0;
       assert.equal(listed, objects);
-      // The daily list is all that there is, besides a sample of a few KiB.
+      // The only traffic is the daily listing, plus a sample of a few KiB.
       const packs = TiB / (16 * MiB);
       const bytesPerSecond = ((rig.trafficBytes() - before) / objects) * (packs / 86_400);
       assert.ok(bytesPerSecond > 0 && bytesPerSecond < 2000, `${bytesPerSecond} bytes a second`);
     });
   });
 
-  test("a request that fails for a moment is sent again, and one that is refused is not", async () => {
+  test("a transient failure is retried, and a denied request is not", async () => {
     let statuses = [503, 500, 200];
     let requests = 0;
     const server = createServer((request, response) => {
@@ -151,7 +151,7 @@ describe("an S3-compatible store", () => {
     }
   });
 
-  test("refusals in words of other stores are understood", () => {
+  test("the error replies of other vendors' stores map to the right faults", () => {
     const place = { origin: "https://s3.example.org", region: "eu", bucket: "b" };
     const faultOf = (status: number, code: string, rest = "") => {
       const body = Buffer.from(`<Error><Code>${code}</Code>${rest}</Error>`);
@@ -167,7 +167,7 @@ describe("an S3-compatible store", () => {
     assert.equal(faultOf(200, "").fault, "wrong");
   });
 
-  test("a host name that is unknown, and a certificate that nobody vouches for, are told apart", () => {
+  test("an unknown host and a self-signed certificate give different faults", () => {
     const faultOf = (code: string) =>
       faultOfConnection("https://s3.example.org", Object.assign(new Error("no"), { code }));
     assert.match(faultOf("ENOTFOUND").message, /no host of that name is known/);
@@ -176,7 +176,7 @@ describe("an S3-compatible store", () => {
     assert.equal(faultOf("SOMETHING_ELSE").fault, "unreachable");
   });
 
-  test("an address that cannot be right is refused", async () => {
+  test("a malformed address or endpoint is refused", async () => {
     const placeOf = (address: string, endpoint = "") => s3Place({ address, endpoint, region: "" });
     assert.deepEqual(placeOf("s3://backup/some/end/"), {
       origin: "https://s3.us-east-1.amazonaws.com",

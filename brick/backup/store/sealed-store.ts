@@ -11,16 +11,16 @@ import {
 } from "./backup-store.ts";
 
 /**
- * The content of an age file (age-encryption.org/v1): a head, nonce[16], then pieces of 64 KiB,
- * each with a tag[16]. The last piece may be shorter. So each piece can be opened alone.
+ * An age file (age-encryption.org/v1) is a header, nonce[16], then pieces of 64 KiB, each with a
+ * tag[16]. The last piece may be shorter. Each piece can be decrypted separately.
  */
 const pieceBytes = 64 * KiB;
 const tagBytes = 16;
 const sealedPieceBytes = pieceBytes + tagBytes;
 const nonceBytes = 16;
-/** A head for one recipient has about 200 bytes. */
+/** A header for one recipient has about 200 bytes. */
 const headBytesMax = 1024;
-/** Heads are kept for this many objects, because opening one costs a request. */
+/** The number of headers to cache, because reading one costs a request. */
 const headsMax = 4096;
 
 interface Head {
@@ -70,7 +70,7 @@ export class SealedStore implements BackupStore {
     const known = this.#heads.has(name);
     const found = await this.#get(name, range);
     if (found !== "damaged") return found;
-    // It may have been stored anew, under another key, since its head was read.
+    // The cached header may be stale: a replaced object has a new file key.
     this.#heads.delete(name);
     const again = known ? await this.#get(name, range) : found;
     if (again !== "damaged") return again;
@@ -132,7 +132,7 @@ export class SealedStore implements BackupStore {
     return head;
   }
 
-  /** null: it is no age file, or not for this identity. */
+  /** Decrypts the header. Returns null if this is not an age file for our identity. */
   async #headIn(start: Buffer, sizeBytes: number): Promise<Head | null> {
     const macAt = start.indexOf("\n--- ");
     const end = start.indexOf("\n", macAt + 1) + 1;
@@ -148,7 +148,7 @@ export class SealedStore implements BackupStore {
   }
 }
 
-/** The public key that belongs to an identity. Rejects with a StoreError that does not show it. */
+/** Derives the public key. Rejects with a StoreError that does not reveal the identity. */
 export async function recipientOf(identity: string): Promise<string> {
   try {
     return await identityToRecipient(identity);
@@ -165,7 +165,7 @@ function plainBytesOf({ bodyAt, sizeBytes }: Head): number {
   return bodyBytes - Math.ceil(bodyBytes / sealedPieceBytes) * tagBytes;
 }
 
-/** The plaintext of whole pieces, the first of which has this number; null: they don't open. */
+/** Decrypts whole pieces, starting with number `first`. Null if authentication fails. */
 function openPieces(head: Head, first: number, sealed: Buffer): Buffer | null {
   const lastPiece = Math.ceil((head.sizeBytes - head.bodyAt) / sealedPieceBytes) - 1;
   const plain: Buffer[] = [];

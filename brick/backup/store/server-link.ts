@@ -17,7 +17,7 @@ export interface FoundHead extends FoundObject {
   readonly head: Buffer;
 }
 
-/** What a backup server offers. */
+/** A backup server's interface: a store that can also return the first bytes of objects. */
 export interface ServerAccess extends BackupStore {
   /** Like `list`, with the first bytes of each object. */
   listHeads(prefix: string, headBytes: number): AsyncIterable<StoredHead>;
@@ -25,18 +25,16 @@ export interface ServerAccess extends BackupStore {
   getWithHead(name: string, range: ObjectRange, headBytes: number): Promise<FoundHead | null>;
 }
 
-/**
- * A backup server that has not answered is left alone for a while, and each time for twice as long.
- */
+/** The backoff for a server that did not answer. It doubles with each failure. */
 const restMsMin = 60_000;
 const restMsMax = 10 * 60_000;
-/** How much the latest call counts in the mean. */
+/** The weight of the latest call in the moving average of the latency. */
 const latestShare = 0.2;
 
-/** A backup server as its guest sees it: whether it answers, and how fast. */
+/** The client's link to one backup server. It tracks the server's availability and latency. */
 export class ServerLink {
   readonly name: string;
-  /** Chooses the backup server's objects, so it must never change. */
+  /** Determines which objects are placed on this server, so it must never change. */
   readonly number: number;
   readonly sizeBytes: number;
   readonly #server: ServerAccess;
@@ -45,7 +43,7 @@ export class ServerLink {
   #restsUntilMs = Number.NEGATIVE_INFINITY;
   #restMs = restMsMin;
 
-  /** `id`: no other backup server has it. */
+  /** `id` must be unique among the backup servers. */
   constructor(
     id: string,
     about: { name: string; sizeBytes: number },
@@ -63,17 +61,17 @@ export class ServerLink {
     return this.#clock.nowMs() < this.#restsUntilMs;
   }
 
-  /** Fast backup servers first, and last those that did not answer a moment ago. */
+  /** Sorts servers by latency, with those that recently failed to answer last. */
   static compareSpeed(a: ServerLink, b: ServerLink): number {
     return Number(a.isResting()) - Number(b.isResting()) || a.#meanMs - b.#meanMs;
   }
 
-  /** What the backup server has, with the first bytes of each object. Read it through `call`. */
+  /** Lists the server's objects with their first bytes. Advance the iterator through `call`. */
   objects(prefix: string, headBytes: number): AsyncIterator<StoredHead> {
     return this.#server.listHeads(prefix, headBytes)[Symbol.asyncIterator]();
   }
 
-  /** Like `call`, and counts for the backup server's speed. */
+  /** Like `call`, but also updates the server's average latency. */
   async read<T>(action: (server: ServerAccess) => Promise<T>): Promise<T> {
     const fromMs = this.#clock.nowMs();
     const result = await this.call(action);
@@ -81,7 +79,7 @@ export class ServerLink {
     return result;
   }
 
-  /** Asks the backup server at once, even if it did not answer a moment ago. */
+  /** Probes the server immediately, even during a backoff. */
   async try(): Promise<void> {
     this.#restsUntilMs = Number.NEGATIVE_INFINITY;
     await this.call((server) => server.get("repository.json", { lastBytes: 1 }));
@@ -102,7 +100,7 @@ export class ServerLink {
     }
   }
   #rest(): void {
-    // Calls that began before it rested may fail later.
+    // Calls that were already in flight may fail later, and must not extend the backoff.
     if (this.isResting()) return;
     this.#restsUntilMs = this.#clock.nowMs() + this.#restMs;
     this.#restMs = Math.min(restMsMax, 2 * this.#restMs);

@@ -23,8 +23,8 @@ interface Cursor {
 }
 
 /**
- * Lists all backup servers side by side, in order of names, so that memory does not grow with them.
- * A backup server that fails goes into `away`, and then all that it still had to list is unknown.
+ * Merges the sorted listings of all servers as a stream, so that memory use stays bounded. A server
+ * that fails is added to `away`, and the rest of its listing is unknown.
  */
 export async function* listServers(
   links: readonly ServerLink[],
@@ -55,7 +55,8 @@ export async function* listServers(
       const header = decodeFragmentHeader(next!.head);
       return header === null ? [] : [{ link, header, storedMs: next!.storedMs }];
     });
-    // Before the next name: a backup server that fails now was still there for this one.
+    // Yield before advancing, so that a server that fails next does not count as down for this
+    // name.
     yield { name, fragments };
     await Promise.all(found.map(advance));
   }

@@ -3,9 +3,9 @@ import { Placement } from "../../cluster/placement.ts";
 import { StoreError } from "./backup-store.ts";
 import { type CodeName, fragmentsMax } from "./fragment.ts";
 
-/** Which backup servers an object lies in, and how many of them must agree. */
+/** Chooses the backup servers for each object, and the size of the write quorum. */
 
-/** The usual code for so many backup servers: half of them may be away. */
+/** The default erasure code for this many servers. It tolerates the loss of half of them. */
 export function usualCode(serverCount: number): CodeName {
   const count = Math.min(serverCount, fragmentsMax);
   const dataCount = Math.max(1, Math.floor(count / 2));
@@ -15,15 +15,15 @@ export function usualCode(serverCount: number): CodeName {
 export function requireCode({ dataCount, parityCount }: CodeName, serverCount: number): void {
   const count = dataCount + parityCount;
   const fits = dataCount >= 1 && count <= Math.min(serverCount, fragmentsMax);
-  // With more data members, a replacement that was cut off could leave too few fragments of the
-  // old object and too few of the new one.
+  // With more data than parity fragments, an interrupted replacement could leave too few fragments
+  // of both the old and the new object.
   if (fits && (count === 1 || 2 * dataCount <= count)) return;
   const { dataCount: data, parityCount: parity } = usualCode(serverCount);
   const text = `the code ${dataCount}+${parityCount} does not fit ${serverCount} backup servers`;
   throw new StoreError("wrong", `${text}: use ${data}+${parity}`);
 }
 
-/** A change counts once so many of an object's backup servers have it: three quarters. */
+/** The write quorum: three quarters of an object's servers. */
 export function neededOf(serverCount: number): number {
   return Math.ceil((3 * serverCount) / 4);
 }
@@ -34,15 +34,15 @@ interface PlacedServer {
 }
 
 /**
- * Spreads objects over the backup servers by their sizes. A backup server that comes or goes moves
- * only its share.
+ * Spreads objects over servers in proportion to their sizes. Adding or removing a server moves only
+ * that server's share.
  */
 export class ServerPlacement<BackupServer extends PlacedServer> {
   readonly #placement: Placement;
   readonly #servers: ReadonlyMap<number, BackupServer>;
   readonly #count: number;
 
-  /** `count`: the backup servers of each object. */
+  /** `count` is the number of servers that hold each object. */
   constructor(servers: readonly BackupServer[], count: number) {
     this.#servers = new Map(servers.map((server) => [server.number, server]));
     this.#placement = new Placement(

@@ -2,17 +2,14 @@ import { StoreError } from "./backup-store.ts";
 import type { ServerLink } from "./server-link.ts";
 
 /**
- * Clusters that share a repository need the same backup servers. One that lacks some cannot see
- * what the others have there, and would free what it needs. So each backup server names the backup
- * servers that were in use at the last upkeep, and a cluster that has only some of them is refused.
+ * Clusters that share a repository must use the same backup servers. A cluster that lacks some
+ * cannot see the backups stored there, and would prune data that they need. So every server records
+ * which servers the last upkeep used, and a cluster with only a subset is refused.
  */
 
-/**
- * `{"version":1,"rooms":[NUMBER,...],"atMs":MS}`, the same in all backup servers, and not in
- * fragments.
- */
+/** Holds `{"version":1,"rooms":[NUMBER,...],"atMs":MS}`. Every server has a full copy. */
 const objectName = "rooms/in-use";
-/** If backup servers were taken away on purpose, nobody names them any more after this long. */
+/** The record expires after this long, so that servers can be removed on purpose. */
 const staleMs = 3 * 24 * 3_600_000;
 
 /** Rejects with a StoreError ("wrong") if another cluster uses these backup servers and more. */
@@ -32,7 +29,7 @@ export async function agreeOnServers(links: readonly ServerLink[], nowMs: number
   await Promise.all(links.map(put));
 }
 
-/** null: the backup server is away, or has no such list. */
+/** Returns null if the server is down or has no valid record. */
 async function readServers(link: ServerLink): Promise<{ servers: number[]; atMs: number } | null> {
   const found = await orAway(link.call((server) => server.get(objectName)));
   if (!found) return null;

@@ -22,7 +22,7 @@ for (const code of [wide, { dataCount: 1, parityCount: 3 }, { dataCount: 1, pari
 }
 
 describe("a repository in 16 backup servers", () => {
-  test("reads with any 8 backup servers away, and says so when 9 are", async () => {
+  test("reads succeed with any 8 servers down, and fail as unreachable with 9", async () => {
     const servers = new MemoryServers(wide);
     const object = randomObject();
     await servers.store.put("a", [object]);
@@ -42,20 +42,20 @@ describe("a repository in 16 backup servers", () => {
     }
   });
 
-  test("a change needs 12 backup servers, and a list is never short of objects", async () => {
+  test("a put needs 12 servers, and a listing fails rather than omit objects", async () => {
     const servers = new MemoryServers(wide);
     await servers.setAway(servers.servers.slice(0, 4));
     await servers.store.put("a", [randomObject()]);
     await servers.setAway(servers.servers.slice(0, 5));
     await rejectsWith("unreachable", () => servers.store.put("b", [randomObject()]));
-    // Only 4 backup servers answer, and they may be those that never got it.
+    // Only 4 servers answer, and they may be the ones that missed the put.
     await servers.setAway(servers.servers.slice(4));
     await rejectsWith("unreachable", () => namesIn(servers.store, ""));
     await servers.setAway(servers.servers.slice(5));
     assert.deepEqual(await namesIn(servers.store, ""), ["a"]);
   });
 
-  test("a backup server that was away gets what it missed, and loses what was deleted", async () => {
+  test("upkeep brings a server that was down up to date with puts and deletions", async () => {
     const servers = new MemoryServers(wide);
     const object = randomObject();
     await servers.store.put("deleted", [randomObject()]);
@@ -68,7 +68,7 @@ describe("a repository in 16 backup servers", () => {
     assert.equal(servers.holdersOf("deleted"), 3);
     assert.equal(await servers.store.get("deleted"), null);
     assert.deepEqual(await namesIn(servers.store, ""), ["new"]);
-    // What is young may still be on its way.
+    // Upkeep skips recent objects, whose puts may still be in flight.
     await servers.store.tend();
     assert.equal(servers.holdersOf("new"), 13);
     await servers.sleep(2 * dayMs);
@@ -79,7 +79,7 @@ describe("a repository in 16 backup servers", () => {
     assert.ok((await servers.time.until(servers.store.get("new")))?.bytes.equals(object));
   });
 
-  test("two backup servers with the same member get different ones again", async () => {
+  test("upkeep repairs an object when two servers hold the same fragment", async () => {
     const servers = new MemoryServers({ dataCount: 2, parityCount: 2 });
     const object = randomObject();
     await servers.store.put("a", [object]);
@@ -90,7 +90,7 @@ describe("a repository in 16 backup servers", () => {
     assert.ok((await servers.time.until(servers.store.get("a")))?.bytes.equals(object));
   });
 
-  test("damaged fragments are passed over, found by the sample, and made anew", async () => {
+  test("reads bypass damaged fragments, and upkeep's sample finds and rebuilds them", async () => {
     const servers = new MemoryServers(wide);
     const object = prng.fill(Buffer.alloc(9000));
     await servers.store.put("a", [object]);
@@ -107,18 +107,18 @@ describe("a repository in 16 backup servers", () => {
         assert.ok(found?.bytes.equals(object.subarray(fromBytes, fromBytes + 100)));
       }
     };
-    // Now the other machine remembers which backup server has which fragment.
+    // These reads make the second client cache which server has which fragment.
     for (const [index, { bytes }] of damaged.entries()) before[index]!.copy(bytes);
     await expectRanges();
     for (const { bytes } of damaged) bytes.fill(7, 64);
     await servers.store.tend();
     await expectRanges();
-    // Only one of the backup servers that are left was not damaged.
+    // Of the 8 servers that stay up, 7 hold rebuilt fragments.
     await servers.setAway(servers.servers.slice(8));
     assert.ok((await servers.time.until(servers.store.get("a")))?.bytes.equals(object));
   });
 
-  test("an object that was being replaced is the old one or the new one", async () => {
+  test("after an interrupted replacement, an object is either the old or the new one", async () => {
     for (let seed = 1; seed <= 40; seed += 1) {
       const servers = new MemoryServers(wide, 16, seed);
       const [old, next] = [randomObject(), randomObject()];
@@ -131,7 +131,7 @@ describe("a repository in 16 backup servers", () => {
       const found = (await servers.time.until(servers.store.get("a")))!.bytes;
       assert.ok(found.equals(old) || found.equals(next), `seed ${seed}`);
       await servers.time.until(servers.store.tend());
-      // From now on it is the same, whichever backup servers answer.
+      // After upkeep, every set of servers returns the same version.
       await servers.setAway(servers.servers.slice(0, 8));
       const first = await servers.time.until(servers.store.get("a"));
       await servers.setAway(servers.servers.slice(8));
@@ -140,7 +140,7 @@ describe("a repository in 16 backup servers", () => {
     }
   });
 
-  test("an object that was lost while it was replaced is damaged, and can be stored again", async () => {
+  test("an object lost during replacement reads as damaged, and can be stored again", async () => {
     const servers = new MemoryServers(wide);
     const order = servers.store
       .serversOf("a")
@@ -163,7 +163,7 @@ describe("a repository in 16 backup servers", () => {
     const servers = new MemoryServers({ dataCount: 1, parityCount: 3 });
     await servers.store.put("a", [Buffer.from("old")]);
     await servers.setAway(servers.servers.slice(0, 1));
-    // By a machine whose clock is behind.
+    // The writer's clock is slow, so the new version looks older.
     servers.clock.wallMs = () => 0;
     await servers.store.put("a", [Buffer.from("new")]);
     await servers.setAway([]);
@@ -171,7 +171,7 @@ describe("a repository in 16 backup servers", () => {
     assert.equal((await servers.time.until(servers.store.get("a")))?.bytes.toString(), "new");
   });
 
-  test("a range is that of the present object, also if another machine has replaced it", async () => {
+  test("a range read returns the new data after another client replaced the object", async () => {
     const servers = new MemoryServers(wide);
     const [old, next] = [Buffer.alloc(9000, "old."), Buffer.alloc(30_000, "new.")];
     const range = { fromBytes: 4000, lengthBytes: 4 };
@@ -207,7 +207,7 @@ describe("backup servers that are added", () => {
     return servers;
   }
 
-  test("what has not moved to them yet is read from the others", async () => {
+  test("objects that have not moved to new servers yet are read from the old ones", async () => {
     const servers = await addServers();
     for (const away of [[], servers.servers.slice(0, 2)]) {
       await servers.setAway(away);
@@ -218,14 +218,14 @@ describe("backup servers that are added", () => {
       }
     }
     assert.equal(await servers.time.until(servers.store.get("backups/missing")), null);
-    // Three of its four backup servers may be away now.
+    // Now three of each object's four servers are down.
     await servers.setAway(servers.servers.slice(0, 3));
     for (const name of names) {
       await rejectsWith("unreachable", () => servers.time.until(servers.store.get(name)));
     }
   });
 
-  test("one fragment of what has not moved is enough to list it while others are away", async () => {
+  test("one fragment is enough to list an unmoved object while other servers are down", async () => {
     const servers = new MemoryServers(code, 8);
     await servers.setAway(servers.servers.slice(3, 4));
     const before = servers.open(4);
@@ -234,7 +234,7 @@ describe("backup servers that are added", () => {
     assert.deepEqual(await namesIn(servers.store, ""), names.toSorted());
   });
 
-  test("a cluster that lacks some may not tend, unless the others gave them up", async () => {
+  test("a cluster that lacks some servers may not run upkeep until their record expires", async () => {
     const servers = await addServers();
     const before = servers.open(4);
     await before.tend();
@@ -248,7 +248,7 @@ describe("backup servers that are added", () => {
     assert.deepEqual(await namesIn(servers.store, "rooms/"), []);
   });
 
-  test("they get their share of what was there before", async () => {
+  test("upkeep moves existing objects to newly added servers", async () => {
     const servers = await addServers();
     await servers.sleep(2 * dayMs);
     await servers.store.tend();
@@ -261,7 +261,7 @@ describe("backup servers that are added", () => {
     }
   });
 
-  test("what is removed before it has moved does not come back", async () => {
+  test("an object deleted before it has moved to new servers stays deleted", async () => {
     const servers = await addServers();
     await servers.store.remove(names.slice(1));
     assert.deepEqual(await namesIn(servers.store, ""), names.slice(0, 1));
@@ -269,7 +269,7 @@ describe("backup servers that are added", () => {
     await rejectsWith("unreachable", () => servers.store.remove(names));
   });
 
-  test("a list fails while backup servers are away that may be all of an object's", async () => {
+  test("a listing fails while the servers that are down could hold all of an object", async () => {
     const servers = new MemoryServers({ dataCount: 1, parityCount: 1 }, 8);
     await servers.store.put("backups/1", [object]);
     const holders = servers.servers.filter(({ objects }) => objects.size > 0);
@@ -281,7 +281,7 @@ describe("backup servers that are added", () => {
 });
 
 describe("backup servers and codes", () => {
-  test("the usual code lets half of the backup servers be away", () => {
+  test("the default erasure code tolerates the loss of half of the servers", () => {
     const codes = [1, 2, 3, 4, 15, 16, 40].map((count) => {
       const code = usualCode(count);
       requireCode(code, count);
@@ -292,7 +292,7 @@ describe("backup servers and codes", () => {
     assert.throws(() => requireCode({ dataCount: 3, parityCount: 1 }, 4), /use 2\+2/);
   });
 
-  test("an object that was stored with another code is refused by name", async () => {
+  test("reading an object stored with another erasure code fails and names that code", async () => {
     const servers = new MemoryServers({ dataCount: 2, parityCount: 2 }, 16);
     await servers.store.put("a", [randomObject()]);
     const other = new MemoryServers(wide);
@@ -302,7 +302,7 @@ describe("backup servers and codes", () => {
     await assert.rejects(() => other.store.get("a"), /write `code 2\+2` beside the backup servers/);
   });
 
-  test("access tokens are read back, and a wrong line is named without its secret", () => {
+  test("access tokens parse back, and errors name a bad line without its secret", () => {
     const server = {
       name: "lab2",
       address: "lab2.example.org:3290",

@@ -33,14 +33,14 @@ import { agreeOnServers } from "./servers-in-use.ts";
 import { type PutMembers, type TendedServers, tendServers } from "./servers-upkeep.ts";
 
 /**
- * A repository in backup servers on other people's machines. Each object is cut into k + m
- * fragments, each for another backup server, and any k of them give it back.
+ * A repository on backup servers, which are other people's machines and may be down at any time.
+ * Each object is erasure-coded into k + m fragments on different servers, and any k restore it.
  *
- * A change counts once three quarters of the object's backup servers have it. So an object that at
- * most a quarter of them has is deleted, or was never stored.
+ * A put or deletion needs a quorum of three quarters of the object's servers. So an object found on
+ * at most a quarter of them was deleted or never committed.
  *
- * After backup servers were added, some objects have other backup servers than before. Until the
- * upkeep has moved them there, they are read from the old ones.
+ * Adding servers changes the placement of some objects. They are read from their old servers until
+ * the daily upkeep has moved them.
  */
 
 export interface ServersOptions {
@@ -51,16 +51,16 @@ export interface ServersOptions {
   random(bytes: number): Buffer;
 }
 
-/** A member, or a part of it, with the header of its fragment; null: the backup server has none. */
+/** A fragment's header and all or part of its payload. Null if the server has no fragment. */
 type Member = { readonly header: FragmentHeader; readonly bytes: Buffer } | null;
 
-/** Who has which fragment of an object. Answers of slow backup servers are still added. */
+/** Which server holds which fragment of an object. Late answers are still appended. */
 interface Shape {
   readonly put: PutHeader;
   readonly answers: readonly ServerAnswer<Member>[];
 }
 
-/** Restoring reads many ranges of a few objects. */
+/** The number of fragment layouts to cache: a restore reads many ranges of a few objects. */
 const shapesMax = 1000;
 const headRange = { fromBytes: 0, lengthBytes: fragmentHeaderBytes };
 
@@ -99,7 +99,7 @@ export class ServersStore implements BackupStore, TendedServers {
     const calls = this.serversOf(name).map((link, index) =>
       this.putMember(link, name, put, index, members[index]!),
     );
-    await this.#enough(calls);
+    await this.#awaitQuorum(calls);
   }
 
   async get(name: string, range?: ObjectRange): Promise<FoundObject | null> {
@@ -131,36 +131,34 @@ export class ServersStore implements BackupStore, TendedServers {
     const calls = new Map(
       this.links.map((link) => [link, link.call((server) => server.remove(names))]),
     );
-    // What the others keep is too little to bring an object back.
-    const needed = this.links.length - this.#wanted + 1;
+    // With this many deletions, the remaining servers hold too few fragments to revive an object.
+    const needed = this.links.length - this.#readQuorum + 1;
     await Promise.all([
-      this.#enough([...calls.values()], needed),
-      ...names.map((name) => this.#enough(this.serversOf(name).map((link) => calls.get(link)!))),
+      this.#awaitQuorum([...calls.values()], needed),
+      ...names.map((name) => this.#awaitQuorum(this.serversOf(name).map((link) => calls.get(link)!))),
     ]);
   }
 
   async lock(name: string, untilMs: number): Promise<void> {
     requireObjectName(name);
     const lock = (link: ServerLink) => link.call((server) => server.lock(name, untilMs));
-    await this.#enough(this.serversOf(name).map(lock));
+    await this.#awaitQuorum(this.serversOf(name).map(lock));
   }
 
-  /** Once a day: finds and mends what backup servers have missed or lost. */
+  /** Daily upkeep: finds and repairs the fragments that servers have missed or lost. */
   async tend(): Promise<void> {
     await agreeOnServers(this.links, this.#clock.wallMs());
     await tendServers(this, this.#clock.wallMs(), this.#random);
   }
 
-  /**
-   * Whole fragments of the newest put that these backup servers can restore; null: there is none.
-   */
+  /** Reads the fragments of the newest put that these servers can restore. Null if none. */
   async readMembers(name: string, links: readonly ServerLink[]): Promise<PutMembers | null> {
     const found = this.#membersOf(name, await this.#ask(name, links));
     const put = this.#currentPut(headersOf(found), 0);
     return put && { put, members: arrange(put, found) };
   }
 
-  /** The backup servers for an object's fragments, in the order of their indexes when it is new. */
+  /** The object's servers. A put stores fragment i on the i-th server. */
   serversOf(name: string): ServerLink[] {
     return this.#placement.serversOf(name);
   }
@@ -176,7 +174,7 @@ export class ServersStore implements BackupStore, TendedServers {
     return link.call((server) => server.put(name, parts));
   }
 
-  /** The newest put of which enough is left; null: the object is deleted, or never was. */
+  /** The newest put with enough fragments left. Null if the object is deleted or never existed. */
   existing(
     name: string,
     fragments: readonly Fragment[],
@@ -189,10 +187,9 @@ export class ServersStore implements BackupStore, TendedServers {
   }
 
   /**
-   * How many of the backup servers that do not answer may have a fragment. Usually these are some
-   * of the object's own. But one that has not moved yet may lie in any backup servers, which is
-   * possible if another backup server has a fragment, or if there can be as many as are there after
-   * a put.
+   * Counts the unreachable servers that may hold a fragment. Usually only the object's own servers
+   * count. All count if the object may not have moved yet, which is possible if a foreign server
+   * holds a fragment, or if holders and unreachable servers together make a write quorum.
    */
   #countUnknown(
     name: string,
@@ -207,36 +204,36 @@ export class ServersStore implements BackupStore, TendedServers {
   }
 
   /**
-   * The clocks of those who store may differ, so a put that only a quarter of the backup servers
-   * have is not the current one, however new it seems. null: too little is left of any put.
+   * Chooses the current put. Writers' clocks may differ, so a put found on only a quarter of the
+   * servers loses, however new its timestamp. Returns null if no put has enough fragments left.
    */
   #currentPut(headers: readonly FragmentHeader[], unknown: number): PutHeader | null {
     const puts = countPuts(headers);
     const current =
-      puts.find(({ count }) => count >= this.#wanted) ??
+      puts.find(({ count }) => count >= this.#readQuorum) ??
       puts.find(({ count, put }) => count + unknown >= put.dataCount);
     return current?.put ?? null;
   }
 
-  /** So many fragments of one put are enough to restore it, and to know that it is current. */
-  get #wanted(): number {
+  /** The read quorum: enough fragments of one put to restore it and to prove it current. */
+  get #readQuorum(): number {
     return Math.max(this.#code.dataCount, this.#serverCount - neededOf(this.#serverCount) + 1);
   }
 
-  /** `present`: backup servers that have it; `unknown`: backup servers that do not answer. */
+  /** Whether the object is deleted, given `present` holders and `unknown` unreachable servers. */
   #isGone(present: number, unknown: number): boolean {
     return present + unknown <= this.#serverCount - neededOf(this.#serverCount);
   }
 
-  /** Fails while so many backup servers are away that a list could lack objects. */
+  /** Fails if so many servers are down that a listing could miss objects. */
   #requireMost(away: ReadonlySet<ServerLink>): void {
     if (away.size < neededOf(this.#serverCount)) return;
     const text = `${away.size} of ${this.links.length} backup servers do not answer`;
     throw new StoreError("unreachable", `${this.address}: ${text}`);
   }
 
-  /** Resolves when enough backup servers have done it. The others go on. */
-  #enough(calls: readonly Promise<void>[], needed = neededOf(calls.length)): Promise<void> {
+  /** Resolves once `needed` calls have succeeded. The other calls continue in the background. */
+  #awaitQuorum(calls: readonly Promise<void>[], needed = neededOf(calls.length)): Promise<void> {
     const { promise, resolve, reject } = Promise.withResolvers<void>();
     const failures: StoreError[] = [];
     let done = 0;
@@ -267,8 +264,8 @@ export class ServersStore implements BackupStore, TendedServers {
   // Reading.
 
   /**
-   * Whole fragments, or only their headers, of as many backup servers as it takes; `known`: those
-   * that have come before.
+   * Reads whole fragments, or only their headers, until it has a read quorum. Earlier answers in
+   * `known` count towards the quorum.
    */
   #ask(
     name: string,
@@ -287,15 +284,13 @@ export class ServersStore implements BackupStore, TendedServers {
       });
     const order = links.toSorted(ServerLink.compareSpeed);
     return askServers(this.#clock, order, ask, (answers) => {
-      const lacking = this.#wanted - mostOf([...known, ...answers]);
-      // Headers are small, and all backup servers' are of use later.
+      const lacking = this.#readQuorum - mostOf([...known, ...answers]);
+      // Query all servers for headers: they are small, and later range reads use them.
       return lacking > 0 && range !== undefined ? order.length : lacking;
     });
   }
 
-  /**
-   * The newest put, and the backup servers that have it; null: the object is deleted, or never was.
-   */
+  /** Finds the current put and its servers. Null if the object is deleted or never existed. */
   async #find(name: string, range?: ObjectRange): Promise<Shape | null> {
     const own = this.serversOf(name);
     const answers = await this.#ask(name, own, range);
@@ -307,7 +302,7 @@ export class ServersStore implements BackupStore, TendedServers {
     return this.#findIn(name, [...answers, ...(await this.#ask(name, others, range, answers))]);
   }
 
-  /** The same, from the answers of all backup servers. */
+  /** Like `#find`, given the answers of all servers. */
   #findIn(name: string, answers: readonly ServerAnswer<Member>[]): Shape | null {
     const found = this.#membersOf(name, answers);
     const away = new Set(this.links);
@@ -326,8 +321,8 @@ export class ServersStore implements BackupStore, TendedServers {
     const failure = answers.find(({ value }) => value instanceof StoreError)?.value as StoreError;
     const reason = failure === undefined ? "" : `: ${failure.message}`;
     const message = `${this.address}: ${text}, and ${needed}${reason}`;
-    // If there are two puts, the last one was cut off, and what is replaced can be made again. So
-    // nobody needs to wait for the backup servers that are away, unless they may have a third put.
+    // Two puts mean an interrupted replacement, and replaced objects can be recreated. So report
+    // damage instead of waiting for unreachable servers, unless they may hold a third put.
     const wasReplaced = countPuts(headersOf(found)).length > 1 && this.#isGone(0, unknown);
     const isLost = mostOf(answers) + unknown < this.#code.dataCount;
     if (isLost || wasReplaced) throw new DamagedObjectError(message);
@@ -357,8 +352,7 @@ export class ServersStore implements BackupStore, TendedServers {
     } catch (error) {
       if (!isKnown || !(error instanceof StoreError)) throw error;
     }
-    // The object may have been replaced since its fragments were looked for, and backup servers may
-    // be back.
+    // The cached layout may be stale: the object may have been replaced, or servers may be back.
     this.#shapes.delete(name);
     return this.#readRange(name, range);
   }
@@ -390,7 +384,7 @@ export class ServersStore implements BackupStore, TendedServers {
     return shape;
   }
 
-  /** A part of one data member: from its backup server, or made of the same part of others. */
+  /** Reads a range of one data fragment from its server, or reconstructs it from the others. */
   async #readPart(
     name: string,
     { put, answers }: Shape,
@@ -402,7 +396,7 @@ export class ServersStore implements BackupStore, TendedServers {
       link.read(async (server) => {
         const found = await server.getWithHead(name, range, fragmentHeaderBytes);
         const header = found && decodeFragmentHeader(found.head);
-        // The object may have been replaced since the shape was made.
+        // The object may have been replaced since its layout was cached.
         const isSame = header !== null && isSamePut(header, put);
         if (isSame && found!.bytes.length === place.lengthBytes) {
           return { header, bytes: found!.bytes };
@@ -414,7 +408,7 @@ export class ServersStore implements BackupStore, TendedServers {
     )?.link;
     if (own !== undefined && !own.isResting()) {
       const member = await readFrom(own).catch(storeErrorOrThrow);
-      // A backup server whose fragment was made anew may have another one now.
+      // After a repair, the server may hold a fragment with another index.
       if ("header" in member && member.header.index === index) return member.bytes;
     }
     const links = new Set([...this.serversOf(name), ...answers.map(({ link }) => link)]);
@@ -428,7 +422,7 @@ export class ServersStore implements BackupStore, TendedServers {
   }
 }
 
-/** The first is what an operator should hear of first. */
+/** Faults in order of importance: when servers fail differently, the first is reported. */
 const faultsByWeight: readonly StoreFault[] = [
   "locked",
   "full",
@@ -453,15 +447,12 @@ function headersOf(found: readonly { readonly header: FragmentHeader }[]): Fragm
   return found.map(({ header }) => header);
 }
 
-/** How many members there are of the put that has most. */
+/** The largest number of fragments found of any single put. */
 function mostOf(answers: readonly ServerAnswer<Member>[]): number {
   return Math.max(0, ...countPuts(headersOf(membersOf(answers))).map(({ count }) => count));
 }
 
-/**
- * The median of the backup servers' clocks: a few wrong ones, or fragments made anew, change
- * little.
- */
+/** The put's median timestamp, which a few wrong clocks or rebuilt fragments barely affect. */
 function timeOf(put: PutHeader, fragments: readonly Fragment[]): number {
   const same = fragments.filter(({ header }) => isSamePut(header, put));
   const times = same.map(({ storedMs }) => storedMs).sort((a, b) => a - b);

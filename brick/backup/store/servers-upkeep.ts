@@ -12,14 +12,14 @@ import type { ServerLink } from "./server-link.ts";
 import { type Fragment, listServers } from "./server-lists.ts";
 
 /**
- * The daily upkeep of a repository in backup servers. A backup server that was away gets what it
- * missed, what is left of deleted objects goes, and a sample proves that the backup servers still
- * have what they list.
+ * The daily upkeep of a repository on backup servers. It rebuilds the fragments that servers missed
+ * while down, removes the leftovers of deleted objects, and scrubs a random sample to check that
+ * servers still hold what they list.
  */
 
 export interface PutMembers {
   readonly put: PutHeader;
-  /** By index; null: it has not come. */
+  /** By fragment index. Null where the fragment was not read. */
   readonly members: readonly (Buffer | null)[];
 }
 
@@ -47,7 +47,7 @@ interface StoredPut {
   readonly fragments: readonly Fragment[];
 }
 
-/** A younger object may still be on its way to some backup servers. */
+/** Objects younger than this are skipped, because their puts may still be in flight. */
 const settledMs = 24 * 3_600_000;
 const sampleBytes = 4096;
 
@@ -68,9 +68,9 @@ export async function tendServers(
     }
     const same = fragments.filter(({ header }) => isSamePut(header, put));
     const stored = { name, put, fragments: same };
-    // What has changed is proved another day: its fragments are not those of the list any more.
+    // Do not sample an object that was just repaired: its listed fragments are out of date.
     if (!(await bringUpToDate(servers, stored, away))) continue;
-    // Each object is as likely as any other to be the sample.
+    // Reservoir sampling: every object is equally likely to be chosen.
     count += 1;
     if (put.sizeBytes > 0 && random(4).readUInt32BE() < 2 ** 32 / count) sample = stored;
   }
@@ -84,8 +84,8 @@ async function removeFragments(name: string, fragments: readonly Fragment[]): Pr
 }
 
 /**
- * Gives the object's backup servers what they lack. Then other backup servers need not keep it any
- * more. True: there was nothing to do.
+ * Rebuilds the fragments that the object's own servers lack, then deletes those on other servers.
+ * Returns true if there was nothing to do.
  */
 async function bringUpToDate(
   servers: TendedServers,
@@ -93,11 +93,11 @@ async function bringUpToDate(
   away: ReadonlySet<ServerLink>,
 ): Promise<boolean> {
   const own = servers.serversOf(name);
-  // Two clusters that mend at the same time may have given two backup servers the same member.
+  // Concurrent repairs by two clusters may have given two servers the same fragment.
   const holders = fragments
     .filter(({ link }) => own.includes(link))
     .filter(({ header }, at, all) => {
-      return at === all.findIndex((one) => one.header.index === header.index);
+      return at === all.findIndex((holder) => holder.header.index === header.index);
     });
   const lacking = own.filter((link) => !holders.some((holder) => holder.link === link));
   const present = lacking.filter((link) => !away.has(link));
@@ -108,7 +108,7 @@ async function bringUpToDate(
   return false;
 }
 
-/** Makes the fragments of these backup servers anew. False: that must wait. */
+/** Rebuilds the fragments of the `lacking` servers. Returns false if it must be retried. */
 async function renew(
   servers: TendedServers,
   { name, put, fragments }: StoredPut,
@@ -134,8 +134,8 @@ async function renew(
 }
 
 /**
- * Reads the same few bytes of all fragments. If they do not fit together, all of them are read, and
- * the damaged ones are made anew.
+ * Scrubs an object by reading the same small range of every fragment. If the parity does not match,
+ * it reads the whole fragments and rebuilds the damaged ones.
  */
 async function prove(
   servers: TendedServers,
@@ -167,7 +167,7 @@ async function prove(
   if (damaged.length > 0) await renew(servers, { name, put, fragments }, damaged);
 }
 
-/** A backup server that does not answer is away, not damaged. */
+/** Checks a fragment's checksums. A server that does not answer does not count as damaged. */
 async function isDamaged(link: ServerLink, name: string): Promise<boolean> {
   const read = link.call(async (server) => {
     const bytes = (await server.get(name))?.bytes ?? Buffer.alloc(0);
@@ -177,7 +177,7 @@ async function isDamaged(link: ServerLink, name: string): Promise<boolean> {
   return (await orLater(read)) === true;
 }
 
-/** null: the backup server failed. The next day is another chance. */
+/** Returns null if the server failed. The next day's upkeep retries. */
 async function orLater<T>(call: Promise<T>): Promise<T | null> {
   try {
     return await call;

@@ -18,14 +18,14 @@ async function tryStore(prepare: (store: MemoryStore) => void) {
   return { checks, store, failed: checks.filter(({ ok }) => !ok) };
 }
 
-test("a good store passes, and nothing stays in it", async () => {
+test("a working store passes all checks, and no test object is left behind", async () => {
   const { checks, failed, store } = await tryStore(() => {});
   assert.equal(checks.length, 7);
   assert.deepEqual(failed, []);
   assert.equal(store.objects.size, 0);
 });
 
-test("a store without locks passes, and the check says what that means", async () => {
+test("a store without locks passes, with a note that backups cannot be locked", async () => {
   const { checks, failed, store } = await tryStore(({ faults }) => {
     faults.canLock = false;
   });
@@ -47,7 +47,7 @@ test("a store that cannot be written to fails once, with advice", async () => {
   ]);
 });
 
-test("a store that pretends to lock, or returns other bytes, is found out", async () => {
+test("a store that ignores locks or returns wrong bytes fails the checks", async () => {
   const pretending = await tryStore((store) => {
     store.lock = async () => {};
   });
@@ -65,7 +65,7 @@ test("a store that pretends to lock, or returns other bytes, is found out", asyn
   );
 });
 
-test("backup servers are asked one by one, also those that did not answer a moment ago", async () => {
+test("every backup server is probed, even one that recently failed to answer", async () => {
   const { servers, store, time, clock } = new MemoryServers({ dataCount: 4, parityCount: 4 });
   const prng = new Prng(1);
   const random = (bytes: number) => prng.fill(Buffer.alloc(bytes));

@@ -3,15 +3,15 @@ import { pauseFor } from "../../host/pause.ts";
 import { MiB } from "../../sizes.ts";
 import { type BackupStore, StoreError, type StoreFault } from "./backup-store.ts";
 
-/** One thing that `endisk repository test` has tried. */
+/** The result of one check of `endisk repository test`. */
 export interface StoreCheck {
   what: string;
   ok: boolean;
-  /** How quick it was, or what went wrong and what would help. */
+  /** The time it took, or the error with advice. */
   result: string;
 }
 
-/** The store did something else than it said. */
+/** The store reported success but misbehaved. */
 class WrongStoreError extends Error {
   override readonly name = "WrongStoreError";
 }
@@ -22,8 +22,8 @@ const lockMs = 5000;
 const lockMarginMs = 1500;
 
 /**
- * Tries what a store really does, with objects of its own that it deletes again. `random`: bytes
- * that no other test uses. It takes some seconds, because a lock has to end.
+ * Checks a store's actual behaviour with temporary objects. `random` must differ between concurrent
+ * tests. It takes a few seconds, because it waits for a lock to expire.
  */
 export async function testStore(
   store: BackupStore,
@@ -52,7 +52,7 @@ export async function testStore(
     links.map((link) => check(`reach ${link.name}`, () => link.try().then(nothing))),
   );
   const isWritten = await check("write 4 MiB", () => store.put(name, [first]).then(nothing));
-  // Nothing else can work then, and would only repeat the reason.
+  // If the write failed, all further checks would fail for the same reason.
   if (!isWritten) return checks;
   await check("read it back", () => expectBytes(store, name, first));
   await check("read a part of it", async () => {
@@ -90,7 +90,7 @@ async function expectListed(store: BackupStore, folder: string, name: string): P
   throw new WrongStoreError("the object that was just written is not in the list");
 }
 
-/** Locks are no must, so a store without them passes. */
+/** Locks are optional, so a store without them passes. */
 async function tryLock(store: BackupStore, clock: Clock, name: string): Promise<string> {
   await store.put(name, [Buffer.from("locked")]);
   const untilMs = clock.wallMs() + lockMs;

@@ -1,8 +1,6 @@
-/**
- * The little XML that S3 uses: elements without attributes that matter, never nested in themselves.
- */
+/** Just enough XML for S3: attributes are ignored, and no element nests within itself. */
 
-/** The content of every element of that name, as it stands. */
+/** The raw, still escaped content of every element with this name. */
 export function elementsOf(xml: string, name: string): string[] {
   const pattern = new RegExp(`<${name}(?:\\s[^>]*)?(?:/>|>([\\s\\S]*?)</${name}>)`, "g");
   return Array.from(xml.matchAll(pattern), ([, content]) => content ?? "");
@@ -12,7 +10,7 @@ export function textsOf(xml: string, name: string): string[] {
   return elementsOf(xml, name).map(unescapeXml);
 }
 
-/** The text of the first element of that name; "": there is none. */
+/** The text of the first element with this name, or "" if there is none. */
 export function textOf(xml: string, name: string): string {
   return textsOf(xml, name)[0] ?? "";
 }

@@ -62,8 +62,8 @@ export class MemorySnapshot {
   }
 
   /**
-   * Compared with an older snapshot. Like a cluster, it does not tell which grains have data where
-   * nothing has changed.
+   * A source that compares this snapshot with an older one. Like a real cluster, it reports a
+   * wholly unchanged range as `same`, even where grains are empty.
    */
   since(older: MemorySnapshot | null): SnapshotSource & { readonly readGrains: number[] } {
     const readGrains: number[] = [];
@@ -122,7 +122,7 @@ export class BackupScene {
     return Repository.create(this.store, identity, about, new Map());
   }
 
-  /** What a brick needs that backups to the repository; its cache is new. */
+  /** The dependencies of a backup run, with an empty block cache. */
   deps(repository: Repository): RunDeps {
     const known = new KnownBlocks(memoryKv());
     return {
@@ -136,7 +136,7 @@ export class BackupScene {
     };
   }
 
-  /** So many prunes, each more than a day after the last one. */
+  /** Runs `count` prunes, each more than a day after the previous one. */
   async prunes(repository: Repository, count: number): Promise<void> {
     for (let done = 0; done < count; done += 1) {
       this.wallMs += 25 * 3_600_000;

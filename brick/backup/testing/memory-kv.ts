@@ -1,6 +1,6 @@
 import type { Kv } from "../../host/host.ts";
 
-/** A small ordered map, for what needs no more of a key-value store than these calls. */
+/** A minimal in-memory `Kv` for tests. Its asynchronous calls are not implemented. */
 export function memoryKv(): Kv {
   const pairs = new Map<string, Buffer>();
   const nameOf = (key: Buffer) => key.toString("latin1");

@@ -6,54 +6,52 @@ import type { RepositoryAccess } from "../store/repository-access.ts";
 import type { StoreCheck } from "../store/test-store.ts";
 
 /**
- * All work on repositories. A child process does it, so that it can neither slow down a brick nor
- * take its memory. The brick that serves a repository calls it (brick/cluster/worker-brick.ts).
+ * The interface for all repository operations. They run in a child process, so that they can
+ * neither slow down a brick nor take its memory. The brick that serves a repository is the caller
+ * (brick/cluster/worker-brick.ts).
  *
- * Every call may reject with a StoreError, whose message says for people what was wrong and what
- * would help. Any other rejection means that the child process has ended, and the same call may
- * succeed later. Calls may overlap, also for the same repository.
+ * Any call may reject with a StoreError, whose message explains the problem to the user. Any other
+ * rejection means that the child process exited, and a retry may succeed. Calls may overlap, even
+ * for the same repository.
  */
 export interface BackupWorker {
   /**
-   * Makes a repository at the address, or opens the one that is there already. That needs its key
-   * if it is encrypted. Answers what the brick needs from now on, with a new key if `encrypt` asks
-   * for one. An encrypted repository without any backup may be made anew: the key of the last try
-   * was lost if the brick died before it could show it.
+   * Creates a repository, or opens the existing one, which needs its key if it is encrypted.
+   * Returns the access data to use from now on, with a new key if `encrypt` is set. An empty
+   * repository may be recreated, since its key is lost if the brick died before showing it.
    */
   make(access: RepositoryAccess, encrypt: boolean): Promise<RepositoryAccess>;
-  /** Tries what the store really does. */
+  /** Checks that the store behaves correctly. */
   test(access: RepositoryAccess): Promise<StoreCheck[]>;
-  /** Every whole backup, newest first. */
+  /** Lists the complete backups, newest first. */
   list(access: RepositoryAccess): Promise<FoundBackup[]>;
-  /** Refuses what is locked, with the fault `locked`. */
+  /** Deletes a backup. Rejects with the fault `locked` if it is locked. */
   remove(access: RepositoryAccess, backup: string): Promise<void>;
-  /** A longer lock stays as it is. */
+  /** Locks a backup against deletion. An existing longer lock is kept. */
   lock(access: RepositoryAccess, backup: string, untilMs: number): Promise<void>;
-  /**
-   * Deletes backups that the rule does not keep. A volume's newest, locked and used ones stay.
-   */
+  /** Applies the retention rule. A volume's newest backup, and locked or used ones, are kept. */
   expire(access: RepositoryAccess, kept: KeptBackups): Promise<void>;
   /** Frees what no backup uses any more. */
   prune(access: RepositoryAccess): Promise<{ freedBytes: number; laterBytes: number }>;
-  /** Reads that share of the data, 0 to 1, and names the backups that are damaged. */
+  /** Verifies a share of the data, from 0 to 1, and returns the damaged backups. */
   verify(
     access: RepositoryAccess,
     share: number,
   ): Promise<{ readBytes: number; damaged: FoundBackup[] }>;
-  /** Backups the volumes, and resolves once all of them are in the repository durably. */
+  /** Backs up the volumes, and resolves once all of them are durable in the repository. */
   run(access: RepositoryAccess, run: BackupRun): Promise<BackupRunDone>;
   /** The digest that backups of the snapshot have, as 64 hex digits. Reads all its data. */
   digest(source: SnapshotSource): Promise<string>;
-  /** For a volume that is being restored. */
+  /** Opens a backup for reading, to restore a volume from it. */
   open(access: RepositoryAccess, backup: string): Promise<VolumeBackup>;
-  /** Ends the child process. What was not answered is rejected. */
+  /** Stops the child process. Calls in flight are rejected. */
   close(): Promise<void>;
 }
 
 const refuse = () =>
   Promise.reject(new StoreError("unsupported", "this brick cannot work on repositories"));
 
-/** For bricks of tests that have nothing to do with backups. */
+/** A stub for tests that do not use backups. */
 export const noBackupWorker: BackupWorker = {
   make: refuse,
   test: refuse,
@@ -71,18 +69,18 @@ export const noBackupWorker: BackupWorker = {
 
 /** A complete backup in a repository. */
 export interface FoundBackup {
-  /** 64 hex digits, which prove its whole content. */
+  /** The hash of the backup's whole content, as 64 hex digits. */
   digest: string;
-  /** The name that the volume had then. */
+  /** The volume's name at the time of the backup. */
   volume: string;
   sizeBytes: number;
   /** Wall clock of the snapshot, milliseconds since 1970. */
   takenMs: number;
   /** The cluster that it came from: 32 hex digits. */
   clusterId: string;
-  /** Wall clock before which nobody can delete it; 0: it is not locked. */
+  /** The wall-clock time at which the backup's lock expires, or 0 if it has none. */
   lockedUntilMs: number;
-  /** How the worker finds it again. */
+  /** The backup's object name, which identifies it in calls to the worker. */
   backup: string;
   /** The volume's uuid in its cluster. */
   uuid: string;
@@ -90,44 +88,44 @@ export interface FoundBackup {
 
 export interface KeptBackups {
   readonly clusterId: string;
-  /** The rule counts for each of these volumes by itself. */
+  /** The retention rule applies to each of these volumes separately. */
   readonly uuids: readonly string[];
   readonly keep: KeepRule;
-  /** Backups that stay in any case: volumes are being restored from them. */
+  /** Backups to keep regardless of the rule, because volumes are being restored from them. */
   readonly used: readonly string[];
 }
 
 export interface BackupRun {
   readonly clusterId: string;
-  /** A run of the same snapshot that was interrupted goes on where it was, on any brick. */
+  /** An interrupted run of the same snapshot resumes from its checkpoint, on any brick. */
   readonly snapshot: {
     /** 32 hex digits. */
     readonly id: string;
     readonly name: string;
     readonly takenMs: number;
-    /** How many volumes it has. Each gets a backup of its own. */
+    /** The number of volumes in the snapshot. Each gets its own backup. */
     readonly volumeCount: number;
   };
-  /** A schedule asked for it, and may have its backups deleted. */
+  /** True if a schedule started the run, so that retention may delete its backups. */
   readonly isScheduled: boolean;
-  /** The most bytes per second that it sends; 0: no limit. */
+  /** The upload limit in bytes per second, or 0 for no limit. */
   readonly rateBytes: number;
   readonly volumes: readonly VolumeToBackUp[];
-  /** Called now and then, at least once a second while there is news. */
+  /** Reports progress, at least once a second while there is any. */
   report(report: BackupReport): void;
   /**
-   * Whether the snapshot still exists, so that all that was read from it is right. To be asked
-   * right before the backups are published; if it is false, the run rejects.
+   * Confirms that the snapshot still exists, so that the data read from it is valid. Called right
+   * before a backup is published. If it returns false, the run rejects.
    */
   confirm(): Promise<boolean>;
-  /** Ends the run. What it has sent can be used by the next one. */
+  /** Aborts the run. The next run can reuse the data uploaded so far. */
   readonly signal: AbortSignal;
 }
 
 export interface VolumeToBackUp {
   readonly uuid: string;
   readonly name: string;
-  /** The digest of its backup that the source compares with; "": it compares with none. */
+  /** The digest of the earlier backup that `source` compares with, or "" for a full backup. */
   readonly base: string;
   readonly source: SnapshotSource;
 }

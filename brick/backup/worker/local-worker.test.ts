@@ -6,7 +6,7 @@ import { MemoryServers } from "../store/testing/memory-servers.ts";
 import { memoryKv } from "../testing/memory-kv.ts";
 import { LocalWorker } from "./local-worker.ts";
 
-test("a damaged backup fails each prune, and still backup servers get what they missed", async () => {
+test("backup servers are repaired even when a damaged backup makes the prune fail", async () => {
   const servers = new MemoryServers({ dataCount: 2, parityCount: 2 });
   const { store, clock } = servers;
   await Repository.create(store, "", { id: "a".repeat(32), madeMs: 0 }, new Map());

@@ -44,25 +44,25 @@ export interface LocalWorkerDeps {
   /** Unpredictable bytes. */
   random(bytes: number): Buffer;
   openStore(access: RepositoryAccess): BackupStore;
-  /** The cache of what the repository of that id has. */
+  /** Opens the block cache for the repository with this id. */
   openKnown(repository: string): Promise<KnownBlocks>;
   /** Files that tell how to read a repository without END. */
   readonly guide: ReadonlyMap<string, Buffer>;
 }
 
-/** The speed is that of the last seconds. */
+/** The window over which the reported speed is measured. */
 const speedMs = 10_000;
 const readersMax = 16;
 const reserveEveryMs = 12 * 3_600_000;
-/** A repository whose key nobody has seen can be made anew for this long. */
+/** How long an empty repository may be recreated, in case its key was never shown. */
 const anewMsMax = 3_600_000;
 
-/** Does all work on repositories in this process. */
+/** The `BackupWorker` that runs repository operations in the current process. */
 export class LocalWorker implements BackupWorker {
   readonly #deps: LocalWorkerDeps;
-  /** Backups that volumes are restored from, the one that was read last at the end. */
+  /** An LRU cache of readers of the backups that are being restored, most recent last. */
   readonly #readers = new Map<string, Promise<BackupReader>>();
-  /** When they were last reserved. */
+  /** When each of these backups was last locked for its restore. */
   readonly #reservedMs = new Map<string, number>();
 
   constructor(deps: LocalWorkerDeps) {
@@ -116,7 +116,7 @@ export class LocalWorker implements BackupWorker {
 
   async prune(access: RepositoryAccess): Promise<{ freedBytes: number; laterBytes: number }> {
     const { random, openStore } = this.#deps;
-    // First, because a single damaged backup makes every prune fail.
+    // Run the upkeep first, because a single damaged backup makes every prune fail.
     await openStore(access).tend?.();
     return this.#with(access, (repository) => prune({ repository, random }));
   }
@@ -219,7 +219,7 @@ export class LocalWorker implements BackupWorker {
     try {
       await this.#with(access, (repository) => reserveBackup(repository, backup));
     } catch {
-      // Perhaps the store may only be read. The restore itself tells what is wrong.
+      // The store may be read-only. Any real problem will surface in the restore itself.
     }
   }
 
@@ -237,7 +237,7 @@ export class LocalWorker implements BackupWorker {
   }
 }
 
-/** What a damaged backup means is for people to read, like the faults of the store. */
+/** Converts backup errors to StoreErrors, whose messages are shown to the user. */
 async function asStoreError<Result>(result: Promise<Result>): Promise<Result> {
   try {
     return await result;
@@ -249,13 +249,13 @@ async function asStoreError<Result>(result: Promise<Result>): Promise<Result> {
   }
 }
 
-/** Whether there is no repository yet, or one that was begun just now and has nothing in it. */
+/** Whether no repository exists. A recently created, empty one is removed and counts as none. */
 async function isNew(store: BackupStore, wallMs: number): Promise<boolean> {
   const found = await store.get("repository.json");
   if (found === null) return true;
   const file = parsed(repositoryFile, found.bytes);
   if (file === null || wallMs - file.madeMs > anewMsMax) return false;
-  // The brick that began it may have died before anybody saw its key.
+  // The brick that created it may have died before showing its key.
   for await (const _ of store.list("blocks/")) return false;
   for await (const _ of store.list("archives/")) return false;
   await store.remove(["repository.json"]);
@@ -268,7 +268,7 @@ function foundBackup(
 ): FoundBackup {
   const lockedUntilMs = locks.get(name) ?? 0;
   if (record === null) {
-    // Its name is all that is left of the record.
+    // The record is damaged, so only its name is left to go by.
     const about = { digest: digestInName(name), takenMs: takenMsInName(name) };
     const unknown = { volume: "(damaged)", uuid: "", sizeBytes: 0, clusterId: "" };
     return { backup: name, ...about, ...unknown, lockedUntilMs };
@@ -296,7 +296,7 @@ class Speed {
     this.#sinceMs = clock.nowMs();
   }
 
-  /** Bytes per second, once so many bytes are done. */
+  /** Returns the speed in bytes per second, given the total bytes done so far. */
   after(doneBytes: number): number {
     const passedMs = this.#clock.nowMs() - this.#sinceMs;
     if (passedMs <= 0) return this.#last;

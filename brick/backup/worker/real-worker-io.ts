@@ -8,10 +8,10 @@ import { KnownBlocks } from "../known-blocks.ts";
 import { openStore } from "../store/open-store-io.ts";
 import { LocalWorker } from "./local-worker.ts";
 
-/** Small: looking up a block that is not cached takes microseconds, sending one takes longer. */
+/** A small cache is enough: a miss takes microseconds, far less than uploading a block. */
 const kvMemory = { kvCacheBytes: 32 * MiB, kvMemtableBytes: 16 * MiB, kvThreads: 1 } as const;
 
-/** `cacheFolder`: keeps what repositories have; it can be deleted at any time. */
+/** `cacheFolder` holds the block cache of each repository. It may be deleted at any time. */
 export function realWorker(cacheFolder: string): LocalWorker {
   const caches = new Map<string, Promise<KnownBlocks>>();
   const openKnown = (repository: string) => {
@@ -28,7 +28,7 @@ export function realWorker(cacheFolder: string): LocalWorker {
   return new LocalWorker({ clock, random: randomBytes, openStore, openKnown, guide: guide() });
 }
 
-/** What lies in every repository, so that it can be read without END. */
+/** The files copied into every repository, so that it can be read without END. */
 function guide(): Map<string, Buffer> {
   const names = ["README.txt", "restore.py"];
   return new Map(

@@ -14,7 +14,7 @@ import { freePort } from "../../harness/free-port-io.ts";
 import { handOverAccessToken } from "./server-identity-io.ts";
 import { type OpenedServer, openBackupServer } from "./server-process-io.ts";
 
-/** Backup servers as friends use them: over TLS, by access token. */
+/** Backup servers as clients use them: over TLS, with an access token. */
 
 async function openAt(folder: string, port: number, name = "lab2"): Promise<OpenedServer> {
   const listen = { host: "127.0.0.1", port };
@@ -46,7 +46,7 @@ function storeIn(accessTokens: readonly string[]) {
   });
 }
 
-test("two friends' backup servers keep a repository, and either one is enough to read it", async (t) => {
+test("a repository on two backup servers is readable from one after its restart", async (t) => {
   const folders = [makeFolder(t), makeFolder(t)];
   const ports = [await freePort(), await freePort()];
   const servers = await Promise.all(folders.map((folder, index) => openAt(folder, ports[index]!)));
@@ -80,7 +80,7 @@ test("nothing is sent to a server with another certificate", async (t) => {
   }
 });
 
-test("a machine that takes connections and says nothing is given up soon", async (t) => {
+test("connecting to a server that never completes the handshake times out", async (t) => {
   const server = createServer();
   t.after(() => server.close());
   const port = await freePort();
@@ -93,7 +93,7 @@ test("a machine that takes connections and says nothing is given up soon", async
   await assert.rejects(() => store.get("a"), /no connection within 200 ms/);
 });
 
-test("only a terminal shows the access token, and logs say where it is", (t) => {
+test("the access token is shown only on a terminal, and otherwise goes to a file", (t) => {
   const folder = makeFolder(t);
   assert.match(
     handOverAccessToken(folder, "endisk-backup://secret", true),
@@ -108,7 +108,7 @@ test("only a terminal shows the access token, and logs say where it is", (t) => 
   }
 });
 
-test("a folder keeps its backup server's name", async (t) => {
+test("a backup server's folder cannot be opened under another name", async (t) => {
   const folder = makeFolder(t);
   const port = await freePort();
   const server = await openAt(folder, port);

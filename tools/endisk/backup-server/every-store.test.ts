@@ -18,7 +18,7 @@ import { freePort } from "../../harness/free-port-io.ts";
 import { restoreToFile } from "../client/restore-file-io.ts";
 import { openBackupServer } from "./server-process-io.ts";
 
-/** A volume goes into each kind of store, and comes back without any cluster. */
+/** Backs up a volume to each kind of store, and restores it without a cluster. */
 
 const nowhere: RepositoryAccess = {
   address: "",
@@ -42,7 +42,7 @@ function makeFolder(t: TestContext): string {
   return folder;
 }
 
-/** `beforeRestore`: what goes wrong in the meantime. */
+/** `beforeRestore` injects a failure between the backup and the restore. */
 async function backUpAndRestore(
   t: TestContext,
   place: Partial<RepositoryAccess>,
@@ -72,17 +72,17 @@ async function backUpAndRestore(
   assert.ok(readFileSync(path).equals(snapshot.bytes()));
 }
 
-test("a folder", async (t) => {
+test("a volume is backed up to a folder and restored from it", async (t) => {
   await backUpAndRestore(t, { address: makeFolder(t) });
 });
 
-test("an S3-compatible store", async (t) => {
+test("a volume is backed up to an S3-compatible store and restored from it", async (t) => {
   const { origin, credentials, close } = await startServer();
   t.after(close);
   await backUpAndRestore(t, { address: "s3://lab2/end", endpoint: origin, ...credentials });
 });
 
-test("four backup servers, of which two are gone when the data is needed", async (t) => {
+test("a volume backed up to four backup servers is restored with two of them down", async (t) => {
   const servers = await Promise.all(
     ["lab1", "lab2", "lab3", "lab4"].map(async (name) => {
       const port = await freePort();

@@ -9,10 +9,10 @@ import { schemaFault } from "../command-line/failure.ts";
 import { syncFolder } from "../data-folder/sync-folder-io.ts";
 
 /**
- * What makes a backup server: its name, what its friend proves itself with, and its certificate.
+ * A backup server's persistent identity: its name, its client's credentials and its certificate.
  */
 
-/** Lies beside the folder with the friend's objects, and marks the backup server's folder. */
+/** The file that holds the identity, and marks a folder as a backup server's. */
 export const identityFileName = "room.json";
 const accessTokenFileName = "access-token.txt";
 
@@ -28,10 +28,10 @@ const identitySchema = z.object({
 
 export type ServerIdentity = z.infer<typeof identitySchema>;
 
-/** Nobody replaces it, and its friend compares only its fingerprint. */
+/** The certificate is never renewed, since clients check only its fingerprint. */
 const validMs = 100 * 365 * 24 * 3_600_000;
 
-/** Reads the backup server in this folder, or makes one there. */
+/** Reads the identity stored in this folder, or creates one there. */
 export function establishServer(folder: string, name: string): ServerIdentity {
   const known = readServer(folder);
   if (known === null) return makeServer(folder, name);
@@ -86,8 +86,8 @@ function makeServer(folder: string, name: string): ServerIdentity {
 }
 
 /**
- * How the owner gets the access token. It holds a secret, so only a terminal shows it. Otherwise it
- * goes to a file, because many people may read the logs of a service.
+ * Returns the message that gives the owner the access token. The token is secret, so it is shown
+ * only on a terminal. Otherwise it goes to a file, because many people may read a service's logs.
  */
 export function handOverAccessToken(
   folder: string,

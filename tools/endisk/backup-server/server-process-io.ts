@@ -11,7 +11,7 @@ export interface BackupServerOptions {
   readonly folder: string;
   readonly sizeBytes: number;
   readonly listen: Address;
-  /** "HOST:PORT", where the friend reaches it. */
+  /** The "HOST:PORT" at which clients reach the server. */
   readonly address: string;
   log(line: string): void;
 }
@@ -19,7 +19,7 @@ export interface BackupServerOptions {
 export interface OpenedServer {
   readonly accessToken: string;
   readonly usedBytes: number;
-  /** Resolves when the requests that had begun are answered. */
+  /** Resolves once the requests in flight have been answered. */
   close(): Promise<void>;
 }
 

@@ -47,7 +47,7 @@ export class MemoryServers {
     this.store = this.open();
   }
 
-  /** The same backup servers, or the first of them, as another machine uses them. */
+  /** Opens the first `serverCount` servers as another, independent client. */
   open(serverCount = this.servers.length): ServersStore {
     const links = this.servers.slice(0, serverCount).map((server, index) => {
       const about = { name: `backup server ${index + 1}`, sizeBytes: 1000 };
@@ -63,10 +63,10 @@ export class MemoryServers {
     });
   }
 
-  /** These backup servers do not answer, and all others do. */
+  /** Takes these servers down, and brings all others up. */
   async setAway(away: readonly MemoryServer[]): Promise<void> {
     for (const server of this.servers) server.faults.isAway = away.includes(server);
-    // Backup servers that have not answered are asked again after a while.
+    // Wait out the client's backoff for servers that were down.
     await this.sleep(700_000);
   }
 
@@ -75,7 +75,7 @@ export class MemoryServers {
     return this.time.until(end, forMs);
   }
 
-  /** How many backup servers have something of the object. */
+  /** The number of servers that hold a fragment of the object. */
   holdersOf(name: string): number {
     return this.servers.filter(({ objects }) => objects.has(name)).length;
   }

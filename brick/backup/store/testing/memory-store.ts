@@ -17,15 +17,15 @@ interface MemoryObject {
   lockedUntilMs: number;
 }
 
-/** What may go wrong. All of it can be changed at any time. */
+/** Faults to inject. Tests may change them at any time. */
 export interface MemoryStoreFaults {
-  /** Each call takes this long. A change takes effect at a random moment of it. */
+  /** The duration of each call. A change takes effect at a random point within it. */
   delayMs: number;
   /** Every call fails. */
   isAway: boolean;
-  /** How often a call fails before it has done anything, 0 to 1. */
+  /** The probability that a call fails without any effect. */
   failChance: number;
-  /** How often a change happens, but its answer is lost, 0 to 1. */
+  /** The probability that a change takes effect but its answer is lost. */
   lostAnswerChance: number;
   capacityBytes: number;
   /** Many stores ignore locks. */
@@ -43,7 +43,7 @@ export class MemoryStore implements BackupStore {
     capacityBytes: Number.POSITIVE_INFINITY,
     canLock: true,
   };
-  /** For tests that look at what lies there, or damage it. */
+  /** Exposed so that tests can inspect or damage objects. */
   readonly objects = new Map<string, MemoryObject>();
   readonly #clock: Clock;
   readonly #prng: Prng;

@@ -8,10 +8,7 @@ import { BackupServer } from "../../server/backup-server.ts";
 import { createHttpsServer } from "../../server/backup-server-io.ts";
 import { FolderStore } from "../folder-store-io.ts";
 
-/**
- * A backup server on this machine, over plain HTTP: the small S3 server that always examines the
- * client.
- */
+/** A local backup server over plain HTTP, which serves as the S3 server for the client's tests. */
 
 export interface ServerRig {
   readonly folder: string;
@@ -19,7 +16,7 @@ export interface ServerRig {
   readonly origin: string;
   readonly credentials: { readonly accessKeyId: string; readonly secretAccessKey: string };
   readonly clock: { aheadMs: number };
-  /** What has gone over its connections, both ways. */
+  /** The bytes sent and received over the server's connections. */
   trafficBytes(): number;
   close(): Promise<void>;
 }

@@ -3,7 +3,7 @@ import { describe, test } from "node:test";
 import { Prng } from "../../../host/prng.ts";
 import { type BackupStore, StoreError, type StoreFault } from "../backup-store.ts";
 
-/** One test suite for all stores: what the backups may rely on. */
+/** The conformance tests that every `BackupStore` must pass. */
 
 export interface StoreRig {
   readonly store: BackupStore;
@@ -21,11 +21,11 @@ export const realTime: Pick<StoreRig, "nowMs" | "sleep"> = {
 
 export interface StoreTraits {
   /**
-   * What a lock does here. "hides": the store keeps versions, so a put hides the locked object
-   * behind a newer one.
+   * How the store treats a put over a locked object. A versioned store "hides" it under a new
+   * version.
    */
   readonly locks: "refuses" | "hides" | "unsupported";
-  /** Stores where tests leave locked objects behind need other names each time. */
+  /** A fresh name prefix, for stores in which earlier test runs left locked objects. */
   readonly folder?: string;
 }
 
@@ -107,7 +107,7 @@ export function examineStore(
       assert.deepEqual(await namesIn(store, `${folder}/nothing/here/`), []);
       for await (const { name, sizeBytes, storedMs } of store.list(`${folder}/list/`)) {
         assert.equal(sizeBytes, name.length);
-        // The clock may be another machine's, and its seconds may be whole.
+        // The store's clock may be skewed, and may round to whole seconds.
         assert.ok(Math.abs(storedMs - fromMs) < 120_000, `${name} was stored at ${storedMs}`);
       }
       await store.remove(names);
@@ -168,7 +168,7 @@ export function examineStore(
         await rejectsWith("locked", () => store.put(name, [Buffer.from("other")]));
       }
       assert.deepEqual(await textOf(store, name), ["kept", 4]);
-      // The second, shorter lock would have ended by now.
+      // The second, shorter lock would have expired by now.
       await rig.sleep(Math.max(0, untilMs - 1500 - rig.nowMs()));
       await rejectsWith("locked", () => store.remove([name]));
       // Some stores count whole seconds.

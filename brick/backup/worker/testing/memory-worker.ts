@@ -20,14 +20,14 @@ import type {
 type Content = ReadonlyMap<number, Buffer>;
 type StoredBackup = FoundBackup & { readonly content: Content };
 
-/** Repositories that outlive every brick, and may be out of reach. */
+/** Simulated repositories, which survive brick crashes and can be made unreachable. */
 export class MemoryRepositories {
-  /** By address. A repository that was not made is not here. */
+  /** The backups of each created repository, by its address. */
   readonly backups = new Map<string, StoredBackup[]>();
   readonly identities = new Map<string, string>();
-  /** Every call fails with this; null: all is well. */
+  /** If set, every call fails with this fault. */
   fault: StoreFault | null = null;
-  /** Runs that were begun, and grains that were read for them. */
+  /** Counters of the runs started and the grains that they read. */
   runs = 0;
   grainsRead = 0;
 
@@ -78,23 +78,23 @@ export class MemoryWorker implements BackupWorker {
 
   async remove(access: RepositoryAccess, backup: string): Promise<void> {
     const found = this.#repositories.of(access);
-    const at = found.findIndex((one) => one.backup === backup);
+    const at = found.findIndex((stored) => stored.backup === backup);
     if (at >= 0 && found[at]!.lockedUntilMs > 0) throw new StoreError("locked", "it is locked");
     if (at >= 0) found.splice(at, 1);
   }
 
   async lock(access: RepositoryAccess, backup: string, untilMs: number): Promise<void> {
-    const found = this.#repositories.of(access).find((one) => one.backup === backup)!;
+    const found = this.#repositories.of(access).find((stored) => stored.backup === backup)!;
     found.lockedUntilMs = Math.max(found.lockedUntilMs, untilMs);
   }
 
   async expire(access: RepositoryAccess, { uuids, keep, used }: KeptBackups): Promise<void> {
     for (const uuid of uuids) {
-      const [newest, ...others] = (await this.list(access)).filter((one) => one.uuid === uuid);
+      const [newest, ...others] = (await this.list(access)).filter((found) => found.uuid === uuid);
       const kept = keptBy(keep, newest === undefined ? [] : [newest, ...others]);
-      for (const one of others) {
-        const isNeeded = kept.includes(one) || used.includes(one.backup);
-        if (one.lockedUntilMs === 0 && !isNeeded) await this.remove(access, one.backup);
+      for (const older of others) {
+        const isNeeded = kept.includes(older) || used.includes(older.backup);
+        if (older.lockedUntilMs === 0 && !isNeeded) await this.remove(access, older.backup);
       }
     }
   }
@@ -129,7 +129,7 @@ export class MemoryWorker implements BackupWorker {
       const about = { digest, volume: name, sizeBytes: source.sizeBytes, takenMs, uuid };
       const stored = this.#repositories.of(access);
       const backup = `${id} ${uuid}`;
-      const isThere = stored.some((one) => one.backup === backup);
+      const isThere = stored.some((known) => known.backup === backup);
       const { clusterId } = run;
       if (!isThere) stored.push({ ...about, backup, clusterId, lockedUntilMs: 0, content });
       backups.push({ uuid, digest });
@@ -143,7 +143,7 @@ export class MemoryWorker implements BackupWorker {
     { uuid, base, source }: VolumeToBackUp,
   ): Promise<Content> {
     const stored = this.#repositories.of(access);
-    const old = stored.findLast((one) => one.uuid === uuid && one.digest === base)?.content;
+    const old = stored.findLast((known) => known.uuid === uuid && known.digest === base)?.content;
     const content = new Map<number, Buffer>();
     const grainCount = source.sizeBytes / grainBytes;
     for (let first = 0; first < grainCount; first += grainsPerShardRun) {
@@ -169,7 +169,7 @@ export class MemoryWorker implements BackupWorker {
   }
 
   async open(access: RepositoryAccess, backup: string) {
-    const found = this.#repositories.of(access).find((one) => one.backup === backup);
+    const found = this.#repositories.of(access).find((stored) => stored.backup === backup);
     if (found === undefined) throw new StoreError("wrong", `there is no backup ${backup}`);
     return {
       sizeBytes: found.sizeBytes,
