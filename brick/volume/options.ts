@@ -1,26 +1,26 @@
 import { KiB, MiB } from "../sizes.ts";
 
 export interface VolumeOptions {
-  /** Shorter pieces travel inside the map update; 0 stores each chunk on bricks of its own. */
+  /** Pieces shorter than this travel inside the map update. 0 disables inlining. */
   readonly inlineMaxBytes: number;
-  /** A command that has not ended after this is answered `unavailable`. */
+  /** A command that takes longer than this fails with `unavailable`. */
   readonly operationDeadlineMs: number;
-  /** Sequences from the oldest unsettled to the newest sent, per shard. */
+  /** The window of map operations per shard, from the oldest unsettled to the newest sent. */
   readonly shardWindowMax: number;
   /** Pieces of one command in flight at a time. */
   readonly piecesInFlightMax: number;
   /** A map request without an answer is sent again after this. */
   readonly mapTimeoutMs: number;
-  /** A chunk request without an answer is given up after this. */
+  /** The timeout for a chunk request. */
   readonly chunkTimeoutMs: number;
-  /** How long a chunk request may take at first before another brick is asked too. */
+  /** The initial delay before a chunk request is hedged, until a brick's latency is known. */
   readonly hedgeMs: number;
   /** Grains fetched ahead of a sequential read in one look-up. */
   readonly lookupAheadGrains: number;
   readonly mapCacheGrainsMax: number;
   readonly mapCacheCellsMax: number;
   readonly chunkCacheBytes: number;
-  /** Bytes fetched ahead of reads and not asked for yet, over all volumes. */
+  /** The limit for prefetched, unused bytes, over all volumes. */
   readonly readAheadBytes: number;
 }
 

@@ -2,19 +2,18 @@ import type { ChunkPart } from "../map/table/grain.ts";
 import type { BrickNumber } from "../sizes.ts";
 
 /**
- * What one map operation of a command changes. It is a part of one grain, with data or (an unmap)
- * without; or, with a `grainCount`, several whole grains of one shard run that are unmapped
- * together.
+ * The unit of a change that one map operation commits: a write or unmap within one grain or, if
+ * `grainCount` is set, an unmap of whole grains within one shard run.
  */
 export interface Piece {
   grain: number;
   /** Whole grains; 0 for a piece inside one grain. */
   grainCount: number;
-  /** In the grain; 0 for several grains. */
+  /** The first sector within the grain; 0 if `grainCount` is set. */
   firstSector: number;
-  /** 0 for several grains. */
+  /** 0 if `grainCount` is set. */
   sectorCount: number;
-  /** null: the range becomes unmapped. */
+  /** Null for an unmap. */
   data: Buffer[] | null;
   lengthBytes: number;
   /** A copy has no data: it refers to a chunk that the map names already. */
@@ -23,7 +22,7 @@ export interface Piece {
   renewals?: number;
   /** The domain whose key the data are encrypted with (crypt/volume-cipher.ts). */
   keyDomain?: number;
-  /** Parts of grains that land together or not at all; then only `grain`, the first one, is set. */
+  /** Pieces that commit atomically. If set, `grain` is their first grain. */
   group?: readonly Piece[];
 }
 

@@ -5,7 +5,7 @@ export type CommandKind = "read" | "write" | "unmap" | "copy";
 
 /** A command that has waited for so long is stalled. */
 export const stalledAfterMs = 5000;
-/** It counts for a while longer, because the host's next try begins a new wait. */
+/** A stall stays reported for this long, because the host's retry starts a new wait. */
 const stalledToldMs = 2 * stalledAfterMs;
 
 /** Plain counters of one brick's volume I/O; they only grow. */
@@ -58,7 +58,7 @@ export class VolumeStats {
     this.#stalledMs.set(uuid, nowMs);
   }
 
-  /** The uuids of volumes that have a stalled command, or had one a moment ago. */
+  /** The uuids of the volumes that had a stalled command within `stalledToldMs`. */
   stalledVolumes(nowMs: number): string[] {
     for (const [uuid, seenMs] of this.#stalledMs) {
       if (nowMs - seenMs > stalledToldMs) this.#stalledMs.delete(uuid);
@@ -83,11 +83,11 @@ export class VolumeStats {
   }
 }
 
-/** Called with what was observed; must be cheap and must not throw. */
+/** Observers of volume I/O. They must be cheap and must not throw. */
 export interface VolumeHooks {
   /** A command on a volume has ended after this long; `doneBytes` is 0 after a fault. */
   answered(kind: CommandKind, elapsedMs: number, volume: string, doneBytes: number): void;
-  /** A chunk lacks a good copy on this brick: something for repair. */
+  /** Requests repair of a chunk whose copy on this brick is missing or damaged. */
   repairNote(key: Buffer, brick: number, what: "missing" | "damaged"): void;
   /** A read has failed because no brick has this chunk. */
   chunkLost?(key: Buffer): void;

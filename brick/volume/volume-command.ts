@@ -39,7 +39,7 @@ export type VolumeCommand =
 /** A `VolumeRead` for a read, a `VolumeAllocation` for an allocation, else a `VolumeDone`. */
 export type VolumeResult = VolumeDone | VolumeRead | VolumeAllocation;
 
-/** The commands as methods. `Caller` says for whom a command is carried out. */
+/** Convenience methods that build each command. `Caller` identifies who issued it. */
 export abstract class VolumeCommands<Caller> {
   abstract run(command: VolumeCommand, caller?: Caller): Promise<VolumeResult>;
 
@@ -97,10 +97,7 @@ export function commandBytes(command: VolumeCommand): number {
   return "data" in command ? lengthOf(command.data) : command.lengthBytes;
 }
 
-/**
- * Whether the command is longer than one of its type may be, or compares more or less than it
- * writes.
- */
+/** Whether the command exceeds its size limit, or its compare and write lengths differ. */
 export function isTooLong(command: VolumeCommand, lengthBytes: number): boolean {
   switch (command.type) {
     case "compareAndWrite":

@@ -3,8 +3,8 @@ import type { NexusId, UnitOutcome, UnitRecord } from "../logical-unit/unit-reco
 import type { LentMemory } from "../memory/lent-memory.ts";
 
 /**
- * A thin disk as a portal offers it, on whichever brick it is served. Ranges are in bytes and
- * aligned to sectors. The iSCSI target above knows nothing else of the cluster.
+ * The interface between the iSCSI target and the cluster: a thin disk that behaves the same at
+ * every portal, whichever brick serves it. Ranges are in bytes and aligned to sectors.
  */
 export interface Volume {
   readonly info: VolumeInfo;
@@ -18,13 +18,13 @@ export interface Volume {
    * the volume until then and may be kept by its caches after: never write into them again.
    */
   write(offsetBytes: number, data: readonly Buffer[], task?: VolumeTask): Promise<VolumeDone>;
-  /** WRITE ATOMIC: as a write, but of the whole range or of nothing, whatever fails meanwhile. */
+  /** WRITE ATOMIC: writes either the whole range or nothing, whatever fails meanwhile. */
   writeAtomic(offsetBytes: number, data: readonly Buffer[], task?: VolumeTask): Promise<VolumeDone>;
   /** Makes the range read as zeros and gives its space back; durable when it resolves ok. */
   unmap(offsetBytes: number, lengthBytes: number, task?: VolumeTask): Promise<VolumeDone>;
   /**
-   * COMPARE AND WRITE: when the range reads as `compare`, writes `data` (as long as it), with
-   * nothing of another command between; else fault "miscompare". Atomic over all portals.
+   * COMPARE AND WRITE: writes `data` if the range equals `compare`, which has the same length, and
+   * otherwise fails with "miscompare". It is atomic across all portals.
    */
   compareAndWrite(
     offsetBytes: number,
@@ -32,12 +32,12 @@ export interface Volume {
     data: readonly Buffer[],
     task?: VolumeTask,
   ): Promise<VolumeDone>;
-  /** ORWRITE: sets the bits that are set in `data`, with nothing of another command between. */
+  /** ORWRITE: atomically sets the bits that are set in `data`. */
   orWrite(offsetBytes: number, data: readonly Buffer[], task?: VolumeTask): Promise<VolumeDone>;
   /**
-   * Makes the range at `offsetBytes` read as `source` reads. It edits the map alone; data move only
-   * when one of the two volumes is encrypted. `source.uuid` may be this volume's own, and the two
-   * ranges may overlap.
+   * Copies a range from `source` by editing only the map. Data moves only if a volume is encrypted
+   * or the target's pinned copy lacks it. The source may be this volume, and the ranges may
+   * overlap.
    */
   copyFrom(
     source: { readonly uuid: string; readonly offsetBytes: number },
@@ -56,26 +56,25 @@ export interface Volume {
   /** The SCSI state that all portals share, as this brick knows it now. */
   unit(): UnitRecord;
   /**
-   * Changes it. Resolves when the change is committed, every reachable brick knows it (and the
-   * gateway acts by it), and the commands that it ends have settled everywhere: none of them takes
-   * effect after the answer. Resolves with the device server's answer.
+   * Changes the shared SCSI state and resolves with the SCSI outcome. By then the change is
+   * committed, every reachable brick has applied it, and no command that it aborts can take effect.
    */
   changeUnit(change: UnitChange): Promise<UnitChanged>;
-  /** `unit()` as new as this call. */
+  /** Like `unit()`, but includes every change committed before this call. */
   freshUnit(): Promise<{ ok: true; unit: UnitRecord } | { ok: false; fault: VolumeFault }>;
   /**
-   * Calls back on each newer record, before any command is checked against it. What the watcher
-   * returns resolves when the commands of its portal that the new notices end have settled.
+   * Calls the watcher with each newer record, before any command is checked against it. The
+   * watcher's promise must resolve once its portal's commands that the record aborts have drained.
    */
   watchUnit(watcher: UnitWatcher): { stop(): void };
   /**
-   * Where the unit is served, for ALUA: the state of each target port (brick number). While nobody
-   * serves it, as after a start, the port that is asked expects to be the one.
+   * For ALUA: the state of each target port (brick number). While no gateway serves the volume, as
+   * after a start, this brick reports its own port as optimized.
    */
   ports(): readonly VolumePort[];
   /** Moves the attachment to the gateway of a target port (SET TARGET PORT GROUPS). */
   moveTo(targetPort: number): Promise<VolumeDone>;
-  /** Space behind the volume, for thin-provisioning thresholds. */
+  /** The space available to the volume, for thin-provisioning thresholds. */
   space(): VolumeSpace;
 }
 
@@ -92,23 +91,23 @@ export interface VolumePort {
 export interface VolumeSpace {
   /** Bytes of the volume that are mapped, as far as known here. */
   readonly usedBytes: number;
-  /** What can still be written, by the bricks' free space with every copy on another brick. */
+  /** Bytes that can still be written, given free space and each copy on a different brick. */
   readonly freeBytes: number;
   /** Used and total bytes of all bricks, each copy counted. */
   readonly poolUsedBytes: number;
   readonly poolBytes: number;
 }
 
-/** Facts of a volume that its SCSI identity is made of. */
+/** The metadata from which a volume's SCSI identity is derived. */
 export interface VolumeInfo {
   readonly name: string;
   /** 32 hex digits; stable over the volume's life, different for a clone. */
   readonly uuid: string;
   /** 32 hex digits; no other volume has it, in any cluster or at any time. */
   readonly wwn: string;
-  /** Its data are encrypted; absent: they are not. */
+  /** The id of the volume's encryption key. Absent if the volume is not encrypted. */
   readonly keyDomain?: number;
-  /** Nobody may write to it; absent: hosts may. */
+  /** True if hosts may not write to the volume. */
   readonly readOnly?: boolean;
   /** May change while the volume is attached: read `info` anew. */
   readonly sizeBytes: number;
@@ -121,31 +120,27 @@ export interface Cancellable {
 /** The connection over which a command came. */
 export interface HostConnection {
   /**
-   * Whether the host has closed or reset it. This asks the kernel, which knows before the event
-   * loop does: the end lies behind unread commands, and a paused process handles events in any
-   * order.
+   * Whether the host has closed or reset the connection. This asks the kernel, which knows before
+   * the event loop does: the close is queued after unread commands, and a paused process handles
+   * events in any order.
    */
   isClosedByHost(): boolean;
 }
 
 /**
- * The life of one command, so that task management can settle it: `cancel` asks the volume to
- * bring the operation to its end soon, either landed or certain never to land. The operation's
- * promise still tells which (fault "cancelled": it never lands).
+ * A handle that lets task management abort one command. After `cancel`, the operation soon either
+ * commits or becomes certain never to. Its promise tells which: the fault "cancelled" means never.
  */
 export class VolumeTask {
-  /** The initiator's nexus, for reservations; null: the command is the cluster's own. */
+  /** The initiator's nexus, for reservations. Null for the cluster's own commands. */
   readonly nexus: NexusId | null;
   /**
-   * `noticeNext` of the unit when the command began. A later notice that ends the tasks of its
-   * nexus ends this one, wherever it is in flight.
+   * The unit's `noticeNext` when the command began. Any later notice that aborts the tasks of this
+   * nexus also aborts this command, wherever it is in flight.
    */
   readonly noticeNext: number;
   cancelled = false;
-  /**
-   * The memory that the data of a write lie in, when the command does nothing else. The volume
-   * gives it back as soon as it needs the data no more.
-   */
+  /** The pooled memory of a plain write's data. The volume releases it once it is done with it. */
   memory: LentMemory | null = null;
   /**
    * The operation in flight for the task. It is an object because V8 keeps everything that a
@@ -182,23 +177,23 @@ export class VolumeTask {
 }
 
 export type VolumeFault =
-  /** A holder, a shard or the quorum is away: the initiator may try again. Nothing is lost. */
+  /** A chunk holder, a shard or the quorum is unreachable. No data is lost, so retry. */
   | { code: "unavailable"; reason: string }
-  /** The bricks are full: SCSI 27/07. The write did not land. */
+  /** The bricks are full: SCSI 27/07. The write did not commit. */
   | { code: "no_space" }
   /** The range passes the end of the volume. */
   | { code: "out_of_range"; sizeBytes: number }
-  /** Every brick that is not failed has answered absent or damaged. */
+  /** The data is lost: every brick that has not failed reports its chunk absent or damaged. */
   | { code: "lost"; offsetBytes: number }
-  /** The task was cancelled and can never land. */
+  /** The task was cancelled and can never commit. */
   | { code: "cancelled" }
   /** The volume was deleted. */
   | { code: "deleted" }
   /** Another initiator has reserved the unit. */
   | { code: "reservation_conflict" }
-  /** COMPARE AND WRITE found a difference, at this byte of the range. Nothing landed. */
+  /** COMPARE AND WRITE found a difference at this byte of the range, and wrote nothing. */
   | { code: "miscompare"; offsetBytes: number }
-  /** The unit is being sanitized, or was in vain. */
+  /** The unit is being sanitized, or its last sanitize failed. */
   | { code: "sanitizing" };
 
 export type VolumeRead =
@@ -214,7 +209,7 @@ export type VolumeAllocation =
   | { ok: true; runs: readonly AllocationRun[] }
   | { ok: false; fault: VolumeFault };
 
-/** What a portal can offer to initiators, at this moment. */
+/** The volumes and portals that a portal currently offers to initiators. */
 export interface VolumeDirectory {
   /** Every volume that may be logged in to, sorted by name. */
   list(): VolumeInfo[];
@@ -227,7 +222,7 @@ export interface VolumeDirectory {
   portals(): { address: string; tag: number }[];
 }
 
-/** Where a copy reads. */
+/** The volume and offset from which a copy reads. */
 export interface CopySource {
   readonly uuid: string;
   readonly offsetBytes: number;

@@ -18,7 +18,7 @@ import type { VolumePort } from "../volume.ts";
 import { decodeMove, encodeMove } from "./move-messages.ts";
 import type { Submitted } from "./unit-coordinator.ts";
 
-/** The command of the control plane that makes and moves attachments. */
+/** The control-plane command that creates or moves an attachment. */
 export interface AttachCommand {
   readonly type: "attach";
   readonly uuid: string;
@@ -36,10 +36,7 @@ export interface AttachmentsDeps {
   state(): ClusterState;
   submit(command: AttachCommand): Promise<Submitted>;
   leaseValid(): boolean;
-  /**
-   * Whether this brick may begin to serve the volume: it has the key, and no retired key is left
-   * here.
-   */
+  /** Whether this brick may start serving the volume: it has the key and holds no retired key. */
   isReady(volume: VolumeRecord): boolean;
   /** Whether this brick may go on serving the volume. */
   hasKey(volume: VolumeRecord): boolean;
@@ -48,25 +45,25 @@ export interface AttachmentsDeps {
   wake(): void;
 }
 
-/** An attachment that was refused is tried again after this. */
+/** The delay before a refused attachment is requested again. */
 export const attachAgainMs = 100;
-/** Commands in flight get this long to end before their volume is handed over. */
+/** How long a handover waits for the commands in flight to drain. */
 const handOverMsMax = 2000;
 const handOverPollMs = 5;
 
 /**
- * The gateways of the attachments that this boot of this brick holds, and how attachments are taken
- * and handed over.
+ * Only one gateway may serve a volume at a time: the one that holds its attachment in the cluster
+ * state. This class acquires attachments on demand, hands them over, and owns their gateways.
  */
 export class Attachments {
   readonly #deps: AttachmentsDeps;
   /** By volume uuid. A gateway serves a single attachment epoch. */
   readonly #gateways = new Map<string, Gateway>();
-  /** Volumes whose attachment was requested, or refused, a moment ago. */
+  /** Volumes whose attachment is being requested, or was requested within `attachAgainMs`. */
   readonly #attaching = new Set<string>();
-  /** Volumes that are being handed over: their gateways begin nothing new. */
+  /** Volumes that are being handed over. Their gateways accept no new commands. */
   readonly #handingOver = new Set<string>();
-  /** Epochs that a shard has refused: a newer one exists, which this brick does not know yet. */
+  /** Fenced epochs: a newer attachment exists, though this brick's state may not show it yet. */
   readonly #fenced = new Set<number>();
   #closed = false;
 
@@ -81,8 +78,7 @@ export class Attachments {
   }
 
   /**
-   * Where the volume is served: here, on another brick, or nowhere; then an attachment is
-   * requested.
+   * Finds the volume's gateway, local or remote. If none, requests an attachment and returns null.
    */
   locateOrAttach(uuid: string): { gateway: Gateway } | { at: AttachmentRecord } | null {
     const held = this.#deps.state().attachments[uuid];
@@ -118,8 +114,8 @@ export class Attachments {
   }
 
   /**
-   * The gateway of that epoch, for what another brick asks of it. The others send everything here
-   * as long as this brick holds the attachment. So if it needs another epoch, it asks for one now.
+   * The gateway of that epoch, for a forwarded command. Other bricks keep forwarding here while
+   * this brick holds the attachment, so if its epoch is unusable, a new one is requested now.
    */
   serving(uuid: string, epoch: number): Gateway | undefined {
     const found = this.locateOrAttach(uuid);
@@ -148,7 +144,7 @@ export class Attachments {
     return held !== undefined && this.answers(held);
   }
 
-  /** For ALUA: every port that may come back, and how the volume is reached there. */
+  /** For ALUA: the access state of the port on each brick that is not failed or removed. */
   ports(uuid: string): VolumePort[] {
     const state = this.#deps.state();
     const { self } = this.#deps;
@@ -177,7 +173,7 @@ export class Attachments {
       calls.tell(held.brick, messageType.volumeMove, encodeMove({ uuid, epoch: held.epoch, to }));
     } else {
       const by = { brick: self, boot: boot() };
-      this.#ask(uuid, { brick: to, boot: successor.boot, expectEpoch: held?.epoch ?? 0, by });
+      this.#requestAttach(uuid, { brick: to, boot: successor.boot, expectEpoch: held?.epoch ?? 0, by });
     }
     return false;
   }
@@ -186,8 +182,7 @@ export class Attachments {
     for (const [uuid, gateway] of this.#gateways) {
       const volume = volumeByUuid(state, uuid);
       if (volume === undefined) this.#end(uuid, "deleted");
-      // A new gateway under the same epoch would reuse sequences, so the next one needs a new
-      // epoch.
+      // Fence the epoch: a new gateway under the same epoch would reuse sequence numbers.
       else if (!this.#deps.hasKey(volume)) this.onFenced(gateway.epoch);
       // The volume was rolled back.
       else if (volume.branch !== gateway.attached.branch) this.onFenced(gateway.epoch);
@@ -229,10 +224,10 @@ export class Attachments {
     // Leave the volume to a brick that can serve it.
     if (volume === undefined || !this.#deps.isReady(volume)) return;
     const me = { brick: this.#deps.self, boot: this.#deps.boot() };
-    this.#ask(uuid, { ...me, expectEpoch: held?.epoch ?? 0, by: me });
+    this.#requestAttach(uuid, { ...me, expectEpoch: held?.epoch ?? 0, by: me });
   }
 
-  #ask(uuid: string, command: Omit<AttachCommand, "type" | "uuid">): void {
+  #requestAttach(uuid: string, command: Omit<AttachCommand, "type" | "uuid">): void {
     if (this.#attaching.has(uuid) || this.#closed) return;
     this.#attaching.add(uuid);
     this.#deps.submit({ type: "attach", uuid, ...command }).then(() => {
@@ -248,13 +243,13 @@ export class Attachments {
       ({ status, reachable }) => status === "up" && reachable,
     );
     if (successor === undefined) return;
-    // A volume that nobody has used since this brick took it has no gateway yet.
+    // Scan attachments, not gateways: a volume unused since it was attached has no gateway.
     for (const [uuid, held] of Object.entries(state.attachments)) {
       if (this.#isMine(held, held.epoch)) this.#handOver(uuid, successor.number);
     }
   }
 
-  /** Begins nothing new, waits for the commands in flight, and moves the attachment. */
+  /** Stops accepting commands, drains those in flight, and moves the attachment. */
   async #handOver(uuid: string, to: BrickNumber): Promise<void> {
     if (this.#handingOver.has(uuid) || this.#closed) return;
     this.#handingOver.add(uuid);
@@ -270,8 +265,8 @@ export class Attachments {
       const by = { brick, boot };
       const there = { brick: to, boot: successor!.boot };
       const moved = await this.#deps.submit({ type: "attach", uuid, ...there, expectEpoch, by });
-      // The successor may serve it from now on, also while this brick hears no news. Only after a
-      // refusal does this one go on.
+      // Unless the move was definitely refused, the successor may already serve the volume, even if
+      // this brick's state does not show it yet.
       if (moved.ok || moved.fault.code === "unavailable") this.onFenced(expectEpoch);
       await pauseFor(clock, attachAgainMs);
     }

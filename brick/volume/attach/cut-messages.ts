@@ -14,13 +14,13 @@ export interface CutRequest {
   readonly step: CutStep;
   readonly uuid: string;
   readonly epoch: number;
-  /** The generation that the shards begin. It names this try to take the snapshot. */
+  /** The generation that the shards start. It identifies this attempt at the snapshot. */
   readonly generation: number;
-  /** For how long the gateway may hold its answers back; `holdMsMax` at most. */
+  /** How long the gateway may delay its answers to hosts; at most `holdMsMax`. */
   readonly holdMs: number;
 }
 
-/** Hosts must not wait longer for an answer: some give a path up after 5 s. */
+/** The longest delay of an answer, because some hosts fail a path after 5 s. */
 export const holdMsMax = 4000;
 
 export const cutSteps = ["hold", "cut", "confirm"] as const;
@@ -41,7 +41,7 @@ export function encodeCut(request: CutRequest): Buffer[] {
   return [bytes];
 }
 
-/** null: malformed. */
+/** Returns null if the message is malformed. */
 export function decodeCut(body: Buffer): CutRequest | null {
   if (body.length !== requestBytes || body[0] !== version) return null;
   const step = cutSteps[body[1]! - 1];
@@ -56,7 +56,7 @@ export function encodeCutReply(isDone: boolean): Buffer[] {
   return [Buffer.from([version, isDone ? 1 : 0, 0, 0])];
 }
 
-/** null: not a reply of ours. */
+/** Returns null if the reply is malformed. */
 export function decodeCutReply(body: Buffer): boolean | null {
   if (body.length !== replyBytes || body[0] !== version || body[1]! > 1) return null;
   return body.readUInt16BE(2) === 0 ? body[1] === 1 : null;

@@ -11,7 +11,7 @@ import type { Attachments } from "./attachments.ts";
 /** Erased in one step: a hundredth of the volume, within these bounds. */
 const stepBytesMin = 64 * MiB;
 const stepBytesMax = 64 * GiB;
-/** Progress is noted in the cluster state at most this often, and in steps of this share. */
+/** Progress is saved in the cluster state at most this often, and in steps of at least 1 %. */
 const progressEveryMs = 300;
 const progressStep = Math.ceil(sanitizeWhole / 100);
 const retryMs = 500;
@@ -50,13 +50,13 @@ export class Sanitizer {
   onState(state: ClusterState): void {
     for (const [uuid, unit] of Object.entries(state.units)) {
       if (unit.sanitize?.state !== "running" || this.#running.has(uuid)) continue;
-      // It goes on even when no initiator is left to ask for it.
+      // Attach the volume if needed: a sanitize continues even when no initiator is connected.
       const place = this.#attachments.locateOrAttach(uuid);
       if (place !== null && "gateway" in place) this.#run(uuid, place.gateway);
     }
   }
 
-  /** The recorded progress; null when nothing is left to do here. */
+  /** The saved progress, or null if the sanitize is over or this gateway has ended. */
   #progress(uuid: string, gateway: Gateway): number | null {
     const sanitize = this.#state().units[uuid]?.sanitize;
     if (gateway.attached.isEnded() || sanitize?.state !== "running") return null;
@@ -109,7 +109,7 @@ export class Sanitizer {
   async #isRekeyed(uuid: string, gateway: Gateway): Promise<boolean> {
     if (!isRekeyWanted(this.#state().units[uuid]?.sanitize)) return true;
     await this.#keys.rekey(gateway.attached.record);
-    // This brick's own state must show it, too.
+    // Wait until this brick's copy of the cluster state shows the new key.
     return !isRekeyWanted(this.#state().units[uuid]?.sanitize);
   }
 

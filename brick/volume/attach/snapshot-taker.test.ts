@@ -4,7 +4,7 @@ import { CutScene } from "../testing/cut-scene.ts";
 
 const seeds = 80;
 
-test("snapshots of two volumes are recovery points, whatever happens to a try", async () => {
+test("a snapshot of two volumes is crash-consistent despite failed and repeated attempts", async () => {
   let taken = 0;
   for (let seed = 1; seed <= seeds; seed += 1) {
     const scene = new CutScene(seed);

@@ -28,11 +28,11 @@ import {
 } from "./cut-messages.ts";
 import type { Submitted } from "./unit-coordinator.ts";
 
-/** Commands of the control plane that begin a snapshot and end its cut. */
+/** The control-plane commands that begin a snapshot and then commit or abort it. */
 export type SnapshotCommand =
   | {
       readonly type: "beginSnapshot";
-      /** 32 hex digits. The same id is the same snapshot, however often it is asked for. */
+      /** 32 hex digits. Requests are idempotent: the same id always means the same snapshot. */
       readonly id: string;
       readonly name: string;
       readonly kind: SnapshotKind;
@@ -49,13 +49,13 @@ export type SnapshotCommand =
 export interface SnapshotRequest {
   /** 32 hex digits. */
   readonly id: string;
-  /** "" for a moment of a journal. */
+  /** Empty for a recovery point of a journal. */
   readonly name: string;
   readonly kind: SnapshotKind;
   readonly uuids: readonly string[];
 }
 
-/** `fault`: what the control plane refused, or `unavailable`: it may work later. */
+/** `fault` is the control plane's refusal, or `unavailable` if a retry may succeed. */
 export type SnapshotTaken =
   | { readonly ok: true }
   | { readonly ok: false; readonly fault: { readonly code: string; readonly message: string } };
@@ -73,33 +73,32 @@ export interface SnapshotTakerDeps {
   changed(deadlineMs: number): Promise<void>;
 }
 
-/** A snapshot that does not succeed is tried again for this long. */
+/** A failed snapshot is retried for this long. */
 const takeMsMax = 10_000;
 const againMs = 50;
 /**
- * Gateways hold their answers for at most this long in the first try. Each try in which that was
- * too short doubles it, up to `holdMsMax`: on slow bricks a snapshot takes longer, but succeeds.
+ * How long gateways may hold their answers in the first attempt. It doubles after each attempt that
+ * times out, up to `holdMsMax`, so on slow bricks a snapshot takes longer but succeeds.
  */
 const holdMsFirst = 500;
-/** One step of one volume may take this much longer than the gateway holds. */
+/** The timeout of each step is the hold time plus this margin. */
 const stepMarginMs = 100;
 
 /**
- * Takes snapshots of one or several volumes as they are at one recovery point, while initiators
- * write:
+ * Takes crash-consistent snapshots of one or several volumes while initiators keep writing:
  *
- * 1. The cluster state gets the snapshot and the volumes' new generation.
- * 2. Every gateway holds its answers back.
- * 3. Every shard of the volumes logs the new generation.
- * 4. Every gateway confirms that it has held its answers until now, and lets them go.
- * 5. The cluster state calls the snapshot ready.
+ * 1. The cluster state records the snapshot and the volumes' new generation.
+ * 2. Every gateway stops acknowledging writes (the hold).
+ * 3. Every shard of the volumes logs the new generation (the cut).
+ * 4. Every gateway confirms that its hold has lasted until now, and releases its answers.
+ * 5. The cluster state marks the snapshot ready.
  *
- * Nobody learns of a write between steps 2 and 4, so no write that a shard has behind its cut can
- * have led to one that another shard has before its own.
+ * No host learns of a write between steps 2 and 4. So no write in the snapshot can depend on a
+ * write that the snapshot lacks.
  */
 export class SnapshotTaker {
   readonly #deps: SnapshotTakerDeps;
-  /** By id: the newest request for the snapshot that has not been answered. */
+  /** The newest request in flight for each snapshot id. */
   readonly #taking = new Map<string, Promise<SnapshotTaken>>();
 
   constructor(deps: SnapshotTakerDeps) {
@@ -113,7 +112,7 @@ export class SnapshotTaker {
     });
   }
 
-  /** A request that is repeated waits for the first one: two could spoil each other's cut. */
+  /** A repeated request waits for the earlier one, since concurrent attempts could both fail. */
   take(request: SnapshotRequest): Promise<SnapshotTaken> {
     const { id } = request;
     const begin = () => this.#take(request);
@@ -150,7 +149,7 @@ export class SnapshotTaker {
         }
       }
       if (host.clock.nowMs() >= deadlineMs) {
-        // A refusal of the control plane has this beginning already.
+        // Strip the prefix that the control plane's refusals already have.
         const why = obstacle.replace(/^cannot take .*?: /, "");
         const what =
           request.kind === "recoveryPoint" ? "a recovery point" : `snapshot ${request.name}`;
@@ -161,7 +160,7 @@ export class SnapshotTaker {
     }
   }
 
-  /** Makes the snapshot ready, or removes it again and says what was in the way. */
+  /** Commits the snapshot and returns null, or aborts it and returns the reason. */
   async #finish(
     id: string,
     { generation, holdMs }: HoldRequest,
@@ -186,7 +185,7 @@ export class SnapshotTaker {
     }
   }
 
-  /** Has each volume served by a gateway; else says what is in the way at the deadline. */
+  /** Waits until every volume is served. Returns null, or the obstacle at the deadline. */
   async #whenServed(uuids: readonly string[], deadlineMs: number): Promise<string | null> {
     const { host, state, attachments, changed } = this.#deps;
     for (;;) {
@@ -203,7 +202,7 @@ export class SnapshotTaker {
     }
   }
 
-  /** The cut as this brick's state has it, once that has the generation. */
+  /** Waits until this brick's state shows the pending snapshot. Returns null on timeout. */
   async #whenKnown(
     id: string,
     generation: number,
@@ -220,9 +219,9 @@ export class SnapshotTaker {
     }
   }
 
-  /** null: every volume was cut; else what went wrong. */
+  /** Runs the hold, cut and confirm steps on every volume. Returns null, or what failed. */
   async #cut({ volumes }: CutRecord, holdMs: number): Promise<string | null> {
-    // Their present gateways: one that takes a volume over during the cut has held nothing.
+    // Use the same gateways throughout: one that takes over midway has not held its answers.
     const state = this.#deps.state();
     const held = Object.keys(volumes).map((uuid) => ({ uuid, at: state.attachments[uuid] }));
     for (const step of cutSteps) {

@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { makeCluster } from "../testing/gateway-bench.ts";
 import { spaceOf } from "./space.ts";
 
-test("a machine that must have a copy of everything limits the free space", () => {
+test("a failure domain that must hold a copy of every chunk limits the free space", () => {
   const cluster = makeCluster(1);
   const { capacityBytes } = cluster.state.bricks["1"]!;
   const freeWith = (copies: number) =>
@@ -15,7 +15,7 @@ test("a machine that must have a copy of everything limits the free space", () =
   assert.equal(Math.round(1000 * freeWith(2)), 2000);
 });
 
-test("bricks that take no chunks add no free space, and only failed ones leave the pool", () => {
+test("draining and full bricks add no free space, and failed ones leave the pool", () => {
   const cluster = makeCluster(1);
   const { capacityBytes } = cluster.state.bricks["1"]!;
   const space = () => spaceOf(cluster.state, cluster.volume, 5);

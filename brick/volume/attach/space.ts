@@ -6,7 +6,7 @@ import { pauseFor } from "../../host/pause.ts";
 import type { BrickNumber } from "../../sizes.ts";
 import type { VolumeSpace } from "../volume.ts";
 
-/** Space behind a volume, by what the cluster state says of its bricks. Pure. */
+/** Computes the space available to a volume from the bricks' usage in the cluster state. */
 export function spaceOf(
   state: ClusterState,
   { copies }: VolumeRecord,
@@ -30,7 +30,7 @@ export function spaceOf(
 const refreshEveryMs = 1000;
 const askedForMs = 10_000;
 
-/** Mapped bytes by branch, as the shards' primaries reported lately. */
+/** Mapped bytes by branch, summed from the latest reports of the shards' primaries. */
 export class MappedBytes {
   readonly #host: Host;
   readonly #state: () => ClusterState;
@@ -44,7 +44,7 @@ export class MappedBytes {
   constructor(deps: {
     host: Host;
     state: () => ClusterState;
-    /** null: it does not answer. */
+    /** Fetches a brick's report. Returns null if the brick does not answer. */
     ask: (brick: BrickNumber) => Promise<ReadonlyMap<number, number> | null>;
   }) {
     this.#host = deps.host;

@@ -17,14 +17,12 @@ import {
   encodeUnitSettleReply,
 } from "./unit-settle-messages.ts";
 
-/** A brick that has not settled is asked again after this, and each time twice as long. */
+/** The polling interval for bricks that have not applied a change. It doubles each time. */
 const askAgainMsFirst = 2;
 const askAgainMsMax = 50;
 const askTimeoutMs = 500;
 
-/**
- * `value`: the version of the unit record after the change. An `ok` change also has an `outcome`.
- */
+/** `value` is the unit record's version after the change. A unit change also has an `outcome`. */
 export type Submitted =
   | { readonly ok: true; readonly value: number; readonly outcome?: UnitOutcome }
   | { readonly ok: false; readonly fault: { readonly code: string; readonly message: string } };
@@ -41,7 +39,7 @@ export interface UnitCoordinatorDeps {
   changed(deadlineMs: number): Promise<void>;
 }
 
-/** Work that a portal has not finished yet after a change of the record. */
+/** A unit change whose aborted commands this portal is still draining. */
 interface Settling {
   readonly unitVersion: number;
 }
@@ -53,8 +51,9 @@ interface Watched {
 }
 
 /**
- * One brick's side of the volumes' shared SCSI state: tells its portal of each change, tells other
- * bricks whether a change has settled here, and submits its own changes.
+ * Keeps a volume's shared SCSI state (its unit record) consistent across portals. It submits this
+ * brick's changes, notifies the local portal of each change, and reports to other bricks whether a
+ * change has settled here, meaning that it is applied and the commands it aborts have drained.
  */
 export class UnitCoordinator {
   readonly #deps: UnitCoordinatorDeps;
@@ -90,7 +89,7 @@ export class UnitCoordinator {
       const unit = state.units[uuid];
       if (unit === watched.seen) continue;
       watched.seen = unit;
-      if (unit !== undefined) this.#tell(watched, unit);
+      if (unit !== undefined) this.#notifyWatchers(watched, unit);
     }
   }
 
@@ -99,9 +98,9 @@ export class UnitCoordinator {
   }
 
   /**
-   * Resolves with the device server's answer once the change is committed, every reachable brick
-   * acts on it, and the commands that it ends have settled everywhere. After `unavailable` the
-   * change may stand all the same; requesting it again waits for it to settle.
+   * Resolves with the SCSI outcome once the change is committed and has settled on every reachable
+   * brick. After `unavailable` the change may still be committed, and repeating the request waits
+   * for it to settle.
    */
   async change(uuid: string, change: UnitChange, deadlineMs: number): Promise<UnitChanged> {
     const { clock } = this.#deps.host;
@@ -110,7 +109,7 @@ export class UnitCoordinator {
       await this.#deps.changed(deadlineMs);
       result = await this.#deps.submit(uuid, change);
     }
-    // The change itself is invalid, so trying again is of no use.
+    // The change itself is invalid, so a retry cannot help.
     if (!result.ok && result.fault.code === "bad_value") {
       return { ok: true, outcome: "invalid_parameter" };
     }
@@ -118,20 +117,20 @@ export class UnitCoordinator {
       return { ok: false, fault: unavailable("the unit's state cannot be changed now") };
     }
     const { outcome, value } = result;
-    // Even if nothing changed: an earlier try may have given up before the change settled.
+    // Wait even if nothing changed: an earlier attempt may have timed out before it settled.
     if (outcome === "done" && !(await this.#settleEverywhere(uuid, value, deadlineMs))) {
       return { ok: false, fault: unavailable("the change stands, but has not settled everywhere") };
     }
     return { ok: true, outcome };
   }
 
-  /** Waits until every reachable brick acts on the unit as it is now; false: not all do. */
+  /** Waits until every reachable brick has applied the current unit record. False on timeout. */
   async settle(uuid: string, limitMs: number): Promise<boolean> {
     const deadlineMs = this.#deps.host.clock.nowMs() + limitMs;
     return this.#settleEverywhere(uuid, this.unit(uuid).version, deadlineMs);
   }
 
-  #tell({ watchers, settling }: Watched, unit: UnitRecord): void {
+  #notifyWatchers({ watchers, settling }: Watched, unit: UnitRecord): void {
     const ended = [...watchers].map((watcher) => watcher(unit));
     if (ended.length === 0) return;
     const change = { unitVersion: unit.version };
@@ -167,8 +166,7 @@ export class UnitCoordinator {
       await Promise.all(asked);
       for (const [number, boot] of waiting) {
         const brick = brickOf(this.#deps.state(), number);
-        // The committed state shows that the brick went down or restarted, so nothing is left to
-        // settle.
+        // A brick that went down or restarted has no commands left to drain.
         if (!isReachable(brick) || brick!.boot !== boot) waiting.delete(number);
       }
       if (waiting.size === 0) return true;

@@ -11,7 +11,7 @@ import {
 const uuid = "ab".repeat(16);
 const hex = (body: Buffer[]) => Buffer.concat(body).toString("hex");
 
-/** The length and the fixed bytes of a message may not differ. */
+/** Asserts that a wrong length, or a change to any of the `fixed` bytes, fails to decode. */
 function examine(body: Buffer, decode: (body: Buffer) => unknown, fixed: readonly number[]): void {
   assert.notEqual(decode(body), null);
   assert.equal(decode(body.subarray(1)), null);

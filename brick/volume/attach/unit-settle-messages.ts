@@ -2,7 +2,7 @@ import { assert } from "../../assert.ts";
 import { readUint64, writeUint64 } from "../../memory/uint64.ts";
 
 /**
- * Asks whether a brick acts on a unit's record. Request, version 1, big-endian, 28 bytes:
+ * Asks whether a brick has applied a unit record. Request, version 1, big-endian, 28 bytes:
  *
  *     version[1] = 1, zero[3], volume uuid[16], version of the record[8]
  *
@@ -36,7 +36,7 @@ export function encodeUnitSettleReply(settled: boolean): Buffer[] {
   return [Buffer.from([version, settled ? 1 : 0, 0, 0])];
 }
 
-/** null: not a reply of ours. */
+/** Returns null if the reply is malformed. */
 export function decodeUnitSettleReply(body: Buffer): boolean | null {
   if (body.length !== replyBytes || body[0] !== version || body[1]! > 1) return null;
   return body.readUInt16BE(2) === 0 ? body[1] === 1 : null;

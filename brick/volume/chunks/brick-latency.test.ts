@@ -7,7 +7,7 @@ import { makeCluster } from "../testing/gateway-bench.ts";
 import { BrickLatency } from "./brick-latency.ts";
 import { ChunkReader } from "./chunk-reader.ts";
 
-test("reads prefer the own brick until many reads wait for its disk", () => {
+test("reads prefer the local brick until many reads are queued for its disk", () => {
   const cluster = makeCluster(60);
   const { host, calls } = cluster.brick(1);
   const health = new BrickLatency(volumeOptionsDefault.hedgeMs);

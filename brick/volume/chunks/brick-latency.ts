@@ -3,9 +3,9 @@ import type { BrickNumber } from "../../sizes.ts";
 const hedgeMsMin = 20;
 const hedgeMsMax = 1000;
 const writeHedgeMsMin = 300;
-/** A brick that let a request run out of time is asked last for this long. */
+/** After a timeout, a brick is the last choice for this long. */
 const slowForMs = 2000;
-/** With this many reads waiting for one disk, another brick is as good. */
+/** With this many reads queued, the local brick is no longer preferred. */
 const readsWaitingMax = 16;
 
 interface Health {
@@ -15,9 +15,7 @@ interface Health {
   slowUntilMs: number;
 }
 
-/**
- * How fast each brick answered lately: decides when to ask a second brick, and which to ask last.
- */
+/** Tracks each brick's recent latency, to decide when to hedge a request and which to avoid. */
 export class BrickLatency {
   readonly #bricks = new Map<BrickNumber, Health>();
   readonly #hedgeMsFirst: number;
@@ -64,7 +62,7 @@ export class BrickLatency {
     return (this.#bricks.get(brick)?.slowUntilMs ?? 0) > nowMs;
   }
 
-  /** How long to wait for this brick before another is asked as well. */
+  /** How long to wait for this brick before sending a hedged request to another. */
   hedgeAfterMs(brick: BrickNumber): number {
     const health = this.#bricks.get(brick);
     if (health === undefined) return this.#hedgeMsFirst;
@@ -73,8 +71,8 @@ export class BrickLatency {
   }
 
   /**
-   * The same for a write. An extra copy takes space for good, and flushes are slow under load, so
-   * only a brick that seems to hang is passed over.
+   * The hedging delay for a write. An extra copy takes space permanently and flushes are slow under
+   * load, so only a brick that seems to hang is bypassed.
    */
   writeHedgeAfterMs(brick: BrickNumber): number {
     return Math.max(writeHedgeMsMin, 4 * this.hedgeAfterMs(brick));

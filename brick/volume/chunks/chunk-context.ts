@@ -19,10 +19,10 @@ export interface ChunkContext {
   state(): ClusterState;
 }
 
-/** Cached by the immutable `bricks` of a state, because every write asks. */
+/** A cache keyed by the state's immutable `bricks`, because every write needs the count. */
 const writingCounts = new WeakMap<ClusterState["bricks"], number>();
 
-/** The bricks that are reachable, and do not count as down because of a full file system. */
+/** Counts the reachable bricks, except spares and those leaving because their disk is full. */
 export function writingCount(state: ClusterState): number {
   const known = writingCounts.get(state.bricks);
   if (known !== undefined) return known;
@@ -36,8 +36,8 @@ export function writingCount(state: ClusterState): number {
 }
 
 /**
- * How many copies a write must make now: as many as the volume asks for or, with degraded writes,
- * no more than the committed cluster state has bricks that can write.
+ * How many copies a write must make now. If the volume allows degraded writes, its copy count is
+ * capped at the number of writable bricks in the committed cluster state.
  */
 export function copiesNeeded(
   state: ClusterState,

@@ -50,7 +50,7 @@ function begin({ seed, answerMs }: { seed: number; answerMs: number }) {
   return scene;
 }
 
-test("while every holder is unreachable, they are asked again in rounds", async () => {
+test("while all holders of a chunk are unreachable, the guard retries at a bounded rate", async () => {
   const scene = begin({ seed: 1, answerMs: 0 });
   await scene.world.runFor(1200);
   assert.equal(scene.holders, null);
@@ -61,7 +61,7 @@ test("while every holder is unreachable, they are asked again in rounds", async 
   assert.deepEqual(scene.holders, [1, 2]);
 });
 
-test("a holder that comes back before the others have answered is asked too", async () => {
+test("a holder that comes back while the guard is in flight is contacted too", async () => {
   const scene = begin({ seed: 2, answerMs: 50 });
   scene.reachable = [1];
   await scene.world.runFor(20);

@@ -6,26 +6,22 @@ import { messageType } from "../../rpc/message-types.ts";
 import type { BrickNumber } from "../../sizes.ts";
 import type { ChunkContext } from "./chunk-context.ts";
 
-/** Pause before bricks are asked again: one did not answer, or none has the chunk. */
+/** The retry delay when a brick did not answer or no brick has the chunk. */
 const retryMs = 100;
 
 export interface Guarded {
-  /**
-   * Bricks that have the chunk and keep it from now on, and unreachable holders, which collect no
-   * garbage.
-   */
+  /** Bricks that confirmed the chunk, plus unreachable holders, which collect no garbage. */
   readonly holders: readonly BrickNumber[];
   /** A garbage-collection epoch that had begun before any holder was asked. */
   readonly gcEpoch: number;
 }
 
 /**
- * Protects a chunk that the map names already, before another record names it too: like a put, but
- * without the bytes.
+ * Protects an existing chunk from garbage collection before a new map record refers to it. It works
+ * like a put without the data.
  *
- * The chunk may have been deleted since the look-up that found it. Then no brick has it, and
- * `missed` is called: if it returns true, the guard ends; otherwise it asks again until the caller
- * abandons it.
+ * The chunk may have been deleted since it was looked up. If no brick has it, `missed` is called.
+ * The guard stops if that returns true, and otherwise retries until the caller abandons it.
  */
 export function guardChunk(
   context: ChunkContext,
@@ -37,7 +33,7 @@ export function guardChunk(
   const { gcEpoch } = context.state();
   const body = encodeChunkMark({ gcEpoch, source: "copy", keys: [key] });
   const answers = new Map<BrickNumber, boolean>();
-  /** Asked, or waiting to be asked again. */
+  /** Bricks with a request in flight or a retry pending. */
   const inFlight = new Set<BrickNumber>();
   let asked = holders;
   let ended = false;
@@ -62,7 +58,7 @@ export function guardChunk(
       if (otherBricks.length > 0) return;
     }
     if (having.length === 0) {
-      // Each unreachable brick leads here; they share one new round.
+      // This runs once per unreachable brick, but only one retry round must be scheduled.
       if (resting) return;
       resting = true;
       answers.clear();

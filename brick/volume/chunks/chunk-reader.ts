@@ -21,13 +21,11 @@ import type { ChunkContext } from "./chunk-context.ts";
 const sweepEveryMs = 10;
 
 export type FetchOutcome =
-  /**
-   * `memory` backs the bytes when it can be reused later; a caller that keeps the bytes holds it.
-   */
+  /** If set, `memory` is the pooled memory of `bytes`. Hold it to keep them past the callback. */
   | { ok: true; bytes: Buffer; memory: LentMemory | null }
-  /** Every brick that may hold it has answered absent or damaged. */
+  /** Every brick that may hold the chunk has reported it absent or damaged. */
   | { ok: false; fault: "lost" }
-  /** No brick that answered has it, but some have not answered. */
+  /** The chunk was not found, but some bricks have not answered. */
   | { ok: false; fault: "away" };
 
 /** The search for one chunk, shared by all its concurrent readers. */
@@ -35,15 +33,15 @@ interface Search extends Keyed<Search> {
   readonly key: Buffer;
   readonly holders: readonly BrickNumber[];
   readonly waiting: ((outcome: FetchOutcome) => void)[];
-  /** All bricks in the key's order; computed when no hinted holder is left to ask. */
+  /** All bricks in the key's placement order. Computed once the hinted holders are exhausted. */
   order: readonly BrickNumber[] | null;
   readonly asked: Set<BrickNumber>;
   /** Bricks that answered absent or damaged. */
   readonly without: Set<BrickNumber>;
   inFlight: number;
   /**
-   * Set after the chunk arrived damaged among others. When it is requested alone, its holder checks
-   * it and reports what it finds.
+   * Set if the chunk arrived corrupt in a batch. A chunk requested alone is verified by its holder,
+   * which shows whether the disk or the network is at fault.
    */
   alone: boolean;
   ended: boolean;
@@ -59,8 +57,8 @@ interface Frame {
 }
 
 /**
- * Finds chunks: first on the bricks that their extents name, then along the key's order over all
- * bricks; checks the bytes against the key; asks a second brick when one is slow.
+ * Fetches chunks, whose recorded holders are only hints. It tries those holders first, then all
+ * bricks in the key's placement order. It verifies the data against the key, and hedges slow reads.
  */
 export class ChunkReader {
   readonly #context: ChunkContext;
@@ -78,7 +76,7 @@ export class ChunkReader {
     return this.#searches.size;
   }
 
-  /** Begins (or joins) a search. Requests leave with `flush`, several keys to a frame. */
+  /** Starts or joins a search for the chunk. Requests are batched until `flush`. */
   fetch(key: Buffer, holders: readonly BrickNumber[], done: (outcome: FetchOutcome) => void): void {
     const name = key.toString("latin1");
     const running = this.#searches.get(name);
@@ -143,8 +141,8 @@ export class ChunkReader {
   }
 
   /**
-   * This brick first unless its disk is busy, slow bricks last. The key decides among equals, which
-   * spreads the load.
+   * Orders the holders: the local brick first unless its disk is busy, and slow bricks last. The
+   * key breaks ties, which spreads the load.
    */
   #sortHints(key: Buffer, holders: readonly BrickNumber[]): readonly BrickNumber[] {
     if (holders.length < 2) return holders;
@@ -263,7 +261,7 @@ export class ChunkReader {
   }
 
   #reportForRepair(search: Search, brick: BrickNumber, what: "missing" | "damaged"): void {
-    // A brick that no extent names need not have the chunk.
+    // A missing chunk needs repair only on a brick that is recorded as its holder.
     if (what === "missing" && !search.holders.includes(brick)) return;
     const { hooks, stats } = this.#context;
     if (what === "missing") stats.missingNotes += 1;

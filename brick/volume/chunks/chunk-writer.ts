@@ -41,7 +41,7 @@ export type StoreOutcome =
 interface Copies {
   readonly copies: number;
   readonly degradedWrites: boolean;
-  /** This brick takes one of them, if it is up and has space. */
+  /** The brick with the volume's pinned copy. It gets every chunk while it is up and has space. */
   readonly pin?: BrickNumber;
 }
 
@@ -58,8 +58,8 @@ interface Asked {
   readonly sinceMs: number;
   state: "waiting" | "hedged" | "refused" | "late";
   /**
-   * Sent in a message of its own, whose checksum covers the chunk: if the chunk is bad all the
-   * same, the fault is the brick's.
+   * True if the chunk was sent in its own message, whose checksum covers the data. A `bad` reply is
+   * then the brick's fault, not the network's.
    */
   alone: boolean;
 }
@@ -69,11 +69,11 @@ export interface ChunkToStore {
   readonly origin: ChunkOrigin;
   readonly data: readonly Buffer[];
   readonly lengthBytes: number;
-  /** Reused once no holder is left. The caller holds it until the chunk is stored or abandoned. */
+  /** Pooled memory of `data`. The caller holds it until the chunk is stored or abandoned. */
   readonly memory: LentMemory | null;
-  /** Absent: it is new data. */
+  /** Defaults to "new". */
   readonly purpose?: PutPurpose;
-  /** Bricks to ask before those that its key would choose, the best first. */
+  /** Bricks to try before those in the key's placement order, best first. */
   readonly preferred?: readonly BrickNumber[];
 }
 
@@ -83,13 +83,13 @@ class Storing {
   readonly origin: ChunkOrigin;
   readonly data: readonly Buffer[];
   readonly lengthBytes: number;
-  /** Backs `data`; each message that carries them holds it. */
+  /** The pooled memory of `data`, held by each message in flight that carries it. */
   readonly memory: LentMemory | null;
   readonly purpose: PutPurpose;
   readonly preferred: readonly BrickNumber[] | undefined;
   readonly gcEpoch: number;
   readonly volume: () => Copies;
-  /** This brick should take a copy, wherever the key belongs. */
+  /** Whether the local brick should take a copy, regardless of the key's placement. */
   readonly withLocalCopy: boolean;
   readonly done: (outcome: StoreOutcome) => void;
   readonly stored: BrickNumber[] = [];
@@ -137,18 +137,17 @@ interface Put {
 }
 
 export interface StoreHandle {
-  /** The chunk is no longer wanted; `done` is not called. */
+  /** Stops storing the chunk. `done` will not be called. */
   abandon(): void;
 }
 
 /**
- * Stores chunks on as many bricks as the volume asks for, in parallel: usually on this brick and on
- * the first ones of the key's order, each in another failure domain. Full, failing and slow bricks
- * are passed over. Only for the volume's pinned brick it waits until that has the chunk, or is full
- * or down: the pinned brick has a replica of the map, and that waits as well.
+ * Replicates chunks in parallel to as many bricks as the volume requires: usually the local brick
+ * and the first ones in the key's placement order, each in a different failure domain. Full,
+ * failing and slow bricks are bypassed. The exception is a volume's pinned brick, which is awaited
+ * unless it is full or down: it holds a replica of the map, so the write waits for it anyway.
  *
- * Chunks that are begun in one turn of the event loop share one message per brick. Each is answered
- * separately.
+ * Chunks started in the same event-loop turn share one message per brick, but complete separately.
  */
 export class ChunkWriter {
   readonly #context: ChunkContext;
@@ -187,7 +186,7 @@ export class ChunkWriter {
     return { abandon: () => this.#end(storing) };
   }
 
-  /** For another reference to a chunk that is stored already; see guardChunk. */
+  /** Protects an existing chunk before a new reference to it is made (see `guardChunk`). */
   guard(
     key: Buffer,
     holders: readonly BrickNumber[],
@@ -206,7 +205,7 @@ export class ChunkWriter {
     this.#sweep = null;
   }
 
-  /** Finishes when there are enough copies, else asks as many more bricks as are missing. */
+  /** Completes the store if there are enough copies, or else sends the chunk to more bricks. */
   #advance(storing: Storing): void {
     if (storing.ended) return;
     const state = this.#context.state();
@@ -223,7 +222,7 @@ export class ChunkWriter {
       this.#ask(storing, pin);
     }
     const expected = this.#expected(storing);
-    // A copy on the last brick with space would be garbage, if the others cannot be made.
+    // Do not start if too few bricks have space: the partial copies would only be garbage.
     const isHopeless = storing.asked.length === 0 && this.#placementOf(storing).size < needed;
     while (!isEnough(expected) && !isHopeless) {
       const next = this.#nextBrick(storing, expected);
@@ -235,7 +234,7 @@ export class ChunkWriter {
     else if (pin !== null && storing.isLate()) this.#askAgainSoon(storing);
   }
 
-  /** The bricks that have the chunk or will soon. A hedged request no longer counts. */
+  /** The bricks that have the chunk or are expected to. Those bypassed by a hedge do not count. */
   #expected({ stored, asked }: Storing): BrickNumber[] {
     const { bricks } = this.#context.state();
     const expected = [...stored];
@@ -246,21 +245,18 @@ export class ChunkWriter {
   }
 
   /**
-   * Whether these holders need one in a further failure domain. A slow domain is waited for. Copies
-   * share a domain only if the others are down or full; repair parts them later.
+   * Whether these holders span too few failure domains. A slow domain is waited for. Copies share a
+   * domain only if the others are down or full, and repair separates them later.
    */
   #lacksDomain(storing: Storing, holders: readonly BrickNumber[]): boolean {
     const state = this.#context.state();
     if (!domainsOf(state).isShared) return false;
-    const refused = storing.asked.flatMap((one) => (one.state === "refused" ? one.brick : []));
+    const refused = storing.asked.flatMap((asked) => (asked.state === "refused" ? asked.brick : []));
     const open = this.#placementOf(storing).domainsWithout(refused);
     return domainCount(state, holders) < Math.min(storing.volume().copies, open);
   }
 
-  /**
-   * The volume's pinned brick, as long as the chunk is to be stored there and is not; null: no
-   * more.
-   */
+  /** The volume's pinned brick if it still has to store the chunk, or else null. */
   #missingPin(storing: Storing): BrickNumber | null {
     const pin = openPin(this.#context.state(), storing.volume());
     if (pin === null || storing.stored.includes(pin)) return null;
@@ -274,7 +270,7 @@ export class ChunkWriter {
     storing.retryAtMs ||= this.#context.host.clock.nowMs() + retryEveryMs;
   }
 
-  /** Whether the brick is short of space, so that a late answer says nothing about its health. */
+  /** Whether the brick is short of space and may throttle puts, which is no sign of ill health. */
   #mayHoldBack(brick: BrickNumber): boolean {
     return brickOf(this.#context.state(), brick)?.pressure?.short === true;
   }
@@ -294,7 +290,7 @@ export class ChunkWriter {
     return preferred === undefined ? order : [...new Set([...preferred, ...order])];
   }
 
-  /** The brick to ask besides these. */
+  /** The next brick to try, in addition to the `expected` holders. */
   #nextBrick(storing: Storing, expected: readonly BrickNumber[]): BrickNumber | null {
     const { health, host } = this.#context;
     const nowMs = host.clock.nowMs();
@@ -312,7 +308,7 @@ export class ChunkWriter {
     return slow;
   }
 
-  /** No brick is left to ask: all are full, or some are unreachable and may come back. */
+  /** Handles running out of bricks: retries if some may recover, or else fails with `no_space`. */
   #exhausted(storing: Storing, needed: number): void {
     if (storing.isInFlight) return;
     if (storing.isLate()) {
@@ -343,7 +339,7 @@ export class ChunkWriter {
   /** Packs the queued chunks into as few messages as possible. */
   #flush(): void {
     for (const { brick, items } of this.#outgoing.takeAll()) {
-      // The memory of an abandoned chunk may be in use again.
+      // Skip abandoned chunks, whose memory may have been reused.
       const wanted = items.filter(({ storing }) => !storing.ended);
       for (const put of wanted) if (put.asked.alone) this.#send(brick, [put]);
       const puts = wanted.filter(({ asked }) => !asked.alone);
@@ -387,8 +383,7 @@ export class ChunkWriter {
     const release = () => {
       for (const { memory } of chunks) memory?.release();
     };
-    // The receiver checks each of several chunks by its key: the message's checksum covers only the
-    // head.
+    // In a batch, the checksum covers only the header. The receiver verifies each chunk by its key.
     const sealedParts = alone === null ? 1 : undefined;
     calls.call(brick, type, body, options.chunkTimeoutMs, answered, release, sealedParts);
   }
@@ -458,7 +453,7 @@ export class ChunkWriter {
       for (const asked of storing.asked) {
         if (asked.state !== "waiting") continue;
         if (nowMs - asked.sinceMs < this.#context.health.writeHedgeAfterMs(asked.brick)) continue;
-        // A further copy would take space just when it is short.
+        // Do not hedge a throttled put: an extra copy would take space just when it is scarce.
         if (this.#mayHoldBack(asked.brick)) continue;
         // No other brick can take the place of a pinned brick.
         if (asked.brick === this.#missingPin(storing)) continue;

@@ -21,7 +21,7 @@ function chunksOf(cluster: FakeCluster): number[] {
   return [1, 2, 3, 4].map((brick) => cluster.brick(brick).chunks.size);
 }
 
-test("the own brick keeps a copy of what its gateway writes; others are spread", async () => {
+test("the gateway's brick keeps a copy of each chunk, and the other copies are spread", async () => {
   const cluster = makeCluster(50);
   await writeAll(cluster, 2);
   const [first, own, ...others] = chunksOf(cluster);
@@ -37,12 +37,12 @@ test("a brick that is fuller than others takes fewer copies, even from its own g
   cluster.setState({ bricks: { ...state.bricks, "2": { ...own, usedBytes } } });
   await writeAll(cluster, 2);
   const counts = chunksOf(cluster);
-  // It has space for 0.4 of 3.4, so it holds 0.8 of 3.4 copies of each two.
+  // The brick has 0.4 of the 3.4 units of free space, so it gets 2 * 0.4 / 3.4 of the chunks.
   const expected = chunkCount * (0.8 / 3.4);
   assert.ok(Math.abs(counts[1]! - expected) < 25, counts.join());
 });
 
-test("gateways that write the same do not each keep a copy", async () => {
+test("gateways that write identical data do not each keep a local copy", async () => {
   const cluster = makeCluster(52);
   for (const brick of [1, 2, 3, 4]) await writeAll(cluster, brick, brick);
   const copies = chunksOf(cluster).reduce((sum, count) => sum + count, 0);
@@ -51,7 +51,7 @@ test("gateways that write the same do not each keep a copy", async () => {
   assert.ok(copies < 3.3 * chunkCount, `${copies} copies of ${chunkCount} chunks`);
 });
 
-test("only a bounded number of bytes waits for the own brick; others take the rest", () => {
+test("local copies are skipped while too many bytes are in flight to the local brick", () => {
   const policy = new LocalCopyPolicy();
   policy.putSent(7 * MiB);
   assert.equal(policy.isWanted, true);

@@ -1,17 +1,17 @@
 import { MiB } from "../../sizes.ts";
 
-/** From this share of duplicates on, chunks are only stored where their keys belong. */
+/** At or above this share of duplicates, chunks are placed by their keys alone. */
 const duplicatesShareMax = 1 / 8;
 /** The share is a moving average over about this many chunks that other bricks stored. */
 const averagedChunks = 64;
-/** Bytes that may wait for the own brick; beyond this, other bricks take the copies. */
+/** The limit for bytes in flight to the local brick. Beyond it, other bricks take the copies. */
 const inFlightBytesMax = 8 * MiB;
 
 /**
- * Whether the gateway's own brick should take a copy of new chunks, wherever their keys belong.
+ * Decides whether the gateway's brick keeps a copy of new chunks, regardless of key placement.
  *
- * Not while many chunks are duplicates: gateways that write the same content, such as images of one
- * system, would each keep a copy of it. Nor while the brick's own disk is busy.
+ * It does not while its disk is busy, or while many chunks are duplicates: gateways that write the
+ * same content, such as one system image, would otherwise each keep a copy.
  */
 export class LocalCopyPolicy {
   #duplicatesShare = 0;

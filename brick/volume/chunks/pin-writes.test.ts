@@ -11,10 +11,7 @@ import {
   write,
 } from "../testing/gateway-bench.ts";
 
-/**
- * Writes to a volume with a pinned brick (brick/cluster/pins.ts), through a gateway on another
- * brick.
- */
+/** Writes to a volume with a pinned copy (brick/cluster/pins.ts), from another brick's gateway. */
 
 const pin = 4;
 const prng = new Prng(9);

@@ -58,7 +58,7 @@ test("a chunk that is damaged in a shared message is sent again alone", async ()
   assert.ok(harmed.chunks.size > 0);
 });
 
-test("a chunk that arrives damaged is requested alone before its holder is blamed", async () => {
+test("a chunk corrupted in a batch is fetched again alone before its holder is reported", async () => {
   const cluster = makeCluster(35);
   const wide = new Prng(35).fill(Buffer.alloc(1024 * KiB));
   assert.deepEqual(await write(makeBench(cluster, uncached), 0, wide), { ok: true });

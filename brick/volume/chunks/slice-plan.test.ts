@@ -27,7 +27,7 @@ function overwritten(step: number): Extent[] {
   return extents;
 }
 
-test("a chunk overwritten in places is read whole when its parts would cost as much", () => {
+test("a partly overwritten chunk is read whole when its slices would cost as much", () => {
   const extents = overwritten(4);
   const rest = extents[1]!;
   const slices = (endSector: number) =>
@@ -42,7 +42,7 @@ test("a chunk overwritten in places is read whole when its parts would cost as m
   });
 });
 
-test("one extent is read by slices up to half of its chunk", () => {
+test("an extent is read by slices only if at most half of its chunk is needed", () => {
   const whole = {
     ...overwritten(2)[1]!,
     firstSector: 0,

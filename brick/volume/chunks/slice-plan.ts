@@ -34,9 +34,9 @@ export function sliceCosts(
 }
 
 /**
- * The slices of the extent's chunk that hold sectors [firstSector, endSector) of its grain; null
- * when the chunk is better read whole. `costs`: the sliceCosts of everything wanted from the grain,
- * when that is in several extents.
+ * The slices of the extent's chunk that hold sectors [firstSector, endSector) of its grain, or null
+ * if reading the whole chunk is cheaper. If the read spans several extents of the grain, `costs` is
+ * their `sliceCosts`.
  */
 export function slicesFor(
   extent: Extent,
@@ -52,7 +52,7 @@ export function slicesFor(
     (extent.chunkSector + sector - extent.firstSector) * sectorBytes;
   const first = Math.floor(inChunk(from) / hashSliceBytes);
   const count = Math.ceil(inChunk(to) / hashSliceBytes) - first;
-  // Reading the whole chunk reports an extent that reaches past the end of its chunk.
+  // The extent overruns its chunk. Leave it to the whole-chunk read to report the error.
   if ((first + count) * hashSliceBytes > chunkBytes) return null;
   if (Math.max(count, costs) * hashSliceBytes > chunkBytes * shareMax) return null;
   return { key: extent.key, chunkBytes, first, count };

@@ -21,13 +21,13 @@ import type { SlicesWanted } from "./slice-plan.ts";
 const sweepEveryMs = 10;
 
 interface Wish extends SlicesWanted {
-  /** null: the slices could not be fetched; read the whole chunk instead. */
+  /** Gets null if the slices could not be fetched, so that the caller reads the whole chunk. */
   readonly done: (bytes: Buffer | null) => void;
-  /** From the cache; null: it is fetched with the slices. */
+  /** The chunk's cached hash tree (outboard), or null to fetch it with the slices. */
   readonly outboard: Buffer | null;
 }
 
-/** Reads this brick's own chunks at once; null when that is not possible. */
+/** Synchronous reads of this brick's own chunks. They return null if that is not possible. */
 export interface OwnChunks {
   /** The outboard is verified, the bytes are not. */
   readNow(key: Buffer, first: number, count: number): SliceRead | null;
@@ -60,9 +60,7 @@ export class SliceReader {
     this.#own = own;
   }
 
-  /**
-   * `done` runs before `fetch` returns when the slices are at hand, or there is no brick to ask.
-   */
+  /** Calls `done` synchronously if the slices can be read locally or `brick` is null. */
   fetch(
     wanted: SlicesWanted,
     brick: BrickNumber | null,
@@ -84,7 +82,7 @@ export class SliceReader {
     this.#outgoing.add(brick, { key, chunkBytes, first, count, done, outboard });
   }
 
-  /** Verified like remote slices. If that fails, the slices are requested by message. */
+  /** Reads and verifies local slices synchronously. On null, the caller sends a request. */
   #ownNow({ key, first, count }: SlicesWanted): Buffer | null {
     const read = this.#own.readNow(key, first, count);
     if (read === null || !read.ok) return null;
@@ -99,10 +97,7 @@ export class SliceReader {
     return holders.includes(this.#context.self);
   }
 
-  /**
-   * A whole chunk of this brick, verified, without a message to itself; null: fetch it like any
-   * other.
-   */
+  /** Reads and verifies a whole local chunk synchronously. On null, use the `ChunkReader`. */
   ownWhole(key: Buffer): Buffer | null {
     const bytes = this.#own.readWholeNow(key);
     if (bytes === null) return null;

@@ -47,12 +47,12 @@ import {
 
 /** Pieces of one command in flight at a time. */
 const piecesMax = 8;
-/** How often a long read begins again because its gateway dropped it before all was fetched. */
+/** The most attempts at a long read whose data the gateway drops before all is fetched. */
 const attemptsMax = 4;
 /** A cancel without an answer is sent again after this. */
 const cancelTimeoutMs = 1000;
 
-/** `elsewhere`: nothing was done, and the attachment is to be looked up again. */
+/** `elsewhere` means that the command was not executed, and its gateway must be located again. */
 export type Forwarded<T> = T | "elsewhere";
 
 /** Where a command goes, and for which task. */
@@ -60,7 +60,7 @@ export interface ForwardTarget {
   readonly at: AttachmentRecord;
   readonly uuid: string;
   readonly task: VolumeTask | undefined;
-  /** This brick when the command began. */
+  /** This portal's state when the command began. */
   readonly portal: PortalStamp;
 }
 
@@ -71,19 +71,22 @@ interface CommandInFlight {
   readonly gone: () => void;
 }
 
-/** The portal's side of a volume that another brick serves. */
+/**
+ * A host may log in at any brick, but only one gateway serves a volume. This is the portal's side:
+ * it forwards commands to that gateway, with retries and cancellation.
+ */
 export class ForwardClient {
   readonly #host: Host;
   readonly #calls: Calls;
   readonly #timeoutMs: number;
-  /** Whether the attachment is still the one that the command went to. */
+  /** Whether the attachment with this epoch is still held. */
   readonly #stands: (uuid: string, epoch: number) => boolean;
   #sequenceNext = 1;
   /** Numbers the long reads. */
   #readNext = 1;
   /** Changes without an answer, by sequence. */
   readonly #open = new Map<number, ForwardTarget>();
-  /** The time that each brick told last, when it asked to confirm a change. */
+  /** The latest clock reading received from each gateway, in a request to confirm a change. */
   readonly #gatewayTimes = new Map<BrickNumber, { boot: number; ms: number }>();
   /** Commands in flight, which end early when their gateway is gone. */
   readonly #inFlight = new Set<CommandInFlight>();
@@ -113,7 +116,7 @@ export class ForwardClient {
     reply(isWanted ? encodeForwardReply([]) : encodeForwardFault({ code: "cancelled" }));
   }
 
-  /** Ends the commands in flight whose gateway is gone, since it won't answer any more. */
+  /** Fails the commands in flight whose gateway is gone and so will never answer. */
   onState(): void {
     for (const asking of [...this.#inFlight]) {
       if (this.#stands(asking.uuid, asking.epoch)) continue;
@@ -122,7 +125,7 @@ export class ForwardClient {
     }
   }
 
-  /** The uuids of volumes with a command that was forwarded before this time, and still waits. */
+  /** The uuids of the volumes with a command in flight that was forwarded by `atMs`. */
   waitingSince(atMs: number): string[] {
     return [...this.#inFlight].filter(({ sinceMs }) => sinceMs <= atMs).map(({ uuid }) => uuid);
   }
@@ -161,7 +164,7 @@ export class ForwardClient {
     return fail(unavailable("the gateway did not keep what it had read"));
   }
 
-  /** `torn`: the parts come from two different reads. */
+  /** Returns `torn` if the parts came from two different executions of the read. */
   async #fetchParts(target: ForwardTarget, range: Range): Promise<Forwarded<VolumeRead> | "torn"> {
     const request = this.#request(target, range, this.#readNext);
     this.#readNext += 1;
@@ -219,8 +222,8 @@ export class ForwardClient {
   }
 
   /**
-   * Sends the change until there is an answer; the gateway recognises it by its sequence. When no
-   * answer comes in time, it is cancelled first, so that it can't land after its fault is reported.
+   * Resends the change until it is answered; the gateway deduplicates by sequence number. On a
+   * timeout the change is cancelled first, so that it cannot commit after its failure is reported.
    */
   async #changePiece(
     target: ForwardTarget,
@@ -339,7 +342,7 @@ export class ForwardClient {
   }
 }
 
-/** A change of several pieces has landed when all have. */
+/** Combines the replies to a change's pieces. The change succeeds only if all of them did. */
 function outcomeOf(replies: readonly ForwardReply[]): Forwarded<VolumeDone> {
   const faults = replies.flatMap((reply) => (reply.ok ? [] : [reply.fault]));
   if (faults.length === 0) return { ok: true };
@@ -361,15 +364,15 @@ function fail(fault: VolumeFault): { ok: false; fault: VolumeFault } {
 }
 
 /**
- * After a restart a gateway no longer knows which changes it has carried out. So `elsewhere` means
- * "not done" only when the change was sent once.
+ * A restarted gateway has forgotten which changes it executed. So after a resend, `elsewhere` no
+ * longer proves that the change was not executed, and becomes `unavailable`.
  */
 function unlessGone(reply: ForwardReply): ForwardReply {
   if (reply.ok || reply.fault.code !== "elsewhere") return reply;
   return fail(unavailable("the gateway is gone, or has moved; the write may have landed"));
 }
 
-/** The change was cancelled because no answer came in time, not by its task. */
+/** Reports a cancel as `unavailable` if it was caused by a timeout and not by the task. */
 function asTimeout(reply: ForwardReply, task: VolumeTask | undefined): ForwardReply {
   if (reply.ok || reply.fault.code !== "cancelled" || task?.cancelled) return reply;
   return fail(unavailable("the gateway did not answer in time"));
@@ -377,7 +380,7 @@ function asTimeout(reply: ForwardReply, task: VolumeTask | undefined): ForwardRe
 
 const tooLong = Promise.resolve(fail(unavailable("the range is longer than one command may be")));
 
-/** All pieces, a bounded number at a time; results in order. */
+/** Runs all pieces, at most `piecesMax` at a time, and returns the results in order. */
 async function runBounded<Piece, T>(
   pieces: readonly Piece[],
   run: (piece: Piece) => Promise<T>,

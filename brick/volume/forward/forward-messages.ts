@@ -21,7 +21,7 @@ assert(forwardBytesMax < 1 * MiB, "a forwarded piece fits a message");
  *     attachment epoch[8], offset[8], sequence[8], low-water mark[8], runsMax[4], zero[4],
  *     noticeNext[8], absences[8], gateway's time[8]
  *
- * The sequence is the sending brick's own under its boot: a command that comes twice is done once.
+ * Sequence numbers are unique per sender and boot, so a duplicated change is executed only once.
  * An initiator port of length 0 marks the cluster's own work; its target port is 0.
  */
 export interface ForwardRequest {
@@ -31,14 +31,14 @@ export interface ForwardRequest {
   /** For a compare and write, the length of one half. */
   lengthBytes: number;
   sequence: number;
-  /** The sender has the answers to everything below. */
+  /** The sender has received the answers to all sequence numbers below this. */
   lowWater: number;
   runsMax: number;
   nexus: NexusId | null;
   noticeNext: number;
-  /** The sender's count of absences when the command began there. */
+  /** How often the sending brick had been marked down when the command began there. */
   absences: number;
-  /** The last time of the gateway's clock that the sender had heard when it sent this; 0: none. */
+  /** The latest reading of the gateway's clock that the sender had received, or 0 if none. */
   gatewayMs: number;
 }
 
@@ -67,7 +67,7 @@ export function encodeForward(request: ForwardRequest): Buffer {
   return head;
 }
 
-/** The request and the data after its head; null: malformed. */
+/** Splits a message into its request and data. Returns null if it is malformed. */
 export function decodeForward(body: Buffer): { request: ForwardRequest; data: Buffer } | null {
   if (body.length < fixedBytes || body[0] !== version || body.readUInt32BE(60) !== 0) return null;
   const headBytes = fixedBytes + body[1]!;
@@ -94,9 +94,9 @@ export function decodeForward(body: Buffer): { request: ForwardRequest; data: Bu
   return { request, data: body.subarray(headBytes) };
 }
 
-/** A gateway's question whether the host still waits for a change: three numbers of 8 bytes. */
+/** Asks a portal whether the host still waits for a change. Three numbers of 8 bytes. */
 export interface ConfirmRequest {
-  /** The portal's boot and sequence that name the change. */
+  /** The portal's boot number. Together with `sequence` it identifies the change. */
   readonly boot: number;
   readonly sequence: number;
   /** The gateway's clock. */
@@ -125,7 +125,7 @@ export interface Asker {
   readonly boot: number;
 }
 
-/** Asked for instead of a part when the reader has them all: the read can be dropped. */
+/** A part number that tells the gateway to free a long read, as the portal is done with it. */
 export const noPart = 0xffff_ffff;
 const partBytes = 4;
 const attemptBytes = 8;
@@ -172,7 +172,7 @@ export function decodeCopySource(bytes: Buffer): CopySource | null {
   return { uuid: bytes.toString("hex", 0, 16), offsetBytes };
 }
 
-/** The gateway has moved: ask again where it is now. The command was not carried out. */
+/** `elsewhere` means that the gateway has moved and did not execute the command. */
 export type ForwardFault = VolumeFault | { code: "elsewhere" };
 
 /** Answers: version[1] = 1, done[1], zero[2]; then the data, or the fault as JSON. */

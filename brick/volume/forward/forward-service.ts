@@ -22,20 +22,20 @@ import {
 import { changeMessages, decodeChange } from "./forwarded-changes.ts";
 import { ForwardedReads } from "./forwarded-reads.ts";
 
-/** Commands of one brick remembered beyond its low-water mark; more are refused. */
+/** The most changes remembered per sender above its low-water mark. More are refused. */
 const rememberedMax = 65_536;
 
 /**
- * A change that cannot show that it left its portal less than this time ago is confirmed with that
- * portal first. Its host may have given it up meanwhile, and have written through another portal.
+ * A change that may be older than this is first confirmed with its portal. Its host may have timed
+ * it out meanwhile and written the same sectors through another portal.
  */
 export const unconfirmedMsMax = 100;
-/** Commands for the same range wait that long at most for a portal that does not answer. */
+/** The timeout for that confirmation. Commands on the same range wait meanwhile. */
 const confirmTimeoutMs = 2500;
 
 type Reply = (parts: readonly Buffer[]) => void;
 
-/** A forwarded change: in flight, or ended with this answer. */
+/** A forwarded change. `answer` is null while it is in flight. */
 interface Change {
   task: VolumeTask;
   answer: readonly Buffer[] | null;
@@ -49,7 +49,7 @@ interface Sender {
   readonly changes: Map<number, Change>;
 }
 
-/** The gateway's side: serves other portals' commands, each change once. */
+/** The gateway's side of forwarding: executes other portals' commands, each change only once. */
 export class ForwardService {
   readonly #gateway: (uuid: string, epoch: number) => Gateway | undefined;
   readonly #host: Host;
@@ -156,8 +156,9 @@ export class ForwardService {
   }
 
   /**
-   * How to confirm the change; undefined: it is recent. The question tells the portal this brick's
-   * time, which its next changes repeat. So their age is known without comparing two clocks.
+   * Returns a function that confirms the change with its portal, or undefined if the change is
+   * recent. The request carries this brick's time, which the portal echoes in its next changes.
+   * That bounds their age without comparing two clocks.
    */
   #confirmation({ from, boot }: Asker, request: ForwardRequest): Origin["confirm"] {
     const gatewayMs = Math.floor(this.#host.clock.nowMs());
@@ -196,9 +197,7 @@ export class ForwardService {
     answerWhenDone(change, reply);
   }
 
-  /**
-   * The sender's changes; null when the request is old or there are too many: it gets no answer.
-   */
+  /** The sender's changes, or null to drop the request because it is stale or over the limit. */
   #sender({ from, boot }: Asker, request: ForwardRequest): Sender | null {
     let sender = this.#senders.get(from);
     if (sender === undefined || boot > sender.boot) {

@@ -73,7 +73,7 @@ class FakeGateway extends VolumeCommands<Origin> {
   }
 }
 
-/** A portal, and the brick whose gateway serves the volume at `epoch`; writes end when told to. */
+/** A portal and a brick whose fake gateway serves the volume at `epoch`. */
 class Pair {
   readonly world = new SimWorld(1);
   readonly arrived: Arrived[] = [];
@@ -82,7 +82,7 @@ class Pair {
   readonly service: ForwardService;
   /** Reads that the gateway has begun. */
   reads = 0;
-  /** Whether writes end as soon as they come. */
+  /** If false, writes stay in flight until the test finishes them. */
   prompt = true;
   stands = true;
 
@@ -125,7 +125,7 @@ class Pair {
     });
   }
 
-  /** Sends one message as a client would, and waits for its answer; null: there is none. */
+  /** Sends one raw message and returns its answer, or null on a timeout. */
   ask(type: number, request: ForwardRequest, data: readonly Buffer[] = []) {
     const body = [encodeForward(request), ...data];
     const answer = new Promise<ForwardReply | null>((resolve) => {
@@ -136,7 +136,7 @@ class Pair {
     return answer;
   }
 
-  /** The first byte of the data counts the reads. */
+  /** The first byte of the returned data is the number of reads so far. */
   async #read(offsetBytes: number, lengthBytes: number): Promise<VolumeRead> {
     this.reads += 1;
     const bytes = bytesAt(offsetBytes, lengthBytes);
@@ -209,7 +209,7 @@ test("a change below the low-water mark is not carried out again", async () => {
   assert.equal(pair.arrived.length, 2);
 });
 
-test("a change whose cancel came before it never lands", async () => {
+test("a change that arrives after its cancel is never executed", async () => {
   const pair = new Pair();
   const cancel = await pair.world.complete(pair.ask(messageType.volumeCancel, requestOf(1)));
   assert.deepEqual(cancel, { ok: false, fault: { code: "cancelled" } });
@@ -218,7 +218,7 @@ test("a change whose cancel came before it never lands", async () => {
   assert.equal(pair.arrived.length, 0);
 });
 
-test("a command for another epoch or volume is not carried out: elsewhere", async () => {
+test("a command for a wrong epoch or volume is not executed and returns 'elsewhere'", async () => {
   const pair = new Pair();
   for (const [asked, id] of [
     [{ ...at, epoch: epoch + 1 }, uuid],
@@ -239,7 +239,7 @@ test("a command for another epoch or volume is not carried out: elsewhere", asyn
   assert.equal(pair.arrived.length, 0);
 });
 
-test("a long write travels in pieces and comes together", async () => {
+test("a long write is forwarded in pieces that cover all its data", async () => {
   const pair = new Pair();
   const bytes = Buffer.alloc(2 * forwardBytesMax + 4 * KiB, "abcdefg");
   const parts = [bytes.subarray(0, 1000), bytes.subarray(1000)];
@@ -273,14 +273,14 @@ test("a long read is carried out once and travels in parts", async () => {
   assert.equal(pair.reads, 2, "a new read is carried out again");
 });
 
-test("a long read that is dropped half fetched begins again, and its parts match", async () => {
+test("a long read that the gateway drops midway restarts and returns consistent data", async () => {
   const pair = new Pair();
   const { network } = pair.world;
   let parts = 0;
   network.filter = (from, _to, { type, reply }) => {
     if (from !== server || type !== messageType.volumeReadPart || !reply) return true;
     parts += 1;
-    // The third part is late. Meanwhile a message says that the reader has everything.
+    // Right at the third part, a stray message tells the gateway to free the read.
     if (parts !== 3) return true;
     const request = requestOf(1, { lengthBytes: 10 * forwardBytesMax });
     pair.calls.tell(server, messageType.volumeReadPart, [
@@ -296,7 +296,7 @@ test("a long read that is dropped half fetched begins again, and its parts match
   assert.ok(found.equals(expected));
 });
 
-test("long reads that are not fetched are dropped, and those without space wait", async () => {
+test("long reads wait while the gateway's buffer is full, and unfetched ones expire", async () => {
   const pair = new Pair();
   const lengthBytes = readBytesMax;
   const askPart = (sequence: number) =>
@@ -320,7 +320,7 @@ test("long reads that are not fetched are dropped, and those without space wait"
   assert.equal(pair.service.longReads.bytes, 0);
 });
 
-test("a part out of range, or of another read under the same number, gets no answer", async () => {
+test("a request for an invalid or mismatched part of a long read gets no answer", async () => {
   const pair = new Pair();
   const lengthBytes = 2 * forwardBytesMax;
   const ask = (more: Partial<ForwardRequest>, part: Buffer) =>
@@ -365,7 +365,7 @@ for (const lost of ["the request", "the answer"]) {
   });
 }
 
-test("an unanswered command is sent a few times, and no more once it has ended", async () => {
+test("an unanswered command is resent a few times, and not after it has ended", async () => {
   const pair = new Pair(longMs);
   const { network } = pair.world;
   let sent = 0;
@@ -392,7 +392,7 @@ test("an unanswered command is sent a few times, and no more once it has ended",
   assert.equal(sent, 2);
 });
 
-test("a write whose gateway restarts before it answers may have landed", async () => {
+test("a write fails as unavailable if its gateway restarts before answering", async () => {
   const pair = new Pair(longMs);
   pair.prompt = false;
   const swap = pair.client.run(to, {
@@ -410,7 +410,7 @@ test("a write whose gateway restarts before it answers may have landed", async (
   assert.equal(result.fault.code, "unavailable");
 });
 
-test("a lost write is certain not to land before its client answers", async () => {
+test("a lost write fails only once the gateway has confirmed its cancellation", async () => {
   const pair = new Pair();
   pair.cut(true);
   let ended = false;
@@ -428,7 +428,7 @@ test("a lost write is certain not to land before its client answers", async () =
   assert.equal(pair.arrived.length, 0);
 });
 
-test("a write that landed succeeds though its answer was lost", async () => {
+test("a committed write succeeds even though its first answer was lost", async () => {
   const pair = new Pair();
   const { network } = pair.world;
   network.filter = (from) => from !== server;
@@ -439,7 +439,7 @@ test("a write that landed succeeds though its answer was lost", async () => {
   assert.equal(pair.arrived.length, 1);
 });
 
-test("an unanswered write whose gateway is gone is unavailable: it may have landed", async () => {
+test("an unanswered write fails as unavailable once its gateway is gone", async () => {
   const pair = new Pair();
   pair.cut(true);
   const write = pair.client.run(to, { type: "write", offsetBytes: 0, data });
@@ -531,7 +531,7 @@ test("a compare and write, an or-write and an atomic write are one message each"
   assert.equal(pair.arrived.length, 3);
 });
 
-test("the nexus, its notices and the portal travel with a command", async () => {
+test("a forwarded command carries its nexus, notice number and portal stamp", async () => {
   const pair = new Pair();
   const task = new VolumeTask(nexus, 12);
   await pair.world.complete(
@@ -584,7 +584,7 @@ test("requests have a fixed format, and malformed ones are refused", () => {
   }
 });
 
-test("faults keep their details on the way", () => {
+test("a fault keeps its details through encoding and decoding", () => {
   const faults: VolumeFault[] = [
     { code: "miscompare", offsetBytes: 77 },
     { code: "reservation_conflict" },

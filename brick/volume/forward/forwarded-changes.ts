@@ -27,7 +27,7 @@ export interface Range {
   readonly lengthBytes: number;
 }
 
-/** One message's share of a change: its range, and the data that follow the head. */
+/** The part of a change that one message carries: its range and its data. */
 export interface ChangePiece {
   readonly range: Range;
   readonly data: readonly Buffer[];
@@ -54,7 +54,7 @@ export function encodeChange(command: VolumeChange): ChangePiece[] {
   }
 }
 
-/** null: the data do not match the head. */
+/** Returns null if the data does not match the request's header. */
 export function decodeChange(
   type: VolumeChange["type"],
   { offsetBytes, lengthBytes }: ForwardRequest,

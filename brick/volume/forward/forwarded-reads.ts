@@ -15,7 +15,7 @@ import {
   noPart,
 } from "./forward-messages.ts";
 
-/** A read is dropped when no part of it was asked for in this time. */
+/** A buffered read expires when no part of it has been requested for this long. */
 const heldMs = 10_000;
 const sweepEveryMs = 1000;
 assert(readBytesMax <= heldReadsBytesMax);
@@ -35,7 +35,7 @@ interface LongRead {
   readonly origin: Origin;
   state: "waiting" | "reading" | "held";
   result: VolumeRead | null;
-  /** Tells this attempt from another one of the same read. */
+  /** Distinguishes this execution of the read from an earlier one that was dropped. */
   attempt: number;
   askedAtMs: number;
   /** Requests for parts that came before the result. */
@@ -78,7 +78,7 @@ export class ForwardedReads {
     else answer(read, read.result, part, reply);
   }
 
-  /** null: there are too many now; the request will come again. */
+  /** Registers a new read. Returns null if there are too many; the portal will retry. */
   #enter(name: string, request: ForwardRequest, origin: Origin): LongRead | null {
     if (this.#reads.size >= heldReadsMax) return null;
     const read: LongRead = {
@@ -97,7 +97,7 @@ export class ForwardedReads {
     return read;
   }
 
-  /** Begins what waits and fits, in order of arrival. */
+  /** Starts the waiting reads that fit into the buffer limit, in order of arrival. */
   #begin(): void {
     for (const read of this.#reads.values()) {
       if (read.state !== "waiting") continue;
@@ -123,7 +123,7 @@ export class ForwardedReads {
       .then((result) => this.#finishRead(read, result));
   }
 
-  /** null: the volume is served elsewhere by now. */
+  /** `result` is null if the volume is no longer served here. */
   #finishRead(read: LongRead, result: VolumeRead | null): void {
     assert(read.state === "reading");
     read.state = "held";
@@ -144,7 +144,7 @@ export class ForwardedReads {
       this.#sweep = null;
       const lateMs = this.#host.clock.nowMs() - heldMs;
       for (const read of [...this.#reads.values()]) {
-        // A read in flight ends by its own deadline.
+        // A read in flight has its own deadline.
         if (read.state !== "reading" && read.askedAtMs < lateMs) this.#forget(read);
       }
       if (this.#reads.size > 0) this.#startSweep();

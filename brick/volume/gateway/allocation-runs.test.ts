@@ -7,7 +7,7 @@ import { AllocationRuns } from "./allocation-runs.ts";
 const extent = (firstSector: number, sectorCount: number) =>
   ({ firstSector, sectorCount }) as unknown as Extent;
 
-test("adjacent ranges of one kind are one run, across grains and answers", () => {
+test("adjacent ranges with the same mapped state merge across grains and replies", () => {
   const list = new AllocationRuns(grainBytes / 2, 3 * grainBytes, 8);
   list.addReply(0, { coveredCount: 2, grains: new Map([[1, [extent(0, 64), extent(64, 64)]]]) });
   assert.equal(list.done, false);
@@ -21,7 +21,7 @@ test("adjacent ranges of one kind are one run, across grains and answers", () =>
   ]);
 });
 
-test("extents before the beginning and past the end are cut off", () => {
+test("extents are clipped to the requested range", () => {
   const list = new AllocationRuns(4 * sectorBytes, 4 * sectorBytes, 8);
   list.addReply(0, { coveredCount: 1, grains: new Map([[0, [extent(0, 6), extent(7, 9)]]]) });
   assert.deepEqual(list.runs, [

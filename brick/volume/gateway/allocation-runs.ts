@@ -1,7 +1,7 @@
 import type { Extent } from "../../map/table/grain.ts";
 import { grainBytes, sectorBytes } from "../../sizes.ts";
 
-/** What a look-up says of the grains from `grain` on. */
+/** The result of a map look-up: the extents of `coveredCount` consecutive grains. */
 export interface LookedUp {
   readonly coveredCount: number;
   readonly grains: ReadonlyMap<number, readonly Extent[]>;
@@ -9,12 +9,12 @@ export interface LookedUp {
 
 const noExtents: readonly Extent[] = [];
 
-/** Alternating runs of mapped and unmapped bytes, found from front to back, a bounded number. */
+/** Collects up to `runsMax` alternating runs of mapped and unmapped bytes, front to back. */
 export class AllocationRuns {
   readonly runs: { lengthBytes: number; mapped: boolean }[] = [];
-  /** Everything before is in the runs. */
+  /** The offset up to which `runs` covers the range. */
   atBytes: number;
-  /** Another run would be too many. */
+  /** True once a run was left out because of the limit. */
   full = false;
   readonly #endBytes: number;
   readonly #runsMax: number;
@@ -29,7 +29,7 @@ export class AllocationRuns {
     return this.full || this.atBytes >= this.#endBytes;
   }
 
-  /** Takes in an answer that begins with the grain that `atBytes` is in. */
+  /** Adds a look-up's reply. `grain` is its first grain, and must contain `atBytes`. */
   addReply(grain: number, reply: LookedUp): void {
     const replyEnd = (grain + reply.coveredCount) * grainBytes;
     if (reply.grains.size === 0) {
@@ -46,12 +46,12 @@ export class AllocationRuns {
     }
   }
 
-  /** Nobody knows yet what is written in the rest, so it counts as written. */
+  /** Reports the rest of the range as mapped, for when its state is not known yet. */
   addUnknownRest(): void {
     this.#addTo(this.#endBytes, true);
   }
 
-  /** Up to `toBytes` all is mapped, or all is not. */
+  /** Extends the runs up to `toBytes` with the given state. */
   #addTo(toBytes: number, mapped: boolean): void {
     const lengthBytes = Math.min(toBytes, this.#endBytes) - this.atBytes;
     if (lengthBytes <= 0 || this.full) return;

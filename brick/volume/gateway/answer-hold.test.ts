@@ -20,7 +20,7 @@ function scene() {
   return { ring: () => ring(), hold, log, note, begin };
 }
 
-test("answers wait from the hold to its confirmation, in order", () => {
+test("answers are delayed until the hold is confirmed, then released in order", () => {
   const { hold, log, note, begin } = scene();
   hold.answer(note("before"));
   begin(2);
@@ -33,7 +33,7 @@ test("answers wait from the hold to its confirmation, in order", () => {
   assert.equal(hold.confirm(3), false);
 });
 
-test("a hold ends by itself, and is not confirmed afterwards", () => {
+test("a hold expires after its timeout and cannot be confirmed afterwards", () => {
   const { ring, hold, log, note, begin } = scene();
   begin(2);
   hold.answer(note("answer"));
@@ -51,7 +51,7 @@ test("only one snapshot holds a volume at a time", () => {
   assert.equal(hold.confirm(2), true);
 });
 
-test("a write across two shards is never on its way while answers are held", () => {
+test("a cross-shard write is never in flight while answers are held", () => {
   const { hold, log, note, begin } = scene();
   hold.cross(note("first crosses"));
   begin(2);
@@ -64,7 +64,7 @@ test("a write across two shards is never on its way while answers are held", () 
   assert.deepEqual(log, ["first crosses", "2 true", "second crosses"]);
 });
 
-test("what an earlier try has confirmed says nothing of the next one", () => {
+test("confirming an earlier snapshot attempt does not confirm the next one", () => {
   const { ring, hold, log, begin } = scene();
   begin(2);
   assert.equal(hold.confirm(2), true);

@@ -1,15 +1,15 @@
 import type { Clock, TimerHandle } from "../../host/host.ts";
 
-/** What a gateway is asked to hold its answers for. */
+/** A request to delay a gateway's answers for a snapshot. */
 export interface HoldRequest {
   /** The generation that the shards begin meanwhile. */
   readonly generation: number;
-  /** The gateway lets its answers go after this, whether the snapshot was taken or not. */
+  /** The hold expires after this long, whether or not the snapshot was taken. */
   readonly holdMs: number;
 }
 
 interface Hold {
-  /** The generation that the shards begin meanwhile. Each try to take a snapshot has a new one. */
+  /** The generation that the shards start. Each attempt at a snapshot has a new one. */
   readonly generation: number;
   state: "settling" | "holding";
   readonly timer: TimerHandle;
@@ -17,19 +17,18 @@ interface Hold {
 }
 
 /**
- * Keeps a volume's answers back while its shards are cut for a snapshot. Writes go on meanwhile. As
- * nobody learns that a write has landed, nobody can send a later one that a shard takes before its
- * cut while the first one comes behind the cut of another shard.
+ * Delays a volume's answers while its shards start a snapshot's generation, each at a slightly
+ * different time. Writes continue, but no host learns that one has committed. So no host can issue
+ * a dependent write that gets into the snapshot while the first write misses it.
  *
- * A hold first settles: it waits until no write is on its way between shards. From then on it keeps
- * the answers back, until it is asked to confirm. After `holdMs` it ends in any case.
- *
- * Only a gateway that was holding until it was asked to confirm vouches for the snapshot.
+ * A hold first waits until no cross-shard write is in flight. Then it delays answers until it is
+ * confirmed, or expires after `holdMs`. The snapshot is valid only if the hold lasted until the
+ * confirmation.
  */
 export class AnswerHold {
   readonly #clock: Pick<Clock, "after">;
   #hold: Hold | null = null;
-  /** The generation that was confirmed last, in case the question comes again. */
+  /** The last confirmed generation, kept so that a repeated request gets the same answer. */
   #confirmed = 0;
   #answers: (() => void)[] = [];
   /** Writes across two shards that wait for the end of the hold, and how many are in flight. */
@@ -52,8 +51,8 @@ export class AnswerHold {
   }
 
   /**
-   * Begins a write that lands in two shards. No snapshot may have half of it, so it waits for the
-   * end of a hold, and a hold waits until `endCrossing` was called for it.
+   * Starts a write that spans two shards. No snapshot may contain half of it, so the write waits
+   * for a hold to end, and a hold waits for the write's `endCrossing`.
    */
   cross(begin: () => void): void {
     if (this.#hold !== null) {
@@ -70,8 +69,8 @@ export class AnswerHold {
   }
 
   /**
-   * Tells whether answers are held for this generation. `settle` calls back when no shard has parts
-   * of an earlier write for another one.
+   * Starts a hold, and reports through `held` whether it took effect. `settle` must call back once
+   * no shard has handoffs pending from earlier cross-shard writes.
    */
   hold(
     { generation, holdMs }: HoldRequest,
@@ -100,7 +99,7 @@ export class AnswerHold {
     if (this.#crossingCount === 0) this.#settled();
   }
 
-  /** Whether answers have been held for the generation until now. They are given either way. */
+  /** Ends the hold and releases the answers. Returns whether the hold had lasted until now. */
   confirm(generation: number): boolean {
     if (this.#hold?.generation !== generation) return this.#confirmed === generation;
     const isHeld = this.isHolding;

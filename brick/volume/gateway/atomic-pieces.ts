@@ -5,8 +5,8 @@ import type { PieceSource } from "./piece-source.ts";
 import { splitAtomic } from "./split.ts";
 
 /**
- * The pieces of a change that depends on what is there. The command holds its range as a write, so
- * no other command can change the range between the read and the write.
+ * The pieces of a read-modify-write. The command holds a write lock on its range, so no other
+ * command can change the range between the read and the write.
  */
 export class AtomicPieces implements PieceSource {
   exhausted = false;

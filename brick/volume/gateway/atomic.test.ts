@@ -25,7 +25,7 @@ function counter(value: number): Buffer {
   return bytes;
 }
 
-/** As an initiator counts: reads, and writes one more if nobody was faster. */
+/** Increments a counter as an initiator would: read, then COMPARE AND WRITE, with retries. */
 async function countUp(bench: Bench, times: number, offsetBytes: number): Promise<number> {
   let tries = 0;
   for (let done = 0; done < times; tries += 1) {
@@ -38,7 +38,7 @@ async function countUp(bench: Bench, times: number, offsetBytes: number): Promis
   return tries;
 }
 
-test("the first difference, however the bytes are cut", () => {
+test("firstDifference finds the same offset however the buffers are split", () => {
   const cuts = fc.array(fc.nat(40), { maxLength: 4 });
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 40 }), cuts, cuts, fc.nat(60), (bytes, a, b, at) => {
@@ -51,18 +51,18 @@ test("the first difference, however the bytes are cut", () => {
 });
 
 function cutAt(bytes: Buffer, at: readonly number[]): Buffer[] {
-  const places = [0, ...at.map((one) => Math.min(one, bytes.length)), bytes.length];
+  const places = [0, ...at.map((offset) => Math.min(offset, bytes.length)), bytes.length];
   places.sort((x, y) => x - y);
   return places.slice(1).map((end, index) => bytes.subarray(places[index], end));
 }
 
-test("compare and write writes what was expected, and nothing when it was not", async () => {
+test("COMPARE AND WRITE writes on a match and changes nothing on a miscompare", async () => {
   const bench = makeBench(makeCluster(1), noCache);
   const { gateway } = bench;
   const old = fillWith(1, 200);
   const young = fillWith(2, 200);
   const zeros = Buffer.alloc(old.length);
-  // Across the border of two grains; of what was never written first.
+  // The range spans a grain boundary, and starts out unwritten.
   const at = 60 * KiB;
   assert.deepEqual(await until(bench, gateway.compareAndWrite(at, [zeros], [old])), { ok: true });
   assert.ok((await readAt(bench, at, old.length)).equals(old));
@@ -78,20 +78,20 @@ test("compare and write writes what was expected, and nothing when it was not", 
   assert.deepEqual(bench.cluster.violations, []);
 });
 
-test("a storm on one sector loses no count", async () => {
+test("concurrent COMPARE AND WRITE increments of one sector lose no update", async () => {
   const bench = makeBench(makeCluster(2), noCache);
   bench.cluster.faults = { lossShare: 0.01, doubleShare: 0.02, delayMsMax: 5 };
   const workers = Array.from({ length: 8 }, () => countUp(bench, 25, 0));
   const tries = await until(bench, Promise.all(workers));
   assert.equal((await readAt(bench, 0, sector)).readUInt32BE(0), 8 * 25);
-  assert.ok(tries.reduce((sum, one) => sum + one, 0) > 8 * 25, "nobody was ever too late");
+  assert.ok(tries.reduce((sum, count) => sum + count, 0) > 8 * 25, "nobody was ever too late");
 });
 
-test("writes to the same sector come before or after, never between", async () => {
+test("a write cannot slip between the compare and the write of a COMPARE AND WRITE", async () => {
   const bench = makeBench(makeCluster(3), noCache);
   const { gateway, cluster } = bench;
   await until(bench, gateway.write(0, [counter(1)]));
-  // The write is behind the comparison, which waits for a look-up.
+  // The write queues after the comparison, which waits for a look-up.
   cluster.heldLookups = [];
   gateway.attached.map.clear();
   const swap = gateway.compareAndWrite(0, [counter(1)], [counter(2)]);
@@ -122,7 +122,7 @@ test("a read of several grains sees none or all of an atomic write", async () =>
     await cluster.time.run(20);
     assert.equal(asked.length, 2, "one shard each");
     cluster.lateLookups = null;
-    // One shard is looked at before the write, the other one behind it.
+    // One shard is looked up before the write is issued, the other one after.
     asked[1 - late]!();
     await cluster.time.run(20);
     const write = gateway.writeAtomic(first, [after]);
@@ -136,7 +136,7 @@ test("a read of several grains sees none or all of an atomic write", async () =>
   assert.equal(gateway.attached.ranges.waitingCount, 0);
 });
 
-test("or-write sets bits; many at once set all of theirs", async () => {
+test("concurrent ORWRITEs to one range keep all their bits", async () => {
   const bench = makeBench(makeCluster(4), noCache);
   const { gateway } = bench;
   const lengthBytes = 66 * KiB;
@@ -155,7 +155,7 @@ test("or-write sets bits; many at once set all of theirs", async () => {
   assert.ok(found.subarray(2, lengthBytes - 2).equals(Buffer.alloc(lengthBytes - 4)));
 });
 
-test("a compare and write cancelled while it reads never lands, and frees its range", async () => {
+test("a COMPARE AND WRITE cancelled during its read never commits, and unlocks", async () => {
   const bench = makeBench(makeCluster(5), noCache);
   const { gateway, cluster } = bench;
   cluster.heldLookups = [];
@@ -174,7 +174,7 @@ test("a compare and write cancelled while it reads never lands, and frees its ra
   assert.equal(cluster.mapWrites, 0);
 });
 
-test("a compare and write ends at its deadline, and with the attachment", async () => {
+test("a read-modify-write fails at its deadline or when the attachment ends", async () => {
   const bench = makeBench(makeCluster(6), { ...noCache, operationDeadlineMs: 300 });
   const { gateway, cluster } = bench;
   const codeOf = (result: VolumeDone) => (result.ok ? "ok" : result.fault.code);
@@ -195,11 +195,11 @@ test("atomic commands that are too long, uneven or out of range are refused", as
   const codeOf = (result: VolumeDone) => (result.ok ? "ok" : result.fault.code);
   const long = Buffer.alloc(compareBytesMax + sector);
   assert.equal(codeOf(await gateway.compareAndWrite(0, [long], [long])), "unavailable");
-  const one = counter(1);
-  assert.equal(codeOf(await gateway.compareAndWrite(0, [one, one], [one])), "unavailable");
+  const oneSector = counter(1);
+  assert.equal(codeOf(await gateway.compareAndWrite(0, [oneSector, oneSector], [oneSector])), "unavailable");
   const longest = Buffer.alloc(orBytesMax + sector);
   assert.equal(codeOf(await gateway.orWrite(0, [longest])), "unavailable");
-  assert.equal(codeOf(await gateway.orWrite(1 << 20, [one])), "out_of_range");
+  assert.equal(codeOf(await gateway.orWrite(1 << 20, [oneSector])), "out_of_range");
 });
 
 test("an atomic write of several grains is one operation of the map", async () => {
@@ -225,11 +225,11 @@ test("an atomic write of several grains is one operation of the map", async () =
   assert.deepEqual(cluster.violations, []);
 });
 
-test("a group is stored again, whole, when any of its chunks may have been swept", async () => {
+test("an atomic write stores all its chunks again if any may have been collected", async () => {
   const bench = makeBench(makeCluster(9), noCache);
   const { gateway, cluster } = bench;
   const data = fillWith(4, 256);
-  // The holders are slow: epochs of garbage collection pass while some chunks wait for theirs.
+  // With slow holders, two garbage-collection epochs pass while chunks are being stored.
   const order = cluster.state.gcEpoch;
   cluster.faults = { lossShare: 0, doubleShare: 0, delayMsMax: 300 };
   const write = gateway.writeAtomic(sector, [data]);

@@ -42,13 +42,13 @@ export interface GatewayDeps {
   readonly writer: ChunkWriter;
   /** Whether this brick may still answer for the volumes attached to it. */
   leaseValid(nowMs: number): boolean;
-  /** The cipher of the volume's data; null: they are not encrypted. */
+  /** The cipher for the volume's data, or null if it is not encrypted. */
   cipherOf(volume: VolumeRecord): VolumeCipher | null;
   /** A shard has refused this epoch: a newer attachment exists. */
   fenced(epoch: number): void;
-  /** Brings the data of a backup to the volume, whose record says which one. */
+  /** Starts restoring the backup that the volume's record names. */
   restore(attached: AttachedVolume): Restoring;
-  /** Reads another volume, so that its data are in the cluster even if it is being restored. */
+  /** Reads a range of another volume, to force its restore from a backup if one is running. */
   readElsewhere(uuid: string, offsetBytes: number, lengthBytes: number): Promise<VolumeDone>;
 }
 
@@ -74,11 +74,11 @@ export class AttachedVolume implements ShardLinkDeps {
   readonly writer: ChunkWriter;
   /** The volume as the cluster state has it; the last known record once it is deleted. */
   record: VolumeRecord;
-  /** null: the volume is not encrypted. */
+  /** Null if the volume is not encrypted. */
   cipher: VolumeCipher | null;
-  /** The backup's data that are not here yet; null: everything is. */
+  /** The running restore from a backup, or null if all data is in the cluster. */
   restoring: Restoring | null;
-  /** The SCSI state shared by all portals; null: no initiator has changed it yet. */
+  /** The SCSI state shared by all portals. Null until an initiator first changes it. */
   unit: UnitRecord | null;
   readonly #deps: GatewayDeps;
   readonly #links = new Map<number, ShardLink>();
@@ -201,13 +201,13 @@ export class AttachedVolume implements ShardLinkDeps {
     return this.linkTo(shardOf(this.state(), this.record.family, grain));
   }
 
-  /** Whether the grain's part of the map is gone for good: a look-up would wait for ever. */
+  /** Whether the grain's map shard is permanently lost, so that a look-up would never return. */
   isMapLostAt(grain: number): boolean {
     const state = this.state();
     return isShardLost(state, state.shards[shardOf(state, this.record.family, grain)]!);
   }
 
-  /** Tells that a read has failed because no brick has this chunk. */
+  /** Reports that a read has failed because no brick has this chunk. */
   noteLost(key: Buffer): void {
     this.#deps.context.hooks.chunkLost?.(key);
   }
@@ -256,8 +256,9 @@ export class AttachedVolume implements ShardLinkDeps {
   }
 
   /**
-   * Why the command may not begin. This is the one place that checks reservations, notices and the
-   * absence of its portal, however the command came here. Ask right before it takes effect.
+   * Returns the reason to refuse the command, or null. This is the only check of reservations, task
+   * aborts and portal outages, for local and forwarded commands alike. Call it right before the
+   * command takes effect.
    */
   refusalNow(command: Pick<Operation, "task" | "portal">, access: Access): VolumeFault | null {
     const { task, portal } = command;
@@ -266,7 +267,7 @@ export class AttachedVolume implements ShardLinkDeps {
       // A portal that was drained and removed counts as gone, though it was never recorded as
       // absent.
       const isGone = !isReachable(brick) || brick!.absences > portal.absences;
-      // The initiator may have gone to another portal since, and have been served there.
+      // The initiator may since have failed over to another portal and written there.
       if (isGone || brick!.boot > portal.boot) {
         return unavailable("its portal was away since it began");
       }
@@ -282,7 +283,7 @@ export class AttachedVolume implements ShardLinkDeps {
     return true;
   }
 
-  /** The command has been answered: it is in flight no more, and counted. */
+  /** Removes an answered command from those in flight, and updates the statistics. */
   recordAnswer(
     operation: Operation,
     kind: CommandKind,
@@ -313,8 +314,7 @@ export class AttachedVolume implements ShardLinkDeps {
       this.#leaseWaiters = [];
       for (const action of waiters) action();
     }
-    // They are in order of arrival and all have the same time, so the first that is in time ends
-    // it.
+    // Deadlines are in order of arrival, so stop at the first that has not expired.
     for (const operation of this.#operations.members()) {
       if (nowMs - operation.startMs >= stalledAfterMs)
         this.stats.noteStalled(this.record.uuid, nowMs);

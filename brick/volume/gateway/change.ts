@@ -22,10 +22,10 @@ export interface Change {
   readonly locks: Locks;
 }
 
-/** What a change locks: a range, and perhaps another one apart from it. */
+/** The range that a change locks, plus an optional second range that does not overlap it. */
 export interface Locks extends Range {
   readonly also?: Range;
-  /** What lands there lands as one, and must be seen so. */
+  /** True if the write is atomic: no read may see only a part of it. */
   readonly whole?: boolean;
 }
 
@@ -51,7 +51,7 @@ export function unmapOf(offsetBytes: number, lengthBytes: number, access: Access
 
 type AtomicCommand = Extract<VolumeChange, { type: "writeAtomic" | "compareAndWrite" | "orWrite" }>;
 
-/** A write that lands whole or not at all, and is seen so. */
+/** An atomic write, which commits and becomes visible entirely or not at all. */
 export function atomicWriteOf(command: AtomicCommand, lengthBytes: number, reads: Reads): Change {
   const { offsetBytes } = command;
   const source = atomicPiecesOf(command, lengthBytes, reads);
@@ -67,10 +67,9 @@ function atomicPiecesOf(command: AtomicCommand, lengthBytes: number, reads: Read
 }
 
 /**
- * Makes the range read as the source's does, by references to the chunks that are there or, where
- * that is impossible (copy-carrier.ts), by reading and writing. A source in the same volume is
- * locked as the range is, for writes and reads alike, so that the copy is of one moment between two
- * commands. A source in another volume is not locked.
+ * Copies a range by referring to the source's chunks or, where that is impossible
+ * (copy-carrier.ts), by reading and writing. A source in the same volume is write-locked like the
+ * target, so the copy sees it at a single point in time. A source in another volume is not locked.
  */
 export function copyOf(
   { source, offsetBytes, lengthBytes }: CopyCommand,

@@ -8,24 +8,21 @@ import type { ReadAhead } from "./read-ahead.ts";
 import { type Awaited, isAwaited, isSameChunk, type Part, slicesOf } from "./read-parts.ts";
 
 export interface ChunkReceiver {
-  /** Bytes of the chunk of the part's extent, from that place in the chunk on. */
+  /** Delivers data for the part's extent `index`. `fromBytes` is its offset in the chunk. */
   chunkFound(part: Part, index: number, bytes: Buffer, fromBytes: number): void;
   /** No source has the chunk now. */
   chunkMissing(part: Part, index: number, fault: "lost" | "away"): void;
 }
 
-/** Takes on the chunk of an extent: true when its bytes are there or on their way. */
+/** Tries one source for an extent's chunk. True if it has delivered or requested the data. */
 type Source = (part: Part, index: number, round: number, slices: SlicesWanted | null) => boolean;
 
-/**
- * Gets the bytes of the chunks that reads need, from the first source that has them. Requests to
- * other bricks leave with `flush`.
- */
+/** Gets chunk data for reads from the cheapest source. Remote requests are sent by `flush`. */
 export class ChunkSources {
   readonly #attached: AttachedVolume;
   readonly #ahead: ReadAhead;
   readonly #receiver: ChunkReceiver;
-  /** Chunks on this brick's own disk, which it reads once the other bricks have been asked. */
+  /** Chunks on the local disk, which are read after the remote requests have been sent. */
   readonly #own: Awaited[] = [];
   /** In the order in which they are tried, the cheapest first. */
   readonly #sources: readonly Source[] = [
@@ -51,7 +48,7 @@ export class ChunkSources {
     for (const source of this.#sources) if (source(part, index, round, slices)) return;
   }
 
-  /** Sends the requests to other bricks first: they read while this one does. */
+  /** Sends the remote requests before reading locally, so that all disks work in parallel. */
   flush(): void {
     this.#attached.flushReads();
     if (this.#own.length === 0) return;
@@ -68,7 +65,7 @@ export class ChunkSources {
       const memory = isLent(bytes) ? memoryOf(bytes) : null;
       this.#fetched(part, index, { ok: true, bytes, memory });
       memory?.release();
-      // A chunk that was overwritten in places has several extents, one near the other.
+      // A partly overwritten chunk has several extents in the grain, which share this read.
       for (let next = at + 1; own[next]?.part === part; next += 1) {
         const other = own[next]!;
         if (!isAwaited(other) || !isSameChunk(extent, part.extents[other.index]!)) continue;
@@ -97,7 +94,7 @@ export class ChunkSources {
     return true;
   }
 
-  /** Not when the whole chunk is wanted, or is on its way already. */
+  /** Fetches only the needed slices, unless the whole chunk is needed or already in flight. */
   #fetchSlices(part: Part, index: number, round: number, wanted: SlicesWanted | null): boolean {
     const { key, holders } = part.extents[index]!;
     const { chunks, reader, slices } = this.#attached;
@@ -145,8 +142,7 @@ export class ChunkSources {
     }
     const { key, chunkSectors } = part.extents[index]!;
     const { bytes, memory } = outcome;
-    // A sequential read that takes all of a chunk won't come back for it soon: the cache keeps
-    // others.
+    // Do not cache a chunk that a sequential read consumes whole: it won't be needed again soon.
     const takesAll = part.endSector - part.firstSector >= chunkSectors;
     if (!part.read.sequential || !takesAll) this.#attached.chunks.put(key, bytes);
     if (memory !== null) {

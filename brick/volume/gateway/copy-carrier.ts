@@ -10,7 +10,7 @@ import type { AttachedVolume } from "./attached-volume.ts";
 import { unavailable } from "./operation.ts";
 import { splitWrite } from "./split.ts";
 
-/** A part of a copy's source, and what the map says of its grains. */
+/** One step of a copy: its range and the extents of its source grains. */
 export interface CopyStep {
   readonly fromBytes: number;
   readonly toBytes: number;
@@ -18,7 +18,7 @@ export interface CopyStep {
   readonly found: ReadonlyMap<number, readonly Extent[]>;
 }
 
-/** One extent's share of a step: whole chunks are fetched, for most copies are of whole files. */
+/** The part of a step in one extent. Its chunk is fetched whole, as most copies are of files. */
 interface Share {
   readonly grain: number;
   readonly extent: Extent;
@@ -28,12 +28,12 @@ interface Share {
 
 export interface Carried {
   ready(pieces: Piece[]): void;
-  /** A chunk was not found: ask the map again. */
+  /** A chunk was not found, so the step must be looked up again. */
   again(): void;
   failed(fault: VolumeFault): void;
 }
 
-/** How long a copy waits before it asks for a chunk again that it did not find. */
+/** The delay before a copy retries a chunk that it did not find. */
 const retryEveryMs = 100;
 
 /**
@@ -46,7 +46,7 @@ export class CopyCarrier {
   readonly #attached: AttachedVolume;
   readonly #source: VolumeRecord;
   #abandoned = false;
-  /** Chunks that no brick had the last time. */
+  /** Chunks that an earlier attempt found on no brick. */
   #lost = new Set<string>();
 
   constructor(attached: AttachedVolume, source: VolumeRecord) {
@@ -54,7 +54,7 @@ export class CopyCarrier {
     this.#source = source;
   }
 
-  /** Whether the target can't refer to all that these grains of the source hold. */
+  /** Whether these source extents must be copied as data instead of by reference. */
   isNeededFor(found: CopyStep["found"]): boolean {
     const { cipher, record } = this.#attached;
     if (cipher !== null || this.#source.keyDomain !== undefined) return true;
@@ -103,7 +103,7 @@ export class CopyCarrier {
     end(null);
   }
 
-  /** Puts the share's bytes in their place; else says what is wrong. */
+  /** Copies the share's bytes to `into`. Returns null, "again" to retry, or a fault. */
   #take(
     step: CopyStep,
     share: Share,
@@ -114,7 +114,7 @@ export class CopyCarrier {
     const { grain, extent, firstSector } = share;
     const atBytes = grain * grainBytes + firstSector * sectorBytes;
     if (!outcome.ok) {
-      // The map may name another chunk by now; only if it doesn't, the data are lost.
+      // The chunk may have been replaced. It is lost only if a second look-up still names it.
       const name = extent.key.toString("latin1");
       if (outcome.fault !== "lost") return "again";
       if (this.#lost.has(name)) return { code: "lost", offsetBytes: atBytes };

@@ -9,7 +9,7 @@ import { showsBackup } from "./restoring.ts";
 import { Lookup, ShardLink, type ShardLinkDeps } from "./shard-link.ts";
 import { sourceRefusal } from "./unit-check.ts";
 
-/** A look-up that a newer attachment of the source has refused is made again after this. */
+/** The delay before retrying a look-up that a newer attachment of the source has fenced. */
 const againMs = 20;
 
 /** Looks up extents of the gateway's own volume, by the same links to the shards as its writes. */
@@ -60,9 +60,9 @@ export class OwnLookup implements CopyLookup {
 }
 
 /**
- * Looks up extents of another volume, which may be attached to any brick. A look-up is made under
- * the epoch of the present attachment and fences the shard for it first, as that gateway would, so
- * no write of an older attachment can land afterwards. It sees every acknowledged write; writes in
+ * Looks up extents of another volume, which may be attached to any brick. Each look-up uses the
+ * epoch of the current attachment and first fences the shard with it, as that gateway would, so no
+ * write of an older attachment can commit afterwards. It sees every acknowledged write. Writes in
  * flight may be seen in part, sector by sector.
  */
 export class ForeignLookup implements CopyLookup {
@@ -102,7 +102,7 @@ export class ForeignLookup implements CopyLookup {
       this.#ask(firstGrain, grainCount, wanted, done);
       return;
     }
-    // The source's own gateway brings what a backup still has of the range.
+    // The source is being restored: a read makes its gateway fetch the range from the backup.
     const offsetBytes = firstGrain * grainBytes;
     const lengthBytes = Math.min(grainCount * grainBytes, volume.sizeBytes - offsetBytes);
     this.#attached.readElsewhere(uuid, offsetBytes, lengthBytes).then((read) => {
@@ -133,8 +133,9 @@ export class ForeignLookup implements CopyLookup {
   }
 
   /**
-   * Whether the shard was cut for a snapshot that is not ready yet, or not known here. What it says
-   * may lie behind the cut, and a copy of it must not land before another volume's cut.
+   * Whether the shard has started the generation of a snapshot that is still pending, or unknown
+   * here. Its data may then be newer than the snapshot, so a copy of it must not get into the same
+   * snapshot of another volume.
    */
   #isBehindOpenCut(generation: number): boolean {
     const { uuid } = this.#volume;
@@ -169,7 +170,7 @@ export class ForeignLookup implements CopyLookup {
         branch,
         epoch,
         state: () => this.#attached.state(),
-        // The next try goes by the newer attachment, once it is known here.
+        // Drop the links, so that the retry uses the newer epoch once this brick knows it.
         fenced: () => this.#attached.host.clock.soon(() => this.#endLinks()),
       };
       link = new ShardLink(deps, shard);

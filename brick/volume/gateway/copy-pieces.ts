@@ -8,14 +8,14 @@ import type { CopyCarrier } from "./copy-carrier.ts";
 import type { PieceSource } from "./piece-source.ts";
 import { splitReference, splitUnmap } from "./split.ts";
 
-/** So much of a copy is looked up before any of it is written. */
+/** The size of one step. A step is fully looked up before any of it is written. */
 const stepGrainsMax = 64;
 
-/** Where the extents of what is copied are looked up: at the primaries of its shards. */
+/** Looks up the extents of a copy's source at the primaries of its shards. */
 export interface CopyLookup {
-  /** Why the source may not be read now; null: it may. */
+  /** The reason why the source may not be read now, or null if it may. */
   refusal(): VolumeFault | null;
-  /** Calls back with what the map says of a run of grains of one shard run, from its start. */
+  /** Looks up grains within one shard run. The reply may cover only the first of them. */
   lookUp(
     firstGrain: number,
     grainCount: number,
@@ -26,24 +26,23 @@ export interface CopyLookup {
 }
 
 /**
- * The pieces of a copy: a reference to the chunk for each mapped part of the source, an unmap for
- * the rest. They come in steps, and each step is looked up before any of it is written. Where
- * source and target overlap, the steps start at the end from which no step overwrites what a later
- * one has to look up. The command has locked both ranges.
+ * The pieces of a copy: a chunk reference for each mapped part of the source, and an unmap for the
+ * rest. Each step is looked up before any of it is written. If source and target overlap, the copy
+ * runs in the direction that never overwrites unread source, like memmove. Both ranges are locked.
  *
- * References come from the primaries of the source's shards, never from a cache, so the map names
- * those chunks at that moment. Their holders are asked to keep them before the target refers to
- * them (chunk-guard.ts), and the shard refuses a reference when that was too long ago. If a chunk
- * was rewritten and swept in between, that part of the source is looked up once more, unless the
- * copy itself may have overwritten it.
+ * References come from the primaries of the source's shards, never from a cache, so they are
+ * current. The chunks are protected from garbage collection before the target refers to them
+ * (chunk-guard.ts), and the shard refuses a reference whose protection is too old. If a chunk was
+ * rewritten and collected in between, that part of the source is looked up again, unless the copy
+ * itself may have overwritten it.
  *
- * What must be carried is not referred to: the source's bytes are read and written anew.
+ * Where references are impossible, the data is read and written instead (copy-carrier.ts).
  */
 export class CopyPieces implements PieceSource {
   readonly #lookup: CopyLookup;
   readonly #fromBytes: number;
   readonly #toBytes: number;
-  /** What is still to be copied, from the start of the range. */
+  /** The range still to be copied, relative to the start of the copy. */
   #startBytes = 0;
   #endBytes: number;
   readonly #lengthBytes: number;
@@ -58,7 +57,7 @@ export class CopyPieces implements PieceSource {
       fromBytes: number;
       toBytes: number;
       lengthBytes: number;
-      /** Source and destination are the same volume's. */
+      /** Whether source and target are in the same volume. */
       sameVolume: boolean;
     },
     carrier: CopyCarrier,
@@ -80,7 +79,7 @@ export class CopyPieces implements PieceSource {
   takePieces(ready: (pieces: Piece[]) => void, failed: (fault: VolumeFault) => void): void {
     const refusal = this.#lookup.refusal();
     if (refusal !== null) failed(refusal);
-    else this.#look(this.#step(), ready, failed);
+    else this.#lookUpStep(this.#step(), ready, failed);
   }
 
   renew(
@@ -95,11 +94,11 @@ export class CopyPieces implements PieceSource {
     if (this.#sameVolume && !isBefore && !isBehind) return false;
     const refusal = this.#lookup.refusal();
     if (refusal !== null) failed(refusal);
-    else this.#look({ fromBytes, lengthBytes }, ready, failed);
+    else this.#lookUpStep({ fromBytes, lengthBytes }, ready, failed);
     return true;
   }
 
-  #look(
+  #lookUpStep(
     part: { fromBytes: number; lengthBytes: number },
     ready: (pieces: Piece[]) => void,
     failed: (fault: VolumeFault) => void,
@@ -112,7 +111,7 @@ export class CopyPieces implements PieceSource {
     const look = (grain: number): void => {
       this.#lookup.lookUp(grain, endGrain - grain, wanted, (reply) => {
         if (this.#abandoned) return;
-        // The command's time, or its attachment's end, tells when it is enough.
+        // No reply: the command's deadline or the end of the attachment will fail the copy.
         if (reply === null) return;
         for (const [at, extents] of reply.grains) found.set(at, extents);
         const next = grain + reply.coveredCount;
@@ -121,7 +120,7 @@ export class CopyPieces implements PieceSource {
           ready(this.#pieces(fromBytes, lengthBytes, found));
         else {
           const toBytes = this.#toBytes + fromBytes - this.#fromBytes;
-          const again = () => this.#look(part, ready, failed);
+          const again = () => this.#lookUpStep(part, ready, failed);
           this.#carrier.carry({ fromBytes, toBytes, lengthBytes, found }, { ready, again, failed });
         }
       });
@@ -135,7 +134,7 @@ export class CopyPieces implements PieceSource {
     this.#lookup.end();
   }
 
-  /** The next part of the source: within one shard run, and not long. */
+  /** Takes the next step of the source: at most `stepGrainsMax` grains within one shard run. */
   #step(): { fromBytes: number; lengthBytes: number } {
     const runBytes = grainsPerShardRun * grainBytes;
     const stepBytes = stepGrainsMax * grainBytes;

@@ -33,7 +33,7 @@ function withOther(bench: Bench, epoch: number | null): Bench {
   return makeBench(cluster, noCache, epoch ?? 0, 2, "other");
 }
 
-test("a copy reads as its source, moves no bytes, and does not change with it", async () => {
+test("a copy equals its source, moves no data, and is unaffected by later source writes", async () => {
   const bench = makeBench(makeCluster(1), noCache);
   const { gateway, cluster, stats } = bench;
   const model = Buffer.alloc(20 * grainBytes);
@@ -64,7 +64,7 @@ test("a copy reads as its source, moves no bytes, and does not change with it", 
   assert.equal(gateway.attached.ranges.heldCount, 0);
 });
 
-/** The chunks of a grain of the bench's volume become one; what they were is swept everywhere. */
+/** Defragments a grain into one chunk, and deletes its old chunks from every brick. */
 function compact({ cluster }: Bench, grain: number): void {
   const { branch, family } = cluster.volume;
   const sectors = cluster.shards[shardOf(cluster.state, family, grain)]!.grains.get(
@@ -123,7 +123,7 @@ test("a part of the source that the copy may have overwritten is not looked up a
   assert.equal(cluster.mapLookups - mapLookups, 1);
 });
 
-test("a chunk that the map names but no brick has is looked up a few times", async () => {
+test("a copy whose source chunk is on no brick fails after a bounded number of look-ups", async () => {
   const bench = makeBench(makeCluster(13), noCache);
   const { gateway, cluster } = bench;
   assert.deepEqual(await until(bench, gateway.write(0, [fillWith(1, 128)])), { ok: true });
@@ -136,7 +136,7 @@ test("a chunk that the map names but no brick has is looked up a few times", asy
   assert.equal(gateway.attached.ranges.heldCount, 0);
 });
 
-test("ranges that overlap read as before the copy, either way", async () => {
+test("a copy between overlapping ranges yields the old source data, in both directions", async () => {
   for (const shift of [-130, -128, -5, 5, 128, 131, 64 * 128 + 3]) {
     const bench = makeBench(makeCluster(2), noCache);
     const { gateway } = bench;
@@ -163,7 +163,7 @@ test("a copy of an empty range unmaps the target, and logs only what changes", a
 });
 
 for (const epoch of [null, 5]) {
-  test(`from another volume, ${epoch === null ? "served nowhere" : "served elsewhere"}`, async () => {
+  test(`a copy reads from ${epoch === null ? "an unattached" : "a remote"} volume`, async () => {
     const bench = makeBench(makeCluster(4), noCache, 3);
     const other = withOther(bench, epoch);
     const model = Buffer.alloc(9 * grainBytes);
@@ -177,7 +177,7 @@ for (const epoch of [null, 5]) {
   });
 }
 
-test("when the source moves meanwhile, it is looked up under its new attachment", async () => {
+test("a copy looks up its source under the new attachment after the source moves", async () => {
   const bench = makeBench(makeCluster(5), noCache, 3);
   const { cluster } = bench;
   const other = withOther(bench, 5);
@@ -193,7 +193,7 @@ test("when the source moves meanwhile, it is looked up under its new attachment"
   assert.ok((await readAt(bench, 0, 4096)).equals(fillWith(2, 8)));
 });
 
-test("writes to either range come before or after a copy inside a volume", async () => {
+test("a copy within a volume is serialized with writes to its source and target", async () => {
   const bench = makeBench(makeCluster(6), noCache);
   const { gateway, cluster } = bench;
   const length = 4 * grainBytes;
@@ -216,7 +216,7 @@ test("writes to either range come before or after a copy inside a volume", async
   assert.equal(gateway.attached.ranges.heldCount, 0);
 });
 
-test("a cancel ends a copy; parts that have landed stay", async () => {
+test("cancelling a copy ends it and releases its locks", async () => {
   const bench = makeBench(makeCluster(7), { ...noCache, piecesInFlightMax: 4 });
   const { gateway, cluster } = bench;
   await until(bench, gateway.write(0, [fillWith(1, 200 * 128)]));
@@ -229,7 +229,7 @@ test("a cancel ends a copy; parts that have landed stay", async () => {
   assert.equal(gateway.attached.operationCount, 0);
 });
 
-test("a copy obeys what both volumes' initiators have reserved", async () => {
+test("a copy obeys the reservations on both its source and its target", async () => {
   const bench = makeBench(makeCluster(8), noCache, 3);
   const other = withOther(bench, 5);
   const { cluster, gateway } = bench;

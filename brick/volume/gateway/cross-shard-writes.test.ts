@@ -29,7 +29,7 @@ function shardAt({ cluster }: Bench, offsetBytes: number): number {
   return shardOf(cluster.state, cluster.volume.family, Math.floor(offsetBytes / grainBytes));
 }
 
-/** Grains that some shard keeps for another one. */
+/** The number of grains whose handoff to another shard is pending. */
 function owedCount({ cluster }: Bench): number {
   const prefix = `${handoffBranch(cluster.volume.branch)}/`;
   const kept = cluster.shards.flatMap((shard) => [...shard.grains]);
@@ -76,7 +76,7 @@ for (let seed = 1; seed <= 30; seed += 1) {
     bench.gateway.end("unavailable");
     await until(bench, swap);
     const next = makeBench(cluster, noCache, 2, 2);
-    // The second shard's part alone first: it must not be seen without what came with it.
+    // Read only the second shard's part first: it must agree with the first shard's part.
     const second = await readAt(next, seamBytes, lengthBytes - 80 * KiB);
     const whole = await readAt(next, fromBytes, lengthBytes);
     assert.ok(whole.equals(before) || whole.equals(after), "a mixture of two writes");
@@ -90,7 +90,7 @@ for (let seed = 1; seed <= 30; seed += 1) {
 test("a handoff does not overwrite a later write", async () => {
   const cluster = makeCluster(3);
   const bench = makeBench(cluster, noCache);
-  // The second shard is away: the write lands at the first one, and goes no further.
+  // The second shard is down, so the write commits at the first and its handoff stalls.
   const second = shardAt(bench, seamBytes);
   const { primary } = cluster.state.shards[second]!;
   cluster.setShard(second, { primary: 4 });
@@ -100,7 +100,7 @@ test("a handoff does not overwrite a later write", async () => {
   const write = bench.gateway.writeAtomic(fromBytes, [old], { task });
   await cluster.time.run(2000);
   assert.equal(owedCount(bench), 2, "grains of the second shard");
-  // Too late to cancel: half of it is there.
+  // It is too late to cancel: the first shard has committed the write.
   task.cancel();
   bench.gateway.end("unavailable");
   await until(bench, write);
@@ -114,10 +114,7 @@ test("a handoff does not overwrite a later write", async () => {
   assert.equal(owedCount(next), 0);
 });
 
-/**
- * The write is at the first shard, and the second one, which it is owed to, is away; how to bring
- * that back.
- */
+/** Commits a write at the first shard while the second is down. Returns how to revive it. */
 async function writeHalf(bench: Bench, atBytes = seamBytes): Promise<() => void> {
   const { cluster, gateway } = bench;
   const second = shardAt(bench, atBytes);
@@ -151,7 +148,7 @@ test("parts not yet handed off count as mapped, as a read would find them", asyn
 test("the allocation never shows a range as empty that has parts not yet handed off", async () => {
   const volume = { sizeBytes: 8192 * MiB };
   const cluster = new FakeCluster({ seed: 9, bricks: 4, shards: 100, volume });
-  // As far ahead as one question for the allocation may look, and one shard more.
+  // Test at the limit of one allocation query's reach, and one shard run beyond it.
   for (const runs of [64, 65]) {
     const atBytes = (1 + runs) * seamBytes;
     const bench = makeBench(cluster, noCache, 2 * runs);
@@ -193,7 +190,7 @@ test("the allocation shows an atomic write whole or not at all", async () => {
   assert.deepEqual(found, { ok: true, runs: [{ lengthBytes, mapped: true }] });
 });
 
-test("the allocation is answered when the shard stays away or the gateway ends", async () => {
+test("an allocation query fails if a shard stays down or the gateway ends", async () => {
   const cluster = makeCluster(7);
   const bench = makeBench(cluster, noCache);
   await writeHalf(bench);
@@ -209,7 +206,7 @@ test("the allocation is answered when the shard stays away or the gateway ends",
   assert.ok(cluster.time.nowMs - startMs < 1000);
 });
 
-test("an atomic write that the first shard has lands in spite of a cancel", async () => {
+test("an atomic write committed at the first shard completes despite a cancel", async () => {
   const cluster = makeCluster(4);
   const bench = makeBench(cluster, noCache);
   const second = shardAt(bench, seamBytes);
@@ -224,7 +221,7 @@ test("an atomic write that the first shard has lands in spite of a cancel", asyn
   task.cancel();
   await cluster.time.run(100);
   assert.equal(bench.gateway.attached.ranges.heldCount, 1, "it is not settled yet");
-  // What is behind it has no space at first.
+  // The second shard comes back, but is out of space at first.
   cluster.noSpaceOnWrite = true;
   cluster.setShard(second, { primary });
   await cluster.time.run(500);

@@ -16,8 +16,8 @@ interface Range {
 }
 
 /**
- * Parts of a write that one shard has landed for another one, on their way there. A handoff cannot
- * fail while the attachment lasts, because the first shard has landed the whole group.
+ * Moves the parts of a write that the first shard has committed on behalf of the second. It retries
+ * for as long as the attachment lasts, because the write is already committed.
  *
  *     guarding ──chunks are kept──▶ delivering ──the other shard has them──▶ clearing ──▶ done
  *         ▲                            │
@@ -37,14 +37,14 @@ class Handoff {
 }
 
 /**
- * Atomic writes that cross from a run of one shard into a run of another. Such a write lands whole
- * at the first shard, and the second shard's parts are handed off to it before the write is
- * answered. A gateway may die in between. So before a new gateway uses the beginning of a run, it
- * asks the shard of the run before for parts that it has not handed off yet.
+ * Atomic writes that span two map shards. Such a write commits whole at the first shard, which then
+ * hands off the second shard's parts before the write is answered. A gateway may die in between. So
+ * before a new gateway uses the start of a run of grains, it asks the shard of the preceding run
+ * for pending handoffs.
  */
 export class CrossShardWrites {
   readonly #attached: AttachedVolume;
-  /** Shards without handoffs of older attachments. */
+  /** Shards known to have no pending handoffs from older attachments. */
   readonly #clear = new Set<number>();
   /** Commands that wait for a shard to be clear. */
   readonly #waiting = new Map<number, (() => void)[]>();
@@ -54,19 +54,19 @@ export class CrossShardWrites {
     this.#attached = attached;
   }
 
-  /** Whether no shard is known, or suspected, to hold parts of the range for another one. */
+  /** Whether it is certain that no handoff into this range is pending. */
   isClear(range: Range): boolean {
     return this.#shardsToAsk([range]) === null;
   }
 
-  /** Whether an atomic write of the range lands in two shards. */
+  /** Whether this is an atomic write that spans two shards. */
   isCrossing({ offsetBytes, lengthBytes, whole }: Range & { readonly whole?: boolean }): boolean {
     if (whole !== true) return false;
     const lastGrain = Math.ceil((offsetBytes + lengthBytes) / grainBytes) - 1;
     return this.#shardOf(Math.floor(offsetBytes / grainBytes)) !== this.#shardOf(lastGrain);
   }
 
-  /** Runs the action once no shard has parts of an older attachment's write for another one. */
+  /** Runs the action once no shard has pending handoffs from an older attachment. */
   whenAllClear(action: () => void): void {
     const { family } = this.#attached.record;
     const shards = shardsOfFamily(this.#attached.state(), family);
@@ -80,7 +80,7 @@ export class CrossShardWrites {
     ready();
   }
 
-  /** Runs the action once the ranges are clear (mostly at once), or the attachment has ended. */
+  /** Runs the action once no handoff into the ranges is pending, or the attachment has ended. */
   whenClear(ranges: readonly Range[], action: () => void): void {
     const shards = this.#shardsToAsk(ranges);
     if (shards === null) {
@@ -95,13 +95,13 @@ export class CrossShardWrites {
     for (const shard of shards) this.#whenShardClear(shard, ready);
   }
 
-  /** Marks the parts of a group that the shard of its first grain keeps for another one. */
+  /** Marks the parts of a group that belong to a different shard than its first grain. */
   markHandoffs(parts: readonly GroupPart[]): readonly GroupPart[] {
     const shard = this.#shardOf(parts[0]!.grain);
     return parts.map((part) => ({ ...part, isHandoff: this.#shardOf(part.grain) !== shard }));
   }
 
-  /** Brings parts from the shard that has landed them to their own; false: the attachment ended. */
+  /** Moves committed parts to their own shard. `done` gets false if the attachment ends first. */
   handOff(from: ShardLink, parts: readonly GroupPart[], done: (whole: boolean) => void): void {
     const handoff = new Handoff(from, parts, done);
     this.#handoffs.add(handoff);
@@ -117,7 +117,7 @@ export class CrossShardWrites {
     return shardOf(this.#attached.state(), this.#attached.record.family, grain);
   }
 
-  /** The shards to ask: those of the runs before the runs whose beginnings the ranges touch. */
+  /** The shards that may hold handoffs into these ranges: those of the preceding runs. */
   #shardsToAsk(ranges: readonly Range[]): Set<number> | null {
     let shards: Set<number> | null = null;
     const shardCount = this.#attached.state().shards.length;
@@ -126,7 +126,7 @@ export class CrossShardWrites {
       const endRun = runOf(Math.ceil((offsetBytes + lengthBytes) / grainBytes) - 1) + 1;
       const inBeginning = firstGrain % grainsPerShardRun < groupPartsMax;
       const firstRun = Math.max(1, runOf(firstGrain) + (inBeginning ? 0 : 1));
-      // Consecutive runs go round the shards.
+      // Consecutive runs are assigned to the shards round-robin.
       for (let run = firstRun; run < Math.min(endRun, firstRun + shardCount); run += 1) {
         const shard = this.#shardOf((run - 1) * grainsPerShardRun);
         if (shardCount > 1 && !this.#clear.has(shard)) (shards ??= new Set()).add(shard);
@@ -173,10 +173,10 @@ export class CrossShardWrites {
   }
 
   /**
-   * Keeps the chunks until the other shard names them too. The first shard's map keeps them as long
-   * as the handoff lasts, because each epoch of garbage collection marks what a map names. The
-   * guard is for the second shard's reference, which is refused as too old after two epochs; then
-   * the chunks are guarded anew (docs/garbage.md; test/sim/rules/garbage.test.ts).
+   * Protects the chunks from garbage collection until the second shard refers to them. The first
+   * shard's map keeps them alive during the handoff, since each collection marks what a map names.
+   * The guard is for the second shard, which refuses a reference as too old after two epochs. The
+   * chunks are then guarded again (docs/garbage.md; test/sim/rules/garbage.test.ts).
    */
   #guard(handoff: Handoff): void {
     const chunks = new Map<GroupPart, GroupPart>();

@@ -5,7 +5,7 @@ import { EmptyRanges } from "./empty-ranges.ts";
 
 const grains = 60;
 
-test("ranges of empty grains are what was added and not deleted since", () => {
+test("the set of empty ranges matches a model under random adds and deletes", () => {
   const step = fc.record({
     start: fc.nat(grains - 1),
     count: fc.integer({ min: 1, max: 20 }),

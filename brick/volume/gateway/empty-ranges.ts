@@ -15,7 +15,7 @@ export class EmptyRanges {
     return this.#starts.length;
   }
 
-  /** Where the range ends that the grain is in; the grain itself when it is in none. */
+  /** The end of the empty range that contains the grain, or the grain itself if none does. */
   endOf(grain: number): number {
     const at = this.#lastFrom(grain);
     return at < 0 ? grain : Math.max(grain, this.#ends[at]!);
@@ -36,7 +36,7 @@ export class EmptyRanges {
     ends.splice(from, behind - from, end);
   }
 
-  /** Something may be there from now on. */
+  /** Removes a grain from the set, because it may now hold data. */
   delete(grain: number): void {
     if (this.#starts.length === 0) return;
     const at = this.#lastFrom(grain);
@@ -60,7 +60,7 @@ export class EmptyRanges {
     this.#starts.length = this.#ends.length = 0;
   }
 
-  /** The last range that begins at the grain or before it; -1: there is none. */
+  /** The index of the last range that starts at or before the grain, or -1 if none does. */
   #lastFrom(grain: number): number {
     let low = 0;
     let high = this.#starts.length;

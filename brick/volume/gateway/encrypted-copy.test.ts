@@ -12,7 +12,7 @@ const noCache = { chunkCacheBytes: 0, mapCacheGrainsMax: 50, mapCacheCellsMax: 6
 const otherUuid = "e".repeat(32);
 const sealedBy = (keyDomain: number) => ({ keyDomain, keyCheck: "0".repeat(32) });
 
-test("inside an encrypted volume, overlapping either way, it reads as the source did", async () => {
+test("overlapping copies within an encrypted volume yield the old source data", async () => {
   for (const shift of [-130, -128, -5, 5, 128, 131, 64 * 128 + 3, 3000 * 128]) {
     const bench = makeBench(makeCluster(2, sealedBy(3)), noCache);
     const { gateway, cluster, stats } = bench;
@@ -38,7 +38,7 @@ for (const [sourceKey, targetKey] of [
   [3, undefined],
   [3, 4],
 ]) {
-  test(`from a volume of key ${sourceKey} to one of key ${targetKey}`, async () => {
+  test(`a copy from a volume with key ${sourceKey} to one with key ${targetKey} matches`, async () => {
     const cluster = makeCluster(4, targetKey === undefined ? {} : sealedBy(targetKey));
     const bench = makeBench(cluster, noCache, 3);
     const { keyDomain: _domain, keyCheck: _check, ...plain } = cluster.volume;
@@ -61,7 +61,7 @@ for (const [sourceKey, targetKey] of [
   });
 }
 
-test("data that are not encrypted with the volume's key are never read", async () => {
+test("a read fails if the stored data is not encrypted with the volume's key", async () => {
   const written = fillWith(9, 256);
   for (const [first, then] of [
     [undefined, 3],
@@ -71,7 +71,7 @@ test("data that are not encrypted with the volume's key are never read", async (
     const cluster = makeCluster(6, first === undefined ? {} : sealedBy(first));
     const before = makeBench(cluster, noCache, 1);
     await until(before, before.gateway.write(0, [written]));
-    // As no command of the control plane does it: the map is older than the key.
+    // Change the key under the existing map, which no control-plane command would do.
     const { keyDomain: _domain, keyCheck: _check, ...plain } = cluster.volume;
     const disk = { ...plain, ...(then !== undefined && sealedBy(then)) };
     cluster.setState({ volumes: { disk } });

@@ -4,12 +4,12 @@ import { grainBytes, sectorBytes } from "../../sizes.ts";
 import { bytesOf, makeBench, makeCluster } from "../testing/gateway-bench.ts";
 import { fillWith } from "../testing/sector-model.ts";
 
-/** Parts of chunks: slices are counted from the chunk's start, units from the volume's. */
+/** Partial reads: slices are aligned to the chunk, but encryption units to the volume. */
 
 const sealed = { keyDomain: 3, keyCheck: "0".repeat(32) };
 const noCache = { chunkCacheBytes: 0, mapCacheGrainsMax: 50, mapCacheCellsMax: 600 };
 
-test("any part of a chunk is read, also where later writes have cut it", async () => {
+test("any part of an encrypted chunk reads correctly, even after partial overwrites", async () => {
   for (const startSector of [0, 1, 3, 8, 13]) {
     const bench = makeBench(makeCluster(3, sealed), noCache);
     const { cluster, gateway } = bench;

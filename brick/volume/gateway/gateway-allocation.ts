@@ -10,11 +10,11 @@ import { type Origin, unavailable } from "./operation.ts";
 import { Lookup } from "./shard-link.ts";
 
 /**
- * One answer covers at most so many grains, and ends with the look-up that passes so many extents.
+ * One answer covers at most `grainsMax` grains, and stops once it has seen `extentsMax` extents.
  */
 const grainsMax = 64 * grainsPerShardRun;
 const extentsMax = 1024;
-/** Shards that are asked at a time while nothing is found. */
+/** The number of parallel look-ups while scanning empty space. */
 const lookupsMax = 16;
 
 const noGrains: ReadonlyMap<number, readonly Extent[]> = new Map();
@@ -38,7 +38,7 @@ function shardRunsFrom(
 export class Allocations {
   readonly #attached: AttachedVolume;
   readonly #crossShardWrites: CrossShardWrites;
-  /** Ends each wait of a question in flight. */
+  /** The abort functions of all queries that are waiting. */
   readonly #waits = new Set<() => void>();
 
   constructor(attached: AttachedVolume, crossShardWrites: CrossShardWrites) {
@@ -51,9 +51,9 @@ export class Allocations {
   }
 
   /**
-   * Tells from the start of the range which parts a read would find written. The answer may end
-   * before the range does: after `runsMax` runs, or when enough was looked up for one answer. Some
-   * initiators ask before each longer read, so it has to be quick.
+   * Reports which parts of the range are mapped, from its start. The answer may cover less than the
+   * range: it stops after `runsMax` runs or a bounded number of look-ups. Some initiators send this
+   * before every large read, so it has to be quick.
    */
   async run(
     offsetBytes: number,
@@ -69,7 +69,7 @@ export class Allocations {
       return { ok: false, fault: unavailable("a write or a shard before it did not end in time") };
     }
     if (this.#attached.restoring !== null) list.addUnknownRest();
-    // Beyond this a shard may still be owed a part of a write: its answer must not be cached.
+    // Stop here: further on, handoffs may be pending, so replies must not be cached.
     const readableEnd = Math.ceil((offsetBytes + readableBytes) / grainBytes);
     let extents = 0;
     let parallel = 1;
@@ -90,7 +90,7 @@ export class Allocations {
         if (reply === null) return { ok: false, fault: this.#attached.endFault() };
         for (const found of reply.grains.values()) extents += found.length;
         list.addReply(grain, reply);
-        // Ranges that were never written are long, and each of their runs is at another shard.
+        // Unwritten ranges tend to be long and span many shards, so scan them in parallel.
         parallel = reply.grains.size === 0 ? lookupsMax : 1;
         if (reply.coveredCount < count) break;
       }
@@ -102,10 +102,7 @@ export class Allocations {
     return refusal === null ? { ok: true, runs: list.runs } : { ok: false, fault: refusal };
   }
 
-  /**
-   * Waits as a read does: for earlier changes of the range, and for the parts of it that a shard
-   * still owes to another one. False when that takes too long.
-   */
+  /** Waits, like a read, for earlier writes and pending handoffs in the range. False on timeout. */
   #whenReadable(offsetBytes: number, lengthBytes: number, deadlineMs: number): Promise<boolean> {
     const { ranges } = this.#attached;
     return this.#inTime(deadlineMs, (end) => {
@@ -122,7 +119,7 @@ export class Allocations {
     return this.#inTime(deadlineMs, (end) => this.#attached.whenLeased(() => end(true)));
   }
 
-  /** Resolves as `begin` ends it; false at the deadline, or when the gateway ends. */
+  /** Resolves with the value that `begin` reports, or false on timeout or when the gateway ends. */
   #inTime(deadlineMs: number, begin: (end: (done: boolean) => void) => void): Promise<boolean> {
     const { clock } = this.#attached.host;
     return new Promise((resolve) => {

@@ -39,7 +39,7 @@ test("a chunk counts as lost only when every brick has answered that it lacks it
   assert.ok(bench.notes.includes(`missing on ${holders[1]}`));
 });
 
-test("a damaged copy is never served: the next holder is asked, and it is noted", async () => {
+test("a read skips a damaged copy, uses the next holder, and reports the damage", async () => {
   const bench = makeBench(makeCluster(2), uncached);
   await write(bench, 0, large);
   const holders = holdersOf(bench, large);
@@ -57,7 +57,7 @@ test("a damaged copy is never served: the next holder is asked, and it is noted"
   assert.equal(!lost.ok && lost.fault.code, "lost");
 });
 
-test("a chunk that moved is found along the key's order", async () => {
+test("a chunk that moved off its recorded holders is found by its placement order", async () => {
   const bench = makeBench(makeCluster(3), uncached);
   await write(bench, 0, large);
   const holders = holdersOf(bench, large);
@@ -68,7 +68,7 @@ test("a chunk that moved is found along the key's order", async () => {
   assert.ok(bytesOf(await read(bench, 0, large.length)).equals(large));
 });
 
-test("full bricks are skipped; when all are full the write fails and does not land", async () => {
+test("writes skip full bricks, and fail without effect when too few have space", async () => {
   const bench = makeBench(makeCluster(4), uncached);
   const { cluster } = bench;
   for (const number of [1, 2]) cluster.brick(number).full = true;
@@ -114,7 +114,7 @@ test("a chunk that was stored too long ago is stored again before the map names 
   const bench = makeBench(makeCluster(8), uncached);
   const { cluster } = bench;
   const written = bench.gateway.write(0, [large]);
-  // The bricks have the chunk; two epochs pass, and it is swept, before the shard hears of it.
+  // Two epochs pass and the stored chunk is collected before the map write reaches the shard.
   const name = chunkKey(large).toString("hex");
   const sweep = () => {
     const holders = [1, 2, 3, 4].filter((brick) => cluster.brick(brick).chunks.has(name));
@@ -132,7 +132,7 @@ test("a chunk that was stored too long ago is stored again before the map names 
   assert.deepEqual(cluster.violations, []);
 });
 
-test("fewer copies only when the cluster state says so and the volume allows it", async () => {
+test("a write is under-replicated only if bricks are marked down and the volume allows it", async () => {
   for (const degradedWrites of [true, false]) {
     const bench = makeBench(makeCluster(5, { copies: 3, degradedWrites }, 3), uncached);
     const { cluster } = bench;
@@ -158,7 +158,7 @@ test("fewer copies only when the cluster state says so and the volume allows it"
   }
 });
 
-test("a brick that is back before the answer has what was written without it", async () => {
+test("a brick that returns before a degraded write is answered gets its copy", async () => {
   const groups = [fillWith(20, 128), fillWith(21, 128)];
   const writes: ((bench: Bench) => Promise<VolumeDone>)[] = [
     ({ gateway }) => gateway.write(0, [large]),
@@ -171,11 +171,11 @@ test("a brick that is back before the answer has what was written without it", a
     const { cluster } = bench;
     cluster.brick(3).alive = false;
     cluster.setBrick(3, { status: "down", reachable: false });
-    // The shard is led elsewhere, and its primary holds its answer back.
+    // Another brick leads the shard, and is frozen below to delay its answer.
     for (const shard of [0, 1, 2, 3, 4]) cluster.setShard(shard, { primary: 2, members: [1, 2] });
     await write(bench, 8 << 20, fillWith(30, 8));
     const primary = cluster.brick(2);
-    // A small write goes to the shard at once, chunks of a large one to both bricks before.
+    // A small write goes straight to the shard. A large one first stores chunks on both bricks.
     const isStored = () => chunks[at]!.every((chunk) => holdersOf(bench, chunk).length === 2);
     primary.frozen = chunks[at]![0] === small;
     const written = begin(bench);
@@ -194,13 +194,13 @@ test("a brick that is back before the answer has what was written without it", a
   }
 });
 
-test("a cancelled write is answered once it can never land", async () => {
+test("a cancelled write is answered only once it can no longer commit", async () => {
   const bench = makeBench(makeCluster(6), uncached);
   const { cluster, gateway } = bench;
   await write(bench, 0, small);
   const shard = cluster.state.shards.findIndex(({ primary }) => primary !== 1);
   const primary = cluster.state.shards[shard]!.primary;
-  // A grain of a shard that another brick leads, which hears nothing now.
+  // Pick a grain whose shard is led by another brick, which is then frozen.
   let offsetBytes = 0;
   while (cluster.state.shards.indexOf(cluster.shardRecordOf(offsetBytes)) !== shard) {
     offsetBytes += 64 * KiB * 1024;
@@ -229,7 +229,7 @@ test("a write is answered at its deadline; its range stays locked until it settl
   await write(bench, 0, small);
   const shard = cluster.state.shards.indexOf(cluster.shardRecordOf(0));
   cluster.brick(cluster.state.shards[shard]!.primary).frozen = true;
-  // The gateway's own brick may lead the shard: then it is its service that hears nothing.
+  // If the gateway's own brick leads the shard, freezing it stops only its map service.
   const result = await write(bench, 0, fillWith(6, 8));
   assert.equal(!result.ok && result.fault.code, "unavailable");
   assert.equal(gateway.attached.ranges.heldCount, 1);
@@ -258,7 +258,7 @@ test("a newer attachment fences the older one, whose commands end", async () => 
   assert.equal(!ended.ok && ended.fault.code, "unavailable");
 });
 
-test("without a lease nothing is answered; with it back, everything is", async () => {
+test("reads wait while the brick has no lease, and complete when it returns", async () => {
   const bench = makeBench(makeCluster(9), uncached);
   await write(bench, 0, small);
   bench.lease.valid = false;
@@ -291,14 +291,14 @@ test("a read waits for the write before it on its range", async () => {
   assert.deepEqual(ended, ["write", "read"]);
 });
 
-test("a read that comes without a lease is checked once the lease is back", async () => {
+test("a read that waited for the lease is refused if its portal was down meanwhile", async () => {
   const bench = makeBench(makeCluster(22), uncached);
   const { cluster, gateway, lease } = bench;
   await write(bench, 0, small);
   const portal = { brick: 3, boot: cluster.state.bricks["3"]!.boot, absences: 0 };
   lease.valid = false;
   const waiting = gateway.read(0, small.length, { portal });
-  // Nobody knows what its initiator has done elsewhere since.
+  // The portal was down, so its initiator may have failed over since.
   cluster.setBrick(3, { absences: 1 });
   lease.valid = true;
   const result = await cluster.time.until(waiting);
@@ -341,7 +341,7 @@ test("a read whose lease ends meanwhile is answered when the lease is back", asy
   assert.ok(bytesOf(await cluster.time.until(reading)).equals(large));
 });
 
-test("sequential reads look ahead; readers of one chunk share its search", async () => {
+test("sequential reads prefetch map records, and concurrent reads share a chunk fetch", async () => {
   const bench = makeBench(makeCluster(11), { ...uncached, chunkCacheBytes: 1 << 20 });
   const { cluster, gateway } = bench;
   for (let grain = 0; grain < 32; grain += 1) {
@@ -361,7 +361,7 @@ test("sequential reads look ahead; readers of one chunk share its search", async
   assert.equal(gets() - before, 1);
 });
 
-test("whole chunks on the own brick are read without a message, and verified", async () => {
+test("whole chunks on the local brick are read without a message, and verified", async () => {
   for (const lengthBytes of [4 * KiB, 64 * KiB]) {
     const bench = makeBench(makeCluster(16, {}, 2), uncached);
     const own = bench.cluster.brick(1);
@@ -377,7 +377,7 @@ test("whole chunks on the own brick are read without a message, and verified", a
   }
 });
 
-test("slices on the own brick are read without a message, and verified", async () => {
+test("slices on the local brick are read without a message, and verified", async () => {
   const bench = makeBench(makeCluster(16, {}, 2), uncached);
   const own = bench.cluster.brick(1);
   own.atHand = true;
@@ -386,15 +386,15 @@ test("slices on the own brick are read without a message, and verified", async (
   const expected = chunk.subarray(8 * KiB, 12 * KiB);
   assert.ok(bytesOf(await read(bench, 8 * KiB, 4 * KiB)).equals(expected));
   assert.deepEqual([own.ownReads, own.sliceGets, own.gets], [1, 0, 0]);
-  // What is damaged there is not served: it is asked for like that of any other brick.
+  // Damaged local data is not served. The read falls back to a normal request.
   for (const [name, bytes] of own.chunks)
     own.chunks.set(name, Buffer.from(bytes).fill(0, 8 * KiB, 9 * KiB));
   assert.ok(bytesOf(await read(bench, 8 * KiB, 4 * KiB)).equals(expected));
-  // First as a slice, then as a part of the whole.
+  // The damaged chunk was read twice: first as a slice, then whole.
   assert.deepEqual([own.ownReads, own.sliceGets], [3, 1]);
 });
 
-test("a small part of a large chunk travels alone, and is verified", async () => {
+test("a small read of a large chunk fetches only the slices that it needs", async () => {
   const bench = makeBench(makeCluster(16), uncached);
   const { cluster } = bench;
   const sum = (what: "gets" | "sliceGets") =>
@@ -411,7 +411,7 @@ test("a small part of a large chunk travels alone, and is verified", async () =>
     assert.ok(bytesOf(part).equals(chunk.subarray(from, to)));
   }
   assert.deepEqual([sum("gets"), sum("sliceGets")], [0, 4]);
-  // More than half of it: the whole.
+  // A read of more than half of the chunk fetches all of it.
   assert.ok(bytesOf(await read(bench, 0, 40 * KiB)).equals(chunk.subarray(0, 40 * KiB)));
   assert.deepEqual([sum("gets"), sum("sliceGets")], [1, 4]);
 });
@@ -435,7 +435,7 @@ test("slices that fail verification are never served: the whole chunk is fetched
   }
 });
 
-test("slices are verified against an outboard that was verified before", async () => {
+test("slices are verified against the chunk's cached hash tree", async () => {
   let looked = 0;
   for (const [seed, which] of [
     [1, 0],
@@ -444,7 +444,7 @@ test("slices are verified against an outboard that was verified before", async (
     [2, 1],
   ] as const) {
     const bench = makeBench(makeCluster(19), { ...uncached, chunkCacheBytes: 1 << 20 });
-    // Always the same, and so is who is asked: one of the two who lie.
+    // A fixed seed fixes which holder is read, so damaging each in turn is sure to hit it.
     const chunk = new Prng(seed).fill(Buffer.alloc(64 * KiB));
     await write(bench, 0, chunk);
     assert.ok((await read(bench, 8 * KiB, 4 * KiB)).ok);
@@ -459,7 +459,7 @@ test("slices are verified against an outboard that was verified before", async (
   assert.ok(looked > 0, "a lie was met, and the chunk looked for as a whole");
 });
 
-test("a read after a write does not take the answer of a look-up from before it", async () => {
+test("a read after a write does not reuse a look-up that began before the write", async () => {
   const bench = makeBench(makeCluster(13), uncached);
   const { cluster, gateway } = bench;
   await write(bench, 0, small);
@@ -487,7 +487,7 @@ test("commands past the end of the volume, or not of whole sectors, are refused"
   assert.deepEqual(await cluster.time.until(gateway.unmap(0, end)), { ok: true });
 });
 
-test("a huge unmap goes bit by bit, and a cancel ends it in between", async () => {
+test("a huge unmap proceeds in pieces and can be cancelled midway", async () => {
   const sizeBytes = 2 ** 40;
   const bench = makeBench(makeCluster(15, { sizeBytes }), uncached);
   const { cluster, gateway } = bench;
@@ -522,7 +522,7 @@ test("the allocation lists runs, at most as many as asked for", async () => {
   assert.deepEqual(some.ok && some.runs, [{ lengthBytes: 64 * KiB, mapped: true }]);
 });
 
-test("where nothing is mapped, shards are asked once, and then only after a write", async () => {
+test("allocation queries cache empty ranges until these are written", async () => {
   const bench = makeBench(makeCluster(14), uncached);
   const { cluster, gateway, stats } = bench;
   const farBytes = (256 * 1024 - 64) * KiB;
@@ -540,7 +540,7 @@ test("where nothing is mapped, shards are asked once, and then only after a writ
   assert.deepEqual(await empty(), { lengthBytes: 64 * KiB, mapped: false });
 });
 
-test("allocation waits for a lease, and ends with the gateway", async () => {
+test("an allocation query waits for the lease, and fails when the gateway ends", async () => {
   const bench = makeBench(makeCluster(15), uncached);
   const { cluster, gateway, lease } = bench;
   lease.valid = false;

@@ -25,9 +25,9 @@ import { hasGap, showsBackup } from "./restoring.ts";
 import { Lookup } from "./shard-link.ts";
 import { crossesGrains } from "./split.ts";
 
-/** How long a read waits before it looks for a chunk again that it did not find. */
+/** The delay before a read retries a chunk that it did not find. */
 const retryEveryMs = 100;
-/** Ends of the last reads, by which sequential ones are recognised. */
+/** How many recent read end offsets are kept to detect sequential streams. */
 const streamsMax = 8;
 const noExtents: readonly Extent[] = [];
 const noParts: readonly Part[] = [];
@@ -35,7 +35,7 @@ const noParts: readonly Part[] = [];
 interface Fill {
   readonly mapFill: MapFill;
   readonly parts: Part[];
-  /** When the shard was asked, if that is timed. */
+  /** When the look-up was sent, if its latency is being sampled. */
   readonly sinceMs: number;
 }
 
@@ -52,7 +52,7 @@ class ReadOperation extends Operation implements Reading {
   readonly memories: LentMemory[] = [];
   missing = 0;
   sequential = false;
-  /** Locked by a read of several grains until it is answered. */
+  /** The range lock that a read of several grains holds until it is answered. */
   range: HeldRange | null = null;
   readonly #attached: AttachedVolume;
 
@@ -95,7 +95,7 @@ class ReadOperation extends Operation implements Reading {
     if (range !== null) this.#attached.ranges.release(range);
   }
 
-  /** Whether it may have data of a write that has landed, and whose answer is held. */
+  /** Whether the result could reveal a write whose answer is being held for a snapshot. */
   #tellsOfHeldWrite(): boolean {
     const { hold, ranges } = this.#attached;
     const endBytes = this.offsetBytes + this.lengthBytes;
@@ -103,7 +103,7 @@ class ReadOperation extends Operation implements Reading {
   }
 }
 
-/** A read that another command needs. That command has locked the range and has the deadline. */
+/** A read on behalf of another command, which holds the range lock and owns the deadline. */
 class InnerReading implements Reading, Abandonable {
   readonly offsetBytes: number;
   readonly lengthBytes: number;
@@ -151,7 +151,7 @@ export class Reads implements ChunkReceiver {
     this.#sources = new ChunkSources(attached, this.#ahead, this);
   }
 
-  /** Every read has been answered. */
+  /** Frees the read-ahead data. Call it after every read has been answered. */
   end(): void {
     this.#ahead.end();
   }
@@ -190,7 +190,7 @@ export class Reads implements ChunkReceiver {
     return this.#crossShardWrites.isClear(read) && this.#attached.leaseValid();
   }
 
-  /** As RangeLock.read; a read of several grains is held until it is answered. */
+  /** Like `RangeLock.read`, but a read of several grains holds its lock until it is answered. */
   #isFree(read: ReadOperation, begin: () => void): boolean | null {
     const { offsetBytes, lengthBytes } = read;
     const { ranges } = this.#attached;
@@ -221,7 +221,7 @@ export class Reads implements ChunkReceiver {
       return;
     }
     this.#begin(read);
-    // An initiator with several commands in flight reads ahead by itself.
+    // Skip read-ahead if the initiator already keeps several commands in flight.
     if (!read.sequential || this.#attached.operationCount > 1) return;
     this.#ahead.follow(read, this.#attached.record.sizeBytes);
     this.#sources.flush();
@@ -311,7 +311,7 @@ export class Reads implements ChunkReceiver {
     this.#fills.splice(this.#fills.indexOf(fill), 1);
     this.#attached.stats.stages.took(stage.readMap, fill.sinceMs);
     const extentsOf = (grain: number) => reply!.grains.get(grain) ?? noExtents;
-    // The cache cannot tell these from what is still in a backup.
+    // Do not cache unmapped grains: the cache cannot tell them from unrestored ones.
     for (const { grain } of reply?.unmapped ?? []) this.#attached.map.outdate(grain);
     this.#attached.map.endFill(
       fill.mapFill,
@@ -335,7 +335,7 @@ export class Reads implements ChunkReceiver {
 
   // The chunks.
 
-  /** Waits for what a backup may have of the part, and then asks the map again. */
+  /** Waits until the part's grain is restored from the backup, then looks it up again. */
   #awaitRestored(part: Part): void {
     const lookAgain = () => {
       if (part.read.answered) return;
@@ -367,8 +367,8 @@ export class Reads implements ChunkReceiver {
   }
 
   /**
-   * The map may name another chunk by now, so it is asked again. The data are lost only when its
-   * present record names the same chunk and no brick has that.
+   * Looks the grain up again, since the map may name another chunk by now. The data is lost only if
+   * the current record still names the same chunk and no brick has it.
    */
   chunkMissing(part: Part, index: number, fault: "lost" | "away"): void {
     if (part.read.answered) return;
@@ -406,7 +406,7 @@ export class Reads implements ChunkReceiver {
         return;
       }
     }
-    // Checked right before the answer: a newer gateway may have written since the look-ups.
+    // Check the lease last: a newer gateway may have written since the look-ups.
     this.#attached.whenLeased(() => read.answer(resultOf(read, buffers)));
   }
 }

@@ -13,8 +13,8 @@ import type { HeldRange } from "./range-lock.ts";
 import type { Access } from "./unit-check.ts";
 
 /**
- * How often a part of a copy's source is looked up anew because no brick has the chunk that it was
- * in. After that the copy waits for the chunk until its time is over.
+ * How many times a copy looks up its source again because a chunk is on no brick. After that it
+ * waits for the chunk until its deadline.
  */
 export const renewalsMax = 8;
 
@@ -32,7 +32,7 @@ const noneLanded: readonly LandedPiece[] = [];
 export class Writes {
   readonly attached: AttachedVolume;
   readonly crossShardWrites: CrossShardWrites;
-  /** Their pieces may still land, whether they were answered or not. */
+  /** Writes that may still commit, including those already answered with a timeout. */
   readonly unsettled = new LinkedSet<WriteOperation>();
 
   constructor(attached: AttachedVolume, crossShardWrites: CrossShardWrites) {
@@ -61,16 +61,16 @@ export class Writes {
 }
 
 /**
- * A command that changes the volume. Its ranges stay locked until every piece has landed or never
- * can, so that no later command sees it half done. When its time is over it is answered at once,
- * and settles behind that.
+ * A command that changes the volume. Its ranges stay locked until it has settled: every piece has
+ * committed ("landed") or never can. So no later command sees it half done. At its deadline it is
+ * answered at once, and settles afterwards.
  *
  *     waiting ──ranges free, lease held──▶ writing ◀──the source looks for more──▶ taking
  *     writing ──every piece has landed──▶ settled
  *     writing ──cancel, when every piece has begun──▶ finishing ──▶ settled
  *     waiting, writing, taking ──cancel before that──▶ cancelling ──▶ settled
  *
- * What is finishing succeeds if all its pieces land all the same; what is cancelling has failed.
+ * A finishing command still succeeds if all its pieces commit. A cancelling one has failed.
  */
 class WriteOperation extends Operation implements PieceOwner {
   readonly attached: AttachedVolume;
@@ -82,17 +82,17 @@ class WriteOperation extends Operation implements PieceOwner {
   readonly #resolve: (result: VolumeDone) => void;
   #state: "waiting" | "writing" | "taking" | "finishing" | "cancelling" | "settled" = "waiting";
   readonly #ranges: HeldRange[] = [];
-  /** Ranges that other commands still hold, and one more until the command is confirmed. */
+  /** The number of range locks not yet granted, plus one until the portal's confirmation. */
   #rangesMissing = 0;
-  /** It has begun, and lands in two shards. */
+  /** True if the write spans two shards and has started. */
   #isCrossing = false;
-  /** The pieces that the source gave last, and which of them begins next. */
+  /** The latest batch of pieces from the source. `#pieceNext` is the next one to start. */
   #pieces: readonly Piece[] = noPieces;
   #pieceNext = 0;
   readonly #inFlight: PieceWrite[] = [];
   #startedCount = 0;
   #landedCount = 0;
-  /** Pieces that landed in fewer copies than the volume asks for, because bricks are away. */
+  /** Pieces that committed with fewer copies than the volume requires, because bricks are down. */
   #underReplicated: readonly LandedPiece[] = noneLanded;
   #fault: VolumeFault | null = null;
   #listNode: ListNode<WriteOperation> | null = null;
@@ -128,11 +128,11 @@ class WriteOperation extends Operation implements PieceOwner {
   }
 
   /**
-   * Takes all ranges in one turn: as each waits only for commands that came before, no two commands
-   * can wait for each other.
+   * Requests all range locks in the same turn. Each waits only for earlier commands, so there can
+   * be no deadlock.
    *
-   * From here on, later commands wait behind this one, however long it takes. So `confirm` is asked
-   * afterwards: if the host still waits then, all that it sends after giving up comes later.
+   * Later commands queue after this one from now on, so `confirm` is called only afterwards. If the
+   * host is still waiting then, anything that it sends after a timeout is ordered after this write.
    */
   lock(confirm: Origin["confirm"]): void {
     const { locks } = this.#change;
@@ -225,7 +225,7 @@ class WriteOperation extends Operation implements PieceOwner {
     isWithinCall = false;
   }
 
-  // What becomes of the pieces.
+  // Callbacks from the pieces.
 
   holdsRange(): boolean {
     return this.#state !== "waiting" && this.#state !== "settled";
@@ -260,7 +260,7 @@ class WriteOperation extends Operation implements PieceOwner {
     const ready = (pieces: Piece[]) => {
       if (write.isEnded) return;
       this.#endPiece(write);
-      // All begin at once: they are at most as many as the sectors of the piece they replace.
+      // Start them all, ignoring the in-flight limit: there is at most one per sector.
       this.#startedCount += pieces.length - 1;
       for (const piece of pieces) {
         if (!this.isCancelled()) this.#startPiece({ ...piece, renewals });
@@ -309,7 +309,7 @@ class WriteOperation extends Operation implements PieceOwner {
     if (landed) this.attached.stats.degradedWrites += this.#underReplicated.length;
     if (this.#isCrossing) this.attached.hold.endCrossing();
     this.attached.hold.answer(() => {
-      // The answer comes before the commands that wait for the ranges.
+      // Answer before unlocking, so that waiting commands cannot overtake the answer.
       this.answer(landed ? null : this.#fault);
       for (const range of this.#ranges) this.attached.ranges.release(range);
       this.memory?.release();
@@ -317,8 +317,8 @@ class WriteOperation extends Operation implements PieceOwner {
   }
 
   /**
-   * A brick that has come back since a piece was stored counts again: the pieces that landed
-   * without it are written once more, before the answer promises as many copies as there can be.
+   * Rewrites the under-replicated pieces if a brick has come back since they were stored, so that
+   * an acknowledged write has as many copies as are possible now. Returns true if it started any.
    */
   #rewriteUnderReplicated(): boolean {
     if (this.#underReplicated.length === 0) return false;

@@ -17,7 +17,7 @@ function randomRange(prng: Prng): { first: number; count: number } {
   return { first, count };
 }
 
-/** The runs are spread over the shards: grain 0 begins two grains before the end of a run. */
+/** The test range starts two grains before the end of a run, so that it spans two shards. */
 const baseBytes = (1024 - 2) * grainBytes;
 
 async function randomCommand(bench: Bench, model: SectorModel, prng: Prng): Promise<void> {
@@ -111,7 +111,7 @@ async function randomRun(
   return bench;
 }
 
-test("random commands on quiet bricks read what was written", async () => {
+test("random commands without faults read back what was written", async () => {
   for (const seed of [1, 2, 3]) {
     const { stats } = await randomRun(seed, 300, false);
     assert.ok(stats.piecesInline > 0 && stats.piecesStored > 0 && stats.piecesZero > 0);
@@ -129,7 +129,7 @@ test("random commands on an encrypted volume read what was written", async () =>
 });
 
 for (const seed of [1, 2, 3, 4, 5, 6, Number(process.env.SEED ?? 7)]) {
-  test(`random commands among losses, deaths and moves, seed ${seed}`, async () => {
+  test(`random commands survive message loss, crashes and failovers, seed ${seed}`, async () => {
     await randomRun(seed, 800, true);
   });
 }

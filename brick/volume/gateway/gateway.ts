@@ -20,7 +20,11 @@ import { type EndReason, type Origin, unavailable } from "./operation.ts";
 import { refusalUnder } from "./unit-check.ts";
 import { VolumeCut } from "./volume-cut.ts";
 
-/** Serves one volume under one attachment: the only gateway that may, until the epoch ends. */
+/**
+ * Turns a volume's block commands into chunk and map operations. A write first stores its chunks,
+ * then commits them to the map; a read looks up the map, then fetches chunks. Only one gateway
+ * serves a volume during an attachment epoch, so it can lock ranges and cache the map locally.
+ */
 export class Gateway extends VolumeCommands<Origin> {
   readonly attached: AttachedVolume;
   readonly cut: VolumeCut;
@@ -61,21 +65,21 @@ export class Gateway extends VolumeCommands<Origin> {
     return this.#writes.run(this.#changeOf(command, lengthBytes, origin), origin);
   }
 
-  /** Unmaps a range for a sanitize, while no other command may do anything. */
+  /** Unmaps a range for a sanitize, during which all other commands are refused. */
   erase(offsetBytes: number, lengthBytes: number): Promise<VolumeDone> {
     const fault = this.#rangeFault(offsetBytes, lengthBytes);
     if (fault !== null) return Promise.resolve({ ok: false, fault });
     return this.#writes.run(unmapOf(offsetBytes, lengthBytes, "erase"), ours);
   }
 
-  /** Whether no command is in flight, and none that was answered can still land. */
+  /** Whether no command is in flight, and no timed-out write can still commit. */
   isIdle(): boolean {
     return this.attached.operationCount === 0 && this.attached.ranges.heldCount === 0;
   }
 
   /**
-   * Whether the gateway acts by this version of the unit's record, and every change of a command
-   * that the record ends, or would refuse now, has landed or never can.
+   * Whether the gateway has applied this version of the unit record, and every write that the
+   * record aborts or forbids has either committed or can no longer commit.
    */
   hasSettled(unitVersion: number): boolean {
     const { unit } = this.attached;
@@ -87,7 +91,7 @@ export class Gateway extends VolumeCommands<Origin> {
     return true;
   }
 
-  /** The attachment is over: every command in flight is answered, and nothing is kept. */
+  /** Ends the attachment: fails every command in flight and drops all cached state. */
   end(reason: EndReason): void {
     if (this.attached.isEnded()) return;
     this.attached.endLinks(reason);
@@ -127,7 +131,7 @@ export class Gateway extends VolumeCommands<Origin> {
   }
 }
 
-/** The cluster's own work. */
+/** The origin of commands that the cluster issues itself. */
 const ours: Origin = {};
 
 function outside(offsetBytes: number, lengthBytes: number, sizeBytes: number): VolumeFault | null {

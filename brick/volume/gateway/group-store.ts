@@ -5,10 +5,7 @@ import type { StoreHandle, StoreOutcome } from "../chunks/chunk-writer.ts";
 import type { Piece } from "../piece.ts";
 
 export type GroupOutcome =
-  /**
-   * `gcEpoch`: no holder of any of them had been asked before that epoch; 0 when nothing was
-   * stored.
-   */
+  /** `gcEpoch` is the oldest garbage-collection epoch of the chunks, or 0 if none was stored. */
   { ok: true; parts: GroupPart[]; gcEpoch: number } | { ok: false; fault: "no_space" };
 
 /** Begins to store one piece's data; `done` is called once, perhaps before it returns. */
@@ -54,7 +51,7 @@ export function storeGroup(
       conclude();
     });
     handles.push(handle);
-    // It has failed within the call.
+    // The store may have failed synchronously, before its handle was added.
     if (ended) end();
     if (ended) break;
   }

@@ -5,7 +5,7 @@ import type { Extent } from "../../map/table/grain.ts";
 import { sectorsPerGrain } from "../../sizes.ts";
 import { MapCache, type MapFill } from "./map-cache.ts";
 
-/** What the map says, sector by sector: the write's number and the sector inside its chunk. */
+/** A model of the map: for each sector, the write's number and the sector within its chunk. */
 class Model {
   readonly #sectors = new Map<number, { write: number; chunkSector: number }[]>();
 
@@ -71,7 +71,7 @@ const step = fc.oneof(
   fc.record({ type: fc.constant("clear" as const) }),
 );
 
-test("the cache agrees with the map, whichever answer comes first", () => {
+test("the cache matches the map for any order of commits and look-up replies", () => {
   fc.assert(
     fc.property(
       fc.array(step, { maxLength: 150, size: "max" }),
@@ -81,32 +81,32 @@ test("the cache agrees with the map, whichever answer comes first", () => {
         const model = new Model();
         const fills: { fill: MapFill; answer: Extent[] | null }[] = [];
         let writes = 0;
-        for (const one of steps) {
+        for (const action of steps) {
           writes += 1;
-          if (one.type === "write") {
-            const { first, count } = one.range;
-            const write = one.unmap ? null : writes;
-            model.write(one.grain, first, count, write);
+          if (action.type === "write") {
+            const { first, count } = action.range;
+            const write = action.unmap ? null : writes;
+            model.write(action.grain, first, count, write);
             const extent = write === null ? null : extentOf(first, count, write);
-            cache.commit(one.grain, first, count, extent);
-          } else if (one.type === "unmapRun") {
-            model.write(one.grain, 0, 128, null);
-            cache.commitUnmapRun(one.grain, 1);
-          } else if (one.type === "fill") {
-            const count = one.many ? 1000 : 1;
-            fills.push({ fill: cache.beginFill(one.grain, count), answer: null });
-          } else if (one.type === "answer") {
+            cache.commit(action.grain, first, count, extent);
+          } else if (action.type === "unmapRun") {
+            model.write(action.grain, 0, 128, null);
+            cache.commitUnmapRun(action.grain, 1);
+          } else if (action.type === "fill") {
+            const count = action.many ? 1000 : 1;
+            fills.push({ fill: cache.beginFill(action.grain, count), answer: null });
+          } else if (action.type === "answer") {
             // The primary answers now; the reply arrives later, perhaps after commits.
             const asked = fills.find(({ answer }) => answer === null);
             if (asked) asked.answer = model.extents(asked.fill.firstGrain);
-          } else if (one.type === "endFill") {
+          } else if (action.type === "endFill") {
             const asked = fills.shift();
             if (asked === undefined) continue;
             const { fill, answer } = asked;
             if (answer?.length === 0 && fill.grainCount > 1)
               cache.endEmptyFill(fill, fill.grainCount);
             else cache.endFill(fill, answer && (() => answer), 1);
-          } else if (one.type === "forget") cache.forget(one.grain);
+          } else if (action.type === "forget") cache.forget(action.grain);
           else cache.clear();
           assert.ok(cache.grainCount <= grainsMax);
           for (let number = 0; number <= 4; number += 1) {
@@ -152,7 +152,7 @@ test("a range known to be empty stays known until it is written", () => {
   assert.equal(cache.emptyUntil(100), 10_200);
 });
 
-test("a look-up returns only what overlaps", () => {
+test("a cache look-up returns only the extents that overlap the range", () => {
   const cache = new MapCache({ grainsMax: 4, cellsMax: 300 });
   const extents = [extentOf(0, 8, 1), extentOf(8, 8, 2), extentOf(32, 8, 3)];
   cache.endFill(cache.beginFill(7, 1), () => extents);

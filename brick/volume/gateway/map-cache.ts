@@ -8,7 +8,7 @@ export interface MapFill {
   readonly firstGrain: number;
   readonly grainCount: number;
   voided: Set<number> | null;
-  /** The cache was cleared since. */
+  /** True if the cache was cleared after the fill began. */
   ended: boolean;
 }
 
@@ -26,8 +26,8 @@ const noExtents: readonly Extent[] = [];
  *     next[4] firstSector[1] sectorCount[1] chunkSector[1] holderCount[1] holders[8 x 2]
  *     chunkSectors[1] zero[1] keyDomain[2] zero[4] key[32]
  *
- * `next` is the index of the next cell plus one. A known grain without cells reads as zeros. When
- * it is full, grains not used lately go (the clock algorithm).
+ * `next` is the index of the next cell plus one. A known grain without cells reads as zeros. A full
+ * cache evicts grains by the clock algorithm.
  */
 export class MapCache {
   readonly #grainsMax: number;
@@ -86,14 +86,14 @@ export class MapCache {
       if (first >= endSector) break;
       if (first + page[at + 5]! <= firstSector) continue;
       const extent = readCell(page, at);
-      // Mostly one: an array that grows has space for seventeen.
+      // Usually there is one extent. Pushing onto an empty array would allocate 17 slots.
       if (extents === null) extents = [extent];
       else extents.push(extent);
     }
     return extents ?? noExtents;
   }
 
-  /** Nothing is mapped from the grain up to the one returned, as far as is known here. */
+  /** The end of the known-empty range that starts at this grain, or the grain itself. */
   emptyUntil(grain: number): number {
     return this.#empty.endOf(grain);
   }
@@ -105,9 +105,9 @@ export class MapCache {
   }
 
   /**
-   * Keeps the fetched extents of the first `coveredCount` grains of the fill's range, except where
-   * a commit has passed it; null when nothing was fetched. `extentsOf` gives the extents in order
-   * of sectors.
+   * Caches the fetched extents of the fill's first `coveredCount` grains, except for grains that a
+   * commit has made stale. `extentsOf` gives extents in sector order, and is null if the fetch
+   * failed.
    */
   endFill(
     fill: MapFill,
@@ -124,7 +124,7 @@ export class MapCache {
     }
   }
 
-  /** Nothing was found in the first `coveredCount` grains: kept unless a commit has passed that. */
+  /** Caches the first `coveredCount` grains as empty, unless a commit has made the fill stale. */
   endEmptyFill(fill: MapFill, coveredCount: number): void {
     const { firstGrain, ended, voided } = fill;
     if (!ended && voided === null) this.#empty.add(firstGrain, firstGrain + coveredCount);
@@ -167,7 +167,7 @@ export class MapCache {
     if (slot >= 0) this.#remove(slot);
   }
 
-  /** The grain's record has changed. What is being fetched may be the old one, too. */
+  /** Invalidates a grain whose record has changed, both in the cache and in fills in flight. */
   outdate(grain: number): void {
     this.#voidFills(grain, 1);
     this.forget(grain);
@@ -225,7 +225,7 @@ export class MapCache {
         continue;
       }
       if (cellEnd > end) {
-        // The part behind stays; when the part before does too, the cell becomes two.
+        // Keep the cell's tail after `end`. If its head stays too, split the cell in two.
         if (cellFirst >= first) {
           this.#cutFront(page, at, end);
           break;
@@ -331,7 +331,7 @@ export class MapCache {
     this.#heads[slot] = 0;
   }
 
-  /** Evicts other grains until `count` cells are free; false when that cannot be. */
+  /** Evicts other grains until `count` cells are free. Returns false if that is impossible. */
   #reserveCells(count: number, keptGrain: number): boolean {
     while (this.#cellsFree + this.#cellsMax - this.#cellsMade < count) {
       if (!this.#evict(keptGrain)) return false;
@@ -341,7 +341,7 @@ export class MapCache {
 
   // The table of grains.
 
-  #pin(grain: number): number {
+  #idealSlot(grain: number): number {
     const high = Math.floor(grain / 2 ** 32);
     const mixed = Math.imul((grain >>> 0) ^ Math.imul(high, 0x85ebca6b), 0x9e3779b1);
     return mixed >>> (32 - this.#slotBits);
@@ -349,7 +349,7 @@ export class MapCache {
 
   #slotOf(grain: number): number {
     const mask = this.#grains.length - 1;
-    let slot = this.#pin(grain);
+    let slot = this.#idealSlot(grain);
     for (;;) {
       const there = this.#grains[slot]!;
       if (there === grain) return slot;
@@ -367,7 +367,7 @@ export class MapCache {
 
   #place(grain: number, head: number, used: number): number {
     const mask = this.#grains.length - 1;
-    let slot = this.#pin(grain);
+    let slot = this.#idealSlot(grain);
     while (this.#grains[slot] !== noGrain) slot = (slot + 1) & mask;
     this.#grains[slot] = grain;
     this.#heads[slot] = head;
@@ -389,9 +389,7 @@ export class MapCache {
     }
   }
 
-  /**
-   * Drops the next grain that was not used since the hand last passed; false when there is none.
-   */
+  /** Evicts the next grain that was not used since the clock hand last passed. False if none. */
   #evict(keptGrain: number): boolean {
     const slots = this.#grains.length;
     for (let steps = 0; steps < 2 * slots + 1; steps += 1) {
@@ -411,7 +409,7 @@ export class MapCache {
   #remove(slot: number): void {
     this.#freeChain(slot);
     this.#grainCount -= 1;
-    // Linear probing without tombstones: what would no longer be found moves into the gap.
+    // Linear probing without tombstones: shift later entries back into the gap.
     const mask = this.#grains.length - 1;
     let gap = slot;
     let at = slot;
@@ -419,8 +417,8 @@ export class MapCache {
       at = (at + 1) & mask;
       const grain = this.#grains[at]!;
       if (grain === noGrain) break;
-      const distanceFromPin = (at - this.#pin(grain)) & mask;
-      if (distanceFromPin < ((at - gap) & mask)) continue;
+      const probeDistance = (at - this.#idealSlot(grain)) & mask;
+      if (probeDistance < ((at - gap) & mask)) continue;
       this.#grains[gap] = grain;
       this.#heads[gap] = this.#heads[at]!;
       this.#used[gap] = this.#used[at]!;

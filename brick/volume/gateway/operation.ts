@@ -13,32 +13,29 @@ export function unavailable(reason: string): VolumeFault {
 export interface PortalStamp {
   readonly brick: BrickNumber;
   readonly boot: number;
-  /** `absences` of the brick's record. */
+  /** How often the brick had been marked down, according to its record. */
   readonly absences: number;
 }
 
-/** Where a command comes from; one without a portal is the gateway's own work. */
+/** Where a command comes from. Commands that the cluster issues itself have no portal. */
 export interface Origin {
   readonly task?: VolumeTask | undefined;
   readonly portal?: PortalStamp | undefined;
   /**
-   * Set for a change that may have been long on its way from another portal. Asks that portal
-   * whether the host still waits for it; `done` gets null if so.
+   * Set for a forwarded change that may have been delayed in transit. It asks the portal whether
+   * the host still waits for the change, and passes null to `done` if so.
    */
   readonly confirm?: ((done: (refusal: VolumeFault | null) => void) => void) | undefined;
 }
 
-/**
- * One command at its gateway. It is answered once: at its end, its deadline or the attachment's
- * end.
- */
+/** A command at its gateway. It is answered once: on completion, timeout or loss of attachment. */
 export abstract class Operation implements Cancellable {
   readonly startMs: number;
   readonly deadlineMs: number;
   readonly task: VolumeTask | null;
   readonly portal: PortalStamp | null;
   answered = false;
-  /** Its place among the commands in flight, until it is answered. */
+  /** The command's node in the in-flight list, until it is answered. */
   admitted: ListNode<Operation> | null = null;
 
   constructor(startMs: number, deadlineMs: number, { task, portal }: Origin) {
@@ -48,9 +45,9 @@ export abstract class Operation implements Cancellable {
     this.portal = portal ?? null;
   }
 
-  /** Its deadline has passed: answers `unavailable`, and ends what it has sent after that. */
+  /** Called at the deadline: answers `unavailable`, and cancels the requests in flight. */
   abstract expire(): void;
-  /** Ends the command early. Parts that have landed stay. */
+  /** Fails the command early. Parts that have already committed are not undone. */
   abstract fail(fault: VolumeFault): void;
 
   cancel(): void {

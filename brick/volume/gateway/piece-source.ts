@@ -7,11 +7,11 @@ import { splitUnmap } from "./split.ts";
 export interface PieceSource {
   /** Whether every piece has been handed out. */
   readonly exhausted: boolean;
-  /** Calls back once, now or later, with more pieces, or with why there are none. */
+  /** Calls back once, possibly synchronously, with the next pieces or with a fault. */
   takePieces(ready: (pieces: Piece[]) => void, failed: (fault: VolumeFault) => void): void;
   /**
-   * Calls back once with pieces to write in place of one that refers to a chunk which is gone;
-   * false when the source may have changed since, so that they can't be known.
+   * Supplies replacements for a piece whose referenced chunk is gone, and calls back once. Returns
+   * false if that is impossible because the source may have been overwritten.
    */
   renew?(
     piece: Piece,
@@ -22,7 +22,7 @@ export interface PieceSource {
   abandon(): void;
 }
 
-/** An unmap is cut into pieces so much at a time: some thousand whole runs of grains. */
+/** An unmap is split into pieces this many bytes at a time: about a thousand runs of grains. */
 const unmapCutBytes = 64 * GiB;
 
 export class WritePieces implements PieceSource {

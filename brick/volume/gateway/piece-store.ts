@@ -8,13 +8,13 @@ import type { AttachedVolume } from "./attached-volume.ts";
 import { Lookup } from "./shard-link.ts";
 
 /**
- * Hosts take "no space" for a write error, and do not repeat the write. So a gateway gives that
- * answer only when nothing else helps. When bricks refuse a piece's chunk, it first tries again as
- * an overwrite, which may use their reserve. Then it waits for as long as space may return.
+ * Hosts treat "no space" as a write error and do not retry, so it is a gateway's last resort. When
+ * bricks refuse a chunk, the gateway first retries it as an overwrite, which may use their reserve.
+ * Then it keeps retrying for as long as space may be freed.
  */
 
 export const spaceRetryMs = 200;
-/** The time in which bricks report that space was freed, for instance by a trim. */
+/** How long to wait for bricks to report freed space, for instance after a trim. */
 const refusalDelayMs = 1000;
 
 /** Whether a write that has found no space since `sinceMs` is to be refused now. */
@@ -24,9 +24,9 @@ export function isRefusalDue(attached: AttachedVolume, sinceMs: number): boolean
 }
 
 /**
- * Where pieces were stored that took so long that an epoch of garbage collection ended. The map may
- * refuse them as too old. The same bricks then confirm their copies at once, while others might
- * hold them back just as long again.
+ * The holders of pieces whose store outlasted a garbage-collection epoch. The map may refuse such a
+ * piece as too old. The retry then goes to the same bricks, which confirm their copies at once,
+ * whereas other bricks might throttle it just as long again.
  */
 const storedLate = new WeakMap<Piece, Pick<ChunkToStore, "purpose" | "preferred">>();
 
@@ -74,7 +74,7 @@ export class PieceStore implements StoreHandle {
       this.#done(outcome);
     };
     const storing = attached.writer.store(chunk, () => attached.record, stored);
-    // A refusal within the call only begins a look-up or a timer, so this is still the newest.
+    // Safe after a synchronous refusal too, which only starts a look-up or a timer.
     this.#storing = storing;
   }
 
@@ -102,7 +102,7 @@ export class PieceStore implements StoreHandle {
   }
 }
 
-/** The first of the extents that the piece replaces; null: some of its sectors have no data. */
+/** The first extent that the piece overwrites, or null if any of its sectors is unmapped. */
 function replacedBy(
   { firstSector, sectorCount }: Piece,
   extents: readonly Extent[],

@@ -30,21 +30,21 @@ export interface PieceOwner {
   readonly attached: AttachedVolume;
   readonly crossShardWrites: CrossShardWrites;
   readonly startMs: number;
-  /** The memory its data lie in, while only chunk stores have seen them. */
+  /** The pooled memory of the command's data. Set to null once it cannot be safely reused. */
   memory: LentMemory | null;
   /** Whether the command has begun and not settled. */
   holdsRange(): boolean;
   /** Whether the command is being ended early. */
   isCancelled(): boolean;
-  /** Brings the whole command to its end. */
+  /** Fails the whole command. */
   fail(fault: VolumeFault): void;
-  /** The piece has landed, in so many copies. */
+  /** The piece has committed with this many copies. */
   pieceLanded(write: PieceWrite, copies: number): void;
-  /** The piece has not landed and never will, or the attachment has ended. */
+  /** The piece will never commit, or the attachment has ended. */
   pieceFailed(write: PieceWrite, fault: VolumeFault): void;
-  /** The piece has not landed and has to be written again, as when its chunk is too old. */
+  /** The piece did not commit and must be written again, for instance if its chunk is too old. */
   pieceStale(write: PieceWrite): void;
-  /** The chunk that the piece refers to is gone; false: wait for it. */
+  /** Replaces a piece whose referenced chunk is gone. Returns false to keep waiting instead. */
   renewPiece(write: PieceWrite): boolean;
 }
 
@@ -55,7 +55,7 @@ export interface PieceOwner {
  *                                         │                           ▲
  *                                         └──part for another shard───┘ (cross-shard-writes.ts)
  *
- * Small data travel inside the message to the map, and an unmap has none: both go there at once.
+ * Small writes travel inside the map message. They and unmaps skip the first step.
  */
 export class PieceWrite {
   readonly piece: Piece;
@@ -63,10 +63,10 @@ export class PieceWrite {
   #storing: StoreHandle | null = null;
   #link: ShardLink | null = null;
   #mapOperation: MapOperation | null = null;
-  /** The parts for another shard are being, or have been, brought there. */
+  /** True once the parts that belong to another shard are being, or have been, handed off. */
   #isHandedOff = false;
   #ended = false;
-  /** When its shard was told, if that is timed. */
+  /** When the map operation was submitted, if its latency is being sampled. */
   #mapSinceMs = 0;
 
   constructor(owner: PieceOwner, piece: Piece) {
@@ -89,7 +89,7 @@ export class PieceWrite {
     }
     if (piece.data === null) {
       stats.piecesZero += 1;
-      // What was never written may still come from a backup, and has to be hidden then.
+      // During a restore, even unwritten grains need an unmap record to hide the backup's data.
       const isKnown = this.#owner.attached.restoring === null;
       if (piece.grainCount > 0 && isKnown) this.#unmapRun();
       else this.#commit(null);
@@ -100,7 +100,7 @@ export class PieceWrite {
     stats.stages.took(stage.writeHash, hashSinceMs);
     if (piece.lengthBytes < options.inlineMaxBytes && this.#mayInline()) {
       stats.piecesInline += 1;
-      // Nothing tells when the message's bytes are needed no more.
+      // Never reuse the memory: nothing reports when the map message is done with it.
       this.#owner.memory = null;
       this.#commit({ key, holders: [], inline: piece.data, gcEpoch: 0 });
       return;
@@ -110,8 +110,8 @@ export class PieceWrite {
   }
 
   /**
-   * Has the shard settle whether the piece lands. False when the map has not been told of it yet:
-   * then it never lands.
+   * Asks the shard to cancel the piece, which may have committed already. Returns false if the
+   * piece was never submitted to the map, and so cannot commit.
    */
   cancelAtShard(): boolean {
     if (this.#mapOperation === null) return false;
@@ -123,15 +123,15 @@ export class PieceWrite {
     return this.#ended;
   }
 
-  /** From now on no answer counts. */
+  /** Stops the piece. Later replies are ignored. */
   end(): void {
     this.#ended = true;
     this.#storing?.abandon();
   }
 
   /**
-   * Whether an inline chunk gets as many copies as it needs now, and one at the volume's pinned
-   * brick: every replica of the shard keeps it. None of them may be short of space.
+   * Whether the chunk may travel inside the map update, so that the shard's replicas store it. They
+   * must be enough copies, include the volume's pinned brick, and not be short of space.
    */
   #mayInline(): boolean {
     const { attached } = this.#owner;
@@ -160,11 +160,11 @@ export class PieceWrite {
       const { holders, gcEpoch } = outcome;
       this.#commit({ key, holders, inline: null, gcEpoch });
     });
-    // When it ended within the call, the handle was not known yet.
+    // If the store failed synchronously, `end` ran before the handle was assigned.
     if (this.#ended) this.#storing.abandon();
   }
 
-  /** Stores all chunks of a group, however small, before the shard is told of any. */
+  /** Stores all chunks of a group, however small, before any is committed to the map. */
   #storeGroup(group: readonly Piece[]): void {
     const store: StorePiece = (piece, data, stored) => {
       const key = chunkKey(data);
@@ -198,7 +198,7 @@ export class PieceWrite {
     return new PieceStore(attached, piece, chunk, done);
   }
 
-  /** The chunk is there already, and has to stay until the map names it here as well. */
+  /** Protects an existing chunk from garbage collection, then commits a reference to it. */
   #refer({ key, holders }: ReferencedPart): void {
     const guarded = (kept: Guarded) => {
       if (!this.#ended) this.#commit({ key, ...kept, inline: null });
@@ -210,9 +210,8 @@ export class PieceWrite {
   // The map.
 
   /**
-   * Unmaps whole grains, but asks first: most of what a host discards, a whole new disk to begin
-   * with, was never written, and then there is nothing to log. The answer stays true, because the
-   * command has locked the range.
+   * Unmaps whole grains, after a look-up. Most of what hosts discard, such as a whole new disk, was
+   * never written and needs no log record. The range lock keeps the look-up valid.
    */
   #unmapRun(): void {
     const { grain, grainCount } = this.piece;
@@ -228,7 +227,7 @@ export class PieceWrite {
     this.#owner.attached.linkOf(grain).lookup(lookup);
   }
 
-  /** Tells the shard which chunk the piece's sectors are in now; null: they are unmapped. */
+  /** Commits the piece's new chunk to the map. A null chunk unmaps the sectors. */
   #commit(chunk: CommittedChunk | null): void {
     const { attached } = this.#owner;
     this.#storing = null;
@@ -253,7 +252,7 @@ export class PieceWrite {
     }
   }
 
-  /** A replica of the shard is out of space. The piece begins again while that may change. */
+  /** Handles a shard replica that is out of space: retries the piece while space may be freed. */
   #waitForShard(): void {
     const { attached, startMs } = this.#owner;
     this.#mapOperation = null;
@@ -266,7 +265,7 @@ export class PieceWrite {
     });
   }
 
-  /** Brings the parts that are another shard's there, before the piece counts as landed. */
+  /** Starts the handoff of parts that belong to another shard. Returns false if none is due. */
   #handOff(outcome: MapOutcome): boolean {
     if (this.#isHandedOff) return false;
     const handedOff = this.#mapOperation?.parts.filter((part) => part.isHandoff) ?? [];
@@ -287,7 +286,7 @@ export class PieceWrite {
     return this.piece.data === null ? Number.POSITIVE_INFINITY : holders.length;
   }
 
-  /** Tells the map cache what has landed. */
+  /** Updates the map cache with the committed piece. */
   #cache(holders: readonly BrickNumber[]): void {
     const { grain, grainCount, firstSector, sectorCount, part, keyDomain } = this.piece;
     const parts: readonly GroupPart[] = this.#mapOperation?.parts ?? [];
@@ -308,7 +307,7 @@ export class PieceWrite {
 
   #cacheChange(change: Omit<MapChange, "grainCount">): void {
     const { grain, firstSector, sectorCount, key } = change;
-    // The change names a chunk by the same members as an extent does.
+    // A change has the same chunk fields as an extent.
     const extent = key === null ? null : { ...change, key };
     const { map, restoring } = this.#owner.attached;
     if (extent === null && restoring !== null) map.outdate(grain);

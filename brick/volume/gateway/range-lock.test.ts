@@ -24,10 +24,10 @@ const step = fc.oneof(
   fc.record({ kind: fc.constant("release" as const), pick: fc.nat(1000) }),
 );
 
-/** Whether a command waits for another one that came before it. */
-function waitsFor(one: Tracked, other: Tracked): boolean {
-  if (other.kind === "wholeRead") return one.kind === "wholeWrite";
-  return other.kind !== "read";
+/** Whether a command must wait for an earlier one that overlaps it. */
+function waitsFor(later: Tracked, earlier: Tracked): boolean {
+  if (earlier.kind === "wholeRead") return later.kind === "wholeWrite";
+  return earlier.kind !== "read";
 }
 
 test("overlapping commands run in order of arrival, and no command waits without need", () => {
@@ -35,25 +35,25 @@ test("overlapping commands run in order of arrival, and no command waits without
     fc.property(fc.array(step, { maxLength: 80, size: "max" }), (steps) => {
       const lock = new RangeLock();
       const all: Tracked[] = [];
-      const blocked = (one: Tracked) =>
+      const blocked = (command: Tracked) =>
         all
-          .slice(0, all.indexOf(one))
+          .slice(0, all.indexOf(command))
           .some(
             (other) =>
-              waitsFor(one, other) &&
+              waitsFor(command, other) &&
               !other.released &&
-              other.start < one.end &&
-              one.start < other.end,
+              other.start < command.end &&
+              command.start < other.end,
           );
       for (const { kind, ...rest } of steps) {
         if ("pick" in rest) {
-          const held = all.filter((one) => one.range && one.granted && !one.released);
-          const one = held[rest.pick % (held.length || 1)];
-          if (one === undefined) continue;
-          one.released = true;
-          lock.release(one.range!);
+          const held = all.filter((candidate) => candidate.range && candidate.granted && !candidate.released);
+          const chosen = held[rest.pick % (held.length || 1)];
+          if (chosen === undefined) continue;
+          chosen.released = true;
+          lock.release(chosen.range!);
         } else {
-          const one: Tracked = {
+          const added: Tracked = {
             kind: kind as Kind,
             start: rest.start,
             end: rest.start + rest.length,
@@ -62,24 +62,24 @@ test("overlapping commands run in order of arrival, and no command waits without
             range: null,
           };
           const granted = () => {
-            assert.equal(one.granted, false);
-            one.granted = true;
+            assert.equal(added.granted, false);
+            added.granted = true;
           };
-          all.push(one);
+          all.push(added);
           if (kind !== "read") {
-            one.range =
+            added.range =
               kind === "wholeRead"
-                ? lock.readWhole(one.start, one.end, granted)!
-                : lock.write(one.start, one.end, granted, kind === "wholeWrite")!;
-            if (one.range.blockers === 0) one.granted = true;
-          } else if (lock.read(one.start, one.end, granted)) one.granted = true;
+                ? lock.readWhole(added.start, added.end, granted)!
+                : lock.write(added.start, added.end, granted, kind === "wholeWrite")!;
+            if (added.range.blockers === 0) added.granted = true;
+          } else if (lock.read(added.start, added.end, granted)) added.granted = true;
         }
-        for (const one of all) {
-          if (!one.released) assert.equal(one.granted, !blocked(one) || one.granted);
-          if (!one.released && !one.granted) assert.ok(blocked(one));
+        for (const tracked of all) {
+          if (!tracked.released) assert.equal(tracked.granted, !blocked(tracked) || tracked.granted);
+          if (!tracked.released && !tracked.granted) assert.ok(blocked(tracked));
         }
         const writes = all.filter(
-          (one) => one.kind.endsWith("rite") && one.granted && !one.released,
+          (tracked) => tracked.kind.endsWith("rite") && tracked.granted && !tracked.released,
         );
         for (const a of writes) {
           for (const b of writes) {
@@ -91,7 +91,7 @@ test("overlapping commands run in order of arrival, and no command waits without
   );
 });
 
-test("a waiting write that gives up lets the ones behind it pass", () => {
+test("releasing a write that still waits unblocks the writes queued after it", () => {
   const lock = new RangeLock();
   const first = lock.write(0, 10, () => {})!;
   const second = lock.write(5, 15, () => assert.fail("released before its turn"))!;

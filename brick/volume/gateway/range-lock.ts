@@ -9,25 +9,24 @@ export interface HeldRange {
   readonly end: number;
   /** Its index among the writes, so that it is removed without a search; -1 for reads. */
   slot: number;
-  /** The write also waits for earlier reads of several grains. */
+  /** True for an atomic write, which also waits for earlier reads of several grains. */
   readonly whole: boolean;
-  /** Counts arrivals: only what came earlier blocks. */
+  /** The arrival number. Only ranges with a lower number can block this one. */
   readonly arrival: number;
-  /** Earlier overlapping ranges that it waits for and that have not been released. */
+  /** The number of earlier overlapping ranges that still block this one. */
   blockers: number;
   granted: (() => void) | null;
   /** Set for a read of several grains, until it is released. */
   reading: ListNode<HeldRange> | null;
-  /** Set while it waits. */
+  /** The range's node in the waiting list, while it is blocked. */
   waiting: ListNode<HeldRange> | null;
 }
 
 /**
- * Orders overlapping commands of one volume. Reads and writes wait for every earlier write that
- * overlaps them, granted or still waiting. An ordinary write waits for no read: chunks never
- * change, so a read that overlaps a later write sees old or new data, sector by sector. A whole
- * write has to be seen as one. A read of several grains looks them up one after the other, so a
- * whole write waits for such reads that came before it.
+ * Orders the overlapping commands of one volume. Reads and writes wait for every earlier write that
+ * overlaps them, granted or not. An ordinary write never waits for reads: chunks are immutable, so
+ * an overlapping read sees old or new data, sector by sector. An atomic ("whole") write does wait
+ * for earlier reads of several grains, which could otherwise see only a part of it.
  */
 export class RangeLock {
   readonly #writes: HeldRange[] = [];
@@ -49,9 +48,8 @@ export class RangeLock {
   }
 
   /**
-   * Takes the range for a write. With no conflict it is granted at once: `blockers` is 0 and
-   * `granted` never called; else `granted` is called on the turn of the last release. Returns
-   * null when rangesMax is reached.
+   * Locks the range for a write. Without a conflict, `blockers` is 0 and `granted` is never called.
+   * Otherwise `granted` is called when the last blocker is released. Returns null at `rangesMax`.
    */
   write(start: number, end: number, granted: () => void, whole = false): HeldRange | null {
     assert(start < end);
@@ -63,8 +61,8 @@ export class RangeLock {
   }
 
   /**
-   * Calls `granted` once no earlier write overlaps. Returns true when that is so now (`granted` is
-   * not called then), false when it will be called, null when rangesMax is reached.
+   * Waits for earlier overlapping writes. Returns true if there are none, false if `granted` will
+   * be called later, and null at `rangesMax`.
    */
   read(start: number, end: number, granted: () => void): boolean | null {
     if (this.#writes.length === 0) return true;
@@ -72,10 +70,7 @@ export class RangeLock {
     return this.#arrive(start, end, granted).blockers === 0;
   }
 
-  /**
-   * As `write`, for a read of more than one grain: until it is released no later whole write that
-   * overlaps it is granted.
-   */
+  /** Like `write`, for a read of several grains. It blocks later overlapping atomic writes. */
   readWhole(start: number, end: number, granted: () => void): HeldRange | null {
     if (this.#reads.size >= rangesMax) return null;
     const range = this.#arrive(start, end, granted);
@@ -83,7 +78,7 @@ export class RangeLock {
     return range;
   }
 
-  /** Ends what holds or waits for a range, and grants what waited for it alone. */
+  /** Releases a granted or waiting range, and grants the ranges that only it was blocking. */
   release(range: HeldRange): void {
     if (range.reading !== null && this.#reads.leave(range.reading)) {
       this.#waitNoMore(range);

@@ -2,12 +2,12 @@ import { assert } from "../../assert.ts";
 import { LinkedSet, type ListNode } from "../../memory/linked-set.ts";
 
 /**
- * A stream asks for chunks that were fetched ahead within milliseconds. Chunks older than this make
- * space for others. Newer ones do not: too many streams would only push out each other's chunks.
+ * Streams consume prefetched chunks within milliseconds, so chunks older than this may be evicted.
+ * Newer ones may not, or too many streams would just evict each other's chunks.
  */
 export const aheadStaleMs = 1000;
 
-/** Bytes that count towards the budget until they are used, or given up for others. */
+/** Prefetched bytes that count against the budget until they are used or evicted. */
 export interface AheadGuest {
   readonly lengthBytes: number;
   readonly sinceMs: number;
@@ -30,7 +30,7 @@ export class ReadAheadBudget {
     return this.#bytes;
   }
 
-  /** Whether there is space for so many bytes, when those are given up whose time is over. */
+  /** Whether this many bytes fit, after evicting stale chunks as needed. */
   hasSpace(lengthBytes: number, nowMs: number): boolean {
     while (this.#bytes + lengthBytes > this.#bytesMax) {
       const oldest = this.#guests.first;

@@ -17,16 +17,13 @@ interface Asked {
   readonly done: (outcome: FetchOutcome) => void;
 }
 
-/**
- * One brick whose volumes are all written, each grain in a chunk of its own; fetches end when a
- * test says so.
- */
+/** A brick with fully written volumes, one chunk per grain. The test completes the fetches. */
 class Scene {
   nowMs = 5000;
   readonly space: ReadAheadBudget;
   readonly stats = new VolumeStats(new StageTimes({ nowMs: () => 0 }));
   readonly asked: Asked[] = [];
-  /** What was lent and has not been given back. */
+  /** The number of pooled buffers not yet returned. */
   lentCount = 0;
 
   constructor(writableBytes = Number.POSITIVE_INFINITY) {
@@ -48,7 +45,7 @@ class Scene {
     return new ReadAhead(side);
   }
 
-  /** All that is on its way arrives, each chunk in memory of its own. */
+  /** Completes all fetches in flight, each with its own pooled buffer. */
   arrive(): void {
     for (const { done } of this.asked.splice(0)) {
       const bytes = Buffer.allocUnsafeSlow(grainBytes);
@@ -92,7 +89,7 @@ function follow(ahead: ReadAhead, firstGrain: number, grains: number): void {
   ahead.follow({ offsetBytes, lengthBytes }, GiB);
 }
 
-test("every byte asked for ahead is used, dropped or held", () => {
+test("every prefetched byte is counted as used, dropped or held", () => {
   const scene = new Scene();
   const ahead = scene.volume(1);
   follow(ahead, 0, 2);
@@ -101,13 +98,13 @@ test("every byte asked for ahead is used, dropped or held", () => {
   ahead.takeChunk(keyOf(1, 2))!.memory!.release();
   assert.deepEqual(scene.counted, { ahead: 2, used: 1, dropped: 0, held: 1 });
   assert.ok(ahead.takeChunk(keyOf(1, 2)) === null, "each is taken once");
-  // A read that takes a chunk still on its way waits for it: it was of use, and is not here.
+  // A chunk that is still in flight returns null, but counts as used.
   follow(ahead, 2, 2);
   assert.ok(ahead.takeChunk(keyOf(1, 4)) === null);
   assert.deepEqual(scene.counted, { ahead: 6, used: 2, dropped: 0, held: 4 });
   scene.arrive();
   assert.equal(scene.lentCount, 4, "what was taken on its way is not kept when it comes");
-  // One that nobody has is not held; the next read behind which it lies looks for it again.
+  // A failed prefetch is dropped, and the next sequential read requests it again.
   follow(ahead, 4, 2);
   for (const { done } of scene.asked.splice(0)) done({ ok: false, fault: "away" });
   assert.deepEqual(scene.counted, { ahead: 8, used: 2, dropped: 2, held: 4 });
@@ -115,7 +112,7 @@ test("every byte asked for ahead is used, dropped or held", () => {
   assert.equal(scene.asked.length, 2);
 });
 
-test("each volume has a bound of its own, and the oldest goes", () => {
+test("read-ahead is bounded per volume, and evicts the oldest chunks first", () => {
   const scene = new Scene(volumeOptionsDefault.readAheadBytes);
   const volumes = Array.from({ length: 8 }, (_, number) => scene.volume(number));
   for (let at = 0; at < 3; at += 1) {
@@ -133,16 +130,16 @@ test("each volume has a bound of its own, and the oldest goes", () => {
   }
 });
 
-test("many volumes stay within the smallest budget, and evict no chunk of another", () => {
+test("64 volumes share the smallest read-ahead budget without evicting each other", () => {
   const { readAheadBytes } = memoryParts(memoryBytesMin);
-  // Two streams of 128 KiB reads, at least, each two reads ahead.
+  // The budget must fit at least two streams of 128 KiB reads, each two reads ahead.
   assert.ok(readAheadBytes >= 512 * KiB && readAheadBytes < aheadBytesMax);
   const scene = new Scene(readAheadBytes);
   const volumes = Array.from({ length: 64 }, (_, number) => scene.volume(number));
   let usedBefore = 0;
   for (let at = 0; at < 20; at += 1) {
     for (const [number, ahead] of volumes.entries()) {
-      // The read itself, then what it is followed by.
+      // Simulate the read, then its read-ahead.
       for (const grain of [2 * at, 2 * at + 1])
         ahead.takeChunk(keyOf(number, grain))?.memory?.release();
       follow(ahead, 2 * at, 2);
@@ -177,7 +174,7 @@ test("a full budget takes nothing new until the chunks in it are stale", () => {
   assert.notEqual(second.takeChunk(keyOf(2, 3)), null);
 });
 
-test("at the end all memory is given back once, except what a read has taken", () => {
+test("ending read-ahead frees all its memory once, except chunks that reads hold", () => {
   const scene = new Scene();
   const [ahead, other] = [scene.volume(1), scene.volume(2)];
   follow(other, 0, 1);
@@ -190,7 +187,7 @@ test("at the end all memory is given back once, except what a read has taken", (
   assert.deepEqual(scene.counted, { ahead: 5, used: 1, dropped: 3, held: 1 });
   assert.equal(scene.lentCount, 2, "one is with a read, one with another volume");
   assert.equal(taken.bytes.length, grainBytes);
-  // What was on its way comes to nobody, and nothing sets out any more.
+  // Fetches in flight are discarded when they complete, and no new ones start.
   scene.arrive();
   assert.equal(scene.lentCount, 2);
   follow(ahead, 100, 2);
@@ -201,7 +198,7 @@ test("at the end all memory is given back once, except what a read has taken", (
   assert.notEqual(other.takeChunk(keyOf(2, 1)), null);
 });
 
-test("a gateway counts what it reads ahead, and ends with nothing of it", async () => {
+test("a gateway counts its read-ahead bytes, and frees them all when it ends", async () => {
   const bench = makeBench(makeCluster(31), { chunkCacheBytes: 0 });
   const { cluster, gateway, stats } = bench;
   const data = cluster.prng.fill(Buffer.alloc(1 * MiB));

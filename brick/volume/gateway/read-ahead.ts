@@ -10,9 +10,9 @@ import type { VolumeStats } from "../stats.ts";
 import type { MapCache } from "./map-cache.ts";
 import type { AheadGuest, ReadAheadBudget } from "./read-ahead-budget.ts";
 
-/** Bytes of one volume that are fetched or being fetched, and not asked for yet. */
+/** The limit per volume for prefetched bytes, including those in flight. */
 export const aheadBytesMax = 4 * MiB;
-/** A stream is read ahead by as many reads as it has made, at most so many. */
+/** The read-ahead window grows by one read with each sequential read, up to this many. */
 const aheadReadsMax = 2;
 
 /** The parts of an attached volume that reading ahead needs. */
@@ -32,12 +32,12 @@ class Ahead implements AheadGuest, Keyed<Ahead> {
   next: Ahead | null = null;
   readonly lengthBytes: number;
   readonly sinceMs: number;
-  /** null: it is on its way. */
+  /** Null while the fetch is in flight. */
   bytes: Buffer | null = null;
   memory: LentMemory | null = null;
-  /** null once it was taken or given up. */
+  /** The chunk's node in the brick's budget. Null once it is used or evicted. */
   listNode: ListNode<AheadGuest> | null = null;
-  /** Its place among the chunks of its volume. */
+  /** The chunk's node in its volume's eviction order. */
   place: ListNode<Ahead> | null = null;
   readonly #giveUp: (ahead: Ahead) => void;
 
@@ -62,10 +62,10 @@ class Ahead implements AheadGuest, Keyed<Ahead> {
 export class ReadAhead {
   readonly #attached: ReadSide;
   readonly #chunks = new KeyTable<Ahead>();
-  /** The same, in the order in which they were asked for. */
+  /** The chunks of `#chunks`, oldest first. */
   readonly #order = new LinkedSet<Ahead>();
   #bytes = 0;
-  /** Reads in sequence, since what was fetched ahead was last given up unread. */
+  /** The number of sequential reads since a prefetched chunk was last evicted unused. */
   #streak = 0;
   #ended = false;
   readonly #giveUp = (ahead: Ahead) => this.#drop(ahead);
@@ -75,8 +75,8 @@ export class ReadAhead {
   }
 
   /**
-   * Begins to fetch the whole chunks behind a sequential read, as far as the map cache knows them
-   * and the budget allows. The requests leave with the reader's `flush`.
+   * Prefetches the whole chunks that follow a sequential read, as far as the map cache knows them
+   * and the budget allows. The requests are sent by the reader's `flush`.
    */
   follow(read: { offsetBytes: number; lengthBytes: number }, volumeBytes: number): void {
     const { offsetBytes, lengthBytes } = read;
@@ -92,8 +92,8 @@ export class ReadAhead {
       for (const extent of map.lookup(grain, 0, sectorsPerGrain) ?? []) {
         const isWhole = extent.sectorCount === extent.chunkSectors;
         if (!isWhole || chunks.has(extent.key)) continue;
-        // The chunks behind it are needed later still.
-        if (!this.#want(extent)) return;
+        // The budget is full, and later chunks are even less urgent.
+        if (!this.#prefetch(extent)) return;
       }
     }
   }
@@ -104,13 +104,13 @@ export class ReadAhead {
     while (this.#order.first !== null) this.#drop(this.#order.first);
   }
 
-  /** False when there is no space for it. */
-  #want({ key, holders, chunkSectors }: Extent): boolean {
+  /** Prefetches a chunk. Returns false if the budget is full. */
+  #prefetch({ key, holders, chunkSectors }: Extent): boolean {
     const { reader, readAheadBudget, stats } = this.#attached;
     const name = keyName(key);
     if (this.#chunks.get(name) !== undefined || reader.isSearching(key)) return true;
     const lengthBytes = chunkSectors * sectorBytes;
-    // The oldest was not asked for: its stream has ended, or reads elsewhere.
+    // Evict the oldest unused chunks: their stream has ended or moved elsewhere.
     while (this.#bytes + lengthBytes > aheadBytesMax) this.#drop(this.#order.first!);
     const nowMs = this.#attached.nowMs();
     if (!readAheadBudget.hasSpace(lengthBytes, nowMs)) return false;
@@ -125,8 +125,8 @@ export class ReadAhead {
   }
 
   /**
-   * Takes the chunk if it is here, with its memory held for the caller. When it is still on its way
-   * this gives it up, and the caller's own request joins the one in flight.
+   * Takes a prefetched chunk, with its memory held for the caller. If it is still in flight, this
+   * returns null and the caller's own request joins the fetch.
    */
   takeChunk(key: Buffer): { bytes: Buffer; memory: LentMemory | null } | null {
     // Most reads follow no stream.

@@ -9,7 +9,7 @@ import type { VolumeFault, VolumeRead } from "../volume.ts";
 const zeroGrain = Buffer.alloc(grainBytes);
 const noExtents: readonly Extent[] = [];
 
-/** Bytes of a chunk, from a place in it on. */
+/** Data of a chunk, starting at offset `fromBytes` within it. */
 export interface ChunkBytes {
   readonly bytes: Buffer;
   readonly fromBytes: number;
@@ -21,17 +21,17 @@ export interface Part {
   readonly grain: number;
   readonly firstSector: number;
   readonly endSector: number;
-  /** When the map was asked, no data of the grain were in a backup alone. */
+  /** True if the grain needed nothing more from a backup when the map was looked up. */
   isRestored: boolean;
   extents: readonly Extent[];
-  /** The bytes for each extent; undefined until they are there. */
+  /** The data for each extent, or undefined until it has been fetched. */
   chunks: (ChunkBytes | undefined)[];
   /** What the extents cost in slices (`sliceCosts`); 0 when there are only one or two. */
   sliceCosts: number;
   missing: number;
   /** Counts look-ups of the map record; answers for an older round are ignored. */
   round: number;
-  /** Chunks that no brick had in the round before. */
+  /** Chunks that an earlier round found on no brick. */
   lostKeys: Set<string> | null;
 }
 
@@ -48,10 +48,10 @@ export interface Reading {
   readonly lengthBytes: number;
   /** Empty until it begins. */
   parts: readonly Part[];
-  /** The memory that its bytes lie in, held until the answer is needed no more. */
+  /** The pooled memory of the read's data, held until the answer is released. */
   readonly memories: LentMemory[];
   missing: number;
-  /** It begins where another read ended, so what follows will be wanted too. */
+  /** True if the read starts where a recent one ended, which triggers read-ahead. */
   sequential: boolean;
   readonly answered: boolean;
   fail(fault: VolumeFault): void;
@@ -105,7 +105,7 @@ export function isSameChunk(a: Extent, b: Extent): boolean {
   return a.chunkSectors === b.chunkSectors && keyEquals(a.key, b.key);
 }
 
-/** The slices of the extent's chunk that the part needs; null: fetch all of the chunk. */
+/** The slices of the extent's chunk that the part needs, or null to fetch the whole chunk. */
 export function slicesOf(extent: Extent, part: Part, encrypted: boolean) {
   const { firstSector, endSector } = part;
   if (!encrypted) return slicesFor(extent, firstSector, endSector, part.sliceCosts);
@@ -155,7 +155,7 @@ export function assemble(
   return true;
 }
 
-/** The answer; its `release` gives back the memory that the bytes lie in. */
+/** Builds the read's answer. Its `release` returns the pooled memory. */
 export function resultOf({ memories }: Reading, buffers: Buffer[]): VolumeRead {
   if (memories.length === 0) return { ok: true, buffers };
   const release = () => {

@@ -3,17 +3,15 @@ import type { MapLookupReply } from "../../map/messages/map-messages.ts";
 import type { Extent } from "../../map/table/grain.ts";
 
 /**
- * The data of a backup that are not in the cluster yet, as the gateway of their volume sees them.
- *
- * A change needs none of them. A read asks the map first, and waits for the backup only if the map
- * leaves a gap.
+ * The gateway's view of a volume that is in use while it is being restored from a backup. Writes
+ * never wait for the backup. A read waits only if the map has no record for some of its sectors.
  */
 export interface Restoring {
-  /** Whether the map knows everything about the grain. Ask before the map is asked. */
+  /** Whether the grain has been restored. Call this before looking the grain up, not after. */
   isHere(grain: number): boolean;
   /**
-   * Calls back once the backup's data of the grain are here, or the restore has ended. They come
-   * before others, as long as they are wanted.
+   * Fetches the grain with priority for as long as `isWanted` holds. Calls back once the grain is
+   * restored or the restore has ended.
    */
   bring(grain: number, isWanted: () => boolean, done: () => void): void;
   onState(record: VolumeRecord): void;
@@ -27,7 +25,7 @@ interface GrainPart {
   readonly endSector: number;
 }
 
-/** Whether some of the sectors are in none of the extents, which are in order. */
+/** Whether the extents, which must be sorted, leave any of these sectors uncovered. */
 export function hasGap(
   { firstSector, endSector }: Omit<GrainPart, "grain">,
   extents: readonly Pick<Extent, "firstSector" | "sectorCount">[],
@@ -40,10 +38,10 @@ export function hasGap(
   return sector < endSector;
 }
 
-/** Whether a backup shows in some of the sectors: they were neither written nor unmapped. */
+/** Whether any of the sectors was neither written nor unmapped, and so comes from the backup. */
 export function showsBackup({ grains, unmapped = [] }: MapLookupReply, part: GrainPart): boolean {
   const { grain } = part;
-  const changed = [...(grains.get(grain) ?? []), ...unmapped.filter((one) => one.grain === grain)];
+  const changed = [...(grains.get(grain) ?? []), ...unmapped.filter((range) => range.grain === grain)];
   return hasGap(
     part,
     changed.sort((a, b) => a.firstSector - b.firstSector),

@@ -31,7 +31,7 @@ import type { VolumeStats } from "../stats.ts";
 const retryMsFirst = 5;
 const retryMsMax = 250;
 
-/** The attachment for which a link speaks. */
+/** The attachment on whose behalf a link sends requests. */
 export interface ShardLinkDeps {
   readonly host: Host;
   readonly calls: Calls;
@@ -47,21 +47,21 @@ export interface ShardLinkDeps {
 export type MapOutcome =
   | { code: "done"; holders: readonly BrickNumber[] }
   | { code: "no_space" }
-  /** It did not land, and never will: its chunk must be stored again first. */
+  /** The operation will never commit, because its chunk is too old and must be stored again. */
   | { code: "stale" }
   | { code: "cancelled" }
-  /** The attachment's epoch is over; whether it landed is not known. */
+  /** The attachment has ended, and it is unknown whether the operation committed. */
   | { code: "ended" };
 
 /** The chunk, or the group of chunks, that a map operation names. */
 export interface CommittedChunk {
-  /** null: a group. */
+  /** Null for a group of chunks. */
   readonly key: Buffer | null;
-  /** Hints of a chunk that was stored before. */
+  /** The bricks that hold the chunk, unless it is inline. */
   readonly holders: readonly BrickNumber[];
   /** The bytes of a chunk that travels with the operation. */
   readonly inline: readonly Buffer[] | null;
-  /** The epoch of garbage collection in which the storing of the chunk was begun. */
+  /** The garbage-collection epoch in which storing the chunk began. */
   readonly gcEpoch: number;
   readonly parts?: readonly GroupPart[];
 }
@@ -84,9 +84,9 @@ export class MapOperation {
   readonly settled: (outcome: MapOutcome) => void;
   state: "queued" | "sent" | "cancelling" | "settled" = "queued";
   sequence = 0;
-  /** Counts sendings: only the newest one is followed by another. */
+  /** Counts transmissions. Only the latest one may trigger a retry. */
   attempt = 0;
-  /** What a logged cancel means for the command. */
+  /** The outcome to report once the shard has logged the cancel. */
   cancelOutcome: MapOutcome = { code: "cancelled" };
 
   constructor(piece: Piece, chunk: CommittedChunk | null, settled: (outcome: MapOutcome) => void) {
@@ -127,25 +127,25 @@ export class Lookup {
 }
 
 /**
- * One attachment's talk with the primary of one shard: fence first, then operations under dense
- * sequences. Everything is sent again, by the same sequence, until the shard has said what became
- * of it. A new primary recognises the sequence.
+ * An attachment's link to the primary of one map shard. It first fences the shard, then sends
+ * operations with consecutive sequence numbers. Each is resent under the same number until the
+ * shard reports its outcome, so retries are idempotent, even across a failover.
  */
 export class ShardLink {
   readonly #deps: ShardLinkDeps;
   readonly #shard: number;
   #fence: "none" | "asked" | "fenced" = "none";
-  /** Counts sendings of the fence, as in a MapOperation. */
+  /** Counts transmissions of the fence. Only the latest one may trigger a retry. */
   #fenceAttempt = 0;
   #ended = false;
   #viewNewest = 0;
-  /** Below it every sequence is settled. */
+  /** Every sequence number below this is settled. */
   #lowWater = 1;
   #sequenceNext = 1;
   /** Sent and not settled, by sequence modulo the window. */
   readonly #window: (MapOperation | null)[];
   #queued: MapOperation[] = [];
-  /** Asked for and not answered, sent or waiting for the fence. */
+  /** Unanswered look-ups, whether sent or still waiting for the fence. */
   readonly #lookups = new Set<Lookup>();
   #retries: (() => void)[] = [];
   #retryTimer: TimerHandle | null = null;
@@ -154,7 +154,7 @@ export class ShardLink {
   constructor(deps: ShardLinkDeps, shard: number) {
     this.#deps = deps;
     this.#shard = shard;
-    // A shard's own mark may lag by one window behind what the gateway has settled.
+    // The shard's low-water mark may lag the gateway's by one window.
     assert(2 * deps.options.shardWindowMax <= windowSpanMax);
     this.#window = new Array<MapOperation | null>(deps.options.shardWindowMax).fill(null);
   }
@@ -173,7 +173,7 @@ export class ShardLink {
     this.#begin(operation);
   }
 
-  /** Brings the operation to its end: landed, or logged never to land. */
+  /** Cancels the operation. It settles as either committed or logged as cancelled. */
   cancel(operation: MapOperation, outcome: MapOutcome = { code: "cancelled" }): void {
     if (operation.state === "queued") {
       const at = this.#queued.indexOf(operation);
@@ -196,7 +196,7 @@ export class ShardLink {
     else this.#fenceFirst();
   }
 
-  /** Has the shard begin a new generation of the branch, unless `wanted` says no before. */
+  /** Makes the shard start a new generation for a snapshot. Retries while `wanted` holds. */
   cut(generation: number, wanted: () => boolean, done: () => void): void {
     if (this.#ended || !wanted()) return;
     const { branch, epoch } = this.#deps;
@@ -208,7 +208,7 @@ export class ShardLink {
     });
   }
 
-  /** The cluster state has changed: what waits may find a primary now. */
+  /** After a view change, resends everything in flight to the new primary. */
   onState(): void {
     const { view } = this.#record();
     if (view <= this.#viewNewest) return;
@@ -248,8 +248,7 @@ export class ShardLink {
   }
 
   #begin(operation: MapOperation): void {
-    // Before it has a sequence: else the shard has to log that it never lands, where nothing more
-    // may be logged than must be.
+    // Refuse before assigning a sequence number, or the full shard would have to log a cancel.
     if (takesSpace(operation) && this.#isFull()) {
       this.#finish(operation, { code: "no_space" });
       return;
@@ -287,7 +286,7 @@ export class ShardLink {
     this.#drain();
   }
 
-  // Requests. Each is sent until it is answered; the answer of any sending counts.
+  // Requests. Each is resent until it is answered, and a reply to any transmission counts.
 
   #fenceFirst(): void {
     if (this.#fence !== "none") return;
@@ -297,7 +296,7 @@ export class ShardLink {
 
   #sendFence(): void {
     const { branch, epoch } = this.#deps;
-    // Only a snapshot begins a generation, when the gateways of all its volumes hold their answers.
+    // Generation 0 changes nothing: only a snapshot starts a new generation.
     const request = { shard: this.#shard, view: this.#viewNewest, branch, epoch, generation: 0 };
     const body = encodeMapFence(request);
     const attempt = (this.#fenceAttempt += 1);
@@ -456,7 +455,7 @@ export class ShardLink {
     calls.call(primary, type, body, options.mapTimeoutMs, done);
   }
 
-  /** The reply to act on; null when there is none and the request goes out again. */
+  /** Decodes a reply. Returns null if the request is being retried or the epoch is fenced. */
   #answer(reply: CallReply, again: () => void): MapReply | null {
     const answer = reply.ok ? reply.read(mapReplyWire) : null;
     return this.#accept(answer, again, reply) ? answer : null;
@@ -472,7 +471,7 @@ export class ShardLink {
       again();
       return false;
     }
-    // An answer of an older view may be of a primary that no longer counts.
+    // A reply from an older view may come from a deposed primary.
     if (answer === null || answer.view < this.#viewNewest || answer.status === "not_now") {
       this.#later(again);
       return false;
@@ -507,7 +506,7 @@ export class ShardLink {
   }
 }
 
-/** It names chunks, so that it can be refused for want of space. */
+/** Whether the operation adds chunks, and so may be refused for lack of space. */
 function takesSpace({ key, parts }: MapOperation): boolean {
   return key !== null || parts.some((part) => part.key !== null);
 }

@@ -63,7 +63,7 @@ test("splitWrite covers the range once, with the bytes in order, and finds the z
   );
 });
 
-test("splitUnmap covers the range with at most two partial pieces and one run a shard run", () => {
+test("splitUnmap yields at most two partial grains, plus one piece per shard run", () => {
   fc.assert(
     fc.property(fc.nat(1 << 20), fc.integer({ min: 1, max: 1 << 20 }), (first, count) => {
       const pieces = splitUnmap(first * sectorBytes, count * sectorBytes);
@@ -107,13 +107,13 @@ test("pieces whose chunks are stored first are grouped, others stay alone", () =
     shape(groupStored(splitWrite(offsetBytes, [bytes]), grainBytes / 2));
   assert.deepEqual(cut(0, data(16)), [[0, 16, 16 * grainBytes]]);
   assert.deepEqual(cut(5 * grainBytes, data(1)), [[5, 1, grainBytes]]);
-  // Its ends lie inside grains: one is long enough to be stored, the other travels inside.
+  // Of the two partial grains, the long one is grouped and the short one is sent inline.
   const most = grainBytes - 4096;
   assert.deepEqual(cut(4096, data(2)), [
     [0, 2, most + grainBytes],
     [2, 1, 4096],
   ]);
-  // No longer than a group may be, nor over the end of a shard's run.
+  // A group has a size limit, and never crosses the end of a shard run.
   assert.deepEqual(cut(0, data(20)), [
     [0, 17, 17 * grainBytes],
     [17, 3, 3 * grainBytes],
@@ -122,7 +122,7 @@ test("pieces whose chunks are stored first are grouped, others stay alone", () =
     [grainsPerShardRun - 2, 2, 2 * grainBytes],
     [grainsPerShardRun, 2, 2 * grainBytes],
   ]);
-  // Zeros between them are an unmap of their own.
+  // A grain of zeros becomes an unmap, which splits the group.
   const holed = Buffer.concat([data(2), Buffer.alloc(grainBytes), data(2)]);
   assert.deepEqual(cut(0, holed), [
     [0, 2, 2 * grainBytes],

@@ -6,7 +6,7 @@ import type { Piece, ReferencedPart } from "../piece.ts";
 
 const zeros = Buffer.alloc(grainBytes);
 
-/** Whether all bytes are zero; most data says no at the first byte looked at. */
+/** Whether all bytes are zero. Three probes reject most non-zero data without a scan. */
 export function isZero(bytes: Buffer): boolean {
   const { length } = bytes;
   if (length === 0) return true;
@@ -25,12 +25,12 @@ export function splitWrite(offsetBytes: number, data: readonly Buffer[]): Piece[
   return pieces;
 }
 
-/** The same for a write that lands as one: what lies in several grains is a group. */
+/** Like `splitWrite` for an atomic write: data in several grains becomes a single group. */
 export function splitAtomic(offsetBytes: number, data: readonly Buffer[]): Piece[] {
   const inGrains = cutAtGrains(offsetBytes, data);
   const [first] = inGrains;
   const crosses = first !== undefined && runOf(inGrains.at(-1)!.grain) !== runOf(first.grain);
-  // Parts for another shard have to be found there later, so zeros stay data too.
+  // Keep zeros as data in a cross-shard write: a handoff is found only by its extents.
   if (crosses) return [groupOf(inGrains)];
   const pieces = splitWrite(offsetBytes, data);
   return pieces.length <= 1 ? pieces : [groupOf(inGrains.map(withoutZeros))];
@@ -98,7 +98,7 @@ function cutAtGrains(offsetBytes: number, data: readonly Buffer[]): Piece[] {
   return pieces;
 }
 
-/** Whether the map has more than one record of the range. */
+/** Whether the range spans more than one grain. */
 export function crossesGrains(offsetBytes: number, lengthBytes: number): boolean {
   return (offsetBytes % grainBytes) + lengthBytes > grainBytes;
 }
@@ -133,7 +133,7 @@ export function splitUnmap(offsetBytes: number, lengthBytes: number): Piece[] {
   return pieces;
 }
 
-/** Cuts a range whose sectors lie side by side in a chunk at grain boundaries. */
+/** Splits a reference to consecutive sectors of a chunk at the target's grain boundaries. */
 export function splitReference(
   offsetBytes: number,
   lengthBytes: number,
@@ -192,7 +192,7 @@ function unmapRun(grain: number, grainCount: number): Piece {
   return { grain, grainCount, firstSector: 0, sectorCount: 0, data: null, lengthBytes };
 }
 
-/** The buffers' bytes [from, from + length), or what there is of them, without a copy. */
+/** Bytes [from, from + length) of the buffers, clipped to their end, without copying. */
 export function sliceOf(buffers: readonly Buffer[], from: number, length: number): Buffer[] {
   const parts: Buffer[] = [];
   let at = 0;

@@ -38,18 +38,18 @@ function by(nexus: NexusId, noticeNext: number): Origin & { task: VolumeTask } {
 
 const cancelled = { ok: false, fault: { code: "cancelled" } };
 
-test("a notice ends the commands of its nexus that began before it", () => {
+test("an abort notice ends only the commands of its nexus that began before it", () => {
   const unit = unitOf([notice(4, { nexuses: [here] }), notice(5, { endsTasks: false })]);
   assert.equal(isEnded(unit, here, 4), true);
   assert.equal(isEnded(unit, here, 5), false);
   assert.equal(isEnded(unit, there, 4), false);
   assert.equal(isEnded(unit, here, 6), false);
-  // Notices 1 to 3 have made space: nobody can tell what they were.
+  // Notices 1 to 3 were evicted, so they must be assumed to have ended the command.
   assert.equal(isEnded(unit, there, 3), true);
   assert.equal(isEnded(unitOf([notice(1, { except: here })]), here, 1), false);
 });
 
-test("a command that began before a notice has no effect after it; a later one does", async () => {
+test("commands from before an abort notice are cancelled, and later ones succeed", async () => {
   const bench = makeBench(makeCluster(1), noCache);
   const { gateway, cluster } = bench;
   setUnit(bench, unitOf([notice(1, { nexuses: [here] })]));
@@ -67,13 +67,13 @@ test("a command that began before a notice has no effect after it; a later one d
   }
 });
 
-test("a notice counts as settled once the commands that it ends have settled", async () => {
+test("an abort notice is settled only once the writes that it aborts have drained", async () => {
   const bench = makeBench(makeCluster(2), noCache);
   const { gateway, cluster } = bench;
   await cluster.time.until(gateway.write(0, [fillWith(9, 8)]));
   for (const brick of cluster.bricks.values()) brick.frozen = true;
   const first = gateway.write(0, [fillWith(1, 8)], by(here, 1));
-  // Behind the first one.
+  // This write queues after the first one.
   const second = gateway.write(0, [fillWith(2, 8)], by(here, 1));
   const other = gateway.write(4096, [fillWith(3, 8)], by(there, 1));
   const read = gateway.read(8192, 512, by(here, 1));
@@ -91,7 +91,7 @@ test("a notice counts as settled once the commands that it ends have settled", a
   assert.equal(gateway.hasSettled(unit.version + 1), false);
 });
 
-test("a notice also waits for commands that were answered at their deadline", async () => {
+test("an abort notice also waits for timed-out writes that may still commit", async () => {
   const bench = makeBench(makeCluster(3), { ...noCache, operationDeadlineMs: 200 });
   const { gateway, cluster } = bench;
   await cluster.time.until(gateway.write(0, [fillWith(1, 8)]));
@@ -106,7 +106,7 @@ test("a notice also waits for commands that were answered at their deadline", as
   assert.equal(gateway.hasSettled(unit.version), true);
 });
 
-test("another initiator's reservation refuses commands, and delays no other answer", async () => {
+test("a reservation refuses other initiators' commands, once earlier ones have drained", async () => {
   const bench = makeBench(makeCluster(6), noCache);
   const { gateway, cluster } = bench;
   const until = cluster.time.until.bind(cluster.time);
@@ -114,7 +114,7 @@ test("another initiator's reservation refuses commands, and delays no other answ
   const write = (nexus: NexusId) => until(gateway.write(0, [fillWith(1, 8)], by(nexus, 1)));
   await write(there);
   for (const brick of cluster.bricks.values()) brick.frozen = true;
-  // Had begun when the unit was reserved: it may land, but nobody is told before it has.
+  // This write precedes the reservation, so it may commit, and the reservation waits for it.
   const early = gateway.write(0, [fillWith(2, 8)], by(there, 1));
   const type = reservationType.writeExclusive;
   const held = { type, holder: here };
@@ -133,7 +133,7 @@ test("another initiator's reservation refuses commands, and delays no other answ
   setUnit(bench, { ...unit, version: 3, reservations: { ...reservations, held: exclusive } });
   assert.deepEqual(await until(gateway.read(0, 512, by(there, 1))), conflict);
   assert.deepEqual(await until(gateway.allocation(0, 512, 4, by(there, 1))), conflict);
-  // The cluster's own work is not asked.
+  // The cluster's own commands ignore reservations.
   assert.ok((await until(gateway.read(0, 512))).ok);
 });
 
@@ -152,7 +152,7 @@ test("during a sanitize, and after one that failed, reads and writes are refused
   assert.ok((await until(gateway.read(0, 512))).ok);
 });
 
-test("a command from before its portal's absence or restart does not begin", async () => {
+test("a command is refused if its portal went down or restarted after it began", async () => {
   const bench = makeBench(makeCluster(5), noCache);
   const { gateway, cluster } = bench;
   const until = cluster.time.until.bind(cluster.time);
@@ -174,7 +174,7 @@ test("a command from before its portal's absence or restart does not begin", asy
     const result = await write();
     assert.equal(!result.ok && result.fault.code, "unavailable");
   }
-  // Down, or drained and removed: its initiator is elsewhere.
+  // The portal is down, failed or removed, so its initiator has failed over.
   for (const status of ["down", "failed", null] as const) {
     const { "3": record, ...others } = cluster.state.bricks;
     const gone = status === null ? {} : { 3: { ...record!, status, absences: 2, boot: 1 } };
@@ -183,7 +183,7 @@ test("a command from before its portal's absence or restart does not begin", asy
     assert.equal(!result.ok && result.fault.code, "unavailable", `${status}`);
     cluster.setState({ bricks: { ...others, 3: record! } });
   }
-  // Waiting for its turn when the portal went away.
+  // The portal goes down while the command waits for its range lock.
   setPortal(2, 1);
   for (const brick of cluster.bricks.values()) brick.frozen = true;
   const first = gateway.write(0, [fillWith(4, 8)]);

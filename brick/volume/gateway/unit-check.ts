@@ -2,10 +2,10 @@ import { mayAccess } from "../../logical-unit/conflicts.ts";
 import { concernsNexus, type NexusId, type UnitRecord } from "../../logical-unit/unit-record.ts";
 import type { VolumeFault, VolumeTask } from "../volume.ts";
 
-/** What a command does to the medium; `erase`: the sanitizing itself. */
+/** How a command accesses the medium. `erase` is used only by a sanitize. */
 export type Access = "read" | "write" | "erase";
 
-/** Why a command may not take effect under this record; null: it may. */
+/** The reason why the unit's SCSI state forbids the command, or null if it is allowed. */
 export function refusalUnder(
   unit: UnitRecord,
   task: VolumeTask | null,
@@ -19,7 +19,7 @@ export function refusalUnder(
   return mayAccess(unit, nexus, access) ? null : { code: "reservation_conflict" };
 }
 
-/** Why a command of another unit may not copy from this one; null: it may. */
+/** The reason why this unit may not be the source of another unit's copy, or null. */
 export function sourceRefusal(unit: UnitRecord, task: VolumeTask | null): VolumeFault | null {
   if (unit.sanitize !== null) return { code: "sanitizing" };
   const nexus = task?.nexus ?? null;
@@ -27,10 +27,10 @@ export function sourceRefusal(unit: UnitRecord, task: VolumeTask | null): Volume
   return mayAccess(unit, nexus, "read") ? null : { code: "reservation_conflict" };
 }
 
-/** Whether a notice has ended the commands of the nexus that began when `noticeNext` was next. */
+/** Whether a notice numbered `noticeNext` or higher has aborted the commands of this nexus. */
 export function isEnded(unit: UnitRecord, nexus: NexusId, noticeNext: number): boolean {
   if (noticeNext >= unit.noticeNext) return false;
-  // Too far behind to know what was missed: as after a reset.
+  // The missed notices have been evicted, so assume the worst, as after a reset.
   const oldest = unit.notices[0]?.sequence ?? unit.noticeNext;
   if (noticeNext < oldest) return true;
   return unit.notices.some(
@@ -38,7 +38,7 @@ export function isEnded(unit: UnitRecord, nexus: NexusId, noticeNext: number): b
   );
 }
 
-/** Registrations alone keep nobody out. */
+/** Whether a reservation is held. Registrations alone exclude no initiator. */
 function isReserved({ reservations: { held, reserve6 } }: UnitRecord): boolean {
   return held !== null || reserve6 !== null;
 }

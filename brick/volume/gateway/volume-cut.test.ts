@@ -17,7 +17,7 @@ function until<T>(bench: Bench, promise: Promise<T>): Promise<T> {
   return bench.cluster.time.until(promise);
 }
 
-/** Grains that some shard keeps for another one. */
+/** The number of grains whose handoff to another shard is pending. */
 function owedCount({ cluster }: Bench): number {
   const prefix = `${handoffBranch(cluster.volume.branch)}/`;
   const kept = cluster.shards.flatMap(({ grains }) => [...grains]);
@@ -31,7 +31,7 @@ function notedIn(log: string[]) {
   };
 }
 
-test("while answers are held, nothing tells of a write that has landed", async () => {
+test("while answers are held for a snapshot, no read reveals a new write", async () => {
   const bench = makeBench(makeCluster(1), noCache);
   const { gateway, cluster } = bench;
   await until(bench, gateway.write(0, [old]));
@@ -40,7 +40,7 @@ test("while answers are held, nothing tells of a write that has landed", async (
   assert.equal(await until(bench, gateway.cut.hold({ generation: 2, holdMs })), true);
   const log: string[] = [];
   const noted = notedIn(log);
-  // What came before the write does not wait for it, and looks it up after it has landed.
+  // These commands precede the write, but their look-ups are delayed until it has committed.
   cluster.lateLookups = [];
   const early = noted("early read", gateway.read(0, blockBytes));
   const allocation = noted("allocation", gateway.allocation(0, MiB, 8));
@@ -59,7 +59,7 @@ test("while answers are held, nothing tells of a write that has landed", async (
   await until(bench, Promise.all([write, allocation, elsewhere]));
 });
 
-test("answers are held only once no shard owes another one a part of an atomic write", async () => {
+test("a snapshot's hold begins only when no cross-shard handoff is pending", async () => {
   const cluster = makeCluster(2);
   const bench = makeBench(cluster, noCache);
   const second = cluster.state.shards.indexOf(cluster.shardRecordOf(64 * MiB));
@@ -81,7 +81,7 @@ test("answers are held only once no shard owes another one a part of an atomic w
   assert.equal(owedCount(next), 0);
 });
 
-test("a copy from a volume that is being cut waits until its snapshot is ready", async () => {
+test("a copy from a volume with a pending snapshot waits until the snapshot is ready", async () => {
   const bench = makeBench(makeCluster(3), noCache);
   const { cluster } = bench;
   const uuid = "e".repeat(32);

@@ -16,7 +16,7 @@ export class VolumeCut {
     this.#crossShardWrites = crossShardWrites;
   }
 
-  /** Keeps answers back from now on; false: it does not, or gave up. */
+  /** Starts delaying answers. Resolves false if another hold is active or this one expires. */
   hold(request: HoldRequest): Promise<boolean> {
     return new Promise((resolve) => {
       const settle = (settled: () => void) => this.#crossShardWrites.whenAllClear(settled);
@@ -24,7 +24,7 @@ export class VolumeCut {
     });
   }
 
-  /** Has every shard of the volume begin the generation. Never resolves once the hold is over. */
+  /** Makes every shard of the volume start the generation. Never resolves after the hold ends. */
   cutShards(generation: number): Promise<void> {
     const { record, hold } = this.#attached;
     const shards = shardsOfFamily(this.#attached.state(), record.family);
@@ -36,7 +36,7 @@ export class VolumeCut {
     return Promise.all(shards.map(cut)).then(() => {});
   }
 
-  /** Whether answers were held until now by the only gateway that may give any. */
+  /** Ends the hold. True if it lasted until now and this gateway still has its lease. */
   confirm(generation: number): boolean {
     const isLeased = this.#attached.leaseValid();
     return this.#attached.hold.confirm(generation) && isLeased;

@@ -13,7 +13,7 @@ interface BorrowedChunk {
   release(): void;
 }
 
-/** `lost`: no brick has the chunk; `away`: some have not answered. */
+/** `lost` if no brick has the chunk, or `away` if some bricks have not answered. */
 interface MissingChunk {
   readonly ok: false;
   readonly fault: "lost" | "away";
@@ -23,12 +23,12 @@ interface MissingChunk {
 export type GrainRead =
   | { readonly ok: true; readonly bytes: Buffer }
   | MissingChunk
-  /** An extent reaches past its chunk, or has another key. */
+  /** An extent overruns its chunk, or is encrypted with another key. */
   | { readonly ok: false; readonly fault: "malformed" };
 
 /**
- * Puts whole grains together from their chunks. What initiators have in the chunk cache is used,
- * but nothing is added: a backup reads everything once.
+ * Assembles whole grains from their chunks. It reads from the chunk cache but never adds to it,
+ * because a backup reads everything only once.
  */
 export class GrainChunks {
   readonly #chunks: ChunkCache;

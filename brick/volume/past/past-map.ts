@@ -20,18 +20,18 @@ export interface GrainRange {
   readonly grainCount: number;
 }
 
-/** null: malformed, or it answers nothing. */
+/** Returns null if the reply is malformed or covers no grain. */
 function decodeExtents(body: Buffer): MapLookupReply | null {
   const reply = decodeLookupReply(body);
   return reply?.status === "ok" && reply.coveredCount === 0 ? null : reply;
 }
 
-/** Asks the primaries of a volume's shards about its past, again and again until they answer. */
+/** Looks up a snapshot's map at the shards' primaries, with retries until a deadline. */
 export class PastMap {
   readonly #context: ChunkContext;
   readonly #family: number;
   readonly #points: readonly Point[];
-  /** Throws when there is nothing to ask for any more. */
+  /** Throws if the snapshot is no longer readable. */
   readonly #checkIsThere: () => void;
 
   constructor(
@@ -93,7 +93,7 @@ export class PastMap {
     }
   }
 
-  /** null: no answer in time. */
+  /** Sends one request. Returns null if the primary is unreachable or times out. */
   #askOnce(type: number, range: GrainRange, since: number): Promise<Buffer | null> {
     const { calls, options } = this.#context;
     const state = this.#context.state();

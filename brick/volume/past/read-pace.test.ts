@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { FakeTime } from "../testing/fake-time.ts";
 import { ReadPace } from "./read-pace.ts";
 
-/** How long it takes to read so often, each time for `workMs`. */
+/** The total time for `reads` paced reads that each take `workMs`. */
 async function timeOf(reads: number, workMs: number, isBusy: boolean): Promise<number> {
   const time = new FakeTime();
   const beginMs = time.nowMs;

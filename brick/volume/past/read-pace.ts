@@ -3,12 +3,12 @@ import { pauseFor } from "../../host/pause.ts";
 
 /** While initiators are served, reads of snapshots take this share of the time. */
 const shareWhileBusy = 0.25;
-/** Shorter work is not worth a pause of its own: timers are exact to about a millisecond. */
+/** Shorter work accumulates before a pause, since timers are accurate to about a millisecond. */
 const workMsMin = 5;
 /** A step may seem to have taken minutes when the process was frozen. */
 const pauseMsMax = 1000;
 
-/** Lets initiators go first: after some work, the reader of a snapshot pauses if they are busy. */
+/** Throttles snapshot reads while initiators are active, so that host I/O has priority. */
 export class ReadPace {
   readonly #clock: Clock;
   readonly #servedCount: () => number;

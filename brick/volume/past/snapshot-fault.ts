@@ -1,9 +1,9 @@
 /**
  * Why a snapshot cannot be read:
  *
- *     deleted      it is gone, or its volume is
- *     unavailable  try again later: a shard, a chunk or a key is away
- *     lost         no brick has a chunk of it any more
+ *     deleted      the snapshot or its volume was deleted
+ *     unavailable  a shard, a chunk or a key is unreachable; retry later
+ *     lost         one of its chunks is on no brick
  */
 export type SnapshotFaultCode = "deleted" | "unavailable" | "lost";
 

@@ -21,7 +21,7 @@ import { SnapshotFault } from "./snapshot-fault.ts";
 
 /** Grains that are read at a time: 2 MiB. */
 const batchGrains = 32;
-/** One question to the map covers changed grains that are no further apart. */
+/** The widest range of grains that one map look-up covers. */
 const rangeGrainsMax = 64;
 const againMs = 100;
 
@@ -30,7 +30,7 @@ export interface SnapshotReaderDeps {
   readonly chunks: ChunkCache;
   readonly reader: ChunkReader;
   readonly keys: CipherSource;
-  /** Resolves true once the state holds all earlier commits; false: the control plane is away. */
+  /** Brings the cluster state up to date. Resolves false if the control plane is unreachable. */
   refresh(): Promise<boolean>;
 }
 
@@ -38,7 +38,7 @@ export interface SnapshotReaderDeps {
 export interface SnapshotChoice {
   readonly snapshot: string;
   readonly volume: string;
-  /** An older snapshot of the volume to compare with; "": none. */
+  /** An older snapshot of the volume to compare with, or "" for none. */
   readonly older: string;
 }
 
@@ -59,7 +59,7 @@ export class SnapshotReader implements SnapshotSource {
   /** Grains before `end` are compared with the generation `since`. */
   readonly #compared: { readonly since: number; readonly end: number };
 
-  /** null: the volume has no such snapshot. */
+  /** Returns null if the volume has no such snapshot. */
   static open(deps: SnapshotReaderDeps, choice: SnapshotChoice): SnapshotReader | null {
     const state = deps.context.state();
     const part = partOf(state, choice.snapshot, choice.volume);
@@ -122,8 +122,8 @@ export class SnapshotReader implements SnapshotSource {
   }
 
   /**
-   * Whether the snapshot still exists, by a cluster state that is fetched now. If so, everything
-   * that was read before is right. Rejects when the control plane is away.
+   * Whether the snapshot still exists in an up-to-date cluster state. If so, all earlier reads are
+   * valid. Rejects if the control plane is unreachable.
    */
   async confirm(): Promise<boolean> {
     if (!(await this.#deps.refresh())) {
@@ -133,10 +133,7 @@ export class SnapshotReader implements SnapshotSource {
     return partOf(state, this.#choice.snapshot, this.#choice.volume) !== undefined;
   }
 
-  /**
-   * The volume's present record. Throws when the snapshot is gone, as far as this brick knows, or
-   * does not have all of its data yet.
-   */
+  /** The volume's current record. Throws if the snapshot is deleted or still being restored. */
   #volume(): VolumeRecord {
     const { snapshot, volume: uuid } = this.#choice;
     const state = this.#deps.context.state();
@@ -213,20 +210,20 @@ function partOf(state: ClusterState, id: string, uuid: string): SnapshotVolume |
   return snapshotById(state, id)?.volumes[uuid];
 }
 
-/** A volume that was deleted keeps its snapshots for as long as it can be restored. */
+/** Includes deleted volumes, which keep their snapshots for as long as they can be undeleted. */
 function volumeOf(state: ClusterState, uuid: string): VolumeRecord | undefined {
   return keptVolumes(state).find((volume) => volume.uuid === uuid);
 }
 
 /**
- * Whether the map can tell what has changed between the two. A rollback begins another branch: then
- * all data count as changed.
+ * Whether the map can compute the changes between the two snapshots. A rollback starts a new
+ * branch, after which all data counts as changed.
  */
 function isEarlier(older: SnapshotVolume, newer: SnapshotVolume): boolean {
   return older.branch === newer.branch && older.generation <= newer.generation;
 }
 
-/** Questions to the map that cover these grains. */
+/** Groups these grains into ranges, one per map look-up. */
 function rangesOf(grains: readonly number[]): GrainRange[] {
   const ranges: { firstGrain: number; grainCount: number }[] = [];
   for (const grain of grains) {

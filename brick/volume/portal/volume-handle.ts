@@ -58,7 +58,7 @@ export class VolumeHandle extends VolumeCommands<VolumeTask> implements Volume {
     return this.record;
   }
 
-  /** Here at once when this brick serves the volume, else there; waits while no brick does. */
+  /** Runs the command on the local gateway or forwards it. Waits while the volume has none. */
   run(command: VolumeCommand, task?: VolumeTask): Promise<VolumeResult> {
     const { uuid, sizeBytes } = this.record;
     const { portal } = this.#deps;
@@ -99,8 +99,8 @@ export class VolumeHandle extends VolumeCommands<VolumeTask> implements Volume {
   }
 
   /**
-   * Resolves as Volume.changeUnit says; `unavailable` when not every reachable brick has settled in
-   * an operation's time: the change may stand, and the same change asked for again finds it so.
+   * See `Volume.changeUnit`. Fails with `unavailable` if a reachable brick has not applied the
+   * change by the deadline. The change may still be committed, and repeating it is safe.
    */
   async changeUnit(change: UnitChange): Promise<UnitChanged> {
     const deps = this.#deps;

@@ -37,7 +37,7 @@ function register(nexus: NexusId): UnitChange {
 const reservation = reservationType.writeExclusiveRegistrantsOnly;
 const done = { ok: true, outcome: "done" };
 
-/** Both are registered, and x has reserved. */
+/** Registers initiators x and y, and lets x take the reservation. */
 async function reserved(bench: VolumesBench): Promise<void> {
   const { until } = bench;
   for (const change of [
@@ -79,7 +79,7 @@ test("opening a volume attaches it, and the ports show where", async () => {
   assert.equal(bench.holder(), 2);
 });
 
-test("a counter through all portals at once loses no count", async () => {
+test("COMPARE AND WRITE increments through all portals at once lose no update", async () => {
   const bench = new VolumesBench(2, options);
   bench.cluster.faults = { lossShare: 0, doubleShare: 0.05, delayMsMax: 4 };
   let late = 0;
@@ -124,7 +124,7 @@ test("a long read through any portal sees an atomic write whole or not at all", 
   const read = async (brick: number) => {
     while (isWriting) {
       const found = await bench.at(brick).read(at, lengthBytes);
-      // Not as the message of an assertion: a megabyte would be made a text of for each read.
+      // Not an assertion message, which would stringify a megabyte for every read.
       if (!found.ok) assert.fail(JSON.stringify(found.fault));
       const bytes = Buffer.concat(found.buffers);
       assert.ok(bytes.equals(generation(bytes[0]!)), `brick ${brick} has read parts of two writes`);
@@ -147,7 +147,7 @@ test("bits set through all portals at once are all set", async () => {
   assert.equal(found.ok && Buffer.concat(found.buffers).readUInt16BE(0), 0xffff);
 });
 
-test("a unit change is answered once every brick acts by it", async () => {
+test("a SCSI state change is answered only once every brick has applied it", async () => {
   const bench = new VolumesBench(4, options);
   bench.lagMs.set(4, 3000);
   const changed = await bench.until(bench.at(2).changeUnit(register(x)));
@@ -159,7 +159,7 @@ test("a unit change is answered once every brick acts by it", async () => {
   assert.deepEqual(refused, { ok: true, outcome: "reservation_conflict" });
 });
 
-test("a unit change waits for the commands it ends, at every portal", async () => {
+test("a SCSI state change waits at every portal for the commands that it aborts", async () => {
   const bench = new VolumesBench(5, options);
   const { promise, resolve } = Promise.withResolvers<void>();
   const told: number[] = [];
@@ -183,7 +183,7 @@ test("a unit change waits for the commands it ends, at every portal", async () =
   assert.deepEqual(told, [1]);
 });
 
-test("a brick that does not answer is waited for until it is committed to be down", async () => {
+test("a SCSI state change waits for a silent brick until it is marked down", async () => {
   const bench = new VolumesBench(6, options);
   await bench.until(bench.at(1).changeUnit(register(x)));
   bench.cluster.brick(3).alive = false;
@@ -200,7 +200,7 @@ test("a brick that does not answer is waited for until it is committed to be dow
   assert.deepEqual(await bench.until(change), done);
 });
 
-test("a unit change not settled in time is unavailable, and found when repeated", async () => {
+test("a SCSI state change that times out stays committed, and the next one waits for it", async () => {
   const bench = new VolumesBench(7, { ...options, operationDeadlineMs: 1000 });
   bench.cluster.brick(3).frozen = true;
   const early = await bench.until(bench.at(1).changeUnit({ type: "clearTaskSet", nexus: y }));
@@ -209,17 +209,17 @@ test("a unit change not settled in time is unavailable, and found when repeated"
   const lost = bench.at(1).changeUnit({ type: "nexusLost", nexus: y });
   await bench.run(100);
   bench.cluster.brick(3).frozen = false;
-  // It changes nothing, and yet it waits for what came before.
+  // This change has no effect, but still waits for the earlier one to settle.
   assert.deepEqual(await bench.until(lost), done);
   assert.equal(bench.at(3).unit().version, 1);
 });
 
-test("after a preempt and abort no write of the preempted initiator lands", async () => {
+test("after PREEMPT AND ABORT, no write of the preempted initiator commits", async () => {
   for (const seed of [8, 9, 10, 11, 12]) {
     const bench = new VolumesBench(seed, options);
     bench.cluster.faults = { lossShare: 0.05, doubleShare: 0.05, delayMsMax: 30 };
     await reserved(bench);
-    // A command whose message was lost is over when its portal says that no answer came.
+    // A command whose message was lost times out at its portal as `unavailable`.
     const fates = new Set(["cancelled", "reservation_conflict", "unavailable"]);
     const portal = bench.at(3);
     await bench.until(portal.write(0, [fillWith(1, 64)], taskOf(portal, x)));
@@ -246,7 +246,7 @@ test("after a preempt and abort no write of the preempted initiator lands", asyn
   }
 });
 
-test("the attachment moves where it is asked to, and commands under way end well", async () => {
+test("a volume moves to the requested brick without failing commands in flight", async () => {
   const bench = new VolumesBench(13, options);
   await bench.until(bench.at(1).write(0, [fillWith(1, 8)]));
   assert.equal(bench.holder(), 1);
@@ -269,7 +269,7 @@ test("the attachment moves where it is asked to, and commands under way end well
   assert.deepEqual(await bench.until(bench.at(2).moveTo(3)), { ok: true });
 });
 
-test("a brick that has handed a volume over serves it no more, however late it hears of that", async () => {
+test("a brick stops serving a volume that it handed over, even if its state is stale", async () => {
   const bench = new VolumesBench(15, options);
   await bench.until(bench.at(1).write(0, [fillWith(1, 8)]));
   await bench.until(bench.at(1).read(0, 4096));
@@ -285,7 +285,7 @@ test("a brick that has handed a volume over serves it no more, however late it h
   assert.ok(found.ok && Buffer.concat(found.buffers).equals(fillWith(2, 8)));
 });
 
-test("a volume does not move to a brick that is away", async () => {
+test("a volume does not move to a brick that is down", async () => {
   const bench = new VolumesBench(14, { ...options, operationDeadlineMs: 1000 });
   await bench.until(bench.at(1).write(0, [fillWith(1, 8)]));
   bench.cluster.kill(4);
@@ -311,7 +311,7 @@ test("a sanitize leaves zeros, whichever brick completes it", async () => {
   assert.deepEqual(await bench.until(bench.at(2).changeUnit(start)), done);
   const refused = await bench.until(bench.at(2).read(0, 512));
   assert.deepEqual(refused, { ok: false, fault: { code: "sanitizing" } });
-  // The shards stand still; the gateway's brick dies in the middle of it.
+  // Stall the shards, so that the gateway's brick dies in the middle of the sanitize.
   for (const brick of cluster.bricks.values()) brick.frozen = brick.number !== 2;
   await bench.run(50);
   for (const brick of cluster.bricks.values()) brick.frozen = false;

@@ -62,35 +62,35 @@ export interface VolumesDeps {
   boot(): number;
   state(): ClusterState;
   submit(command: VolumeControlCommand): Promise<Submitted>;
-  /** Resolves true once `state` holds all earlier commits; false: the control plane is away. */
+  /** Brings `state` up to date. Resolves false if the control plane is unreachable. */
   refresh(): Promise<boolean>;
   /** Whether this brick may act under its lease, at this instant. */
   leaseValid(): boolean;
   /** The chunks that this brick stores itself. */
   readonly own: OwnChunks;
-  /** Mapped bytes by branch, of the shards that a brick leads; null: it does not answer. */
+  /** Mapped bytes by branch in the shards that a brick leads. Null if it does not answer. */
   mappedBytes(brick: BrickNumber): Promise<ReadonlyMap<number, number> | null>;
-  /** Absent: this brick has no keys, and serves what is not encrypted. */
+  /** If absent, this brick has no keys and serves only unencrypted volumes. */
   readonly keys?: CipherSource;
-  /** Absent: this brick cannot read backups, and only has what is restored already. */
+  /** If absent, this brick cannot read backups and serves only data that is already restored. */
   readonly backups?: BackupSource;
   readonly options?: Partial<VolumeOptions>;
   readonly hooks?: VolumeHooks;
   readonly stages?: StageTimes;
 }
 
-/** A forwarded command is given up so long after its gateway's own deadline. */
+/** A forwarded command times out this long after its gateway's own deadline. */
 const forwardSlackMs = 2000;
 
 const noBackups: BackupSource = {
   open: () => Promise.reject(new Error("this brick cannot read backups")),
 };
-/** A volume that is being restored, and that nobody serves, is looked at again after this. */
+/** The interval for retrying the attachment of an unserved volume that is being restored. */
 const serveAgainMs = 1000;
 
 /**
- * The volumes as one brick's portal offers them: served here while this brick holds the attachment,
- * else by the brick that does.
+ * Lets every brick's portal offer every volume, so that hosts may log in anywhere. A volume is
+ * served locally if this brick holds its attachment, and otherwise its commands are forwarded.
  */
 export class Volumes implements VolumeDirectory, VolumeHandleDeps {
   readonly stats: VolumeStats;
@@ -192,7 +192,7 @@ export class Volumes implements VolumeDirectory, VolumeHandleDeps {
     return handle;
   }
 
-  /** Reads a volume as it was in a snapshot; null: it has no such snapshot. */
+  /** Opens a snapshot of a volume for reading. Returns null if there is no such snapshot. */
   openSnapshot(choice: SnapshotChoice): SnapshotReader | null {
     return SnapshotReader.open(this.#past, choice);
   }
@@ -224,7 +224,7 @@ export class Volumes implements VolumeDirectory, VolumeHandleDeps {
     this.#changes.changed();
   }
 
-  /** A restore goes on even if no initiator uses the volume. */
+  /** Attaches the volumes being restored, so that restores proceed without any initiator. */
   #serveRestored(): void {
     if (this.#closed) return;
     const restored = Object.values(this.#deps.state().volumes).filter(
@@ -278,7 +278,7 @@ export class Volumes implements VolumeDirectory, VolumeHandleDeps {
     return spaceOf(this.#deps.state(), volume, this.#mapped.of(volume.branch));
   }
 
-  /** The uuids of volumes whose commands wait for long, at this brick's gateways or its portal. */
+  /** The uuids of volumes with stalled commands, at this brick's gateways or its portal. */
   stalledVolumes(nowMs: number): string[] {
     for (const uuid of this.forward.waitingSince(nowMs - stalledAfterMs)) {
       this.stats.noteStalled(uuid, nowMs);

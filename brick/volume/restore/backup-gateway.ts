@@ -6,7 +6,7 @@ import type { AttachedVolume, GatewayDeps } from "../gateway/attached-volume.ts"
 import { Gateway } from "../gateway/gateway.ts";
 import { VolumeStats } from "../stats.ts";
 
-/** The branch that a volume's backup is restored to, as a volume that only the restore writes. */
+/** A volume record for the branch that receives the backup's data. Only the restore writes it. */
 export function backupRecord(volume: VolumeRecord): VolumeRecord {
   const { restore, ...rest } = volume;
   if (restore === undefined) return rest;
@@ -15,9 +15,8 @@ export function backupRecord(volume: VolumeRecord): VolumeRecord {
 }
 
 /**
- * A gateway of that branch. It stores data as any other does: encrypted, in as many copies as the
- * volume wants, and refused once the attachment has ended. Nothing that it does counts as work for
- * an initiator.
+ * A gateway that writes restored data to the backup's branch. Like any gateway, it encrypts and
+ * replicates data and is fenced with the attachment. Its I/O is left out of the host statistics.
  */
 export function backupGateway(deps: GatewayDeps, { record, epoch }: AttachedVolume): Gateway {
   const { context } = deps;
@@ -25,7 +24,7 @@ export function backupGateway(deps: GatewayDeps, { record, epoch }: AttachedVolu
     ...deps,
     context: {
       ...context,
-      // It is never read through this gateway.
+      // A minimal map cache, since nothing is read through this gateway.
       options: { ...context.options, mapCacheGrainsMax: 1, mapCacheCellsMax: 2 * sectorsPerGrain },
       stats: new VolumeStats(new StageTimes(context.host.clock)),
       hooks: { ...context.hooks, answered: () => {} },

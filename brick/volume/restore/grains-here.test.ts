@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { GrainsHere } from "./grains-here.ts";
 
-test("grains count as here up to the first that is missing, and singly beyond it", () => {
+test("restored grains are tracked as a contiguous prefix plus single grains beyond it", () => {
   const here = new GrainsHere({ firstGrain: 2, endGrain: 8 });
   assert.deepEqual([here.has(1), here.has(2), here.has(8)], [true, false, true]);
   for (const grain of [4, 3, 6]) here.add(grain);

@@ -1,9 +1,9 @@
 import type { GrainRange } from "../../cluster/restore.ts";
 
-/** Grains remembered beyond `upTo`. What is forgotten is fetched twice, and does no harm. */
+/** The most grains remembered beyond `upTo`. A forgotten one is harmlessly fetched again. */
 const beyondMax = 262_144;
 
-/** Which grains of a backup are in the cluster: all up to a place, and some beyond it. */
+/** Tracks the restored grains of a backup: a contiguous prefix, plus single grains beyond it. */
 export class GrainsHere {
   readonly endGrain: number;
   #upTo: number;
@@ -14,12 +14,12 @@ export class GrainsHere {
     this.endGrain = endGrain;
   }
 
-  /** The first grain that is missing; `endGrain`: none is. */
+  /** The first grain not yet restored, or `endGrain` if the restore is complete. */
   get upTo(): number {
     return this.#upTo;
   }
 
-  /** A volume that has grown has nothing to expect beyond its backup. */
+  /** Grains beyond the backup's end, in a volume that has grown, count as restored. */
   has(grain: number): boolean {
     return grain < this.#upTo || grain >= this.endGrain || this.#beyond.has(grain);
   }

@@ -17,7 +17,7 @@ export interface BackupSource {
   open(volume: VolumeRecord): Promise<VolumeBackup>;
 }
 
-/** Tells the cluster how far a restore is. */
+/** Reports a restore's progress to the control plane. */
 export interface RestoreCommand {
   readonly type: "noteRestore";
   readonly uuid: string;
@@ -35,12 +35,12 @@ export interface RestoreDeps {
 
 /** Fetched at a time: 4 MiB, within one run of the map. */
 const fetchGrainsMax = 64;
-/** Fetches under way for commands that wait, and for none. */
+/** The most fetches in flight: on demand for waiting commands, and in the background. */
 const askedFetchesMax = 8;
 const otherFetchesMax = 4;
-/** Places at which reads in sequence are expected to go on. */
+/** The number of sequential read streams tracked for prefetching. */
 const streamsMax = 8;
-/** A repository that answers nothing for so long is away. */
+/** The timeout for a read from the repository. */
 const answerMsMax = 60_000;
 const retryMs = 1000;
 const noteEveryMs = 10_000;
@@ -56,11 +56,11 @@ interface Waiter {
 }
 
 /**
- * Brings the data of a backup to its volume, under one attachment: first what commands wait for,
- * then everything from front to end. The next attachment goes on where the cluster state says.
+ * Restores a backup into a volume that hosts may already use. Grains that commands wait for come
+ * first, and the rest follows in order. The next attachment resumes from the saved progress.
  *
- * The data go to a branch of their own, always the same to the same place. So it does no harm if
- * something is written twice, or by a gateway whose time is over.
+ * The data goes to a separate branch, and always to the same address. So the writes are idempotent,
+ * and repeating one, even from a stale gateway, does no harm.
  */
 export class VolumeRestore implements Restoring {
   readonly #deps: RestoreDeps;
@@ -69,11 +69,11 @@ export class VolumeRestore implements Restoring {
   readonly #target: Gateway;
   readonly #here: GrainsHere;
   readonly #waiters = new Map<number, Waiter[]>();
-  /** Grains that commands wait for, and that are not on their way yet; the oldest first. */
+  /** Grains that commands wait for and that are not being fetched yet, oldest first. */
   readonly #asked = new Set<number>();
   readonly #onTheirWay = new Set<number>();
   readonly #streams: Run[] = [];
-  /** Everything before it is here or on its way, unless a command asked for it. */
+  /** The background cursor. Grains before it are restored, in flight or requested on demand. */
   #next: number;
   #fetches = 0;
   #backup: Promise<VolumeBackup> | null = null;
@@ -88,7 +88,7 @@ export class VolumeRestore implements Restoring {
     this.#target = backupGateway(deps.gateway, attached);
     this.#here = new GrainsHere(unrestoredGrains(attached.record.restore));
     this.#next = this.#here.upTo;
-    this.#clock.soon(() => this.#work());
+    this.#clock.soon(() => this.#startFetches());
     this.#noteLater();
   }
 
@@ -110,8 +110,8 @@ export class VolumeRestore implements Restoring {
     if (others === undefined) this.#waiters.set(grain, [waiter]);
     else others.push(waiter);
     if (this.#onTheirWay.has(grain)) return;
-    // One fetch will do for all grains that a command asks for now.
-    if (this.#asked.size === 0) this.#clock.soon(() => this.#work());
+    // Defer the fetch, so that it covers all grains that the command requests in this turn.
+    if (this.#asked.size === 0) this.#clock.soon(() => this.#startFetches());
     this.#asked.add(grain);
   }
 
@@ -135,7 +135,7 @@ export class VolumeRestore implements Restoring {
 
   // What is fetched next.
 
-  #work(): void {
+  #startFetches(): void {
     while (!this.#ended && !this.#isPausing) {
       const run = this.#askedRun() ?? this.#nextRun();
       if (run === null) return;
@@ -155,7 +155,7 @@ export class VolumeRestore implements Restoring {
     return null;
   }
 
-  /** What is asked for in sequence is fetched ahead, twice as much each time. */
+  /** Prefetches for sequential reads, doubling the size each time. */
   #streamFrom(firstGrain: number): Run {
     const at = this.#streams.findIndex((run) => run.firstGrain + run.count === firstGrain);
     const [before] = at < 0 ? [] : this.#streams.splice(at, 1);
@@ -167,7 +167,7 @@ export class VolumeRestore implements Restoring {
     return run;
   }
 
-  /** Goes on in order, while no command waits for the backup, and gently while any are served. */
+  /** The next background fetch. It yields to on-demand fetches, and is throttled by host I/O. */
   #nextRun(): Run | null {
     const isBusy = this.#attached.operationCount > 0;
     if (this.#asked.size > 0 || this.#fetches >= (isBusy ? 1 : otherFetchesMax)) return null;
@@ -204,12 +204,12 @@ export class VolumeRestore implements Restoring {
     this.#fault = fault;
     if (fault === "") this.#arrived(grains);
     else this.#tryLater(grains);
-    this.#work();
+    this.#startFetches();
   }
 
   #arrived(grains: readonly number[]): void {
     for (const grain of grains) {
-      // What the gateway knows of the grain is older.
+      // The cached map record predates the restored data.
       this.#attached.map.outdate(grain);
       this.#here.add(grain);
     }
@@ -224,11 +224,11 @@ export class VolumeRestore implements Restoring {
     this.#isPausing = true;
     this.#clock.after(retryMs, () => {
       this.#isPausing = false;
-      this.#work();
+      this.#startFetches();
     });
   }
 
-  /** Has the run's data written to the backup's branch; says why not, or "". */
+  /** Restores a run of grains to the backup's branch. Returns an error message, or "". */
   async #bringRun(run: Run): Promise<string> {
     const lacking = await this.#lackingOf(run);
     if (lacking === null || this.#ended) return "";
@@ -246,7 +246,7 @@ export class VolumeRestore implements Restoring {
     return "";
   }
 
-  /** Without what an earlier attachment has brought at the run's ends; null: it has brought all. */
+  /** Trims grains that an earlier attachment restored off both ends. Null if none is left. */
   async #lackingOf({ firstGrain, count }: Run): Promise<Run | null> {
     const reply = await new Promise<MapLookupReply | null>((resolve) => {
       const lookup = new Lookup(firstGrain, count, () => !this.#ended, resolve);
@@ -259,7 +259,7 @@ export class VolumeRestore implements Restoring {
     return first === end ? null : { firstGrain: first, count: end - first };
   }
 
-  /** The backed up grains, or why they cannot be read now. */
+  /** Reads grains from the backup, or returns an error message. */
   async #read({ firstGrain, count }: Run): Promise<(Buffer | null)[] | string> {
     this.#backup ??= this.#deps.backups.open(this.#attached.record);
     const opened = this.#backup;
@@ -283,7 +283,7 @@ export class VolumeRestore implements Restoring {
     });
   }
 
-  // What the cluster is told.
+  // Progress reports.
 
   #noteLater(): void {
     this.#noteTimer = this.#clock.after(noteEveryMs, () => {
@@ -292,7 +292,7 @@ export class VolumeRestore implements Restoring {
     });
   }
 
-  /** What gets lost on the way is told again. */
+  /** Reports progress if the cluster state differs, which also repeats a lost report. */
   #note(): void {
     const { record, epoch } = this.#attached;
     const { restore, uuid } = record;
@@ -304,7 +304,7 @@ export class VolumeRestore implements Restoring {
   }
 }
 
-/** Neighbouring grains that are not zeros, and where they begin. */
+/** Groups consecutive non-zero grains into runs, each with its starting index. */
 function dataRuns(grains: readonly (Buffer | null)[]): { at: number; data: Buffer[] }[] {
   const runs: { at: number; data: Buffer[] }[] = [];
   for (const [at, bytes] of grains.entries()) {

@@ -21,7 +21,7 @@ import type { ShardLink } from "../gateway/shard-link.ts";
 import { VolumeCut } from "../gateway/volume-cut.ts";
 import { FakeTime } from "./fake-time.ts";
 
-/** A shard as a cut meets it: it refuses older attachments, and generations only grow. */
+/** A minimal shard for snapshots: it fences older attachments, and its generation only grows. */
 interface Shard {
   epoch: number;
   generation: number;
@@ -47,9 +47,8 @@ const writers = 4;
 const snapshotIds = 6;
 
 /**
- * For tests: the real coordinator and the gateways' part of it, over shards that only count. Writes
- * go on meanwhile. Each is sent after others were answered, so the snapshots show whether all
- * volumes were cut at one moment.
+ * Runs the real snapshot coordinator and gateway holds over minimal shards, under concurrent
+ * writes. It checks that each snapshot is crash-consistent across both volumes.
  */
 export class CutScene {
   readonly violations: string[] = [];
@@ -124,7 +123,7 @@ export class CutScene {
     await this.#time.until(Promise.all([...work, take(), takeOver()]));
   }
 
-  /** Asks as a person does who gets no answer: again, and sometimes twice at a time. */
+  /** Requests a snapshot like an impatient user: with retries, and sometimes twice at once. */
   async #take(at: number): Promise<void> {
     const id = at.toString(16).padStart(32, "0");
     const request = { id, name: `number${at}`, kind: "named", uuids: [red, green] } as const;
@@ -181,7 +180,7 @@ export class CutScene {
     write.answeredAt = this.#next();
   }
 
-  /** Whether a newer gateway has used the shard. If not, no older one can from now on. */
+  /** Whether a newer gateway has fenced the shard. If not, this call fences older ones. */
   #isFenced(shard: Shard, { epoch }: Served): boolean {
     if (epoch < shard.epoch) return true;
     shard.epoch = epoch;
@@ -234,7 +233,7 @@ export class CutScene {
     return { cut } as unknown as ShardLink;
   }
 
-  /** Messages take their time, and some answers are lost. */
+  /** A fake network that delays messages and loses some replies. */
   #calls(): Calls {
     const call = async (
       _to: number,
@@ -263,7 +262,7 @@ export class CutScene {
     return { call, serve } as unknown as Calls;
   }
 
-  /** Some commands are carried out, and their answer is lost. */
+  /** Submits a command unreliably: either the command or its answer may be lost. */
   async #submit(command: Command): Promise<Submitted> {
     await this.#pause(5);
     const result = this.#prng.chance(0.1) ? null : this.#cluster.run(command);

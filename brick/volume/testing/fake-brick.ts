@@ -32,7 +32,7 @@ export class FakeBrick {
   puts = 0;
   gets = 0;
   sliceGets = 0;
-  /** Slices can be read at once. Outboards are those of the original bytes, even after damage. */
+  /** Enables synchronous local reads. Cached outboards stay valid even if a chunk is damaged. */
   atHand = false;
   ownReads = 0;
   /** Outboards as they were when the chunk was put. */

@@ -126,7 +126,7 @@ export class FakeCluster {
     this.setState({ shards });
   }
 
-  /** The cluster notices a while later, and the brick's shards get other primaries. */
+  /** Kills a brick. After a detection delay it is marked down and its shards fail over. */
   kill(number: BrickNumber): void {
     this.brick(number).alive = false;
     this.time.after(this.prng.between(50, 400), () => this.#setStatus(number, "down"));
@@ -200,7 +200,7 @@ export class FakeCluster {
     if (!local && this.prng.chance(lossShare)) return;
     const times = !local && this.prng.chance(doubleShare) ? 2 : 1;
     const sent = Buffer.concat(message.body);
-    // Like a slow socket, the network needs the buffers until then.
+    // Like a slow socket, the network holds the sender's buffers for the longest delay.
     this.time.after(delayMsMax, () => {
       const same = Buffer.concat(message.body).equals(sent);
       assert(same, `brick ${from.number} changed buffers that it had sent`);
@@ -285,7 +285,7 @@ export class FakeCluster {
     this.#change(brick, request, stored, () => request.parts, reply);
   }
 
-  /** `stored`: the change names chunks that were stored before it. */
+  /** `stored` is true if the change refers to chunks that were stored beforehand. */
   #change(
     brick: FakeBrick,
     request: Omit<MapGroupRequest, "parts">,
@@ -402,7 +402,7 @@ export class FakeCluster {
       return;
     }
     if (request.isHandoff) {
-      const grains = this.#isHandoff(shard, handoffBranch(request.branch));
+      const grains = this.#handoffsIn(shard, handoffBranch(request.branch));
       const coveredCount = request.grainCount;
       reply(encodeLookupReply({ status: "ok", view, generation, coveredCount, grains }));
       return;
@@ -421,7 +421,7 @@ export class FakeCluster {
   }
 
   /** The extents that a shard holds for other shards. */
-  #isHandoff(shard: FakeShard, branch: number): Map<number, Extent[]> {
+  #handoffsIn(shard: FakeShard, branch: number): Map<number, Extent[]> {
     const grains = new Map<number, Extent[]>();
     for (const [name, sectors] of shard.grains) {
       const [of, grain] = name.split("/").map(Number);

@@ -43,7 +43,7 @@ export class SectorModel {
     this.#open.get(token)!.failedTick = this.#tick += 1;
   }
 
-  /** For a write that can never land. */
+  /** Removes a write that is known never to commit from the possible values. */
   neverLands(first: number, count: number, zero: boolean, token: number): void {
     this.#open.delete(token);
     for (let at = first; at < first + count; at += 1) {
@@ -58,7 +58,7 @@ export class SectorModel {
     return read;
   }
 
-  /** Returns what is wrong, or null. */
+  /** Checks a read's data. Returns a description of the violation, or null. */
   endRead(read: { first: number; allowed: Set<number>[] }, bytes: Buffer): string | null {
     this.#reads.delete(read);
     if (bytes.length !== read.allowed.length * sectorBytes) return `${bytes.length} bytes`;
