@@ -41,7 +41,7 @@ export const backedUpBytesMax = 64 * TiB;
  */
 export function pageCounts(sizeBytes: number): number[] {
   if (sizeBytes > backedUpBytesMax) {
-    const text = `backups have volumes of up to ${sizeText(backedUpBytesMax)}`;
+    const text = `backups support volumes of up to ${sizeText(backedUpBytesMax)}`;
     throw new StoreError("unsupported", `${text}, and this one has ${sizeText(sizeBytes)}`);
   }
   const counts = [Math.max(1, Math.ceil(sizeBytes / grainBytes / fanOut))];

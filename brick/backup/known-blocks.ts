@@ -9,16 +9,16 @@ import { DeadPlaces, type NamedList } from "./removal-list.ts";
 import { DamagedBackupError, type Repository } from "./repository.ts";
 
 /**
- * The blocks and pages that a repository has, so that none is sent twice. It is a cache on the
- * brick's disk: if it is lost, `learn` makes it anew from the backups. Never from `pages/`,
- * because pages of deleted backups may linger there, whose blocks are gone.
+ * The deduplication index of a repository, so that no block or page is uploaded twice. It is a
+ * cache on the brick's disk. If it is lost, `learn` rebuilds it from the backups, never from
+ * `pages/`, where pages of deleted backups may still name blocks that were pruned.
  *
  *     "b" hash[32] of a block -> place[16]
  *     "p" hash[32] of all bytes of a page, places included -> place[16]
  *     "f" place[16] of a page -> which of its entries are not zeros[32]
  *     "k" folder and ID of a pack, as "blocks/ID" -> nothing: some of the above is in it
- *     "a" name of a backup -> nothing: it was learnt
- *     "l" name of a removal list -> nothing: what is on it was forgotten
+ *     "a" name of a backup -> nothing: it is indexed
+ *     "l" name of a removal list -> nothing: its places were evicted
  *     "t" -> wall clock of the last run, as text
  */
 export class KnownBlocks {

@@ -21,7 +21,7 @@ const bucket = {
 
 const servers = {
   ...folder,
-  address: "servers:friends",
+  address: "servers:offsite",
   secretAccessKey:
     "code 1+1\nendisk-backup://a:b@h:1/x?size=1#00\nendisk-backup://c:d@h:2/y?size=1#00",
   identity: bucket.identity,

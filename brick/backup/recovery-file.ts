@@ -35,17 +35,18 @@ export function recoveryFileText(name: string, access: RepositoryAccess): string
   return [
     `Recovery file of the repository ${name}`,
     "",
-    "Keep it outside the cluster, where no fire or thief can take both. It says where the backups",
-    `are and how to reach them${access.identity === "" ? "." : ". Once the cluster is lost, nobody can read them without it."}`,
+    "Keep this file away from the cluster, so that no fire or theft takes both. It says where the",
+    "backups are and how to reach them.",
+    ...(access.identity === "" ? [] : ["If the cluster is lost, they cannot be read without it."]),
     "",
     ...factLines(access),
     "",
-    "To get a volume back, save this recovery file as recovery.txt on a machine that has endisk:",
+    "To restore a volume, save this file as recovery.txt on a machine that has endisk:",
     "",
     "  endisk backup list --recovery-file recovery.txt",
     "  endisk backup restore DIGEST --recovery-file recovery.txt --to disk.img",
     "",
-    ...(isServers ? [] : ["README.txt in the repository tells how to do it without endisk.", ""]),
+    ...(isServers ? [] : ["README.txt in the repository explains how to restore without endisk.", ""]),
   ].join("\n");
 }
 

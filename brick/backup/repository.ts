@@ -102,7 +102,7 @@ export class Repository {
     if (identity === "") {
       throw new StoreError(
         "wrong",
-        `${store.address} is encrypted: give the key of its recovery file`,
+        `${store.address} is encrypted: give its recovery file`,
       );
     }
     if ((await recipientOf(identity)) !== file.recipient) {

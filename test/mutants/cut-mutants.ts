@@ -1,8 +1,8 @@
 import { inFile, type Mutant } from "./mutant.ts";
 
-const taker = "snapshots of two volumes are recovery points, whatever happens to a try";
+const taker = "a snapshot of two volumes is crash-consistent despite failed and repeated attempts";
 
-const held = "while answers are held, nothing tells of a write that has landed";
+const held = "while answers are held for a snapshot, no read reveals a new write";
 
 const goneBack = "a volume that went back shows its past at every portal, and can go forth again";
 
@@ -83,7 +83,7 @@ export const cutMutants: readonly Mutant[] = [
       file: "brick/volume/gateway/answer-hold.ts",
       text: "return this.#confirmed === generation;",
       instead: "return this.#confirmed > 0;",
-      scenario: "what an earlier try has confirmed says nothing of the next one",
+      scenario: "confirming an earlier snapshot attempt does not confirm the next one",
     },
   ]),
   ...inFile("brick/volume/gateway/volume-cut.test.ts", [
@@ -106,21 +106,21 @@ export const cutMutants: readonly Mutant[] = [
       file: "brick/volume/gateway/volume-cut.ts",
       text: "this.#crossShardWrites.whenAllClear(settled);",
       instead: "settled();",
-      scenario: "answers are held only once no shard owes another one a part of an atomic write",
+      scenario: "a snapshot's hold begins only when no cross-shard handoff is pending",
     },
     {
       name: "a copy passes the cut of its source",
       file: "brick/volume/gateway/copy-lookup.ts",
       text: "(volumes[uuid]?.generation ?? Infinity) <= generation",
       instead: "(volumes[uuid]?.generation ?? Infinity) < 0",
-      scenario: "a copy from a volume that is being cut waits until its snapshot is ready",
+      scenario: "a copy from a volume with a pending snapshot waits until the snapshot is ready",
     },
     {
       name: "a copy passes a cut of its source that its brick has not heard of",
       file: "brick/volume/gateway/copy-lookup.ts",
       text: "if (volume !== undefined && generation > volume.generation) return true;",
       instead: "",
-      scenario: "a copy from a volume that is being cut waits until its snapshot is ready",
+      scenario: "a copy from a volume with a pending snapshot waits until the snapshot is ready",
     },
   ]),
   ...inFile("brick/volume/portal/volumes.test.ts", [
@@ -130,7 +130,7 @@ export const cutMutants: readonly Mutant[] = [
       text: "if (moved.ok || moved.fault",
       instead: "if (!moved.ok && moved.fault",
       scenario:
-        "a brick that has handed a volume over serves it no more, however late it hears of that",
+        "a brick stops serving a volume that it handed over, even if its state is stale",
     },
   ]),
   ...inFile("test/sim/snapshots.test.ts", [

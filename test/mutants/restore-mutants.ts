@@ -47,7 +47,7 @@ export const restoreMutants: readonly Mutant[] = [
       file: "brick/volume/restore/grains-here.ts",
       text: "while (this.#beyond.delete(this.#upTo)) this.#upTo += 1;",
       instead: "this.#upTo = Math.max(this.#upTo, grain + 1);",
-      scenario: "grains count as here up to the first that is missing, and singly beyond it",
+      scenario: "restored grains are tracked as a contiguous prefix plus single grains beyond it",
     },
   ]),
   ...inFile("control/state/restore-commands.test.ts", [

@@ -121,7 +121,7 @@ export const spaceMutants: readonly Mutant[] = [
       file: "brick/volume/attach/space.ts",
       text: "writableBytesOn(state, free, copies)",
       instead: "[...free.values()].reduce((sum, bytes) => sum + bytes, 0) / copies",
-      scenario: "a machine that must have a copy of everything limits the free space",
+      scenario: "a failure domain that must hold a copy of every chunk limits the free space",
     },
   ]),
   ...inFile("brick/upkeep/gc/stall-watch.test.ts", [

@@ -134,7 +134,7 @@ export class BackupServer {
   async #put(name: string, bytes: Buffer): Promise<ServerReply> {
     const replacedBytes = (await this.#sizeOf(name)) ?? 0;
     if (this.#usedBytes - replacedBytes + bytes.length > this.#sizeBytes) {
-      const text = `The backup server has ${sizeText(this.#sizeBytes)}, and they are in use.`;
+      const text = `The backup server is full: its limit is ${sizeText(this.#sizeBytes)}.`;
       return refusal(...faultCodes.full, text);
     }
     // Charge the quota before writing, so that concurrent puts cannot exceed it.

@@ -4,8 +4,8 @@ import { StoreError, type StoreFault } from "./backup-store.ts";
 const faults: Readonly<Record<string, readonly [StoreFault, string]>> = {
   ENOSPC: ["full", "its file system is full: free some space"],
   EDQUOT: ["full", "the disk quota is used up: free some space, or raise the quota"],
-  EACCES: ["denied", "this user may not: change the owner or mode of the folder"],
-  EPERM: ["denied", "this user may not: change the owner or mode of the folder"],
+  EACCES: ["denied", "permission denied: change the owner or mode of the folder"],
+  EPERM: ["denied", "permission denied: change the owner or mode of the folder"],
   EROFS: ["denied", "its file system is read-only: mount it for writing"],
   ENOTDIR: ["wrong", "a part of the path is not a folder"],
   EISDIR: ["wrong", "there is a folder of that name"],

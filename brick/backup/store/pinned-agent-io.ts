@@ -41,8 +41,8 @@ export class PinnedAgent extends Agent {
         return;
       }
       socket.destroy();
-      const text = `${options.host}:${options.port} has another certificate than its access token says`;
-      fail(new StoreError("wrong", `${text}: ask its owner for a new one`));
+      const text = `${options.host}:${options.port} has a certificate that does not match its access token`;
+      fail(new StoreError("wrong", `${text}: ask its owner for a new token`));
     });
     return null;
   }

@@ -87,7 +87,7 @@ export class ServerLink {
 
   async call<T>(action: (server: ServerAccess) => Promise<T>): Promise<T> {
     if (this.isResting()) {
-      throw new StoreError("unreachable", `${this.name} did not answer a moment ago`);
+      throw new StoreError("unreachable", `${this.name} did not answer a recent request`);
     }
     try {
       const result = await action(this.#server);

@@ -299,7 +299,7 @@ describe("backup servers and codes", () => {
     for (const [index, server] of servers.servers.entries()) {
       for (const [name, object] of server.objects) other.servers[index]!.objects.set(name, object);
     }
-    await assert.rejects(() => other.store.get("a"), /write `code 2\+2` beside the backup servers/);
+    await assert.rejects(() => other.store.get("a"), /add the line `code 2\+2`/);
   });
 
   test("access tokens parse back, and errors name a bad line without its secret", () => {
@@ -313,7 +313,7 @@ describe("backup servers and codes", () => {
     };
     const line = accessTokenText(server);
     const other = line.replace("0123", "4567");
-    const text = `# friends\ncode 1+1\n\n${line}\n  ${other}\n`;
+    const text = `# offsite\ncode 1+1\n\n${line}\n  ${other}\n`;
     const group = parseServerGroup(text);
     assert.deepEqual(group.code, { dataCount: 1, parityCount: 1 });
     assert.deepEqual(group.servers[0], server);

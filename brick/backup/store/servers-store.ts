@@ -317,7 +317,7 @@ export class ServersStore implements BackupStore, TendedServers {
     const put = this.#currentPut(headersOf(found), 0);
     if (put !== null) return { put, answers };
     const text = `${found.length} of ${this.#serverCount} fragments of ${name} can be read`;
-    const needed = `${this.#code.dataCount} of one kind are needed`;
+    const needed = `${this.#code.dataCount} of the same version are needed`;
     const failure = answers.find(({ value }) => value instanceof StoreError)?.value as StoreError;
     const reason = failure === undefined ? "" : `: ${failure.message}`;
     const message = `${this.address}: ${text}, and ${needed}${reason}`;
@@ -341,7 +341,7 @@ export class ServersStore implements BackupStore, TendedServers {
     const text = `${name} was stored with the code ${code}, which must stay`;
     throw new StoreError(
       "wrong",
-      `${this.address}: ${text}: write \`code ${code}\` beside the backup servers`,
+      `${this.address}: ${text}: add the line \`code ${code}\` to the access tokens`,
     );
   }
 

@@ -11,7 +11,7 @@ test("backup servers are repaired even when a damaged backup makes the prune fai
   const { store, clock } = servers;
   await Repository.create(store, "", { id: "a".repeat(32), madeMs: 0 }, new Map());
   await servers.setAway(servers.servers.slice(0, 1));
-  const damaged = `backups/${"5".repeat(64)}/1`;
+  const damaged = `archives/${"5".repeat(64)}/1`;
   await store.put(damaged, [Buffer.from("no record")]);
   await servers.setAway([]);
   await servers.sleep(48 * 3_600_000);
@@ -23,7 +23,7 @@ test("backup servers are repaired even when a damaged backup makes the prune fai
     guide: new Map(),
   });
   const access = {
-    address: "servers:friends",
+    address: "servers:offsite",
     endpoint: "",
     region: "",
     accessKeyId: "",

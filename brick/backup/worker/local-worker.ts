@@ -77,7 +77,7 @@ export class LocalWorker implements BackupWorker {
       return access;
     }
     if (!encrypt && access.address.startsWith("servers:")) {
-      throw new StoreError("wrong", "a repository in backup servers of others must be encrypted");
+      throw new StoreError("wrong", "a repository on backup servers must be encrypted");
     }
     const identity = encrypt ? await generateIdentity() : "";
     const about = { id: random(16).toString("hex"), madeMs: clock.wallMs() };

@@ -37,7 +37,7 @@ function makeFolder(t: TestContext): string {
 
 function storeIn(accessTokens: readonly string[]) {
   return openStore({
-    address: "servers:friends",
+    address: "servers:offsite",
     endpoint: "",
     region: "",
     accessKeyId: "",
@@ -73,7 +73,7 @@ test("nothing is sent to a server with another certificate", async (t) => {
   const server = await openAt(makeFolder(t), await freePort());
   try {
     const other = server.accessToken.replace(/#.*/, `#${"0".repeat(64)}`);
-    await assert.rejects(() => storeIn([other]).put("a", []), /another certificate/);
+    await assert.rejects(() => storeIn([other]).put("a", []), /does not match its access token/);
     await storeIn([server.accessToken]).put("a", []);
   } finally {
     await server.close();

@@ -102,7 +102,7 @@ test("a volume backed up to four backup servers is restored with two of them dow
   const [first, second, ...others] = servers;
   t.after(() => Promise.all(others.map((server) => server.close())));
   const secretAccessKey = servers.map(({ accessToken }) => accessToken).join("\n");
-  const place = { address: "servers:friends", secretAccessKey };
+  const place = { address: "servers:offsite", secretAccessKey };
   await rejectsWith("wrong", () => makeWorker().make({ ...nowhere, ...place }, false));
   await backUpAndRestore(t, place, async () => {
     await Promise.all([first!.close(), second!.close()]);

@@ -50,8 +50,8 @@ function readServer(folder: string): ServerIdentity | null {
   try {
     return identitySchema.parse(JSON.parse(text));
   } catch (error) {
-    const why = error instanceof z.ZodError ? schemaFault(error) : "it is no JSON";
-    const how = "restore it from a copy: without it, its friend cannot come in";
+    const why = error instanceof z.ZodError ? schemaFault(error) : "it is not valid JSON";
+    const how = "restore it from a copy, or the access token will no longer work";
     throw new CommandError(exitCode.failed, `${path} is damaged (${why}): ${how}`);
   }
 }

@@ -55,7 +55,7 @@ export class MemoryServers {
     });
     const random = (bytes: number) => this.#prng.fill(Buffer.alloc(bytes));
     return new ServersStore({
-      name: "friends",
+      name: "offsite",
       links,
       code: this.#code,
       clock: this.clock,

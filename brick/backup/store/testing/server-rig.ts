@@ -27,7 +27,7 @@ export async function startServer(sizeBytes = GiB): Promise<ServerRig> {
   const nowMs = () => Date.now() + clock.aheadMs;
   const files = new FolderStore(folder, { markerName: "room.json", nowMs });
   await files.put("room.json", [Buffer.from("{}")]);
-  const credentials = { accessKeyId: "friend", secretAccessKey: "secret" };
+  const credentials = { accessKeyId: "client", secretAccessKey: "secret" };
   const backupServer = await BackupServer.open("lab2", files, sizeBytes);
   const log = (line: string) => process.stderr.write(`${line}\n`);
   const server = createHttpsServer({ backupServer, credentials, certificate: null, nowMs, log });

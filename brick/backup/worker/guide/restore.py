@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Restores a disk from the END repository that this script lies in. README.txt says how."""
+"""Restores a disk from the END repository that holds this script. See README.txt."""
 
 import argparse
 import functools
@@ -20,7 +20,7 @@ def plain(path):
     if not data.startswith(b"age-encryption.org/"):
         return data
     if options.key is None:
-        sys.exit("This repository is encrypted: give its recovery card, or a file with its key, as --key.")
+        sys.exit("This repository is encrypted: give its recovery file, or a file with its key, as --key.")
     with tempfile.NamedTemporaryFile("w") as key:
         key.write(identity(options.key))
         key.flush()
@@ -30,9 +30,9 @@ def plain(path):
 
 @functools.lru_cache
 def identity(path):
-    """The key itself, which a recovery card has among other lines."""
+    """The key itself, which a recovery file has among other lines."""
     found = re.search(r"AGE-SECRET-KEY-1\w+", pathlib.Path(path).read_text())
-    return found[0] if found else sys.exit(f"{path} has no key: that begins with AGE-SECRET-KEY-1.")
+    return found[0] if found else sys.exit(f"{path} has no key: a key begins with AGE-SECRET-KEY-1.")
 
 
 @functools.lru_cache(maxsize=16)
@@ -55,8 +55,8 @@ def entries(page):
         yield place if any(digest) else None
 
 
-def restore(archive, target):
-    blocks = archive["sizeBytes"] // BLOCK
+def restore(backup, target):
+    blocks = backup["sizeBytes"] // BLOCK
     levels, pages = 1, -(-blocks // FAN_OUT)
     while pages > 1:
         levels, pages = levels + 1, -(-pages // FAN_OUT)
@@ -70,33 +70,33 @@ def restore(archive, target):
                 target.seek(at * BLOCK)
                 target.write(slot("blocks", BLOCK, lower))
 
-    target.truncate(archive["sizeBytes"])
-    if any(bytes.fromhex(archive["top"]["hash"])):
-        walk(bytes.fromhex(archive["top"]["place"]), levels, 0)
+    target.truncate(backup["sizeBytes"])
+    if any(bytes.fromhex(backup["top"]["hash"])):
+        walk(bytes.fromhex(backup["top"]["place"]), levels, 0)
 
 
 parser = argparse.ArgumentParser(description=__doc__)
-parser.add_argument("--key", help="the recovery card, or a file with its key")
-parser.add_argument("score", nargs="?", default="", help="score of the archive, or its first digits")
+parser.add_argument("--key", help="the recovery file, or a file with its key")
+parser.add_argument("digest", nargs="?", default="", help="digest of the backup, or its first digits")
 parser.add_argument("file", nargs="?", help="file to write")
 options = parser.parse_args()
 
-archives = []
-for path in sorted(REPOSITORY.glob(f"archives/{options.score}*/*")):
+backups = []
+for path in sorted(REPOSITORY.glob(f"archives/{options.digest}*/*")):
     # Names with "~" are locks.
     if "~" not in path.name:
         try:
-            archives.append(json.loads(plain(path)))
+            backups.append(json.loads(plain(path)))
         except (ValueError, subprocess.CalledProcessError):
             print(path, "cannot be read", file=sys.stderr)
 if options.file is None:
-    for archive in sorted(archives, key=lambda one: one["snapshot"]["takenMs"]):
-        volume, snapshot = archive["volume"]["name"], archive["snapshot"]
-        print(archive["score"], volume, snapshot["name"], archive["sizeBytes"], "bytes")
-elif len({archive["score"] for archive in archives}) != 1:
-    sys.exit(f"{len(archives)} archives have a score that begins with {options.score}.")
+    for backup in sorted(backups, key=lambda backup: backup["snapshot"]["takenMs"]):
+        volume, snapshot = backup["volume"]["name"], backup["snapshot"]
+        print(backup["score"], volume, snapshot["name"], backup["sizeBytes"], "bytes")
+elif len({backup["score"] for backup in backups}) != 1:
+    sys.exit(f"{len(backups)} backups have a digest that begins with {options.digest}.")
 elif pathlib.Path(options.file).exists():
     sys.exit(f"{options.file} exists: choose another name.")
 else:
     with open(options.file, "xb") as image:
-        restore(archives[0], image)
+        restore(backups[0], image)
