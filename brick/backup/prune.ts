@@ -120,7 +120,7 @@ async function listUnused(
 ): Promise<number> {
   const list: RemovalList = {
     version: 1,
-    backups: [...backups],
+    archives: [...backups],
     blocks: {},
     pages: {},
   };

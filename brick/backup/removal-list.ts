@@ -18,8 +18,8 @@ export const freedFolder = "freed/";
 const packs = z.record(z.string(), z.string());
 const listSchema = z.object({
   version: z.literal(1),
-  /** The complete backups known to use none of the listed locations. */
-  backups: z.array(z.string()),
+  /** The complete backups known to use none of the listed locations. The name is stored. */
+  archives: z.array(z.string()),
   blocks: packs,
   pages: packs,
 });
@@ -82,7 +82,7 @@ export class DeadPlaces {
 
 /** Builds a removal list of whole packs, by object name, that are missing or damaged. */
 export function listOfPacks(names: Iterable<string>): RemovalList {
-  const list: RemovalList = { version: 1, backups: [], blocks: {}, pages: {} };
+  const list: RemovalList = { version: 1, archives: [], blocks: {}, pages: {} };
   for (const name of names) {
     const [folder, pack] = name.split("/") as [PackFolder, string];
     list[folder][pack] = "";
@@ -95,5 +95,5 @@ export function isClearOf(
   { name, record }: { name: string; record: { checkedLists: readonly string[] } },
   removal: NamedList,
 ): boolean {
-  return record.checkedLists.includes(removal.name) || removal.list.backups.includes(name);
+  return record.checkedLists.includes(removal.name) || removal.list.archives.includes(name);
 }
