@@ -46,7 +46,9 @@ export function recoveryFileText(name: string, access: RepositoryAccess): string
     "  endisk backup list --recovery-file recovery.txt",
     "  endisk backup restore DIGEST --recovery-file recovery.txt --to disk.img",
     "",
-    ...(isServers ? [] : ["README.txt in the repository explains how to restore without endisk.", ""]),
+    ...(isServers
+      ? []
+      : ["README.txt in the repository explains how to restore without endisk.", ""]),
   ].join("\n");
 }
 

@@ -139,7 +139,10 @@ test("retention never deletes locked backups, backups in use or the newest backu
 test("verification reports the backups that need a damaged block", async () => {
   const scene = new BackupScene();
   const repository = await scene.create();
-  const [firstVolume, secondVolume] = [filled(new MemoryVolume(1), 20), filled(new MemoryVolume(2), 20, 2)];
+  const [firstVolume, secondVolume] = [
+    filled(new MemoryVolume(1), 20),
+    filled(new MemoryVolume(2), 20, 2),
+  ];
   const first = await backUpVolume(
     scene.deps(repository),
     scene.about(firstVolume),
@@ -192,9 +195,22 @@ test("a damaged record or removal list does not affect other backups", async () 
   const scene = new BackupScene();
   const repository = await scene.create(await generateIdentity());
   const deps = scene.deps(repository);
-  const [firstVolume, secondVolume] = [filled(new MemoryVolume(1), 20), filled(new MemoryVolume(2), 20, 2)];
-  const bad = await backUpVolume(deps, scene.about(firstVolume), firstVolume.snapshot().since(null), null);
-  const good = await backUpVolume(deps, scene.about(secondVolume), secondVolume.snapshot().since(null), null);
+  const [firstVolume, secondVolume] = [
+    filled(new MemoryVolume(1), 20),
+    filled(new MemoryVolume(2), 20, 2),
+  ];
+  const bad = await backUpVolume(
+    deps,
+    scene.about(firstVolume),
+    firstVolume.snapshot().since(null),
+    null,
+  );
+  const good = await backUpVolume(
+    deps,
+    scene.about(secondVolume),
+    secondVolume.snapshot().since(null),
+    null,
+  );
   scene.store.objects.get(bad.name)!.bytes[300]! ^= 1;
   const listed = (await listBackups(repository)).map(({ name }) => name);
   assert.deepEqual(listed, [good.name]);
@@ -209,7 +225,12 @@ test("a damaged record or removal list does not affect other backups", async () 
   await prune({ repository, random: scene.random });
   const list = [...scene.store.objects.keys()].find((name) => name.startsWith("removals/"))!;
   scene.store.objects.get(list)!.bytes[300]! ^= 1;
-  const again = await backUpVolume(deps, scene.about(firstVolume), firstVolume.snapshot().since(null), null);
+  const again = await backUpVolume(
+    deps,
+    scene.about(firstVolume),
+    firstVolume.snapshot().since(null),
+    null,
+  );
   scene.wallMs += 3 * day;
   await prune({ repository, random: scene.random });
   assert.equal(scene.store.objects.has(list), false);

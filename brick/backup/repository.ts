@@ -100,10 +100,7 @@ export class Repository {
     }
     if (file.recipient === "") return new Repository(store, store, file);
     if (identity === "") {
-      throw new StoreError(
-        "wrong",
-        `${store.address} is encrypted: give its recovery file`,
-      );
+      throw new StoreError("wrong", `${store.address} is encrypted: give its recovery file`);
     }
     if ((await recipientOf(identity)) !== file.recipient) {
       throw new StoreError("wrong", `the key is not that of the repository in ${store.address}`);

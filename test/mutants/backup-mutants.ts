@@ -2,8 +2,7 @@ import { inFile, type Mutant } from "./mutant.ts";
 
 const sharedRepository =
   "two clusters and two pruners share a repository for weeks, and no backup loses data";
-const ranForDays =
-  "a backup that stalled for days notices that its own blocks were pruned";
+const ranForDays = "a backup that stalled for days notices that its own blocks were pruned";
 
 /** Each mutant lets a backup lose data, or gives back something else than it should. */
 export const backupMutants: readonly Mutant[] = [

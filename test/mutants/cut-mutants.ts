@@ -129,8 +129,7 @@ export const cutMutants: readonly Mutant[] = [
       file: "brick/volume/attach/attachments.ts",
       text: "if (moved.ok || moved.fault",
       instead: "if (!moved.ok && moved.fault",
-      scenario:
-        "a brick stops serving a volume that it handed over, even if its state is stale",
+      scenario: "a brick stops serving a volume that it handed over, even if its state is stale",
     },
   ]),
   ...inFile("test/sim/snapshots.test.ts", [

@@ -200,7 +200,8 @@ export const moduleMutants: readonly Mutant[] = [
       file: "brick/volume/chunks/chunk-context.ts",
       text: "return Math.max(1, Math.min(volume.copies, writingCount(state)));",
       instead: "return Math.min(1, writingCount(state));",
-      scenario: "a write is under-replicated only if bricks are marked down and the volume allows it",
+      scenario:
+        "a write is under-replicated only if bricks are marked down and the volume allows it",
     },
     {
       name: "a chunk is read only from the bricks in the map",

@@ -48,7 +48,7 @@ export const storeMutants: readonly Mutant[] = [
     {
       name: "the object that seems newest counts, however few backup servers have it",
       file: servers,
-      text: "      puts.find(({ count }) => count >= this.#wanted) ??\n",
+      text: "      puts.find(({ count }) => count >= this.#readQuorum) ??\n",
       instead: "",
       scenario: "with 1+3, a backup server that missed a change does not bring back the old object",
     },

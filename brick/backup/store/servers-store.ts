@@ -135,7 +135,9 @@ export class ServersStore implements BackupStore, TendedServers {
     const needed = this.links.length - this.#readQuorum + 1;
     await Promise.all([
       this.#awaitQuorum([...calls.values()], needed),
-      ...names.map((name) => this.#awaitQuorum(this.serversOf(name).map((link) => calls.get(link)!))),
+      ...names.map((name) =>
+        this.#awaitQuorum(this.serversOf(name).map((link) => calls.get(link)!)),
+      ),
     ]);
   }
 

@@ -173,7 +173,12 @@ export class Attachments {
       calls.tell(held.brick, messageType.volumeMove, encodeMove({ uuid, epoch: held.epoch, to }));
     } else {
       const by = { brick: self, boot: boot() };
-      this.#requestAttach(uuid, { brick: to, boot: successor.boot, expectEpoch: held?.epoch ?? 0, by });
+      this.#requestAttach(uuid, {
+        brick: to,
+        boot: successor.boot,
+        expectEpoch: held?.epoch ?? 0,
+        by,
+      });
     }
     return false;
   }

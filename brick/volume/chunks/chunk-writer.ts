@@ -251,7 +251,9 @@ export class ChunkWriter {
   #lacksDomain(storing: Storing, holders: readonly BrickNumber[]): boolean {
     const state = this.#context.state();
     if (!domainsOf(state).isShared) return false;
-    const refused = storing.asked.flatMap((asked) => (asked.state === "refused" ? asked.brick : []));
+    const refused = storing.asked.flatMap((asked) =>
+      asked.state === "refused" ? asked.brick : [],
+    );
     const open = this.#placementOf(storing).domainsWithout(refused);
     return domainCount(state, holders) < Math.min(storing.volume().copies, open);
   }

@@ -196,7 +196,10 @@ test("atomic commands that are too long, uneven or out of range are refused", as
   const long = Buffer.alloc(compareBytesMax + sector);
   assert.equal(codeOf(await gateway.compareAndWrite(0, [long], [long])), "unavailable");
   const oneSector = counter(1);
-  assert.equal(codeOf(await gateway.compareAndWrite(0, [oneSector, oneSector], [oneSector])), "unavailable");
+  assert.equal(
+    codeOf(await gateway.compareAndWrite(0, [oneSector, oneSector], [oneSector])),
+    "unavailable",
+  );
   const longest = Buffer.alloc(orBytesMax + sector);
   assert.equal(codeOf(await gateway.orWrite(0, [longest])), "unavailable");
   assert.equal(codeOf(await gateway.orWrite(1 << 20, [oneSector])), "out_of_range");

@@ -47,7 +47,9 @@ test("overlapping commands run in order of arrival, and no command waits without
           );
       for (const { kind, ...rest } of steps) {
         if ("pick" in rest) {
-          const held = all.filter((candidate) => candidate.range && candidate.granted && !candidate.released);
+          const held = all.filter(
+            (candidate) => candidate.range && candidate.granted && !candidate.released,
+          );
           const chosen = held[rest.pick % (held.length || 1)];
           if (chosen === undefined) continue;
           chosen.released = true;
@@ -75,7 +77,8 @@ test("overlapping commands run in order of arrival, and no command waits without
           } else if (lock.read(added.start, added.end, granted)) added.granted = true;
         }
         for (const tracked of all) {
-          if (!tracked.released) assert.equal(tracked.granted, !blocked(tracked) || tracked.granted);
+          if (!tracked.released)
+            assert.equal(tracked.granted, !blocked(tracked) || tracked.granted);
           if (!tracked.released && !tracked.granted) assert.ok(blocked(tracked));
         }
         const writes = all.filter(

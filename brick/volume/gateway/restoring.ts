@@ -41,7 +41,10 @@ export function hasGap(
 /** Whether any of the sectors was neither written nor unmapped, and so comes from the backup. */
 export function showsBackup({ grains, unmapped = [] }: MapLookupReply, part: GrainPart): boolean {
   const { grain } = part;
-  const changed = [...(grains.get(grain) ?? []), ...unmapped.filter((range) => range.grain === grain)];
+  const changed = [
+    ...(grains.get(grain) ?? []),
+    ...unmapped.filter((range) => range.grain === grain),
+  ];
   return hasGap(
     part,
     changed.sort((a, b) => a.firstSector - b.firstSector),
