@@ -1,11 +1,11 @@
 import type { RepositoryAccess } from "./store/repository-access.ts";
 
 /**
- * The recovery file of a repository: text for people, which `endisk` reads as well. With it, any
- * machine gets the data back when the cluster and everything in it is lost.
+ * A repository's recovery file: plain text that both people and `endisk` can read. It holds all
+ * that is needed to restore backups on any machine after the whole cluster is lost.
  */
 
-/** What the lines with facts begin with. What has no value is left out. */
+/** The label of each field's line. Empty fields are left out. */
 const lines = {
   address: "Address",
   endpoint: "Endpoint",
@@ -14,7 +14,7 @@ const lines = {
   secretAccessKey: "Secret access key",
   identity: "Recovery key",
 } as const satisfies Record<keyof RepositoryAccess, string>;
-/** For backup servers, in the place of the secret: there are several. */
+/** For backup servers, one line per server replaces the secret access key. */
 const accessTokenLine = "Access token";
 
 const fields = Object.keys(lines) as (keyof RepositoryAccess)[];
@@ -30,26 +30,29 @@ function factLines(access: RepositoryAccess): string[] {
 }
 
 export function recoveryFileText(name: string, access: RepositoryAccess): string {
-  // Only endisk can put together what lies in backup servers.
+  // Only endisk can reassemble the fragments stored on backup servers.
   const isServers = access.address.startsWith("servers:");
   return [
     `Recovery file of the repository ${name}`,
     "",
-    "Keep it outside the cluster, where no fire or thief can take both. It says where the backups",
-    `are and how to reach them${access.identity === "" ? "." : ". Once the cluster is lost, nobody can read them without it."}`,
+    "Keep this file away from the cluster, so that no fire or theft takes both. It says where the",
+    "backups are and how to reach them.",
+    ...(access.identity === "" ? [] : ["If the cluster is lost, they cannot be read without it."]),
     "",
     ...factLines(access),
     "",
-    "To get a volume back, save this recovery file as recovery.txt on a machine that has endisk:",
+    "To restore a volume, save this file as recovery.txt on a machine that has endisk:",
     "",
     "  endisk backup list --recovery-file recovery.txt",
     "  endisk backup restore DIGEST --recovery-file recovery.txt --to disk.img",
     "",
-    ...(isServers ? [] : ["README.txt in the repository tells how to do it without endisk.", ""]),
+    ...(isServers
+      ? []
+      : ["README.txt in the repository explains how to restore without endisk.", ""]),
   ].join("\n");
 }
 
-/** What a recovery file says; null: the text has no address, so it is none. */
+/** Parses a recovery file. Returns null if the text has no address line. */
 export function parseRecoveryFile(text: string): RepositoryAccess | null {
   const valueAfter = (label: string) => {
     const start = `${label}:`;
@@ -71,7 +74,7 @@ export function parseRecoveryFile(text: string): RepositoryAccess | null {
   };
 }
 
-/** The recovery key in any text; null: there is none. */
+/** Finds a recovery key anywhere in the text, or returns null. */
 export function recoveryKeyIn(text: string): string | null {
   return /\bAGE-SECRET-KEY-1[0-9A-Z]{58}\b/i.exec(text)?.[0].toUpperCase() ?? null;
 }
