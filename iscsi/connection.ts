@@ -27,9 +27,9 @@ import { common, dataOut, loginRequest, loginResponse } from "./wire/pdu.ts";
 import { type Pdu, type PduFault, PduStream } from "./wire/pdu-stream.ts";
 import { serialAdd } from "./wire/serial32.ts";
 
-/** One TCP connection, from its first byte to its last (RFC 7143 §8.1). */
+/** One TCP connection of an initiator: PDU dispatch, login and idle checks (RFC 7143 §8.1). */
 
-/** `remote` is the initiator's end. The other arguments are explained at `Connection`. */
+/** `remote` is the initiator's endpoint. `Connection` documents the other arguments. */
 export function openConnection(
   portalGroup: PortalGroup,
   { remote, localHost }: { remote: { address: string; port: number }; localHost: string },
@@ -60,7 +60,7 @@ export function openConnection(
   };
 }
 
-/** For tests: takes bytes that did not come through a socket. */
+/** For tests: feeds bytes to the connection without a socket. */
 export function receiveChunk(connection: Connection, chunk: Buffer): void {
   for (let at = 0; at < chunk.length && connection.closing === null; ) {
     const count = chunk.copy(connection.stream.receiveBuffer(), 0, at);
@@ -69,9 +69,7 @@ export function receiveChunk(connection: Connection, chunk: Buffer): void {
   }
 }
 
-/**
- * Handles `count` bytes, which the socket has put into the buffer that `connection.stream` gave.
- */
+/** Handles `count` bytes that the socket has read into `connection.stream.receiveBuffer()`. */
 export function receiveBytes(connection: Connection, count: number): void {
   const { stream } = connection;
   stream.received(count);
@@ -172,7 +170,8 @@ function receiveLogin(connection: Connection, pdu: Pdu): void {
     else performLogin(connection, stepLogin(login, pdu));
     return;
   }
-  // §6.3: before the first Login Request the connection is just closed, after it a refusal is due.
+  // §6.3: before the first Login Request the connection is simply closed; after it, the login is
+  // refused with a Login Response.
   if (login.firstRequest === null) {
     closeConnection(connection, "first PDU is not a Login Request");
     return;
@@ -189,13 +188,13 @@ function receiveLogin(connection: Connection, pdu: Pdu): void {
 }
 
 /**
- * A host often logs in right after it was allowed to, at a portal that has not heard of that yet.
- * So every login waits for current access rules first, whatever its names: the wait tells a
- * stranger nothing.
+ * A host often logs in right after it was granted access, before this portal has learned of the
+ * grant. So every login first waits for current access rules. All logins wait alike, so the delay
+ * does not reveal which names exist.
  */
 function beginLogin(connection: Connection, pdu: Pdu): void {
   const data = pdu.data.map((part) => Buffer.from(part));
-  // Copied, because the stream uses its buffer again.
+  // Copied, because the stream reuses its buffer.
   const request = { ...pdu, bhs: Buffer.from(pdu.bhs), data, lent: false };
   connection.phase = "verifying";
   connection.portalGroup.authority.catchUp((isCurrent) => {
@@ -242,7 +241,7 @@ const targetGone = {
   text: Buffer.alloc(0),
 };
 
-/** Verifies a proof, later if several have failed before it. */
+/** Verifies a CHAP response, after a delay if the initiator has failed repeatedly. */
 function verifyProof(
   connection: Connection,
   { initiatorName }: LoginIdentity,
@@ -299,7 +298,7 @@ function enterFullFeature(
   }
 }
 
-/** Refusals that rest on the access rules, and that initiators take as final. */
+/** Refusals that depend on the access rules and that initiators do not retry. */
 const finalRefusals: ReadonlySet<number> = new Set([
   loginStatus.authenticationFailed,
   loginStatus.notAuthorized,
@@ -391,7 +390,7 @@ export function checkIdle(connection: Connection, nowMs: number): void {
   }
 }
 
-/** Closes the connection at once. */
+/** Closes the connection immediately, without sending what is queued. */
 export function closeNow(connection: Connection, why: string): void {
   closeConnection(connection, why);
   connection.closing = "now";

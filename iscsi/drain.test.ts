@@ -13,16 +13,16 @@ async function draining() {
     initiator.login({ target: isid === 3 ? "" : target, isid });
     return initiator;
   });
-  const sendAway = async (address: string | null) => {
+  const redirect = async (address: string | null) => {
     portalGroup.authority.redirectTo = address === null ? null : { address };
     portalGroup.authority.changed();
     await settled();
   };
-  await sendAway("192.0.2.7:3260");
-  return { portalGroup, stays: stays!, leaves: leaves!, discovers: discovers!, sendAway };
+  await redirect("192.0.2.7:3260");
+  return { portalGroup, stays: stays!, leaves: leaves!, discovers: discovers!, redirect };
 }
 
-test("a redirecting portal asks for logout once, then ends its sessions", async () => {
+test("a draining portal requests logout once, then ends the remaining sessions", async () => {
   const { portalGroup, stays, leaves, discovers } = await draining();
   for (const initiator of [stays, leaves]) {
     const { values } = initiator.takeAnswer(asyncMessage);
@@ -45,10 +45,10 @@ test("a redirecting portal asks for logout once, then ends its sessions", async 
   assert.equal(portalGroup.sessions.size, 1, "the discovery session");
 });
 
-test("a portal that serves again lets its sessions stay", async () => {
-  const { portalGroup, stays, sendAway } = await draining();
+test("a portal that stops draining keeps its sessions", async () => {
+  const { portalGroup, stays, redirect } = await draining();
   stays.takeAnswers();
-  await sendAway(null);
+  await redirect(null);
   checkDrain(portalGroup, portalGroup.clock.ms + drainLogoutSeconds * 2000);
   assert.deepEqual(stays.takeAnswers(), []);
   assert.equal(stays.connection.closing, null);

@@ -4,8 +4,8 @@ import type { PortalGroup, Session } from "./session/session-state.ts";
 import { drainLogoutSeconds } from "./wire/limits.ts";
 
 /**
- * Draining a portal (RFC 7143 §11.9.1): initiators are asked to log out, and the sessions that stay
- * are ended after a while. The login policy redirects or refuses new logins.
+ * Draining a portal (RFC 7143 §11.9.1): initiators are asked to log out, and remaining sessions are
+ * ended after a timeout. The login policy redirects or refuses new logins.
  */
 
 function normalSessions(portalGroup: PortalGroup): Session[] {
@@ -21,7 +21,7 @@ export function beginDrain(portalGroup: PortalGroup): void {
   }
 }
 
-/** The portal serves again. Sessions that were asked to log out may stay. */
+/** Cancels the drain. Sessions that were asked to log out may stay. */
 export function endDrain(portalGroup: PortalGroup): void {
   portalGroup.drainDueMs = null;
 }
@@ -34,9 +34,9 @@ export function checkDrain(portalGroup: PortalGroup, nowMs: number): void {
 }
 
 /**
- * The session's last volume was deleted. Its commands are answered LOGICAL UNIT NOT SUPPORTED for a
- * while: an initiator whose connection broke instead would keep its writes, and look for another
- * way.
+ * Called when the session's last volume was deleted. Until the logout timeout, commands fail with
+ * LOGICAL UNIT NOT SUPPORTED. If the connection were dropped instead, the initiator would queue its
+ * writes and look for another path.
  */
 export function askToLogOut(session: Session): void {
   if (session.leaving) return;
@@ -44,7 +44,7 @@ export function askToLogOut(session: Session): void {
   sendAsyncMessage(session, asyncEvent.logoutRequest, { parameter3: drainLogoutSeconds });
   session.portalGroup.clock.after(drainLogoutSeconds * 1000, () => {
     session.leaving = false;
-    // It may have been restored.
+    // The volume may have been restored meanwhile.
     if (!session.ended && session.luns.size === 0) drop(session, "its volume was deleted");
   });
 }

@@ -4,10 +4,10 @@ import { refreshLuns } from "./session/session-luns.ts";
 import type { PortalGroup, Session } from "./session/session-state.ts";
 
 /**
- * Applies changes of access to live sessions. A session ends if its initiator may not use any
- * volume of the target now, or must authenticate now and has not. In other sessions, units are
- * added and removed. A session whose last volume was deleted is asked to log out, as are all
- * while another portal serves instead of this one.
+ * Applies changed access rules to live sessions. A session ends if its initiator may no longer use
+ * the target, or now has to authenticate and has not. Other sessions gain and lose logical units. A
+ * session is asked to log out when its last volume was deleted, or when this portal redirects
+ * logins to another portal.
  */
 export function followAuthority(portalGroup: PortalGroup): { stop(): void } {
   let isDue = false;

@@ -14,7 +14,7 @@ import {
 import { loginWaitMsMax } from "./wire/limits.ts";
 import type { TextPair } from "./wire/text-keys.ts";
 
-test("a login takes less than a second during 10,000 wrong ones", async () => {
+test("valid logins are not delayed by a flood of 10,000 logins with wrong secrets", async () => {
   const mutual = { user: "the-target", secret: targetSecret };
   const portalGroup = guardedPortalGroup(account({ mutual }));
   const lines: string[] = [];
@@ -22,7 +22,7 @@ test("a login takes less than a second during 10,000 wrong ones", async () => {
   const others = "iqn.2026-11.test:other";
   portalGroup.authority.proofs.set(others, { method: "chap", account: account() });
   const waits: number[] = [];
-  /** Sends a proof. If it is the right one, notes how long the answer takes. */
+  /** Sends a CHAP response. For a valid one, records how long the answer takes. */
   const start = (name: string, address: string, given: Buffer, isRight: boolean) => {
     const initiator = new ChapInitiator(portalGroup, name, target, address);
     const response = encodeBinary(initiator.response(given));
@@ -47,7 +47,7 @@ test("a login takes less than a second during 10,000 wrong ones", async () => {
   let rights = 0;
   for (let at = 0; at < 10_000; at += 1) {
     const address = `127.0.0.${1 + (at % 60)}`;
-    // Half guess a known name, half names that do not exist.
+    // Half of the attempts use a known initiator name, half use unknown names.
     const name = at % 2 === 0 ? initiatorName : `iqn.2026-11.test:n${at % 500}`;
     open.push(start(name, address, targetSecret, false));
     if (at % 100 === 99) {

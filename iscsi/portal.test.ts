@@ -44,7 +44,7 @@ async function openPortal(
   return portal;
 }
 
-/** A socket to the portal, and what comes out of it, PDU by PDU. */
+/** A socket to the portal that returns the received PDUs one by one. */
 class Client {
   readonly socket: net.Socket;
   readonly closed: Promise<void>;
@@ -90,7 +90,7 @@ class Client {
 
 const target = "iqn.2026-11.endisk:disk";
 
-test("login, session list, drain, logout, close", async (context) => {
+test("a session is listed after login, and logs out when the portal drains", async (context) => {
   const portal = await openPortal(context);
   const client = new Client(portal.address);
   assert.equal(await client.login(target), 0);
@@ -126,7 +126,7 @@ async function writeAndEnd(context: TestContext, end: "resetAndDestroy" | "destr
     write(cmdSn);
     await client.next(scsiResponse.opcode);
   }
-  // The portal runs in this process, so it is paused until both have reached its socket.
+  // The portal runs in this process, so it reads only after both write and close have arrived.
   write(2);
   client.socket[end]();
   while (portal.sessions().length > 0) await new Promise((resolve) => setTimeout(resolve, 1));
@@ -134,13 +134,13 @@ async function writeAndEnd(context: TestContext, end: "resetAndDestroy" | "destr
   assert.equal(read.ok && read.buffers[0]![0], 1);
 }
 
-test("a write that lies in the socket before a reset is not run", (context) =>
+test("a write still unread in the socket when the host resets it is not run", (context) =>
   writeAndEnd(context, "resetAndDestroy"));
 
-test("a write that lies in the socket before a close is not run", (context) =>
+test("a write still unread in the socket when the host closes it is not run", (context) =>
   writeAndEnd(context, "destroy"));
 
-test("garbage closes its own connection and leaves the others alone", async (context) => {
+test("garbage bytes close only the connection that sent them", async (context) => {
   const portal = await openPortal(context);
   const witness = new Client(portal.address);
   assert.equal(await witness.login(target), 0);
@@ -160,7 +160,7 @@ test("garbage closes its own connection and leaves the others alone", async (con
   await witness.closed;
 });
 
-test("4096 unfinished logins do not keep a right one out", async (context) => {
+test("4096 stalled logins do not block a valid login", async (context) => {
   const connectionLimits = { ...connectionLimitsDefault, transientMax: 128 };
   const portal = await openPortal(context, { connectionLimits });
   const idlers: Client[] = [];
@@ -203,7 +203,7 @@ test("a data segment of 16 MiB is refused by its header", async (context) => {
   await client.closed;
 });
 
-test("an initiator that sends single bytes is dropped like a silent one", async (context) => {
+test("an initiator that trickles single bytes times out like a silent one", async (context) => {
   const clock = new ManualClock();
   const portal = await openPortal(context, { clock });
   const slow = new Client(portal.address);

@@ -11,10 +11,15 @@ import type { PortalGroup, Session, TargetMetrics } from "./session/session-stat
 import { listenTarget, realSecretBytes, type TargetListener } from "./target-io.ts";
 import { idleCheckMs } from "./wire/limits.ts";
 
+/**
+ * The iSCSI target lets hosts use volumes with their standard initiators. Each brick runs one
+ * portal: target-io.ts owns the sockets, wire/ parses PDUs, login/ authenticates and negotiates,
+ * session/ orders commands and transfers data, and scsi/ runs the commands on a volume.
+ */
 export interface PortalOptions {
-  /** "HOST:PORT" to listen on; port 0 takes a free one. */
+  /** "HOST:PORT" to listen on; port 0 picks a free port. */
   listen: string;
-  /** The address that discovery names when the directory knows no portals. */
+  /** The address that discovery reports when the directory knows no portals. */
   announce: string;
   /** Portal group tag: the brick's number. */
   tag: number;
@@ -31,14 +36,14 @@ export interface PortalOptions {
 }
 
 export interface Portal {
-  /** Where it listens, "HOST:PORT". */
+  /** The listening address, "HOST:PORT". */
   readonly address: string;
-  /** Refuses new logins and asks initiators to log out; ends the sessions that stay. */
+  /** Refuses new logins and asks initiators to log out; ends remaining sessions later. */
   drain(): void;
-  /** Ends every session and resolves when their last task has settled. */
+  /** Ends every session and resolves when the last task has finished. */
   close(): Promise<void>;
   sessions(): SessionSummary[];
-  /** Initiator ports that use the volume here, through whichever target. */
+  /** Initiator ports that use the volume at this portal, through any target. */
   usersOf(uuid: string): string[];
   hosts(): ConnectedHost[];
 }
@@ -46,7 +51,7 @@ export interface Portal {
 /** An initiator that has logged in. */
 export interface ConnectedHost {
   readonly name: string;
-  /** What it calls itself; "": nothing. */
+  /** InitiatorAlias; empty if none was sent. */
   readonly alias: string;
   /** The volumes of its session, by uuid. */
   readonly volumes: string[];

@@ -8,7 +8,7 @@ import { admitTasks } from "./session/scsi-task.ts";
 import type { Connection, PortalGroup } from "./session/session-state.ts";
 import { unsentBytesMax } from "./wire/limits.ts";
 
-/** The sockets of a portal. Everything queued for an initiator at one time leaves in one write. */
+/** The sockets of a portal. All PDUs queued for an initiator are sent in one gathered write. */
 
 export interface TargetListener {
   readonly address: string;
@@ -21,7 +21,7 @@ export function realSecretBytes(lengthBytes: number): Buffer {
   return randomBytes(lengthBytes);
 }
 
-/** A single response wakes its socket twice: when it is queued, and when its command was read. */
+/** A single response causes two wake-ups: one when it is queued, one after its command was read. */
 const singleResponseWakes = 2;
 /** How long a closing socket may take to send what is still queued. */
 const lingerMs = 2_000;
@@ -82,8 +82,8 @@ function driveSocket(
     wakes = 0;
     flush(connection, socket);
   };
-  // A single response is sent at once. If the last write had several, others are likely to follow:
-  // those of the whole tick are sent together.
+  // Send a single response at once. If the last write had several responses, more are likely to
+  // follow, so batch those of the whole tick.
   const wake = (): void => {
     wakes += 1;
     if (wakes > 1) return;
@@ -116,7 +116,7 @@ function driveSocket(
     wake();
   });
   socket.on("end", () => socket.destroy());
-  // "close" follows, and does all there is to do.
+  // "close" follows every error and does the cleanup.
   socket.on("error", () => {});
   socket.on("close", () => {
     connections.delete(connection);

@@ -1,16 +1,16 @@
 /**
- * Decides which initiators may use which volumes. The portal asks at each login, and again after
- * each change; it remembers no answers. The implementation for a cluster is in tools/.
+ * Decides which initiators may use which volumes. The portal caches nothing: it queries at each
+ * login and again after each change. The implementation for a cluster is in tools/.
  */
 export interface Authority {
   /**
-   * Whether targets and access rules are known yet. Until then every login is refused for now:
+   * Whether targets and access rules are known yet. Until then, logins get a retryable refusal:
    * initiators would take "not found" or "not authorized" as final.
    */
   isReady(): boolean;
   /**
-   * Calls `done` once the answers include every change that was confirmed to an operator before
-   * this call. With false if that cannot be known soon: the answers may then be out of date.
+   * Calls `done(true)` once the access rules include every change acknowledged to an operator
+   * before this call. Calls `done(false)` if that cannot be confirmed soon: the rules may be stale.
    */
   catchUp(done: (isCurrent: boolean) => void): void;
   /** The targets that an initiator may log in to, sorted by name, each with its LUNs. */
@@ -20,16 +20,16 @@ export interface Authority {
   /** How a login must authenticate. `targetName` is null for a discovery session. */
   proof(initiatorName: string, targetName: string | null): Proof;
   /**
-   * Whether the initiator port still looks for another volume of that name, which was deleted or
-   * renamed while it used it. The new volume is not for that port at this target.
+   * Whether the initiator port was using an earlier volume of this name when that volume was
+   * deleted or renamed. Such a port may not use the new volume through this target.
    */
   isOrphaned(initiatorPort: string, volumeName: string, targetName: string): boolean;
   /**
-   * The portal that serves instead while this one drains, or null. A wildcard address stands for
-   * this machine, as in `VolumeDirectory.portals`.
+   * The portal to which logins are redirected while this one drains, or null. A wildcard address
+   * stands for this machine, as in `VolumeDirectory.portals`.
    */
   redirect(): { address: string } | null;
-  /** Calls `listener` after each change of any of these. */
+  /** Calls `listener` after each change to targets, access rules or the redirect. */
   onChange(listener: () => void): { stop(): void };
 }
 
@@ -48,7 +48,7 @@ export type Proof =
   | { readonly method: "chap"; readonly account: ChapAccount | null };
 
 export interface ChapAccount {
-  /** CHAP_N; an iSCSI name in any case. */
+  /** CHAP_N. If it is an iSCSI name, it is compared case-insensitively. */
   readonly user: string;
   readonly secret: Buffer;
   /** The CHAP_A numbers that are accepted, strongest first (IANA ppp-numbers: 5, 6, 7, 8). */

@@ -12,13 +12,13 @@ for (const [algorithm, expected] of [
   [7, "ab1460d598098a4ef9691e4056ce0bc5b7422a27a38f973ce9b4268513c535b7"],
   [8, "93023c8f2d265afd70a8b3e8e4fda93ca994a6a3116d64933e8921f22d512908"],
 ] as const) {
-  test(`the response of algorithm ${algorithm}`, () => {
+  test(`the CHAP response of algorithm ${algorithm} matches the reference value`, () => {
     const secret = Buffer.from("twelve-bytes-and-more");
     assert.equal(chapResponse(algorithm, 0x2a, secret, challenge).toString("hex"), expected);
   });
 }
 
-test("binary values in hexadecimal and base64, prefix and digits in both cases", () => {
+test("binary values decode from hexadecimal and base64, in upper and lower case", () => {
   const bytes = Buffer.from([0xde, 0xad, 0xbe, 0xef]);
   for (const text of ["0xdeadbeef", "0XDEADBEEF", "0xDeAdBeEf", "0b3q2+7w==", "0B3q2+7w=="]) {
     assert.deepEqual(decodeBinary(text), bytes, text);
@@ -35,7 +35,7 @@ test("binary values in hexadecimal and base64, prefix and digits in both cases",
   );
 });
 
-test("the strongest algorithm of both sides is taken, whatever the order of the offer", () => {
+test("the strongest common algorithm is chosen, whatever the order of the offer", () => {
   assert.deepEqual(chooseAlgorithm("5,6,7", [8, 7, 6]), { algorithm: 7, isAccepted: true });
   assert.deepEqual(chooseAlgorithm("5,8", [8, 7, 6, 5]), { algorithm: 8, isAccepted: true });
   assert.deepEqual(chooseAlgorithm("5", [8, 7]), { algorithm: 5, isAccepted: false });

@@ -17,8 +17,8 @@ export const chapAlgorithms: readonly number[] = [...hashes.keys()].sort((a, b) 
 
 export const challengeBytes = 32;
 /**
- * Length of the initiator's challenge. RFC 7143 §12.1.3 sets the maximum. With a short one, we
- * could be made to compute a response that is useful elsewhere.
+ * Length limits for the initiator's challenge. RFC 7143 §12.1.3 sets the maximum. A short challenge
+ * could trick the target into computing a response that is usable elsewhere.
  */
 export const challengeBytesMin = 16;
 export const challengeBytesMax = 1024;
@@ -38,15 +38,15 @@ export function chapResponse(
     .digest();
 }
 
-/** Compares in constant time, so that the duration does not tell where the bytes differ. */
+/** Compares in constant time, so that timing does not reveal where the bytes differ. */
 export function sameBytes(a: Buffer, b: Buffer): boolean {
   const sum = (bytes: Buffer) => createHash("sha256").update(bytes).digest();
   return timingSafeEqual(sum(a), sum(b));
 }
 
 /**
- * Chooses from an offered CHAP_A list the strongest algorithm that is accepted. If none is, the
- * strongest one that we know, with `isAccepted` false. undefined if we know none of them.
+ * Chooses the strongest accepted algorithm in an offered CHAP_A list. If none is accepted, chooses
+ * the strongest known one, with `isAccepted` false. Undefined if none is known.
  */
 export function chooseAlgorithm(
   offered: string,

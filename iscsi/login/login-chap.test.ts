@@ -46,7 +46,7 @@ for (const [offered, accepted, chosen] of [
   });
 }
 
-test("mutual CHAP in base64", () => {
+test("mutual CHAP succeeds with base64-encoded values", () => {
   const mutual = { user: "the-target", secret: targetSecret };
   const portalGroup = guardedPortalGroup(account({ mutual }));
   const initiator = new ChapInitiator(portalGroup);
@@ -69,7 +69,7 @@ test("mutual CHAP in base64", () => {
   assert.equal(portalGroup.pendingChallenges.size, 0, "its challenge is void");
 });
 
-test("an iSCSI name as CHAP_N matches in any case, another user name only exactly", () => {
+test("CHAP_N is case-insensitive for iSCSI names, and exact for other user names", () => {
   const name = "iqn.2004-10.com.example:host";
   const statusOf = (user: string, asked: string) =>
     new ChapInitiator(guardedPortalGroup(account({ user }))).prove({ user: asked }).status;
@@ -250,7 +250,7 @@ test("an initiator that must authenticate cannot skip the security stage", () =>
   const initiator = new TestInitiator(portalGroup);
   const { values } = initiator.login({ target });
   assert.equal((values.statusClass << 8) | values.statusDetail, 0x0201);
-  // It cannot be left before the proof either.
+  // Nor can the initiator leave the security stage before it has authenticated.
   const eager = new ChapInitiator(portalGroup);
   const first = eager.ask([...eager.who, ["AuthMethod", "CHAP"]], true);
   assert.equal(first.status, 0);
@@ -266,7 +266,7 @@ test("an initiator that need not authenticate is offered None, not CHAP", () => 
   assert.equal(stubborn.ask([...stubborn.who, ["AuthMethod", "CHAP"]]).status, 0x0201);
 });
 
-test("our own challenge is refused, from the same login or another", () => {
+test("the target refuses to answer its own challenge, from any login", () => {
   const portalGroup = guardedPortalGroup(
     account({ mutual: { user: "the-target", secret: targetSecret } }),
   );
@@ -317,7 +317,7 @@ test("a secret that is used in both directions is refused", () => {
   const initiator = new ChapInitiator(portalGroup);
   const { algorithm, id, challenge } = initiator.challenged();
   const response = chapResponse(algorithm, id, secret, challenge);
-  // The same challenge would be refused as our own: only its response can be the same.
+  // Without this, the challenge would be refused as the target's own before responses are compared.
   portalGroup.pendingChallenges.clear();
   const pairs: TextPair[] = [
     ["CHAP_N", "alice"],
@@ -328,7 +328,7 @@ test("a secret that is used in both directions is refused", () => {
   assert.equal(initiator.ask(pairs, true).status, 0x0201);
 });
 
-test("an initiator that failed often has to wait, others do not", async () => {
+test("an initiator that failed repeatedly is throttled, and others are not", async () => {
   const portalGroup = guardedPortalGroup(account());
   const wrong = { secret: targetSecret };
   for (let at = 0; at <= loginPenaltyFreeFailures; at += 1) {
@@ -358,7 +358,7 @@ test("an initiator that failed often has to wait, others do not", async () => {
   assert.equal(slowed.answered().status, 0, "the right one gets in when its turn comes");
 });
 
-test("a PDU of another kind during login is answered with 020b", () => {
+test("a non-login PDU during login is refused with status 020b", () => {
   const initiator = new ChapInitiator(guardedPortalGroup(account()));
   initiator.challenged();
   initiator.send(scsiCommand, { initiatorTaskTag: 5 });

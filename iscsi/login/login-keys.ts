@@ -8,7 +8,7 @@ import {
 } from "../wire/limits.ts";
 import { parseNumber, type TextPair } from "../wire/text-keys.ts";
 
-/** What both sides of a session agreed on. It begins with the defaults of RFC 7143 §13. */
+/** The negotiated parameters of a session. They start at the defaults of RFC 7143 §13. */
 export interface SessionParameters {
   headerDigest: boolean;
   dataDigest: boolean;
@@ -51,9 +51,9 @@ type LoginKey = { stages: readonly number[]; discovery: "yes" | "irrelevant" } &
   | { rule: "minimum" | "maximum"; ours: number; range: Range; set: Apply<number> }
   /** Each side declares its own limit. */
   | { rule: "declare"; ours: number; range: Range; set: Apply<number> }
-  /** Always answered like this: keys that are obsolete, or that only the target may send. */
+  /** Gets a fixed answer: the key is obsolete, or only the target may send it. */
   | { rule: "refuse"; answer: string }
-  /** Names the initiator or what it wants: not answered. May be repeated, but not changed. */
+  /** Identifies the initiator or its target, and gets no answer. May be repeated, not changed. */
   | { rule: "name" }
   /** Answered by login-security.ts. */
   | { rule: "security" }
@@ -239,9 +239,9 @@ export interface Negotiation {
 }
 
 /**
- * Takes the offers of one request. Returns undefined if a key came twice, which is a protocol
- * error. Otherwise the function returned answers the offers and changes the parameters: unknown
- * keys are answered NotUnderstood, values outside their range or stage Reject.
+ * Records the offers of one request. Returns undefined if a key was offered twice, which is a
+ * protocol error. Otherwise returns a function that applies and answers the offers: NotUnderstood
+ * for unknown keys, Reject for values out of range or in the wrong stage.
  */
 export function negotiate(
   negotiation: Negotiation,

@@ -13,12 +13,12 @@ import { type Answer, TestInitiator, testPortalGroup } from "../testing/initiato
 import { MemoryVolume, memoryDirectory } from "../testing/memory-volume.ts";
 import { loginResponse } from "../wire/pdu.ts";
 
-/** What a login tells the initiator and the operator when something is amiss. */
+/** How login problems are reported to the initiator and to the operator. */
 
 const statusOf = ({ values }: Answer) => (values.statusClass << 8) | values.statusDetail;
 const directory = () => memoryDirectory([new MemoryVolume("disk", 1 << 20)]);
 
-test("a login waits until the portal has heard that it is allowed", () => {
+test("a login waits until the portal has the current access rules", () => {
   const portalGroup = testPortalGroup(directory());
   const { authority } = portalGroup;
   let caughtUp = (_isCurrent: boolean) => {};
@@ -33,7 +33,7 @@ test("a login waits until the portal has heard that it is allowed", () => {
   assert.equal(statusOf(initiator.takeAnswer(loginResponse)), 0);
 });
 
-test("a portal that may be behind refuses nobody for good, and all alike", () => {
+test("a portal with possibly stale access rules makes every refusal retryable", () => {
   const open = testPortalGroup(directory());
   const guarded = guardedPortalGroup(account());
   const statuses = () => [
@@ -49,7 +49,7 @@ test("a portal that may be behind refuses nobody for good, and all alike", () =>
   assert.deepEqual(statuses(), [0x0301, 0x0301, 0x0301, 0x0301, 0]);
 });
 
-test("a refused login is logged with the name that was sent, made harmless", () => {
+test("a refused login is logged with its initiator name, control characters escaped", () => {
   const lines: string[] = [];
   const portalGroup = testPortalGroup(directory(), null, { log: (line) => lines.push(line) });
   new TestInitiator(portalGroup).login({ target, name: "my host\n\u009b2J" });
@@ -61,18 +61,18 @@ test("a refused login is logged with the name that was sent, made harmless", () 
   assert.match(lines[1]!, /login of iqn.2026-11.test:initiator .* refused: 0203/);
 });
 
-test("two hosts with one name are reported, but not a host that logs in again", () => {
-  const told: SharedName[] = [];
-  const portalGroup = testPortalGroup(directory(), null, { onNameShared: (one) => told.push(one) });
+test("two hosts that share an initiator name are reported, a repeated login is not", () => {
+  const reports: SharedName[] = [];
+  const portalGroup = testPortalGroup(directory(), null, { onNameShared: (shared) => reports.push(shared) });
   const logInFrom = (address: string) =>
     assert.equal(statusOf(new TestInitiator(portalGroup, address).login({ target })), 0);
   logInFrom("192.0.2.8");
   logInFrom("192.0.2.8");
-  assert.deepEqual(told, []);
+  assert.deepEqual(reports, []);
   for (const address of ["192.0.2.9", "192.0.2.8", "192.0.2.9"]) logInFrom(address);
   const addresses = { oldAddress: "192.0.2.8", newAddress: "192.0.2.9" };
-  assert.deepEqual(told, [{ initiator: initiatorName, ...addresses }]);
+  assert.deepEqual(reports, [{ initiator: initiatorName, ...addresses }]);
   portalGroup.clock.advance(nameSharedEveryMs);
   logInFrom("192.0.2.8");
-  assert.equal(told.length, 2);
+  assert.equal(reports.length, 2);
 });

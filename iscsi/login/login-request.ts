@@ -2,7 +2,7 @@ import { canonicalName } from "../../brick/logical-unit/iscsi-name.ts";
 import { bhsBytes, decode, loginRequest, type Values } from "../wire/pdu.ts";
 import { loginStatus } from "./login-status.ts";
 
-/** Reading a Login Request: its header, and the initiator that logs in (RFC 7143 §11.12). */
+/** Parses a Login Request: its header and the initiator's identity (RFC 7143 §11.12). */
 
 export type LoginRequest = Values<typeof loginRequest.fields>;
 
@@ -21,9 +21,9 @@ export interface LoginIdentity {
   isid: string;
   connectionId: number;
   discovery: boolean;
-  /** Empty in a discovery session that names none. */
+  /** Empty in a discovery session that names no target. */
   targetName: string;
-  /** What the initiator calls itself, for people: often its host name. Empty: nothing. */
+  /** InitiatorAlias, for display: often the host name. Empty if none was sent. */
   alias: string;
 }
 
@@ -32,7 +32,7 @@ export interface Refusal {
   readonly reason: string;
 }
 
-/** The header's fields, copied: the request is kept longer than the chunk that it came in. */
+/** Copies the header's fields, because the request outlives its receive buffer. */
 export function readLoginRequest(bhs: Buffer): LoginRequest {
   return decode(loginRequest, Buffer.from(bhs.subarray(0, bhsBytes)));
 }
@@ -111,7 +111,7 @@ export function identify(
   return { ok: true, identity };
 }
 
-/** A stranger's text for the log: bounded, and with everything but printable ASCII escaped. */
+/** Quotes untrusted text for the log: truncated, with all but printable ASCII escaped. */
 function quoted(text: string): string {
   const escaped = (character: string) =>
     `\\u${character.charCodeAt(0).toString(16).padStart(4, "0")}`;

@@ -47,7 +47,7 @@ export interface ChallengeSource {
 export type SecurityStep =
   | { type: "answer"; pairs: TextPair[] }
   | { type: "refuse"; status: number; reason: string }
-  /** The proof has come. The caller may delay `verify`, which slows down guessing. */
+  /** The CHAP response has arrived. The caller may delay `verify` to throttle guessing. */
   | { type: "verify"; verify: () => Exclude<SecurityStep, { type: "verify" }> };
 
 /** The keys that only this file answers. */
@@ -126,8 +126,8 @@ function accountOf(proof: Proof): ChapAccount | null {
 }
 
 /**
- * Sends the challenge, also to an initiator that has no account or offers no accepted algorithm:
- * refusing it here would tell which names have accounts.
+ * Sends the challenge even if the initiator has no account or offers no accepted algorithm:
+ * refusing it here would reveal which names have accounts.
  */
 function chooseChap(
   context: SecurityContext,
@@ -153,7 +153,7 @@ function chooseChap(
 }
 
 /** The initiator's challenge to the target, for mutual authentication. */
-interface Counter {
+interface MutualChallenge {
   readonly identifier: number;
   readonly challenge: Buffer;
 }
@@ -169,7 +169,7 @@ function takeResponse(
   if (responseText === undefined) return refuseMissing("CHAP_R");
   const response = decodeBinary(responseText);
   if (response === undefined) return refuseMalformed("CHAP_R is not a binary value");
-  const counter = readCounter(context, offers);
+  const counter = readMutualChallenge(context, offers);
   if (counter !== null && "type" in counter) return counter;
   return {
     type: "verify",
@@ -177,10 +177,10 @@ function takeResponse(
   };
 }
 
-function readCounter(
+function readMutualChallenge(
   context: SecurityContext,
   offers: ReadonlyMap<string, string>,
-): Counter | null | { type: "refuse"; status: number; reason: string } {
+): MutualChallenge | null | { type: "refuse"; status: number; reason: string } {
   const identifierText = offers.get("CHAP_I");
   const challengeText = offers.get("CHAP_C");
   if (identifierText === undefined && challengeText === undefined) return null;
@@ -193,13 +193,13 @@ function readCounter(
   if (challenge === undefined || length < challengeBytesMin || length > challengeBytesMax) {
     return refuseMalformed(`CHAP_C is not of ${challengeBytesMin} to ${challengeBytesMax} B`);
   }
-  // §9.2.1: we must not answer our own challenge, whichever connection it comes back on.
+  // §9.2.1: never answer our own challenge, on any connection (reflection attack).
   return context.challenges.isPending(challenge)
     ? refuseProof("CHAP_C is our own")
     : { identifier, challenge };
 }
 
-/** Used for initiators without an account, so that refusing them takes as long. */
+/** Stands in for a missing account, so that the refusal takes as long as any other. */
 const noAccount: ChapAccount = {
   user: "",
   secret: Buffer.alloc(16),
@@ -208,8 +208,8 @@ const noAccount: ChapAccount = {
 };
 
 /**
- * Most hosts prove themselves by their iSCSI name, in whatever case their configuration has it:
- * such names are equal here when they are at the login. Others count byte for byte.
+ * Most hosts use their iSCSI name as the CHAP user, in whatever case they are configured with, so
+ * iSCSI names are compared in canonical form. Other user names are compared byte for byte.
  */
 function userBytes(user: string): Buffer {
   return Buffer.from(canonicalName(user) ?? user);
@@ -218,7 +218,7 @@ function userBytes(user: string): Buffer {
 function verify(
   context: SecurityContext,
   { algorithm, isAccepted, identifier, challenge }: Challenge,
-  given: { name: string; response: Buffer; counter: Counter | null },
+  given: { name: string; response: Buffer; counter: MutualChallenge | null },
 ): Exclude<SecurityStep, { type: "verify" }> {
   const known = accountOf(context.proof);
   const account = known ?? noAccount;
@@ -226,7 +226,7 @@ function verify(
   const rightName = sameBytes(userBytes(given.name), userBytes(account.user));
   const rightResponse = sameBytes(given.response, expected);
   const right = rightName && rightResponse && isAccepted && known !== null;
-  // One reason for all, so that nobody learns what was wrong.
+  // Every failure has the same reason, so that it does not reveal which part was wrong.
   if (!right) return refuseProof("wrong name or response");
   const { counter } = given;
   const { mutual } = account;

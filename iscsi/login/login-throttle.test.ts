@@ -22,14 +22,14 @@ function failing(times: number): LoginThrottle {
   return throttle;
 }
 
-test("the first failures cause no wait, further ones double it up to the maximum", () => {
+test("the first failures cause no delay, further ones double it up to the maximum", () => {
   assert.equal(failing(loginPenaltyFreeFailures).delayMs(address, name, 0), 0);
   assert.equal(failing(loginPenaltyFreeFailures + 1).delayMs(address, name, 0), loginPenaltyMs);
   assert.equal(failing(loginPenaltyFreeFailures + 2).delayMs(address, name, 0), loginPenaltyMs * 2);
   assert.equal(failing(100).delayMs(address, name, 0), loginPenaltyMsMax);
 });
 
-test("proofs of one name and address queue up, and one that would wait too long is refused", () => {
+test("attempts of one name and address queue up, and are refused above the wait limit", () => {
   const throttle = failing(100);
   const delays: (number | null)[] = [];
   for (let at = 0; at < 4; at += 1) delays.push(throttle.delayMs(address, name, 0));
@@ -38,13 +38,13 @@ test("proofs of one name and address queue up, and one that would wait too long 
   assert(delays.every((delay) => delay === null || delay <= loginWaitMsMax));
 });
 
-test("other names and other addresses do not wait", () => {
+test("other initiator names and other addresses are not delayed", () => {
   const throttle = failing(100);
   assert.equal(throttle.delayMs(address, `${name}2`, 0), 0);
   assert.equal(throttle.delayMs("192.0.2.2", name, 0), 0);
 });
 
-test("failures are forgotten after a success and after a while", () => {
+test("recorded failures are cleared by a success and expire after a timeout", () => {
   const throttle = failing(100);
   assert.equal(throttle.delayMs(address, name, loginPenaltyForgottenMs + 1), 0);
   const other = failing(100);
@@ -60,7 +60,7 @@ test("the number of remembered failures is limited", () => {
   assert.equal(throttle.size, loginPenaltiesMax);
 });
 
-test("the audit log limits its lines and counts those it left out", () => {
+test("the audit log is rate-limited and counts the lines that it dropped", () => {
   const lines: string[] = [];
   const audit = new AuditLog((line) => lines.push(line));
   for (let at = 0; at < auditBurst + 10; at += 1) audit.write(`line ${at}`, 0);

@@ -9,22 +9,21 @@ import {
 
 interface Penalty {
   failures: number;
-  /** When the next proof may be verified. */
+  /** When the next CHAP response may be verified. */
   nextMs: number;
   lastFailureMs: number;
 }
 
 /**
- * Slows down guessing of secrets. After a few failures of one initiator name from one address,
- * further proofs of that pair are verified one after the other, with longer and longer pauses.
- * Other names and other addresses do not wait, so nobody can lock out an initiator by failing in
- * its name.
+ * Throttles the guessing of secrets. After a few failures of one initiator name from one address,
+ * further attempts of that pair are verified one at a time, with exponential back-off. Other names
+ * and addresses are not delayed, so an attacker cannot lock out an initiator by using its name.
  */
 export class LoginThrottle {
   /** By address and name, the oldest failure first. */
   readonly #penalties = new Map<string, Penalty>();
 
-  /** How long a proof must wait. null: too many wait already, and it is refused. */
+  /** How long an attempt must wait. Null if too many are queued and it must be refused. */
   delayMs(address: string, name: string, nowMs: number): number | null {
     const key = keyOf(address, name);
     const penalty = this.#penalties.get(key);
@@ -65,7 +64,7 @@ function keyOf(address: string, name: string): string {
   return `${address} ${name}`;
 }
 
-/** No pause after the first few failures, which may be typing errors. Then it doubles. */
+/** No delay after the first few failures, which may be typos. Then the delay doubles. */
 function spacingMs(failures: number): number {
   const counted = failures - loginPenaltyFreeFailures;
   return counted <= 0 ? 0 : Math.min(loginPenaltyMs * 2 ** (counted - 1), loginPenaltyMsMax);

@@ -31,7 +31,7 @@ function statusOf(answer: { values: { statusClass: number; statusDetail: number 
   return (answer.values.statusClass << 8) | answer.values.statusDetail;
 }
 
-test("a normal login in one request", () => {
+test("a normal login completes in one request and negotiates every key", () => {
   const initiator = new TestInitiator(oneDisk());
   const answer = initiator.login({
     target,
@@ -90,7 +90,7 @@ test("keys that are not offered keep RFC 7143's defaults", () => {
   assert.equal(parameters.initiatorDataBytesMax, 8192);
 });
 
-test("security, then operational, then full feature, with text in two parts", () => {
+test("a login passes through all three stages, with its text split over two requests", () => {
   const initiator = new TestInitiator(oneDisk());
   const isid = Buffer.from("800000000001", "hex");
   const text: TextPair[] = [name, ["TargetName", target], ["AuthMethod", "CHAP,None"]];
@@ -169,7 +169,7 @@ const refusals: [string, TextPair[], object, number][] = [
 ];
 
 for (const [what, pairs, values, status] of refusals) {
-  test(`refused: ${what}`, () => {
+  test(`a login is refused for ${what}`, () => {
     const initiator = new TestInitiator(oneDisk());
     initiator.sendLogin(pairs, { transit: true, currentStage: 1, nextStage: 3, ...values });
     assert.equal(statusOf(initiator.takeAnswer(loginResponse)), status);
@@ -178,7 +178,7 @@ for (const [what, pairs, values, status] of refusals) {
   });
 }
 
-test("each value out of range is refused on its own", () => {
+test("invalid values are rejected one by one, and valid ones still apply", () => {
   const initiator = new TestInitiator(oneDisk());
   const answer = initiator.login({
     target,
@@ -219,7 +219,7 @@ test("a draining portal takes no new logins", () => {
   assert.equal(statusOf(new TestInitiator(portalGroup).login({ target })), 0x0301);
 });
 
-test("a portal that does not know its targets yet asks initiators to come back", () => {
+test("a portal that does not know its targets yet refuses logins as retryable", () => {
   const portalGroup = testPortalGroup(memoryDirectory([]));
   const { authority } = portalGroup;
   authority.proofOfOthers = { method: "chap", account: null };
@@ -235,14 +235,14 @@ test("a portal that does not know its targets yet asks initiators to come back",
   assert.equal(statusOf(new TestInitiator(portalGroup).login({ target: "" })), 0);
 });
 
-test("a second login of a nexus waits until the older session has settled", async () => {
+test("a second login of a nexus waits until the older session's tasks have finished", async () => {
   const volume = new MemoryVolume("disk", 1 << 20);
   const portalGroup = testPortalGroup(memoryDirectory([volume]));
-  let land = () => {};
+  let completeWrite = () => {};
   const cancelled: boolean[] = [];
   volume.write = (_offset, _data, task) => {
     return new Promise((resolve) => {
-      land = () => {
+      completeWrite = () => {
         cancelled.push(task!.cancelled);
         resolve({ ok: true });
       };
@@ -259,14 +259,14 @@ test("a second login of a nexus waits until the older session has settled", asyn
   const newer = new TestInitiator(portalGroup);
   assert.equal(newer.login({ target }).opcode, -1, "the answer must wait");
   assert.equal(older.connection.closing, "now");
-  land();
+  completeWrite();
   await settled();
   assert.deepEqual(cancelled, [true]);
   assert.equal(statusOf(newer.takeAnswer(loginResponse)), 0);
   assert.deepEqual(older.takeAnswers(), [], "the cancelled write is not answered");
   assert.equal(portalGroup.sessions.size, 1);
 
-  // Without running tasks the step is immediate; another ISID is another nexus.
+  // Without running tasks, reinstatement is immediate. Another ISID is another nexus.
   const third = new TestInitiator(portalGroup);
   assert.equal(statusOf(third.login({ target })), 0);
   assert.equal(newer.connection.phase, "ended");
@@ -309,7 +309,7 @@ test("the length of a login is limited, in bytes and in requests", () => {
   assert.equal(answers, loginRequestsMax + 1);
 });
 
-test("a long answer is sent in parts, and the stage changes with the last", () => {
+test("a long login response is sent in parts, and the stage changes with the last", () => {
   const initiator = new TestInitiator(oneDisk());
   const isid = Buffer.from("800000000001", "hex");
   const stage = { currentStage: 1, isid };
@@ -378,7 +378,7 @@ test("an initiator may repeat its name in the next stage, but not change it", ()
   assert.equal(login(["TargetName", `${target}2`]), 0x0200);
 });
 
-test("keys that a discovery session does not have, and keys that only the target may send", () => {
+test("a discovery login answers Irrelevant to session keys and Reject to target-only keys", () => {
   const initiator = new TestInitiator(oneDisk());
   const text = textOf(
     initiator.login({
@@ -457,7 +457,7 @@ test("a draining portal redirects normal sessions and still answers discovery", 
   assert.equal(statusOf(new TestInitiator(portalGroup).login({ target: "" })), 0);
 });
 
-test("a target that only others may use is forbidden, not absent", () => {
+test("a target reserved for other initiators is reported as forbidden, not absent", () => {
   const portalGroup = oneDisk();
   portalGroup.authority.forbidden.add(target);
   assert.equal(statusOf(new TestInitiator(portalGroup).login({ target })), 0x0202);
@@ -552,7 +552,7 @@ test("SendTargets names every target with every portal, in several PDUs if neces
   assert.equal(Buffer.concat(parts).toString(), expected.join(""));
 });
 
-test("a portal on a wildcard address announces the one that the initiator reached", () => {
+test("a portal on a wildcard address announces the address that the initiator reached", () => {
   const portals = [
     { address: "0.0.0.0:3260", tag: 1 },
     { address: "[::]:3261", tag: 2 },
@@ -581,7 +581,7 @@ test("a portal on a wildcard address announces the one that the initiator reache
   assert.equal(textOf(answer).get("TargetAddress"), "192.0.2.5:3262");
 });
 
-test("a normal session may only ask for its own target", () => {
+test("SendTargets in a normal session returns only the session's own target", () => {
   const volumes = [new MemoryVolume("disk", 1 << 20), new MemoryVolume("other", 1 << 20)];
   const initiator = new TestInitiator(testPortalGroup(memoryDirectory(volumes)));
   initiator.login({ target });

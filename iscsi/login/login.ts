@@ -26,16 +26,16 @@ import {
 } from "./login-security.ts";
 import { loginStatus } from "./login-status.ts";
 
-/** What a login asks the target. */
+/** The decisions that a login needs from the portal. */
 export interface LoginPolicy {
   readonly portalGroupTag: number;
   readonly challenges: ChallengeSource;
-  /** Whether the portal can decide about logins yet. */
+  /** Whether the portal knows its targets and access rules yet. */
   isReady(): boolean;
   /** The address of the portal to which normal sessions are redirected, or null. */
   redirect(): string | null;
   proof(identity: LoginIdentity): Proof;
-  /** Why an initiator that has authenticated is refused, or null. */
+  /** The reason to refuse an authenticated initiator, or null to admit it. */
   admit(identity: LoginIdentity, tsih: number): LoginRefusal | null;
 }
 
@@ -58,7 +58,7 @@ export interface Login {
   identity: LoginIdentity | null;
   security: SecurityContext | null;
   readonly negotiation: Negotiation;
-  /** Text of requests with the C bit, until the last one has come. */
+  /** Text collected from requests with the C (continue) bit, until the last one arrives. */
   text: Buffer[];
   textBytes: number;
   /** The rest of an answer that did not fit in one PDU. */
@@ -81,7 +81,7 @@ export type LoginStep =
   | { type: "refuse"; request: LoginRequest; status: number; reason: string; text: Buffer }
   /** The final answer must wait until an older session of the same nexus has ended. */
   | { type: "accept"; request: LoginRequest; text: Buffer; identity: LoginIdentity }
-  /** The initiator sent a proof. The caller decides when `verify` goes on with the login. */
+  /** The initiator sent a CHAP response. The caller decides when `verify` resumes the login. */
   | { type: "verify"; identity: LoginIdentity; verify: () => LoginStep };
 
 export function startLogin(policy: LoginPolicy): Login {
@@ -106,7 +106,7 @@ export function startLogin(policy: LoginPolicy): Login {
   };
 }
 
-/** Called when the login has succeeded or failed: its challenge is void. */
+/** Called when the login has succeeded or failed. Invalidates its pending challenge. */
 export function endLogin(login: Login): void {
   const security = login.security?.security;
   if (security?.state === "response") login.policy.challenges.removePending(security.challenge);
@@ -143,7 +143,7 @@ export function stepLogin(login: Login, pdu: Pdu): LoginStep {
   }
   login.textBytes += pdu.dataLength;
   if (login.textBytes > textBytesMax) return refuse(loginStatus.initiatorError, "text too long");
-  // Copied, so that it does not keep the chunk that it came in.
+  // Copied, so that it does not pin the receive buffer.
   for (const part of pdu.data) login.text.push(Buffer.from(part));
   if (request.continue) {
     // §6.2: an empty answer asks for the rest.
@@ -170,7 +170,7 @@ function answerOffers(login: Login, request: LoginRequest, offers: readonly Text
       answers.push(["TargetPortalGroupTag", String(login.policy.portalGroupTag)]);
     }
   }
-  // Not before: answers depend on whether this is a discovery session.
+  // Keys are answered only now, because answers differ in a discovery session.
   answers.push(...negotiated());
   if (request.currentStage === loginStage.security) {
     const security = new Map(offers.filter(([key]) => securityKeys.has(key)));
@@ -188,7 +188,7 @@ function answerOffers(login: Login, request: LoginRequest, offers: readonly Text
   return sendAnswer(login, request, encodeText(answers));
 }
 
-/** Reads who logs in from the first request. Returns a refusal, or null if the login may go on. */
+/** Identifies the initiator from the first request. Returns a refusal, or null to continue. */
 function identifyInitiator(
   login: Login,
   request: LoginRequest,
@@ -211,8 +211,8 @@ function identifyInitiator(
       text: encodeText([["TargetAddress", address]]),
     };
   }
-  // Before authentication, because secrets are not known yet either. §11.13.5: initiators repeat a
-  // login that ends with this status.
+  // Checked before authentication, because the secrets are not known yet either. Initiators retry a
+  // login that fails with this status (§11.13.5).
   if (!policy.isReady()) {
     const reason = "this brick does not know the volumes and access rules of its cluster yet";
     return refusal(request, loginStatus.serviceUnavailable, reason);
@@ -259,7 +259,7 @@ function applySecurityStep(
   }
 }
 
-/** Sends what fits in one PDU. The stage can change with the last PDU of the answer only. */
+/** Sends what fits in one PDU. The stage changes only with the last PDU of the answer. */
 function sendAnswer(login: Login, request: LoginRequest, text: Buffer): LoginStep {
   if (text.length > loginAnswerBytesMax) {
     login.unsentText = text.subarray(loginAnswerBytesMax);

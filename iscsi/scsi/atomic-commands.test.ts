@@ -37,7 +37,7 @@ test("COMPARE AND WRITE writes if all bytes match, else reports the first differ
   expectSense(outcome, "e/1d/00");
   assert.equal(outcome.sense!.readUInt32BE(3), 700);
   assert((await first.read(read10(8, 2), 1024)).data.equals(filled(2, 2)), "nothing landed");
-  // Never written: compares as zeros.
+  // Blocks that were never written compare as zeros.
   expectGood(await compareAndWrite(first, 100, 1, Buffer.concat([filled(1, 0), filled(1, 7)])));
   expectGood(await compareAndWrite(first, 8, 0, Buffer.alloc(0)));
 });
@@ -63,7 +63,7 @@ test("COMPARE AND WRITE is refused past the end, or if data and CDB disagree", a
   expectConflict(await compareAndWrite(first, 0, 1, filled(2, 0)));
 });
 
-test("ORWRITE sets bits", async () => {
+test("ORWRITE merges its bits into the existing blocks", async () => {
   const { first } = await attachTwo();
   expectGood(await first.write(write10(3, 100), filled(100, 0x0f)));
   const cdb = hex("8b 00 0000000000000003 00000064 00 00");

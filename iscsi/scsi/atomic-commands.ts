@@ -15,13 +15,13 @@ import { invalidFieldInCdb, type Sense, scsiStatus, sense } from "./sense.ts";
 /** COMPARE AND WRITE, ORWRITE and WRITE ATOMIC(16) (SBC-4 §5.3, §5.17, §5.44). */
 
 function compareAndWriteSense(unit: LogicalUnit, cdb: Buffer): Sense | null {
-  // `blockRange` reads the reserved bytes 10-12 too. If they are not zero, the limit refuses the
-  // command.
+  // `blockRange` includes the reserved bytes 10-12 in the length. If they are not zero, the length
+  // exceeds the limit and the command is refused.
   const range = blockRange(cdb);
   return writeRangeSense(unit, cdb, range, { blocksMax: compareAndWriteBlocksMax, lengthByte: 13 });
 }
 
-/** The data to compare, then the data to write. */
+/** Data-Out holds the data to compare, followed by the data to write. */
 export function compareAndWriteDataBytes(unit: LogicalUnit, cdb: Buffer): number {
   if (compareAndWriteSense(unit, cdb) !== null) return 0;
   return 2 * blockRange(cdb).blocks * blockBytes;

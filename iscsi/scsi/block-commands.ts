@@ -19,20 +19,20 @@ const transferBlocksMax = transferBytesMax / blockBytes;
 /** RDPROTECT, WRPROTECT, VRPROTECT: bits 7-5 of byte 1, in all but the 6-byte commands. */
 const protectMask = 0xe0;
 
-/** An empty range, too, must begin at a block of the unit (SBC-4 §4.5). */
+/** Even an empty range must begin within the unit (SBC-4 §4.5). */
 export function pastEnd(unit: LogicalUnit, range: BlockRange): boolean {
   return range.lba >= unitBlocks(unit) || range.lba + range.blocks > unitBlocks(unit);
 }
 
 const unlimited: LengthLimit = { blocksMax: Number.POSITIVE_INFINITY, lengthByte: 0 };
 
-/** How many blocks a command may move, and the CDB byte to blame if it is more. */
+/** The most blocks that a command may transfer, and the CDB byte that an error points at. */
 interface LengthLimit {
   readonly blocksMax: number;
   readonly lengthByte: number;
 }
 
-/** What is wrong with a command that moves `range`, or null. */
+/** Validates a command that transfers `range`. Returns the sense data, or null if valid. */
 function rangeSense(
   unit: LogicalUnit,
   cdb: Buffer,
@@ -55,7 +55,7 @@ export function writeRangeSense(
   return isWriteProtected(unit) ? sense.writeProtected : rangeSense(unit, cdb, range, limit);
 }
 
-/** By the group of the operation code, its upper three bits. */
+/** Indexed by the operation code's group, its upper three bits. */
 const transferLimits: readonly LengthLimit[] = [4, 7, 7, 0, 10, 6, 0, 0].map((lengthByte) => {
   return { blocksMax: transferBlocksMax, lengthByte };
 });
@@ -89,7 +89,7 @@ export function writeDataBytes(unit: LogicalUnit, cdb: Buffer): number {
 }
 
 export function write(command: ScsiCommand): ScsiResult | Promise<ScsiResult> {
-  // The volume gives the memory back once the data are written.
+  // The volume releases the receive buffers once the data are written.
   command.volumeTask.memory = command.dataOutMemory;
   return writeData(command);
 }
@@ -115,7 +115,7 @@ export function shortDataResult(command: ScsiCommand, wantedBytes: number): Scsi
 }
 
 /**
- * BYTCHK. 0: only read the medium. 1: compare with the data sent. 3: compare each block with one.
+ * BYTCHK. 0: only read. 1: compare with the data sent. 3: compare each block with one sent block.
  */
 function byteCheck(cdb: Buffer): number {
   return (cdb[1]! >>> 1) & 3;
@@ -123,7 +123,7 @@ function byteCheck(cdb: Buffer): number {
 
 function verifySense(unit: LogicalUnit, cdb: Buffer): Sense | null {
   if (byteCheck(cdb) === 2) return invalidFieldInCdb(1, 2);
-  // The limit is one for data sent. Without them, a command may verify the whole volume.
+  // The limit applies only to data sent. Otherwise a command may verify the whole volume.
   const limit = byteCheck(cdb) === 1 ? transferLimit(cdb) : unlimited;
   return rangeSense(unit, cdb, blockRange(cdb), limit);
 }
@@ -181,7 +181,7 @@ async function compareRange(
 }
 
 /**
- * Where the buffers first differ from `data`, repeated and read from offset `from`. null: nowhere.
+ * The first offset at which `buffers` differ from `data` (repeated, starting at `from`), or null.
  */
 export function firstDifference(
   buffers: readonly Buffer[],
@@ -205,7 +205,7 @@ export function firstDifference(
   return null;
 }
 
-/** The hint is checked but not used. */
+/** PRE-FETCH is a hint: the range is validated, but nothing is read. */
 export function prefetch(command: ScsiCommand): ScsiResult {
   const wrong = pastEnd(command.unit, blockRange(command.cdb));
   return wrong ? refused(sense.lbaOutOfRange) : good;

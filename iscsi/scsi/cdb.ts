@@ -3,7 +3,7 @@
 export const blockBytes = 512;
 
 export interface BlockRange {
-  /** May exceed what a double holds exactly: then it is past the end of every volume. */
+  /** May be too large for an exact double, but is then past the end of every volume. */
   readonly lba: number;
   readonly blocks: number;
 }

@@ -84,13 +84,13 @@ const afterFailedSanitize = { strict: true, whileSanitizing: "failed" } as const
 const alwaysAnswered = { passesUnitAttention: true, whileSanitizing: "always" } as const;
 
 /**
- * The command set, in order of opcode, then service action. To add a command, write its function
- * in a file of this folder and add its row here. All else follows from the row: how the command is
- * checked before it runs (device-server.ts), and what REPORT SUPPORTED OPERATION CODES says of it.
+ * The command set, in order of opcode, then service action. To add a command, write its function in
+ * this folder and add its row here. The row determines how the command is checked before it runs
+ * (device-server.ts) and what REPORT SUPPORTED OPERATION CODES reports.
  *
- * A row has a name, the CDB usage data, how reservations of others affect the command, and the
- * members of `CommandRow` that it needs. The usage data begin with the opcode and, in `action`
- * rows, the service action.
+ * A row has a name, the CDB usage data, how other initiators' reservations affect the command, and
+ * optional members of `CommandRow`. The usage data begin with the opcode and, in `action` rows, the
+ * service action.
  */
 export const commandRows: readonly CommandRow[] = [
   row("TEST UNIT READY", "000000000000", "status", { run: testUnitReady }),
@@ -243,7 +243,7 @@ function row(name: string, usage: string, kind: Kind, behaviour: Behaviour): Com
   return { name, opcode: Number.parseInt(usage.slice(0, 2), 16), usage, kind, ...behaviour };
 }
 
-/** A command that shares its opcode: bits 4-0 of byte 1 say which one it is. */
+/** A command that shares its opcode: bits 4-0 of byte 1 hold its service action. */
 function action(name: string, usage: string, kind: Kind, behaviour: Behaviour): CommandRow {
   const serviceAction = Number.parseInt(usage.slice(2, 4), 16) & 0x1f;
   return { ...row(name, usage, kind, behaviour), serviceAction };
@@ -273,7 +273,7 @@ export function findCommand(cdb: Buffer): CommandRow | undefined | null {
   return rows.find(({ serviceAction }) => serviceAction === wanted) ?? null;
 }
 
-/** A name for an opcode in metrics: that of its first command. */
+/** The opcode's label in metrics: the name of the first command with that opcode. */
 export function commandName(opcode: number): string {
   return byOpcode[opcode]?.[0]?.name ?? `0x${opcode.toString(16).padStart(2, "0")}`;
 }

@@ -16,10 +16,10 @@ export interface ScsiCommand {
   /** Whether this session has QUERY TASK and the other functions of RFC 7144. */
   readonly queriesTasks: boolean;
   readonly cdb: Buffer;
-  /** The data that came, of those that the row's `dataOutBytes` asked for. */
+  /** The Data-Out received, at most as much as the row's `dataOutBytes` requested. */
   readonly dataOut: readonly Buffer[];
   readonly dataOutBytes: number;
-  /** The memory of large `dataOut`, to be given back when they are not needed any more. */
+  /** The memory that holds a large `dataOut`. Release it once the data are no longer needed. */
   readonly dataOutMemory: LentMemory | null;
   /** The length that the initiator announced. It may differ from what the row asks for. */
   readonly expectedBytes: number;
@@ -29,14 +29,14 @@ export interface ScsiCommand {
 export interface ScsiResult {
   readonly status: number;
   readonly sense: Sense | null;
-  /** Data-In; the transport cuts it to what the initiator expects. */
+  /** Data-In; the transport truncates it to the length that the initiator expects. */
   readonly data: readonly Buffer[];
   readonly dataBytes: number;
-  /** Gives back the memory of `data`. To be called only when they have been sent. */
+  /** Releases the memory of `data`. Call it only after the data have been sent. */
   readonly release?: (() => void) | undefined;
 }
 
-/** A command of the set: one row of command-table.ts. */
+/** A supported SCSI command: one row of command-table.ts. */
 export interface CommandRow {
   readonly name: string;
   readonly opcode: number;
@@ -44,27 +44,29 @@ export interface CommandRow {
   readonly serviceAction?: number;
   /** The CDB usage data of REPORT SUPPORTED OPERATION CODES, hex, as long as the CDB. */
   readonly usage: string;
-  /** Which reservations of other initiators stop it. */
+  /** Determines which reservations of other initiators conflict with the command. */
   readonly kind: ReservationKind | ((cdb: Buffer) => ReservationKind);
   readonly run: (command: ScsiCommand) => ScsiResult | Promise<ScsiResult>;
-  /** For the few commands that a LUN without a unit answers, too (SPC-5 §6.6.2, SAM-5 §4.7.4). */
+  /**
+   * Set for the few commands that also work at a LUN without a unit (SPC-5 §6.6.2, SAM-5 §4.7.4).
+   */
   readonly runWithoutUnit?: (cdb: Buffer, luns: readonly number[]) => ScsiResult;
   /**
    * How much Data-Out to ask for; 0 for a command that will be refused. `run` must cope with less,
    * because the initiator may announce less.
    */
   readonly dataOutBytes?: (unit: LogicalUnit, cdb: Buffer) => number;
-  /** Needs up to `stepBytesMax` of memory besides the data that it is sent. */
+  /** The command needs up to `stepBytesMax` of memory besides its Data-Out. */
   readonly worksInSteps?: true;
   /** SAM-5 §5.14: INQUIRY, REPORT LUNS and REQUEST SENSE do not report unit attentions. */
   readonly passesUnitAttention?: true;
-  /** The session is told of changes to this once it has sent the command. */
+  /** Sending the command subscribes the session to unit attentions on this topic. */
   readonly asks?: Question;
-  /** "always": also while the unit is being sanitized. "failed": also when that has failed. */
+  /** "always": runs during a sanitize and after a failed one. "failed": only after a failed one. */
   readonly whileSanitizing?: "always" | "failed";
-  /** Other than encrypted units treat it as an unknown service action. */
+  /** Unencrypted units treat the command as an unknown service action. */
   readonly encryptedOnly?: true;
-  /** Refused when bits are set that the usage data do not name; other commands ignore them. */
+  /** Refuses a CDB with bits set outside the usage data. Other commands ignore such bits. */
   readonly strict?: true;
 }
 
@@ -85,7 +87,7 @@ export function withStatus(status: number): ScsiResult {
   return { status, sense: null, data: nothing, dataBytes: 0 };
 }
 
-/** Parameter data, cut to the CDB's allocation length. */
+/** Parameter data, truncated to the CDB's allocation length. */
 export function parameterData(bytes: Buffer, allocationLength: number): ScsiResult {
   const cut = bytes.subarray(0, allocationLength);
   return { status: scsiStatus.good, sense: null, data: [cut], dataBytes: cut.length };
@@ -99,10 +101,10 @@ export function dataResult(
   return { status: scsiStatus.good, sense: null, data, dataBytes, release };
 }
 
-/** How an initiator is told of a volume's fault. */
+/** Maps a volume fault to a SCSI status and sense data. */
 export function faultResult(fault: VolumeFault): ScsiResult {
   switch (fault.code) {
-    // Initiators repeat a command that ended with BUSY.
+    // Initiators retry a command that ended with BUSY.
     case "unavailable":
       return withStatus(scsiStatus.busy);
     case "no_space":

@@ -14,7 +14,7 @@ const copyResultsAction = { copyStatus: 0x00, operatingParameters: 0x03 } as con
 export const copyDescriptor = { blockToBlock: 0x02, identification: 0xe4 } as const;
 /** NUMBER OF BLOCKS in a segment descriptor has 16 bits. */
 export const copySegmentBytesMax = 0xffff * blockBytes;
-/** As a power of two: whole blocks are copied. */
+/** The copy granularity, one block, as a power of two. */
 const granularityExponent = Math.log2(blockBytes);
 
 /** SPC-4 §7.8.17: descriptors, each type[2] length[2] content, multiples of four bytes long. */

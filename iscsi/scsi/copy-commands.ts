@@ -100,9 +100,7 @@ function findUnit({ attachedUnits: peers }: ScsiCommand, naa: Buffer): AttachedU
   return peers.find(({ unit }) => unit.volume.info.wwn === naa.toString("hex"));
 }
 
-/**
- * Why a segment cannot be copied, or null. A range past the end has no sense code of its copyTask.
- */
+/** Why a segment cannot be copied, or null. A range past the end has no specific sense code. */
 function segmentSense(
   source: AttachedUnit,
   destination: AttachedUnit,
@@ -129,10 +127,7 @@ function copyAborted(condition: Sense, progress: CopyProgress): ScsiResult {
   return refused({ key: senseKey.copyAborted, asc, ascq, commandSpecific });
 }
 
-/**
- * A copy to another unit than the addressed one needs a task of its copyTask, since notices are per
- * unit.
- */
+/** A copy to a unit other than the addressed one needs its own task: notices are per unit. */
 function copySegment(
   { unit, volumeTask: task }: ScsiCommand,
   source: AttachedUnit,

@@ -7,9 +7,7 @@ import { invalidFieldInParameters, type Sense, sense } from "./sense.ts";
 
 export interface CopyList {
   readonly listId: number;
-  /**
-   * What RECEIVE COPY RESULTS can ask about when the copy has ended. null: not even while it runs.
-   */
+  /** What RECEIVE COPY RESULTS can query after the copy ends. Null if the copy is never tracked. */
   readonly keeps: "status" | "nothing" | null;
   readonly targets: readonly CopyTarget[];
   readonly segments: readonly CopySegment[];

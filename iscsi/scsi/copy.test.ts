@@ -76,7 +76,7 @@ const status = (initiator: TestInitiator, listId: number) => {
   return initiator.read(cdb, 256);
 };
 
-test("EXTENDED COPY within a unit and from another, and its status afterwards", async () => {
+test("EXTENDED COPY copies within and between units, and reports its status once", async () => {
   const { initiator } = await attachBoth();
   expectSense(await status(initiator, 1), "5/24/00");
   await initiator.write(write10(0, 8), Buffer.alloc(4096, 3));
@@ -90,28 +90,28 @@ test("EXTENDED COPY within a unit and from another, and its status afterwards", 
   assert((await initiator.read(read10(200, 4), 2048)).data.equals(Buffer.alloc(2048, 4)));
   initiator.command(read10(300, 2), { ...other, write: false, read: true, expectedLength: 1024 });
   assert((await initiator.outcome()).data.equals(Buffer.alloc(1024, 3)));
-  const told = (await status(initiator, 1)).data.toString("hex");
+  const reported = (await status(initiator, 1)).data.toString("hex");
   assert.equal(
-    told,
+    reported,
     `00000008 01 0003 00 ${(14 * 512).toString(16).padStart(8, "0")}`.replaceAll(" ", ""),
   );
   expectSense(await status(initiator, 1), "5/24/00");
 });
 
-test("copies whose status is not kept", async () => {
+test("EXTENDED COPY keeps no status if LIST ID USAGE does not ask for it", async () => {
   const { initiator } = await attachBoth();
-  const one = [identification(uuids[0])];
-  expectGood(await copy(initiator, list(one, [segment(0, 0, 1, 0, 9)], 5, 0x10)));
+  const targets = [identification(uuids[0])];
+  expectGood(await copy(initiator, list(targets, [segment(0, 0, 1, 0, 9)], 5, 0x10)));
   expectSense(await status(initiator, 5), "5/24/00");
-  expectGood(await copy(initiator, list(one, [segment(0, 0, 1, 0, 9)], 0, 0x18)));
+  expectGood(await copy(initiator, list(targets, [segment(0, 0, 1, 0, 9)], 0, 0x18)));
   expectSense(await status(initiator, 0), "5/24/00");
-  expectSense(await copy(initiator, list(one, [], 1, 0x18)), "5/26/00");
-  expectSense(await copy(initiator, list(one, [], 1, 0x08)), "5/26/00");
+  expectSense(await copy(initiator, list(targets, [], 1, 0x18)), "5/26/00");
+  expectSense(await copy(initiator, list(targets, [], 1, 0x08)), "5/26/00");
   expectGood(await copy(initiator, Buffer.alloc(0)));
   expectGood(await copy(initiator, list([], [])));
 });
 
-test("a segment that cannot be copied aborts the copy, and the sense data name it", async () => {
+test("a segment that cannot be copied aborts the copy, and the sense data give its number", async () => {
   const { initiator, other } = await attachBoth();
   const both = [identification(uuids[0]), identification(uuids[1])];
   const good = segment(0, 0, 1, 0, 9);
@@ -127,8 +127,8 @@ test("a segment that cannot be copied aborts the copy, and the sense data name i
     const outcome = await copy(initiator, list(targets, [...first, bad], 2));
     expectSense(outcome, expected);
     assert.equal(outcome.sense!.readUInt32BE(8), first.length, "the segment's number");
-    const told = (await status(initiator, 2)).data;
-    assert.deepEqual([told[4], told.readUInt16BE(5)], [0x02, first.length]);
+    const reported = (await status(initiator, 2)).data;
+    assert.deepEqual([reported[4], reported.readUInt16BE(5)], [0x02, first.length]);
   }
   await other.changeUnit({
     type: "reserve6",
@@ -140,23 +140,23 @@ test("a segment that cannot be copied aborts the copy, and the sense data name i
 
 test("malformed copy lists are refused", async () => {
   const { initiator } = await attachBoth();
-  const one = [identification(uuids[0])];
-  const whole = list(one, [segment(0, 0, 1, 0, 0)]);
+  const targets = [identification(uuids[0])];
+  const whole = list(targets, [segment(0, 0, 1, 0, 0)]);
   expectSense(await copy(initiator, whole.subarray(0, whole.length - 1)), "5/1a/00");
   expectSense(await copy(initiator, whole.subarray(0, 15)), "5/1a/00");
   const many = (count: number, of: Buffer) => new Array<Buffer>(count).fill(of);
-  const tooManyTargets = list(many(17, one[0]!), [segment(0, 0, 1, 0, 0)]);
+  const tooManyTargets = list(many(17, targets[0]!), [segment(0, 0, 1, 0, 0)]);
   expectSense(await copy(initiator, tooManyTargets), "5/26/06");
-  expectSense(await copy(initiator, list(one, many(65, segment(0, 0, 1, 0, 0)))), "5/26/08");
-  const both = list(many(17, one[0]!), many(65, segment(0, 0, 1, 0, 0)));
+  expectSense(await copy(initiator, list(targets, many(65, segment(0, 0, 1, 0, 0)))), "5/26/08");
+  const both = list(many(17, targets[0]!), many(65, segment(0, 0, 1, 0, 0)));
   expectSense(await copy(initiator, both), "5/1a/00");
   const oddTarget = identification(uuids[0]);
   oddTarget[0] = 0xe0;
   expectSense(await copy(initiator, list([oddTarget], [])), "5/26/07");
   const oddSegment = segment(0, 0, 1, 0, 0);
   oddSegment[0] = 0x03;
-  expectSense(await copy(initiator, list(one, [oddSegment])), "5/26/09");
-  const inline = list(one, [segment(0, 0, 1, 0, 0)]);
+  expectSense(await copy(initiator, list(targets, [oddSegment])), "5/26/09");
+  const inline = list(targets, [segment(0, 0, 1, 0, 0)]);
   inline[15] = 1;
   expectSense(await copy(initiator, inline), "5/26/0b");
   const blockLength = identification(uuids[0]);
@@ -164,7 +164,7 @@ test("malformed copy lists are refused", async () => {
   assert.equal(fieldPointer(await copy(initiator, list([blockLength], []))), "p45");
 });
 
-test("RECEIVE COPY RESULTS and VPD page 8F agree", async () => {
+test("RECEIVE COPY RESULTS and VPD page 8F report the same limits", async () => {
   const { initiator } = await attachBoth();
   const parameters = await initiator.read(hex("84 03 0000000000000000 00000100 00 00"), 256);
   const { data } = parameters;

@@ -3,7 +3,7 @@ import { invalidFieldInCdb } from "./sense.ts";
 
 /** READ DEFECT DATA(10) and (12) (SBC-4 §5.19, §5.20): a volume has no defects. */
 
-/** DEFECT LIST FORMAT: above are a vendor's own format and a reserved one. */
+/** DEFECT LIST FORMAT: higher values are vendor-specific or reserved. */
 const formatMax = 5;
 /** REQ_PLIST and REQ_GLIST in the CDB, PLISTV and GLISTV in the answer. */
 const listMask = 0x18;

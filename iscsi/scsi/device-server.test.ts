@@ -88,7 +88,7 @@ test("any CDB with any data gets a well-formed answer", async () => {
   );
 });
 
-test("WRITE AND VERIFY keeps its data to compare them, a plain WRITE gives them back", async () => {
+test("WRITE AND VERIFY keeps its buffers for the comparison, WRITE releases them", async () => {
   for (const opcode of [0x2a, 0x2e]) {
     const volume = new MemoryVolume("disk", sizeBytes);
     const unit = makeLogicalUnit({ volume, targetName: target, portalGroupTag: 1 });

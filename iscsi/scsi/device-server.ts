@@ -13,7 +13,8 @@ import { invalidFieldInCdb, type Sense, sanitizeSense, scsiStatus, sense } from 
 /** The checks that every command must pass before its own function runs, in order. */
 
 /**
- * `row` comes from `findCommand`. `dataOutBytes` is what the row asked for when the command came.
+ * `row` comes from `findCommand`. `dataOutBytes` is what the row requested on the command's
+ * arrival.
  */
 export function runCommand(
   command: ScsiCommand,
@@ -24,7 +25,7 @@ export function runCommand(
   const refusal = findRefusal(command, row?.encryptedOnly === true ? ifEncrypted(unit, row) : row);
   if (refusal !== null) return refusal;
   if (row!.asks !== undefined) nexus.questionsAsked.add(row!.asks);
-  // The unit has changed while the data were in flight, and the command needs other data now.
+  // If the unit changed while Data-Out was in flight, the command may need another length: BUSY.
   const wantedBytes = row!.dataOutBytes?.(unit, cdb) ?? 0;
   return wantedBytes === dataOutBytes ? row!.run(command) : withStatus(scsiStatus.busy);
 }
@@ -38,13 +39,13 @@ function findRefusal(command: ScsiCommand, row: CommandRow | undefined | null): 
   const { unit, nexus, cdb } = command;
   const kind = kindOf(row, cdb);
   checkUnitConditions(unit, kind);
-  // SAM-5 §5.3.3: a reset comes before a reservation conflict, other unit attentions after it.
-  const waits = row?.passesUnitAttention === true ? undefined : nexus.attentions[0];
-  if (waits?.asc === sense.resetOccurred.asc) return refused(nexus.attentions.shift()!);
+  // SAM-5 §5.3.3: a reset is reported before a reservation conflict, other unit attentions after.
+  const attention = row?.passesUnitAttention === true ? undefined : nexus.attentions[0];
+  if (attention?.asc === sense.resetOccurred.asc) return refused(nexus.attentions.shift()!);
   if (conflicts(unit.volume.unit(), nexus.id, kind)) {
     return withStatus(scsiStatus.reservationConflict);
   }
-  if (waits !== undefined) return refused(nexus.attentions.shift()!);
+  if (attention !== undefined) return refused(nexus.attentions.shift()!);
   if (row === undefined) return refused(sense.invalidOpcode);
   if (row === null) return refused(invalidFieldInCdb(1, 4));
   const wrong = notReadySense(unit.volume.unit(), row) ?? reservedBitSense(row, cdb);

@@ -27,9 +27,7 @@ export function inquiry(command: ScsiCommand): ScsiResult {
   return parameterData(Buffer.concat([head, content]), allocationLength);
 }
 
-/**
- * INQUIRY to a LUN without a unit succeeds: peripheral qualifier and type say that there is none.
- */
+/** INQUIRY to a LUN without a unit succeeds: the peripheral qualifier and type report no device. */
 export function absentInquiry(cdb: Buffer): ScsiResult {
   if ((cdb[1]! & 1) !== 0) return refused(invalidFieldInCdb(1, 0));
   return parameterData(standardData(0x7f), cdb.readUInt16BE(3));

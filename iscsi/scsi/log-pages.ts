@@ -14,7 +14,7 @@ interface LogPage {
   readonly parameters: (unit: LogicalUnit) => readonly Parameter[];
 }
 
-/** In order of page. Pages 00 and 00/FF list these. */
+/** In order of page code. Pages 00 and 00/FF list these pages. */
 const logPages: readonly LogPage[] = [
   { page: 0x0c, subpage: 0, parameters: provisioningParameters },
   // Informational exceptions: none; the temperature is not known.

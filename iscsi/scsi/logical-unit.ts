@@ -16,14 +16,14 @@ import { softThreshold } from "./space-threshold.ts";
 /** A volume as a direct-access block device, shared by all sessions that are logged in to it. */
 export interface LogicalUnit {
   readonly volume: Volume;
-  /** iSCSI name of the target whose LUN 0 this is. */
+  /** iSCSI name of the target that has this unit as LUN 0. */
   targetName: string;
   /** Relative target port identifier and portal group: the brick's number. */
   readonly portalGroupTag: number;
   readonly nexuses: Set<Nexus>;
   /** The next notice in the volume's unit record that this portal has to apply. */
   noticeNext: number;
-  /** What initiators know. If it differs from the volume now, they get a unit attention. */
+  /** The size and ports last reported to initiators. A change raises a unit attention. */
   reportedSizeBytes: number;
   reportedPorts: readonly VolumePort[];
   /** Whether free space was below the soft threshold at the last check. */
@@ -35,11 +35,11 @@ export interface LogicalUnit {
 /** One I_T nexus at one logical unit. */
 export interface Nexus {
   readonly id: NexusId;
-  /** What its session has asked at any unit. */
+  /** The topics that the session has queried at any unit. */
   readonly questionsAsked: Set<Question>;
-  /** Unit attentions that it has not been told yet, oldest first. */
+  /** Unit attentions not yet reported to the initiator, oldest first. */
   readonly attentions: Sense[];
-  /** Copies that it may ask about, by list identifier. */
+  /** EXTENDED COPY operations whose status can be queried, by list identifier. */
   readonly copies: Map<number, CopyProgress>;
 }
 
@@ -70,7 +70,7 @@ export function initiatorPortOf(port: { initiatorName: string; isid: string }): 
   return `${port.initiatorName},i,0x${port.isid}`;
 }
 
-/** `asked`: the session's. */
+/** `asked` is the session's set of queried topics, shared by all its nexuses. */
 export function addNexus(
   unit: LogicalUnit,
   initiatorPort: string,
@@ -87,12 +87,12 @@ export function addNexus(
   return nexus;
 }
 
-/** "answered": ended commands are answered TASK ABORTED. "silent": they are not answered. */
+/** Whether aborted commands complete with TASK ABORTED ("answered") or get no response. */
 export type Ending = "answered" | "silent";
 
 /**
- * Applies a newer record of the unit. Returns the nexuses whose commands it ends, and how. `busy`
- * are the nexuses that have commands.
+ * Applies a newer record of the unit. Returns the nexuses whose commands must be aborted, and how.
+ * `busy` holds the nexuses that have commands in flight.
  */
 export function applyUnitRecord(
   unit: LogicalUnit,
@@ -102,7 +102,7 @@ export function applyUnitRecord(
   const ended = new Map<Nexus, Ending>();
   const oldest = record.notices[0]?.sequence ?? record.noticeNext;
   if (oldest > unit.noticeNext) {
-    // Notices were missed: treated like a reset.
+    // This portal missed some notices, so it behaves as after a reset.
     for (const nexus of unit.nexuses) {
       queueAttention(nexus, sense.resetOccurred);
       ended.set(nexus, "silent");
@@ -112,8 +112,8 @@ export function applyUnitRecord(
     if (notice.sequence < unit.noticeNext) continue;
     for (const nexus of unit.nexuses) {
       if (!concernsNexus(notice, nexus.id)) continue;
-      if (mustBeTold(notice, busy.has(nexus))) queueAttention(nexus, sense[notice.condition]);
-      // Only the first such notice ends the commands.
+      if (raisesAttention(notice, busy.has(nexus))) queueAttention(nexus, sense[notice.condition]);
+      // The first notice that aborts the commands decides whether they are answered.
       if (notice.endsTasks && !ended.has(nexus)) ended.set(nexus, endingOf(notice, nexus));
     }
   }
@@ -121,8 +121,8 @@ export function applyUnitRecord(
   return ended;
 }
 
-/** SAM-5 §5.6: only nexuses that had commands are told that commands were cleared. */
-function mustBeTold(
+/** SAM-5 §5.6: COMMANDS CLEARED is reported only to nexuses that had commands in flight. */
+function raisesAttention(
   notice: UnitNotice,
   isBusy: boolean,
 ): notice is UnitNotice & { condition: Exclude<UnitCondition, "tasksEnded"> } {
@@ -141,19 +141,17 @@ export function raiseAttention(unit: LogicalUnit, condition: Sense, except: Nexu
   }
 }
 
-/**
- * Queues a condition unless it is queued already, or concerns something the initiator never asked.
- */
+/** Queues a unit attention, unless it is already queued or the session never queried its topic. */
 export function queueAttention(nexus: Nexus, condition: Sense): void {
   const { questionsAsked: asked, attentions } = nexus;
   const { onlyAfter } = condition;
   if (onlyAfter !== undefined && !(onlyAfter === "any" ? asked.size > 0 : asked.has(onlyAfter))) {
     return;
   }
-  const waits = attentions.some(
+  const isQueued = attentions.some(
     ({ asc, ascq }) => asc === condition.asc && ascq === condition.ascq,
   );
-  if (!waits && attentions.length < unitAttentionsMax) attentions.push(condition);
+  if (!isQueued && attentions.length < unitAttentionsMax) attentions.push(condition);
 }
 
 export function isWriteProtected(unit: LogicalUnit): boolean {
@@ -190,7 +188,7 @@ export function checkUnitConditions(unit: LogicalUnit, kind: ReservationKind): v
   unit.spaceIsLow = crossed;
 }
 
-/** SPC-4 §5.16.2.6: every initiator but the one that asked for the change is told of it. */
+/** SPC-4 §5.16.2.6: notifies every initiator except the one that requested the change. */
 export function raisePortsChanged(unit: LogicalUnit, except: Nexus | null): void {
   const ports = unit.volume.ports();
   const reported = unit.reportedPorts;
@@ -209,7 +207,7 @@ function samePorts(ports: readonly VolumePort[], others: readonly VolumePort[]):
   );
 }
 
-/** How far an EXTENDED COPY has come. */
+/** The progress of an EXTENDED COPY. */
 export interface CopyProgress {
   state: "running" | "done" | "failed";
   segments: number;

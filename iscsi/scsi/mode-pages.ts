@@ -8,7 +8,7 @@ export interface ModePage {
   readonly page: number;
   /** 0: the page has no subpage code. */
   readonly subpage: number;
-  /** The bytes after the page's head. */
+  /** The bytes after the page's header. */
   readonly body: (values: ModeRecord, unit: LogicalUnit) => number[];
 }
 
@@ -68,7 +68,7 @@ export function findModePage(page: number, subpage: number): ModePage | undefine
   return modePages.find((modePage) => modePage.page === page && modePage.subpage === subpage);
 }
 
-/** A page with its head: code[1] length[1], or code[1] subpage[1] length[2]. */
+/** A page with its header: code[1] length[1], or code[1] subpage[1] length[2]. */
 export function withHead({ page, subpage }: ModePage, body: readonly number[]): Buffer {
   if (subpage === 0) return Buffer.from([page, body.length, ...body]);
   return Buffer.from([page | 0x40, subpage, body.length >>> 8, body.length & 0xff, ...body]);

@@ -54,7 +54,7 @@ function modeSelect(
   descriptors: Descriptors,
 ): ScsiResult | Promise<ScsiResult> {
   const { cdb, unit, nexus } = command;
-  // SP: there are no saved pages. The cluster keeps the current values anyway.
+  // SP (save pages) is not supported. The cluster persists the current values anyway.
   if ((cdb[1]! & 0x01) !== 0) return refused(invalidFieldInCdb(1, 0));
   if (wantedBytes === 0) return good;
   if (list.length < wantedBytes) return refused(sense.parameterListLength);
@@ -72,7 +72,7 @@ function wrong(condition: Sense): Decoded {
   return { ok: false, sense: condition };
 }
 
-/** If one page of the list is wrong, none is applied. */
+/** If one page of the list is invalid, none is applied. */
 function decodeList(unit: LogicalUnit, list: Buffer, descriptors: Descriptors): Decoded {
   const start = descriptors.start + descriptors.lengthBytes;
   if (list.length < start) return wrong(sense.parameterListLength);
@@ -92,15 +92,15 @@ function decodeList(unit: LogicalUnit, list: Buffer, descriptors: Descriptors): 
     }
     if (end > list.length) return wrong(sense.parameterListLength);
     const body = list.subarray(bodyStart, end);
-    const place = unchangeablePlace(page, unit, body);
-    if (place !== null) return wrong(invalidFieldInParameters(bodyStart + place.byte, place.bit));
+    const position = findUnchangeableBit(page, unit, body);
+    if (position !== null) return wrong(invalidFieldInParameters(bodyStart + position.byte, position.bit));
     mode = applyPage(mode, page, body);
     at = end;
   }
   return { ok: true, mode };
 }
 
-/** There may be one descriptor, and it cannot change the block length. */
+/** At most one block descriptor is allowed, and it cannot change the block length. */
 function descriptorSenseOf(list: Buffer, descriptors: Descriptors): Sense | null {
   const { start, lengthBytes, long } = descriptors;
   if (lengthBytes === 0) return null;
@@ -112,7 +112,7 @@ function descriptorSenseOf(list: Buffer, descriptors: Descriptors): Sense | null
 }
 
 /** The first bit that cannot be changed and differs from its current value, or null. */
-function unchangeablePlace(
+function findUnchangeableBit(
   page: ModePage,
   unit: LogicalUnit,
   body: Buffer,

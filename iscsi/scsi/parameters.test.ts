@@ -46,7 +46,7 @@ test("MODE SENSE returns the pages and subpages that were asked for", async () =
   assert.equal(changeable, `5c020014${"00".repeat(20)}`);
 });
 
-test("a MODE SELECT list with a fault is not applied, and sense data point at it", async () => {
+test("an invalid MODE SELECT list is not applied, and sense data point at the error", async () => {
   const { first, volume } = await attachTwo();
   const select = (list: string) => {
     const bytes = hex(list);
@@ -66,7 +66,7 @@ test("a MODE SELECT list with a fault is not applied, and sense data point at it
   expectSense(await first.write(hex("15 11 00 00 10 00"), hex(`${head} ${control}`)), "5/24/00");
   expectGood(await select(`00000008 0000000000000200 ${control}`));
   assert.equal(volume.unit().mode.descriptorSense, true);
-  // The other page forms, unchanged: accepted, and nothing to tell.
+  // A page in subpage format with unchanged values is accepted and changes nothing.
   const { version } = volume.unit();
   expectGood(await select(`${head} 4a01001c01${"00".repeat(27)}`));
   assert.equal(volume.unit().version, version);
@@ -93,7 +93,7 @@ test("log pages report used and free space", async () => {
   assert.equal(fieldPointer(await log("01 4c 00 00 0000 0200 00")), "c1.0");
 });
 
-test("every nexus is told once each time the soft threshold is crossed", async () => {
+test("every nexus gets one unit attention each time the soft threshold is crossed", async () => {
   const { first, second, volume } = await attachTwo();
   const full = volume.spaceNow;
   volume.spaceNow = { ...full, freeBytes: full.poolBytes / 5 + 2 ** 21 };
@@ -143,7 +143,7 @@ test("REPORT TARGET PORT GROUPS lists one group for each brick", async () => {
   assert.equal(fieldPointer(await first.read(hex("a3 4a 00000000 00000100 00 00"), 256)), "c1.7");
 });
 
-test("SET TARGET PORT GROUPS moves the unit and tells all other initiators", async () => {
+test("SET TARGET PORT GROUPS moves the unit and notifies all other initiators", async () => {
   const { first, second, volume } = await attachTwo();
   volume.portsNow = threePorts.slice(0, 2);
   expectSense(await first.read(ready, 0), "6/2a/06");

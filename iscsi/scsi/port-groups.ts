@@ -26,7 +26,7 @@ import {
 const accessState = { optimized: 0x0, nonOptimized: 0x1, unavailable: 0x3 } as const;
 /** U_SUP, AN_SUP, AO_SUP. */
 const supportedStates = 0x08 | 0x02 | 0x01;
-/** STATUS CODE: the state changed without a command. Which changes had one is not recorded. */
+/** STATUS CODE: implicit transition. Always reported, since explicit ones are not recorded. */
 const byImplicitBehaviour = 0x02;
 const format = { lengthOnly: 0, extended: 1 } as const;
 
@@ -83,9 +83,9 @@ export async function setPortGroups(command: ScsiCommand): Promise<ScsiResult> {
 }
 
 /**
- * zero[4], then state[1] zero[1] group[2] each. Returns the group that is to be optimized, or what
- * is wrong. Exactly one group is optimized, so all others become non-optimized even if they are not
- * named.
+ * zero[4], then state[1] zero[1] group[2] each. Returns the group to make optimized, or the sense
+ * data of an error. Exactly one group is optimized, so all others become non-optimized, listed or
+ * not.
  */
 function decodeOptimizedGroup(list: Buffer, ports: readonly VolumePort[]): number | Sense {
   if (list.length < 4 || list.length % 4 !== 0) return sense.parameterListLength;
@@ -106,8 +106,7 @@ function decodeOptimizedGroup(list: Buffer, ports: readonly VolumePort[]): numbe
   if (optimized.length > 1) return invalidFieldInParameters(4, 3);
   if (optimized.length === 1) return optimized[0]![0];
   const serving = ports.find(({ state }) => state === "optimized");
-  // The list names only non-optimized groups. If the serving one is among them, any other can
-  // serve.
+  // The list has only non-optimized groups. If it includes the serving group, any other takes over.
   if (serving === undefined) return sense.setPortGroupsFailed;
   if (!states.has(serving.targetPort)) return serving.targetPort;
   const other = ports.find(({ state }) => state === "nonOptimized");

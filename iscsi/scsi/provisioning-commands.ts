@@ -74,7 +74,7 @@ function decodeUnmapList(list: Buffer, unit: LogicalUnit): UnmapList {
   return { ok: true, ranges };
 }
 
-/** Adjacent ranges are joined, so that they are one change of the address map. */
+/** Adjacent ranges are merged, so that they become one change of the address map. */
 function addRange(ranges: BlockRange[], range: BlockRange): void {
   const last = ranges.at(-1);
   if (range.blocks === 0) return;
@@ -147,8 +147,7 @@ async function inSteps(
 
 /**
  * length[4] zero[4], then lba[8] blocks[4] status[1] zero[3] each; status 0: mapped, 1:
- * deallocated. One answer may cover only a part of the range: initiators ask again from where it
- * ends.
+ * deallocated. A response may cover only part of the range: initiators continue from its end.
  */
 export async function getLbaStatus(command: ScsiCommand): Promise<ScsiResult> {
   const { unit, cdb, volumeTask: task } = command;

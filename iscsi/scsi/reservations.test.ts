@@ -58,23 +58,23 @@ test("PERSISTENT RESERVE IN reports a registration and a reservation", async () 
   expectGood(await register(second, keyTwo));
   const keys = (await reserveIn(second, 0)).data;
   assert.equal(keys.toString("hex"), `0000000200000010${keyOne}${keyTwo}`);
-  // The data are cut, but the length field counts all of them.
+  // The data are truncated, but the length field gives the full length.
   assert.equal((await reserveIn(second, 0, 12)).data.toString("hex"), `000000020000001011223344`);
   expectGood(await reserve(first, keyOne, 5));
   const reservation = (await reserveIn(second, 1)).data.toString("hex");
   assert.equal(reservation, `0000000200000010${keyOne}0000000000050000`);
   const status = (await reserveIn(second, 3)).data;
-  const [one, two] = initiatorPorts.map((port) => encodeTransportId(port).toString("hex"));
+  const [firstId, secondId] = initiatorPorts.map((port) => encodeTransportId(port).toString("hex"));
   const tail = (holder: string) => `00000000${holder}000000000007`;
   const length = encodeTransportId(initiatorPorts[0]!).length.toString(16).padStart(8, "0");
   assert.equal(
     status.toString("hex", 8),
-    `${keyOne}${tail("0105")}${length}${one}${keyTwo}${tail("0000")}${length}${two}`,
+    `${keyOne}${tail("0105")}${length}${firstId}${keyTwo}${tail("0000")}${length}${secondId}`,
   );
   assert.equal(status.readUInt32BE(4), status.length - 8);
 });
 
-test("with the all-registrants types every registrant holds, and the key is zero", async () => {
+test("all-registrants reservations list every registrant as holder, with key zero", async () => {
   const { first, second } = await attachTwo();
   await register(first, keyOne);
   await register(second, keyTwo);
@@ -85,7 +85,7 @@ test("with the all-registrants types every registrant holds, and the key is zero
   assert.equal(status[8 + 24 + encodeTransportId(initiatorPorts[0]!).length + 12], 0x01);
 });
 
-test("a registration at all ports is listed by port if only one nexus holds", async () => {
+test("an ALL_TG_PT registration is listed per port if only one port is the holder", async () => {
   const { first, volume } = await attachTwo();
   volume.portsNow = [7, 8].map((targetPort) => ({ targetPort, state: "optimized" }));
   expectSense(await first.read(ready, 0), "6/2a/06");
@@ -99,7 +99,7 @@ test("a registration at all ports is listed by port if only one nexus holds", as
   assert.deepEqual([data[second + 12], data.readUInt16BE(second + 18)], [0x00, 8]);
 });
 
-test("REPORT CAPABILITIES: all types, APTPL as activated", async () => {
+test("REPORT CAPABILITIES lists all reservation types and whether APTPL is active", async () => {
   const { first } = await attachTwo();
   assert.equal((await reserveIn(first, 2)).data.toString("hex"), "00081dc0ea010000");
   await register(first, keyOne, noKey, 0x01);
@@ -107,7 +107,7 @@ test("REPORT CAPABILITIES: all types, APTPL as activated", async () => {
   expectSense(await reserveIn(first, 4), "5/24/00");
 });
 
-test("reservations come before other unit attentions, and after resets", async () => {
+test("a reservation conflict is reported after a reset, before other unit attentions", async () => {
   const { first, second, volume } = await attachTwo();
   await register(first, keyOne);
   await reserve(first, keyOne, 3);
@@ -124,7 +124,7 @@ test("reservations come before other unit attentions, and after resets", async (
   expectConflict(await second.read(read10(0, 1), 512));
 });
 
-test("commands that a reservation of another initiator stops", async () => {
+test("each reservation type blocks the expected commands of other initiators", async () => {
   const { first, second } = await attachTwo();
   await register(first, keyOne);
   const commands: [string, "always" | "status" | "read" | "write"][] = [
@@ -160,7 +160,7 @@ test("commands that a reservation of another initiator stops", async () => {
   }
 });
 
-test("RESERVE(6) stops all but a few commands, and others cannot release it", async () => {
+test("RESERVE(6) blocks all but a few commands, and others cannot release it", async () => {
   const { first, second } = await attachTwo();
   expectGood(await first.read(hex("16 00 00 00 00 00"), 0));
   expectGood(await first.read(hex("16 00 00 00 00 00"), 0));
@@ -209,7 +209,7 @@ test("SPEC_I_PT registers initiator ports by port name or by device name", async
   expectGood(await reserveOut(first, 0x00, 0, whole));
   const { data } = await reserveIn(second, 0);
   assert.equal(data.toString("hex", 4), `00000010${keyOne}${keyOne}`);
-  // Two ports of this name are logged in: it names neither.
+  // Two logged-in ports have this device name, so it is ambiguous.
   const name = hex(`05 00 001c ${Buffer.from("iqn.2026-11.test:initiator").toString("hex")} 0000`);
   length.writeUInt32BE(name.length, 0);
   const unclear = list(noKey, keyTwo, 0x08, Buffer.concat([length, name]));

@@ -100,7 +100,7 @@ export function isAllRegistrants(type: number): boolean {
   );
 }
 
-/** generation[4] length[4] content. The length is that of all content, even if less is returned. */
+/** generation[4] length[4] content. The length is the full one, even if content is truncated. */
 function withGeneration(unit: UnitRecord, content: readonly Buffer[]): Buffer {
   const body = Buffer.concat(content);
   const head = Buffer.alloc(8);

@@ -56,7 +56,7 @@ function wrong(condition: Sense): Decoded {
   return { ok: false, sense: condition };
 }
 
-/** key[8] action-key[8] obsolete[4] flags[1] zero[1] obsolete[2], or REGISTER AND MOVE's own. */
+/** key[8] action-key[8] obsolete[4] flags[1] zero[1] obsolete[2]. REGISTER AND MOVE differs. */
 function decodeReserveOut({ cdb, nexus, unit }: ScsiCommand, list: Buffer): Decoded {
   const { action, typed } = reserveOutActions[cdb[1]! & 0x1f]!;
   const scope = cdb[2]! >>> 4;
@@ -132,7 +132,7 @@ function decodeMove(unit: LogicalUnit, list: Buffer): NonNullable<ReserveOut["mo
   return { to, unregister: (list[17]! & moveFlag.unregister) !== 0 };
 }
 
-/** A device name stands for its port that is logged in here, if there is exactly one. */
+/** Resolves a device name to its logged-in port at this portal, if there is exactly one. */
 function findInitiatorPort(unit: LogicalUnit, id: TransportId): string | undefined {
   if (id.kind === "port") return id.initiatorPort;
   const ports = new Set<string>();

@@ -52,7 +52,7 @@ test("a unit that is being sanitized refuses most commands and reports its progr
   expectGood(await second.read(ready, 0));
 });
 
-test("when a sanitize fails, the waiting command and later ones are told", async () => {
+test("a failed sanitize is reported to the waiting command and to later commands", async () => {
   const { first, second, volume } = await attachTwo();
   volume.sanitizes = false;
   first.command(hex("48 22 00 00 00 00 00 0000 00"));
@@ -67,7 +67,7 @@ test("when a sanitize fails, the waiting command and later ones are told", async
   expectGood(await second.read(read10(0, 1), 512));
 });
 
-test("only another sanitize ends a failure in restricted mode", async () => {
+test("in restricted mode, only another sanitize clears a failed sanitize", async () => {
   const { first, volume } = await attachTwo();
   volume.sanitizes = false;
   expectGood(await first.read(hex(immediately), 0));

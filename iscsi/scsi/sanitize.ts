@@ -6,9 +6,9 @@ import { invalidFieldInCdb, type Sense, scsiStatus, sense } from "./sense.ts";
 import { changeUnit } from "./unit-change.ts";
 
 /**
- * SANITIZE (SBC-4 §5.30). A block erase unmaps the whole volume. A cryptographic erase, of volumes
- * that are encrypted, also has every brick destroy the key. There is no OVERWRITE, because chunks
- * never change: nothing on the medium can be written over.
+ * SANITIZE (SBC-4 §5.30). A block erase unmaps the whole volume. A cryptographic erase, available
+ * for encrypted volumes, also makes every brick destroy the key. OVERWRITE is not supported,
+ * because chunks are immutable and cannot be overwritten in place.
  */
 
 const immediateBit = 0x80;
@@ -47,9 +47,7 @@ export async function exitFailureMode(command: ScsiCommand): Promise<ScsiResult>
   return changeUnit(command, { type: "sanitizeExitFailure", nexus: command.nexus.id });
 }
 
-/**
- * Waits for the sanitize, which goes on even if the waiting command is cancelled (SBC-4 §4.11.2).
- */
+/** Waits for the sanitize, which continues even if this command is cancelled (SBC-4 §4.11.2). */
 function waitForSanitize(
   volume: Volume,
   task: VolumeTask,
@@ -67,7 +65,7 @@ function waitForSanitize(
     const watch = volume.watchUnit(checkEnded);
     task.inFlight = { cancel: () => end("cancelled") };
     if (task.cancelled) end("cancelled");
-    // It may have ended before the watch began.
+    // The sanitize may have finished before the watch began.
     else checkEnded(volume.unit());
   });
 }

@@ -36,7 +36,7 @@ function expectSense(outcome: CommandOutcome, expected: string): void {
   assert.equal(senseText(outcome.sense), expected);
 }
 
-test("sense data in fixed and in descriptor format", () => {
+test("sense data are encoded in fixed and in descriptor format", () => {
   assert.equal(
     encodeSense(invalidFieldInCdb(2, 3), "fixed").toString("hex"),
     "700005000000000a00000000240000cb0002",
@@ -56,7 +56,7 @@ test("sense data in fixed and in descriptor format", () => {
   assert.equal(encodeSense(sense.powerOn, "descriptor").toString("hex"), "7206290000000000");
 });
 
-test("block ranges of all CDB lengths", () => {
+test("the block range is decoded from CDBs of 6, 10, 12 and 16 bytes", () => {
   const of = (text: string) => blockRange(Buffer.concat([hex(text), Buffer.alloc(16)]));
   assert.deepEqual(of("08 1fffff 00 00"), { lba: 0x1f_ffff, blocks: 256 });
   assert.deepEqual(of("28 00 01020304 00 0506 00"), { lba: 0x0102_0304, blocks: 0x0506 });
@@ -67,7 +67,7 @@ test("block ranges of all CDB lengths", () => {
   });
 });
 
-test("INQUIRY and its pages", async () => {
+test("INQUIRY returns the standard data and every supported VPD page", async () => {
   const { initiator } = await attach();
   const standard = (await initiator.read(hex("12 00 00 0060 00"), 96)).data;
   assert.equal(standard.length, 96);
@@ -107,7 +107,7 @@ test("INQUIRY and its pages", async () => {
   expectSense(await initiator.read(hex("12 00 80 00ff 00"), 255), "5/24/00");
 });
 
-test("a LUN that does not exist", async () => {
+test("a LUN without a unit answers INQUIRY, REQUEST SENSE and REPORT LUNS", async () => {
   const { initiator } = await attach();
   const at = { read: true, lunHigh: 0x0001_0000, expectedLength: 96 };
   initiator.command(hex("12 00 00 0060 00"), at);
@@ -123,7 +123,7 @@ test("a LUN that does not exist", async () => {
   );
 });
 
-test("READ CAPACITY, and the unit attention when the capacity has changed", async () => {
+test("READ CAPACITY reports the size, and a resize raises a unit attention", async () => {
   const { initiator, volume } = await attach();
   await initiator.askPortGroups();
   const ten = await initiator.read(hex("25 00 00000000 0000 00 00"), 8);
@@ -150,7 +150,7 @@ test("a unit attention does not stop INQUIRY, and REQUEST SENSE clears it", asyn
 });
 
 const faults: [VolumeFault, number, string][] = [
-  [{ code: "unavailable", reason: "a holder is away" }, 0x08, "none"],
+  [{ code: "unavailable", reason: "a replica is down" }, 0x08, "none"],
   [{ code: "no_space" }, 0x02, "7/27/07"],
   [{ code: "out_of_range", sizeBytes: 0 }, 0x02, "5/21/00"],
   [{ code: "lost", offsetBytes: 4096 }, 0x02, "3/11/00"],
@@ -159,7 +159,7 @@ const faults: [VolumeFault, number, string][] = [
 ];
 
 for (const [fault, status, expected] of faults) {
-  test(`what an initiator is told about the fault ${fault.code}`, async () => {
+  test(`the volume fault ${fault.code} maps to its SCSI status and sense data`, async () => {
     const { initiator, volume } = await attach();
     volume.fault = fault;
     for (const outcome of [
@@ -253,7 +253,7 @@ function changing(
   }
 }
 
-test("ranges past the end, protection and lengths above the limit are refused", async () => {
+test("commands past the end of the unit or with protection bits are refused", async () => {
   const { initiator } = await attach();
   for (const opcode of [0x28, 0x2a, 0x2e, 0x2f, 0x34, 0x35, 0x41, 0x88, 0x8a, 0x8e, 0x8f, 0x90]) {
     const outcome = await initiator.write(blockCdb(opcode, blocks, 1), Buffer.alloc(512));
@@ -313,11 +313,11 @@ test("the first difference is found however the data are divided into buffers", 
         const data = Buffer.from(bytes);
         const expected = Array.from({ length }, (_, at) => data[(from + at) % data.length]!);
         const actual = Buffer.from(expected);
-        const place = changed === null || changed >= length ? null : changed;
-        if (place !== null) actual[place]! ^= 0x80;
+        const position = changed === null || changed >= length ? null : changed;
+        if (position !== null) actual[position]! ^= 0x80;
         const buffers: Buffer[] = [];
         for (let at = 0; at < length; at += piece) buffers.push(actual.subarray(at, at + piece));
-        assert.equal(firstDifference(buffers, data, from), place);
+        assert.equal(firstDifference(buffers, data, from), position);
       },
     ),
   );
@@ -449,14 +449,14 @@ test("REPORT SUPPORTED OPERATION CODES lists exactly the known commands", async 
   expectSense(await initiator.read(hex("9e 1f 00 00 00 00"), 0), "5/24/00");
 });
 
-test("NACA is refused; task management functions depend on the session", async () => {
+test("NACA is refused, and reported task management functions follow the protocol level", async () => {
   const { initiator, portalGroup } = await attach();
   const naca = await initiator.read(hex("00 00 00 00 00 04"), 0);
   expectSense(naca, "5/24/00");
   assert.equal(naca.sense!.toString("hex", 15, 18), "ca0005");
   const report = hex("a3 0d 80 000000 00000010 00 00");
-  const told = await initiator.read(report, 16);
-  assert.equal(told.data.toString("hex"), "da00000c000000000000000000000000");
+  const reported = await initiator.read(report, 16);
+  assert.equal(reported.data.toString("hex"), "da00000c000000000000000000000000");
   const newer = new TestInitiator(portalGroup);
   newer.login({ target, isid: 2, keys: [["iSCSIProtocolLevel", "2"]] });
   await newer.clearAttention();

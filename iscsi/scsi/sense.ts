@@ -31,32 +31,30 @@ export interface Sense {
   ascq: number;
   /** A logical block address or an offset, depending on the condition. */
   information?: number;
-  /**
-   * Which byte of the CDB or of the parameter data is wrong, and its most significant wrong bit.
-   */
+  /** The invalid byte of the CDB or parameter data, and its most significant invalid bit. */
   field?: { inCdb: boolean; byte: number; bit?: number };
   /** COPY ABORTED: the number of the segment that could not be copied. */
   commandSpecific?: number;
   /** Progress of the operation that keeps the unit from being ready, out of 65536. */
   progress?: number;
-  /** A unit attention only for sessions that have asked this question, or any. */
+  /** Raised only for sessions that have queried this topic ("any": any topic). */
   onlyAfter?: Question | "any";
 }
 
 /**
- * What hosts ask about their units, and ask again when they are told of a change. A program that
- * only reads and writes, such as fio with libiscsi, asks none of this, and would treat a unit
- * attention as a failed read or write. docs/scsi.md lists which unit attentions depend on this.
+ * Topics that hosts query about their units, and query again after a unit attention. A client that
+ * only reads and writes, such as fio with libiscsi, queries none, and would treat a unit attention
+ * as a failed read or write. docs/scsi.md lists the unit attentions that depend on these topics.
  */
 export type Question = "portGroups" | "luns" | "modePages";
 
 const { illegalRequest, unitAttention, abortedCommand } = senseKey;
 /**
- * For any session that has asked something: after a login, hosts rarely repeat all their questions.
+ * Raised for sessions that queried any topic: after a re-login, hosts rarely repeat all queries.
  */
 const toHosts = { key: unitAttention, onlyAfter: "any" } as const;
 
-/** Conditions without further facts, named as in SPC-5 annex F. */
+/** Conditions without parameters, named as in SPC-5 annex F. */
 export const sense = {
   none: { key: senseKey.noSense, asc: 0x00, ascq: 0x00 },
   parameterListLength: { key: illegalRequest, asc: 0x1a, ascq: 0x00 },

@@ -4,7 +4,7 @@ import { blockBytes } from "./cdb.ts";
 
 /** The soft threshold of thin provisioning (SBC-4 §4.7.3.7). */
 
-/** Counts of resources are in sets of 2^11 blocks, 1 MiB. */
+/** Space is counted in threshold sets of 2^11 blocks (1 MiB). */
 export const thresholdExponent = 11;
 const thresholdSetBytes = blockBytes * 2 ** thresholdExponent;
 const countMax = 0xffff_ffff;
@@ -13,7 +13,7 @@ export function thresholdSets(bytes: number): number {
   return Math.min(countMax, Math.floor(bytes / thresholdSetBytes));
 }
 
-/** `count`: the threshold, in sets of free space. `crossed`: no more than that is free. */
+/** `count` is the threshold in threshold sets. `crossed` means free space is at or below it. */
 export function softThreshold(space: VolumeSpace): { count: number; crossed: boolean } {
   const count = thresholdSets(space.poolBytes * softThresholdShare);
   return { count, crossed: thresholdSets(space.freeBytes) <= count };

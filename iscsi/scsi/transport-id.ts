@@ -25,7 +25,7 @@ export type TransportId =
   | { kind: "port"; initiatorPort: string }
   | { kind: "device"; name: string };
 
-/** The TransportID that `bytes` begin with, and its length. null if it is malformed. */
+/** Decodes the TransportID at the start of `bytes`, with its length. Null if malformed. */
 export function decodeTransportId(bytes: Buffer): { id: TransportId; lengthBytes: number } | null {
   if (bytes.length < headBytes + contentBytesMin) return null;
   const contentBytes = bytes.readUInt16BE(2);

@@ -18,14 +18,14 @@ import {
   sizeBytes,
 } from "./testing/commands.ts";
 
-/** Hosts ask about their units and are told of changes. Simple clients only read and write. */
+/** Hosts query their units and get unit attentions. Simple clients only read and write. */
 
 const elsewhere = [
   { targetPort: 1, state: "nonOptimized" },
   { targetPort: 2, state: "optimized" },
 ] as const;
 
-/** Asks what fio with libiscsi asks: whether the unit is ready, and how large it is. */
+/** Logs in and sends what fio with libiscsi sends: TEST UNIT READY and READ CAPACITY. */
 async function enterSimple(portalGroup: TestPortalGroup): Promise<TestInitiator> {
   const simple = new TestInitiator(portalGroup);
   simple.login({ target, isid: 3 });
@@ -41,7 +41,7 @@ async function clearTaskSet(initiator: TestInitiator): Promise<void> {
   assert.equal(initiator.takeAnswer(taskManagementResponse).values.response, 0);
 }
 
-test("a simple client gets no unit attentions for changes it never asked about", async () => {
+test("a client that only reads and writes gets no unit attentions for changed settings", async () => {
   const { portalGroup, volume, first } = await attachTwo();
   const simple = await enterSimple(portalGroup);
   const nexus = { initiatorPort: initiatorPorts[1]!, targetPort: 7 };
@@ -60,7 +60,7 @@ test("a simple client gets no unit attentions for changes it never asked about",
   }
 });
 
-test("only initiators that had commands are told that commands were cleared", async () => {
+test("COMMANDS CLEARED is reported only to initiators that had commands in flight", async () => {
   const { volume, first, second } = await attachTwo();
   await clearTaskSet(first);
   expectGood(await second.read(ready, 0));
@@ -74,10 +74,10 @@ test("only initiators that had commands are told that commands were cleared", as
   expectSense(await second.read(ready, 0), "6/2f/00");
 });
 
-test("only sessions that asked for port groups are told of changed access states", async () => {
+test("changed access states are reported only to sessions that queried port groups", async () => {
   const { portalGroup, volume } = await attachTwo();
   const client = await enterSimple(portalGroup);
-  // A host without multipathing: it knows the disk, and not its ports.
+  // A host without multipathing queries the disk, but not its port groups.
   expectGood(await client.read(hex("1a 08 0a 00 ff 00"), 255));
   volume.portsNow = [...elsewhere];
   expectGood(await client.read(ready, 0));

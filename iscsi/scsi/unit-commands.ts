@@ -77,7 +77,7 @@ export function reportLuns(cdb: Buffer, luns: readonly number[]): ScsiResult {
   return parameterData(out, cdb.readUInt32BE(6));
 }
 
-/** POWER CONDITION of START STOP UNIT (SBC-4 §5.31): START_VALID, ACTIVE, IDLE, STANDBY, and on. */
+/** Accepted POWER CONDITION values (SBC-4 §5.31): START_VALID, ACTIVE, IDLE, STANDBY and others. */
 const powerConditions: ReadonlySet<number> = new Set([0x0, 0x1, 0x2, 0x3, 0x7, 0xa, 0xb]);
 
 /** Accepted without effect: one initiator must not stop the unit for the others. */
@@ -89,7 +89,7 @@ export function startStopUnit({ cdb }: ScsiCommand): ScsiResult {
   return loadEject ? refused(invalidFieldInCdb(4, 1)) : good;
 }
 
-/** The medium cannot be removed anyway. */
+/** Accepted without effect: the medium is not removable. */
 export function preventAllow(): ScsiResult {
   return good;
 }
@@ -113,7 +113,7 @@ export function reportSupportedOpcodes(
   if (reporting > 3) return refused(invalidFieldInCdb(2, 2));
   const ofOpcode = rows.filter((row) => row.opcode === opcode);
   const hasActions = ofOpcode.some((row) => row.serviceAction !== undefined);
-  // Option 1 is for opcodes without service actions, option 2 for those with. Option 3 takes both.
+  // Option 1 is for opcodes without service actions, option 2 for those with, option 3 for both.
   if (reporting === 1 && hasActions) return refused(invalidFieldInCdb(2, 2));
   if (reporting === 2 && ofOpcode.length > 0 && !hasActions) {
     return refused(invalidFieldInCdb(2, 2));

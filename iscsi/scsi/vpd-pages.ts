@@ -12,9 +12,9 @@ import { deviceIdentification, scsiPorts } from "./identification.ts";
 import type { LogicalUnit } from "./logical-unit.ts";
 import { thresholdExponent } from "./space-threshold.ts";
 
-/** Vital product data pages, each without its four-byte head (SPC-4 §7.8, SBC-4 §6.6). */
+/** Vital product data pages, each without its four-byte header (SPC-4 §7.8, SBC-4 §6.6). */
 
-/** 4 KiB: a smaller write costs as much. */
+/** The optimal granularity is 4 KiB: a smaller write costs just as much. */
 const granularityBlocks = 8;
 
 /** In order of page code: page 00 lists them in this order. */

@@ -2,11 +2,11 @@ import { admitTasks, advanceTask, removeTask } from "./scsi-task.ts";
 import type { ScsiTask, Session } from "./session-state.ts";
 
 /**
- * The ways to end commands before they are done. A running command can still change the volume:
- * each function calls `settled` only when none of its tasks can have an effect any more.
+ * The ways to abort commands. A running command can still change the volume, so each function calls
+ * `settled` only when none of its tasks can have an effect any more.
  */
 
-/** Ends tasks without answering them. */
+/** Aborts tasks without sending their responses. */
 export function abortTasks(tasks: readonly ScsiTask[], settled: () => void): void {
   const partDone = countDown(2, settled);
   for (const task of tasks) task.aborted = true;
@@ -23,8 +23,8 @@ export function abortTasks(tasks: readonly ScsiTask[], settled: () => void): voi
 }
 
 /**
- * Ends tasks because of another initiator's request, while TAS is 0. A command that was done by
- * then is answered nevertheless: its initiator does not know of the request and would wait in vain.
+ * Aborts tasks at another initiator's request when TAS is 0. A command that completes anyway still
+ * gets its response: its initiator does not know of the request and would keep waiting.
  */
 export function clearTasks(tasks: readonly ScsiTask[], settled: () => void): void {
   const partDone = countDown(2, settled);
@@ -36,8 +36,8 @@ export function clearTasks(tasks: readonly ScsiTask[], settled: () => void): voi
 }
 
 /**
- * Ends tasks because of another initiator's request, while TAS is 1: each is answered TASK ABORTED
- * (SAM-5 §5.3.1), unless it was done by then. A task that has not begun to run never will.
+ * Aborts tasks at another initiator's request when TAS is 1. Each completes with TASK ABORTED
+ * (SAM-5 §5.3.1), unless it has finished by then. A task that has not started never will.
  */
 export function answerTasksAborted(tasks: readonly ScsiTask[], settled: () => void): void {
   const sessions = new Set<Session>();
@@ -51,7 +51,7 @@ export function answerTasksAborted(tasks: readonly ScsiTask[], settled: () => vo
   cancelTasks(tasks, settled);
 }
 
-/** Cancels the running ones among the tasks; they are answered with whatever came of them. */
+/** Cancels the running tasks. Each is answered with its actual outcome. */
 export function cancelTasks(tasks: readonly ScsiTask[], settled: () => void): void {
   const running = tasks.filter((task) => task.state === "running");
   const partDone = countDown(running.length + 1, settled);
@@ -63,7 +63,7 @@ export function cancelTasks(tasks: readonly ScsiTask[], settled: () => void): vo
   partDone();
 }
 
-/** Calls `done` when it has been called `count` times. */
+/** Returns a function that calls `done` on its `count`th call. */
 function countDown(count: number, done: () => void): () => void {
   let left = count;
   return () => {
@@ -72,7 +72,7 @@ function countDown(count: number, done: () => void): () => void {
   };
 }
 
-/** Starts what waited for the end of task management, up to the next request that fences. */
+/** Resumes the requests that waited for task management, up to the next one that fences. */
 export function dropFence(session: Session): void {
   const waiting = session.fence ?? [];
   session.fence = null;

@@ -12,7 +12,7 @@ const limits: ConnectionLimits = {
   boundBy: "memory",
 };
 
-/** A connection with the few members that admission looks at. */
+/** A stub connection with only the fields that admission reads. */
 function connection(address: string, kind: "login" | "discovery" | "session"): Connection {
   const initiatorName = `iqn.2026-11.test:${address}`;
   const identity = { initiatorName, discovery: kind === "discovery" };
@@ -47,7 +47,7 @@ test("sessions do not count against the limit of logins and discovery", () => {
   assert.equal(admitConnection(open, limits), "admitted");
 });
 
-test("above the limit, the address with the most logins loses its oldest", () => {
+test("above the limit, the oldest login of the address with the most logins is evicted", () => {
   const open = many(limits.transientMax, (at) => {
     return connection(at % 3 === 0 ? "192.0.2.1" : "192.0.2.2", at % 2 ? "login" : "discovery");
   });

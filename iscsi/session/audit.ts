@@ -1,8 +1,8 @@
 import { auditBurst, auditLinesPerSecond } from "../wire/limits.ts";
 
 /**
- * Writes log lines about refused logins, but only a few a second, so that a flood of logins cannot
- * fill the log. The next line says how many were left out.
+ * Logs refused logins with a rate limit, so that a flood of logins cannot fill the log. The next
+ * line written reports how many were dropped.
  */
 export class AuditLog {
   readonly #writeLine: (line: string) => void;

@@ -1,9 +1,9 @@
 import { serialAdd } from "../wire/serial32.ts";
 import type { Session } from "./session-state.ts";
 
-/** Requests in the order of their CmdSN (RFC 7143 §4.2.2.1). */
+/** Delivers requests in CmdSN order (RFC 7143 §4.2.2.1). */
 
-/** Carries out the requests that waited for ExpCmdSN, which has just come. */
+/** Runs the held requests that are next in CmdSN order, up to the next gap. */
 export function releaseHeld(session: Session): void {
   for (;;) {
     const action = session.held.get(session.expCmdSn);
@@ -15,11 +15,11 @@ export function releaseHeld(session: Session): void {
 }
 
 /**
- * Counts a missing request as received: if it comes later, it is outside the window and ignored.
+ * Treats a missing request as received. If it arrives later, it is outside the window and ignored.
  */
 export function countAsReceived(session: Session, cmdSn: number): void {
   if (session.held.has(cmdSn)) return;
-  // Its place in the command window is free at once.
+  // The request's slot in the command window is freed as soon as its turn comes.
   session.held.set(cmdSn, () => {
     session.maxCmdSn = serialAdd(session.maxCmdSn, 1);
   });

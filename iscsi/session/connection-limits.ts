@@ -18,7 +18,7 @@ export interface ConnectionLimits {
   readonly sessionsPerHostMax: number;
   /** Other connections: those that log in, discover targets or are being closed. */
   readonly transientMax: number;
-  /** What the brick needs more of to accept more sessions. */
+  /** The resource that limits the number of sessions, for error messages. */
   readonly boundBy: string;
 }
 

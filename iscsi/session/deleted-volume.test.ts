@@ -14,7 +14,7 @@ import { MemoryVolume, memoryDirectory } from "../testing/memory-volume.ts";
 import { drainLogoutSeconds } from "../wire/limits.ts";
 import { asyncMessage } from "../wire/pdu.ts";
 
-/** A volume is deleted under a host, and a new one gets its name. */
+/** A volume is deleted while a host uses it, and a new volume takes its name. */
 
 const serialNumber = Buffer.from("12018000ff00", "hex");
 
@@ -52,11 +52,11 @@ function loggedIn(portalGroup: ReturnType<typeof testPortalGroup>, isid = 1): Te
   return initiator;
 }
 
-test("a session never writes to a volume that has the name of its own", async () => {
+test("a session never writes to a new volume that took the name of its deleted one", async () => {
   const { portalGroup, old, successor, replace } = scene();
   const host = await ready(loggedIn(portalGroup));
   assert.equal(await write(host), "none");
-  // Both changes come in one: the session sees no moment without a volume.
+  // Deletion and creation arrive as one change: the session never sees the name unused.
   await replace(successor);
   const asked = host.takeAnswer(asyncMessage).values;
   assert.deepEqual([asked.event, asked.parameter3], [1, drainLogoutSeconds], "asked to log out");
@@ -70,7 +70,7 @@ test("a session never writes to a volume that has the name of its own", async ()
   assert.equal(host.connection.closing, "afterFlush");
 });
 
-test("a session whose volume is restored in time goes on", async () => {
+test("a session continues if its volume is restored before the logout timeout", async () => {
   const { portalGroup, old, replace } = scene();
   const host = await ready(loggedIn(portalGroup));
   await replace();
@@ -83,7 +83,7 @@ test("a session whose volume is restored in time goes on", async () => {
   assert.equal(await write(host), "none");
 });
 
-test("an initiator port that lost its volume does not get into its successor", async () => {
+test("a port that used a deleted volume cannot log in to a new volume of that name", async () => {
   const { portalGroup, successor, replace } = scene();
   const host = await ready(loggedIn(portalGroup));
   const { initiatorPort } = [...host.connection.session!.luns.values()][0]!.nexus.id;

@@ -2,7 +2,7 @@ import { asyncMessage, type Layout, nopIn, noTag, reject } from "../wire/pdu.ts"
 import { serialAdd } from "../wire/serial32.ts";
 import type { Connection, Session } from "./session-state.ts";
 
-/** PDUs that the target sends unasked, and the sequence numbers that all its PDUs carry. */
+/** Unsolicited PDUs of the target, and the sequence numbers that all its PDUs carry. */
 
 export function takeStatSn(session: Session): number {
   const { connection } = session;
@@ -27,7 +27,7 @@ export function nextTransferTag(session: Session): number {
   return session.lastTransferTag;
 }
 
-/** Asks a silent initiator to answer. A ping does not use up a StatSN (§11.19.2). */
+/** Sends a NOP-In to an idle initiator. A ping does not consume a StatSN (§11.19.2). */
 export function sendPing(session: Session): void {
   const { connection, expCmdSn, maxCmdSn } = session;
   connection.outbox.queuePdu(nopIn, {

@@ -20,7 +20,7 @@ import type { Connection, PortalGroup, Session, TargetMetrics } from "./session-
 /** The sessions of one portal: which logins are admitted, how sessions begin and end. */
 
 const tsihMax = 0xffff;
-/** Two hosts with one name throw each other out every few seconds; that must not flood events. */
+/** Rate limit of the event: hosts that share a name evict each other every few seconds. */
 export const nameSharedEveryMs = 10 * 60_000;
 
 export interface PortalGroupOptions {
@@ -68,7 +68,7 @@ function nexusKey(identity: LoginIdentity): string {
   return `${identity.targetName}\0${identity.initiatorName}\0${identity.isid}`;
 }
 
-/** What a login from `address` needs to know. `localHost` is explained at `Connection`. */
+/** The policy for a login from `address`. `Connection` documents `localHost`. */
 export function loginPolicy(
   portalGroup: PortalGroup,
   { address, localHost }: Pick<Connection, "address" | "localHost">,
@@ -84,8 +84,8 @@ export function loginPolicy(
     },
     isReady: () => authority.isReady(),
     redirect: () => {
-      const other = authority.redirect();
-      return other === null ? null : withHostFor(other.address, localHost);
+      const redirect = authority.redirect();
+      return redirect === null ? null : withHostFor(redirect.address, localHost);
     },
     proof: ({ initiatorName, discovery, targetName }) => {
       return authority.proof(initiatorName, discovery ? null : targetName);
@@ -130,9 +130,9 @@ function admit(
 
 /**
  * Why a login may not join the session of its TSIH, or null (RFC 7143 §6.3.1). A second connection
- * is refused, because MaxConnections is 1. The same CID again replaces the old connection (§6.3.4,
+ * is refused, because MaxConnections is 1. The same CID replaces the old connection (§6.3.4,
  * connection reinstatement). At error recovery level 0 nothing outlives a connection, so the
- * session begins anew under its TSIH once the old tasks have settled.
+ * session restarts under its TSIH once the old tasks have finished.
  */
 function joinRefusal(session: Session | undefined, identity: LoginIdentity): number | null {
   const isSameNexus =
@@ -151,14 +151,14 @@ export interface AcceptedLogin {
   readonly proven: boolean;
   readonly parameters: SessionParameters;
   readonly initCmdSn: number;
-  /** 0: a new session. */
+  /** 0 for a new session. */
   readonly tsih: number;
 }
 
 /**
- * Makes the session of an accepted login, once an older session of the same nexus has ended and
- * settled (session reinstatement, RFC 7143 §6.3.5). Calls `joined` with null if the initiator may
- * not use the target any more, if it must prove itself now, or if no TSIH is free.
+ * Creates the session of an accepted login, once any older session of the nexus has ended and its
+ * tasks have finished (session reinstatement, RFC 7143 §6.3.5). Calls `joined(null)` if the
+ * initiator has lost access to the target, now has to authenticate, or no TSIH is free.
  */
 export function openSession(
   connection: Connection,
@@ -169,7 +169,7 @@ export function openSession(
   const { identity } = joining;
   const older = portalGroup.nexuses.get(nexusKey(identity));
   if (older !== undefined && !identity.discovery) {
-    // Added before the session ends: without running tasks it settles at once.
+    // Registered before `endSession`, which calls back immediately if no task is running.
     older.onSettled.push(() => openSession(connection, joining, joined));
     if (!older.ended) noteReplacement(older, connection);
     endSession(older, `reinstated by ${connection.remote}`);
@@ -195,7 +195,7 @@ export function openSession(
   joined(session);
 }
 
-/** A host that logs in again usually does so from the same address. Clones of a machine do not. */
+/** Reports a shared initiator name, as on cloned machines: a re-login usually keeps its address. */
 function noteReplacement({ identity, connection }: Session, newer: Connection): void {
   const { portalGroup } = newer;
   const nowMs = portalGroup.clock.nowMs();
@@ -267,9 +267,7 @@ export function endSession(session: Session, why: string): void {
   abortTasks([...session.tasks.values()], () => forget(session));
 }
 
-/**
- * Until now the nexuses have stayed, so that a reset by another initiator waits for their tasks.
- */
+/** Runs after the last task, so that another initiator's reset still waits for those tasks. */
 function forget(session: Session): void {
   const { portalGroup, identity } = session;
   portalGroup.sessions.delete(session.tsih);
@@ -282,7 +280,7 @@ function forget(session: Session): void {
 }
 
 /**
- * TARGET COLD RESET ends every session of the target, the requester's after the answer was sent.
+ * TARGET COLD RESET ends every session of the target; the requester's once its response is sent.
  */
 export function coldReset(asking: Session): void {
   const { targetName } = asking.identity;

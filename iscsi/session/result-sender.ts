@@ -24,7 +24,7 @@ const nothing: readonly Buffer[] = [];
 export class ResultSender {
   readonly #task: ScsiTask;
   readonly #result: ScsiResult;
-  /** Called before the status is encoded, because that announces the place which becomes free. */
+  /** Called before the status is encoded, so that its MaxCmdSN includes the freed slot. */
   readonly #releaseTask: (task: ScsiTask) => void;
   readonly #residual: Residual;
   /** How much Data-In is sent. */
@@ -34,7 +34,7 @@ export class ResultSender {
   #offset = 0;
   #dataSn = 0;
   #burstEnd: number;
-  // Where the next byte is in the result's buffers.
+  // The position of the next byte in the result's buffers.
   #bufferIndex = 0;
   #bufferOffset = 0;
 
@@ -50,8 +50,8 @@ export class ResultSender {
   }
 
   /**
-   * Sends as much as one turn of the event loop may take. Returns true when all has been sent. An
-   * initiator that accepts 512 bytes in a PDU gets tens of thousands of PDUs.
+   * Sends one event-loop turn's worth of PDUs, and returns true when all have been sent. A large
+   * read needs tens of thousands of PDUs if the initiator accepts only 512 bytes in each.
    */
   sendTurn(): boolean {
     if (this.#dataBytes > 0 && !this.#sendData()) return false;
@@ -147,10 +147,7 @@ export class ResultSender {
   }
 }
 
-/**
- * RFC 7143 §11.4.5: how the length that the initiator announced differs from what the command
- * moves.
- */
+/** RFC 7143 §11.4.5: the difference between the expected and the actual transfer length. */
 function residualOf(task: ScsiTask, result: ScsiResult): Residual {
   const moved = task.writes ? task.wantedBytes : result.dataBytes;
   const expected = task.reads || task.writes ? task.expectedBytes : 0;

@@ -13,12 +13,12 @@ import { ResultSender } from "./result-sender.ts";
 import { type ScsiTask, type Session, taskAttribute } from "./session-state.ts";
 import { acceptDataOut, acceptImmediateData, hasAllData, sendR2ts } from "./transfer.ts";
 
-/** The life of a SCSI command in the target, from its PDU to its status. */
+/** The life cycle of a SCSI command in the target, from its PDU to its status. */
 
-/** Commands that move less ask about the unit. They are not reads or writes, and are not timed. */
+/** Smaller transfers are queries about the unit, not reads or writes, and are not timed. */
 const timedBytesMin = 512;
 
-/** Makes a task of a command PDU and of the data that came with it. */
+/** Creates a task from a command PDU and its immediate data. */
 export function makeTask(session: Session, pdu: Pdu, cdb: Buffer): ScsiTask {
   const fields = scsiCommand.fields;
   const { bhs } = pdu;
@@ -85,7 +85,7 @@ export function makeTask(session: Session, pdu: Pdu, cdb: Buffer): ScsiTask {
   return task;
 }
 
-/** Called when the task's CmdSN is due: queues it, and starts it if nothing is before it. */
+/** Called when the task's CmdSN is due: queues the task, and starts it if it is first. */
 export function queueTask(task: ScsiTask): void {
   const { session } = task;
   if (task.state !== "held" && task.state !== "fenced") return;
@@ -120,8 +120,8 @@ export function admitTasks(session: Session): void {
 }
 
 /**
- * Takes data for a task. Data without a task are dropped: they were in flight when it ended. If the
- * data are damaged, the task fails once all data that were asked for have come (§7.8).
+ * Passes Data-Out to its task. Data without a task were in flight when the task ended, and are
+ * dropped. After a digest error, the task fails once all requested data have arrived (§7.8).
  */
 export function receiveDataOut(session: Session, pdu: Pdu, isDamaged = false): void {
   const task = session.tasks.get(dataOut.fields.initiatorTaskTag.get(pdu.bhs));
@@ -131,10 +131,10 @@ export function receiveDataOut(session: Session, pdu: Pdu, isDamaged = false): v
   if (task.state === "receiving") advanceTask(task);
 }
 
-/** Runs the command if its data have come, or asks for more. */
+/** Runs the command if all its data have arrived, or requests more with R2Ts. */
 export function advanceTask(task: ScsiTask): void {
   if (task.answersAborted) {
-    // RFC 7143 §11.4.2: no answer before all data that were asked for have come.
+    // RFC 7143 §11.4.2: no response before all requested data have arrived.
     if (task.unsolicited || task.r2ts.length > 0) return;
     task.state = "running";
     finishTask(task, withStatus(scsiStatus.taskAborted));
@@ -156,7 +156,7 @@ export function advanceTask(task: ScsiTask): void {
 }
 
 function runTask(task: ScsiTask): ScsiResult | Promise<ScsiResult> {
-  // The host has given the command up, and may have sent a later one through another portal.
+  // The host has abandoned the command, and may have sent a later one through another portal.
   if (!task.reads && task.session.connection.isClosedByHost()) {
     return withStatus(scsiStatus.taskAborted);
   }
@@ -206,9 +206,7 @@ function finishTask(task: ScsiTask, result: ScsiResult): void {
   sendResult(task, result, new ResultSender(task, result, removeTask));
 }
 
-/**
- * Sends a large result over several turns of the event loop. The task may be aborted in between.
- */
+/** Sends a large result over several event-loop turns. The task may be aborted in between. */
 function sendResult(task: ScsiTask, result: ScsiResult, sender: ResultSender): void {
   const { session } = task;
   const { portalGroup, connection } = session;
@@ -232,7 +230,7 @@ function sendResult(task: ScsiTask, result: ScsiResult, sender: ResultSender): v
   connection.wake();
 }
 
-/** Frees what the task holds, including its place in the command window. */
+/** Frees the task's resources, including its slot in the command window. */
 export function removeTask(task: ScsiTask): void {
   const { session } = task;
   if (task.state === "receiving" || task.state === "running") {
@@ -246,8 +244,7 @@ export function removeTask(task: ScsiTask): void {
   task.state = "ended";
   session.tasks.delete(task.tag);
   if (task.immediate) session.immediateTasks -= 1;
-  // Every command that ends makes space for one more. A held one does so when ExpCmdSN reaches it
-  // (session.ts).
+  // A finished command frees a slot. A held one frees it when ExpCmdSN reaches it (session.ts).
   else if (!wasHeld) session.maxCmdSn = serialAdd(session.maxCmdSn, 1);
 }
 

@@ -50,7 +50,7 @@ test("a wrong header digest ends the connection without an answer", async () => 
   assert.equal(initiator.connection.closing, "afterFlush");
 });
 
-test("damaged Data-Out is rejected, and its command fails when all data have come", async () => {
+test("damaged Data-Out is rejected, and its command fails once all data have arrived", async () => {
   const { initiator } = await attach([
     ["DataDigest", "CRC32C"],
     ["MaxBurstLength", "1024"],
@@ -85,7 +85,7 @@ test("damaged Data-Out is rejected, and its command fails when all data have com
   assert.deepEqual((await initiator.read(read10(0, 1), 512)).data, Buffer.alloc(512));
 });
 
-test("a task with damaged data can be aborted before the rest of them comes", async () => {
+test("a task with damaged Data-Out can be aborted before the remaining data arrive", async () => {
   const { initiator } = await attach([["DataDigest", "CRC32C"]]);
   const tag = initiator.command(write10(0, 2), { write: true, expectedLength: 1024 });
   const { targetTransferTag } = initiator.takeAnswer(readyToTransfer).values;
@@ -102,7 +102,7 @@ test("a task with damaged data can be aborted before the rest of them comes", as
   assert.equal(initiator.takeAnswer(taskManagementResponse).values.response, 0);
 });
 
-test("damaged data of a numbered request end the connection", async () => {
+test("a data digest error in a non-immediate request closes the connection", async () => {
   const { initiator } = await attach([["DataDigest", "CRC32C"]]);
   const ping = { initiatorTaskTag: 7, targetTransferTag: noTag, cmdSn: initiator.cmdSn };
   const damaged = (bytes: Buffer) => {
@@ -122,7 +122,7 @@ test("damaged data of a numbered request end the connection", async () => {
   assert.equal(initiator.connection.closing, "afterFlush");
 });
 
-test("a PDU with more data than we declared is refused by its header", async () => {
+test("a PDU above the declared data length is rejected on its header alone", async () => {
   const { initiator } = await attach();
   const bhs = Buffer.alloc(48);
   bhs[0] = dataOut.opcode;
@@ -132,10 +132,10 @@ test("a PDU with more data than we declared is refused by its header", async () 
   assert.equal(initiator.connection.closing, "afterFlush");
 });
 
-test("a PDU may have 8192 bytes of data until we declare more", () => {
+test("a PDU may carry 8192 bytes of data until the target declares a higher limit", () => {
   const portalGroup = testPortalGroup(memoryDirectory([new MemoryVolume("disk", 1 << 20)]));
   const initiator = new TestInitiator(portalGroup);
-  // From the security stage into the full feature phase: nothing operational was negotiated.
+  // Skips the operational stage, so no operational key is negotiated.
   initiator.sendLogin(
     [
       ["InitiatorName", "iqn.2026-11.test:initiator"],
@@ -164,7 +164,7 @@ for (const [what, fields, reason] of [
   ["a command with ACA", { opcode: scsiCommand.opcode, flags: 0x84 }, 0x09],
   ["a logout with an unknown reason", { opcode: logoutRequest.opcode, flags: 0x85 }, 0x09],
 ] as const) {
-  test(`${what} is rejected with ${reason}, and the session goes on`, async () => {
+  test(`${what} is rejected with ${reason}, and the session continues`, async () => {
     const { initiator } = await attach();
     const bhs = Buffer.alloc(48);
     bhs[0] = fields.opcode;
@@ -198,7 +198,7 @@ test("too many immediate commands are rejected", async () => {
   assert.equal(initiator.takeAnswer(reject).values.reason, 0x06);
 });
 
-test("too many task management requests are rejected, also behind a reset", async () => {
+test("too many task management requests are rejected, even when queued after a reset", async () => {
   const { initiator, volume } = await attach();
   volume.changeUnit = () => new Promise(() => {});
   const request = { immediate: true, initiatorTaskTag: 5, function: 5, cmdSn: initiator.cmdSn };
@@ -210,7 +210,7 @@ test("too many task management requests are rejected, also behind a reset", asyn
   assert.equal(initiator.takeAnswer(reject).values.reason, 0x06);
 });
 
-test("requests that wait for a missing CmdSN may not have much data", async () => {
+test("a request held for a missing CmdSN is rejected if its data exceed the limit", async () => {
   const { initiator } = await attach();
   const first = initiator.cmdSn;
   const ping = { initiatorTaskTag: 7, targetTransferTag: noTag };
@@ -227,7 +227,7 @@ test("requests that wait for a missing CmdSN may not have much data", async () =
   assert.deepEqual([expCmdSn, maxCmdSn], [first + 3, first + 3 + commandWindow - 1]);
 });
 
-test("a flood of writes does not ask for more data than the session has memory", async () => {
+test("a flood of writes never solicits more data than the session's memory limit", async () => {
   const { initiator } = await attach(
     [
       ["MaxBurstLength", "65536"],
@@ -251,7 +251,7 @@ test("a flood of writes does not ask for more data than the session has memory",
   assert.equal(Math.max(...byTask.values()), outstandingR2tMax);
   assert(byTask.size * blocks * 512 <= sessionDataBytesMax, `${byTask.size} commands`);
   assert(bytes <= byTask.size * outstandingR2tMax * 65_536);
-  // More of them are outside the window, and ignored.
+  // Further commands are outside the command window, and are ignored.
   for (let at = 0; at < commandWindow; at += 1) {
     initiator.command(write10(0, blocks), { write: true, expectedLength: blocks * 512 });
   }
@@ -259,7 +259,7 @@ test("a flood of writes does not ask for more data than the session has memory",
   assert.equal(initiator.connection.session!.tasks.size, commandWindow);
 });
 
-test("a missing command that is aborted counts as received", async () => {
+test("aborting a command that has not arrived fills its gap in CmdSN", async () => {
   const { initiator } = await attach();
   const first = initiator.cmdSn;
   const late = initiator.command(testUnitReady, { cmdSn: first + 1 });
@@ -273,7 +273,7 @@ test("a missing command that is aborted counts as received", async () => {
   initiator.command(testUnitReady, { cmdSn: first });
   await settled();
   assert.deepEqual(initiator.takeAnswers(), [], "the aborted one is not carried out");
-  // A command whose CmdSN has passed does not exist, nor does one outside the window.
+  // A CmdSN that has passed or is outside the window gets "task does not exist".
   for (const refCmdSn of [first, first + 2, first + commandWindow + 5]) {
     initiator.send(taskManagementRequest, { ...abort, refCmdSn, cmdSn: first + 2 });
     assert.equal(initiator.takeAnswer(taskManagementResponse).values.response, 1);
@@ -345,7 +345,7 @@ test("logout of an unknown connection and logout for recovery are refused", asyn
   assert.equal(initiator.connection.closing, "afterFlush");
 });
 
-test("small pieces of data do not keep the chunks that they came in", async () => {
+test("small Data-Out PDUs do not pin their large receive buffers", async () => {
   const { initiator, volume } = await attach([["InitialR2T", "No"]], 1 << 20);
   const written: Buffer[] = [];
   const write = volume.write.bind(volume);
@@ -362,7 +362,7 @@ test("small pieces of data do not keep the chunks that they came in", async () =
     const final = at + pieceBytes === data.length;
     const piece = data.subarray(at, at + pieceBytes);
     const bytes = initiator.encode(dataOut, { ...fields, dataSn: at / pieceBytes, final }, piece);
-    // As from a socket: at the start of a large chunk.
+    // Like a socket read, the PDU sits at the start of a large buffer.
     const chunk = Buffer.allocUnsafeSlow(64 << 10);
     bytes.copy(chunk);
     initiator.sendBytes(chunk.subarray(0, bytes.length));

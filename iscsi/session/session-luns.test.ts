@@ -16,7 +16,7 @@ import { taskManagementRequest, taskManagementResponse } from "../wire/pdu.ts";
 
 const shared = "iqn.2026-11.endisk:shared";
 
-/** Two volumes of targets of their own, and a target of both at LUNs 3 and 300. */
+/** Two volumes, each with its own target, and a shared target with both at LUNs 3 and 300. */
 function twoDisks() {
   const volumes = [1, 2].map((at) => new MemoryVolume(`disk${at}`, 1 << 20, `${at}`.repeat(32)));
   const portalGroup = testPortalGroup(memoryDirectory(volumes));
@@ -52,7 +52,7 @@ async function senseOf(initiator: TestInitiator, lun: object): Promise<string> {
   return senseText((await initiator.outcome()).sense);
 }
 
-/** Takes the unit attention of a new nexus. */
+/** Clears the unit attention of a new nexus. */
 async function clear(initiator: TestInitiator, ...luns: object[]): Promise<void> {
   for (const lun of luns) assert.equal(await senseOf(initiator, lun), "6/29/00");
 }
@@ -70,12 +70,12 @@ for (const [high, low, number] of [
   [0x8003_0000, 0, undefined],
   [0xc101_0000, 0, undefined],
 ] as const) {
-  test(`LUN ${high.toString(16).padStart(8, "0")} ${low} is ${number}`, () => {
+  test(`LUN field ${high.toString(16).padStart(8, "0")} ${low} decodes to ${number}`, () => {
     assert.equal(decodeLun(high, low), number);
   });
 }
 
-test("each unit of a target answers at its LUN, and LUN 0 says that it has no unit", async () => {
+test("each unit of a target answers at its LUN, and an empty LUN 0 reports no device", async () => {
   const { portalGroup } = twoDisks();
   const initiator = login(portalGroup);
   await clear(initiator, lun3, flat300);
@@ -121,10 +121,10 @@ test("units are added to and removed from a live session", async () => {
   const { portalGroup, show, volumes } = twoDisks();
   const initiator = login(portalGroup);
   await clear(initiator, lun3, flat300);
-  // A program that never asked for the LUNs goes on at its own.
+  // A client that never sent REPORT LUNS gets no unit attention.
   const simple = login(portalGroup, shared, 2);
   await clear(simple, lun3);
-  // Hosts ask at LUN 0, which has no unit.
+  // Hosts send REPORT LUNS to LUN 0, which has no unit here.
   initiator.command(reportLuns, { read: true, expectedLength: 256 });
   assert.equal((await initiator.outcome()).status, 0);
   show([[3, "disk1"]]);
@@ -140,7 +140,7 @@ test("units are added to and removed from a live session", async () => {
   await settled();
   assert.equal(await senseOf(initiator, lun3), "6/3f/0e");
   assert.equal(await senseOf(initiator, flat300), "6/29/00");
-  // A host that has mounted disk2 there must not write to another volume.
+  // A host that has mounted disk2 at LUN 300 must not write to another volume there.
   show([
     [3, "disk1"],
     [300, "disk1"],
@@ -151,7 +151,7 @@ test("units are added to and removed from a live session", async () => {
   assert.equal(await senseOf(anew, flat300), "6/29/00");
 });
 
-test("a command at a unit that is removed is answered once it has settled", async () => {
+test("a write in flight at a removed unit is cancelled, then answered TASK ABORTED", async () => {
   const { portalGroup, show, volumes } = twoDisks();
   const initiator = login(portalGroup);
   await clear(initiator, lun3, flat300);
@@ -187,7 +187,7 @@ test("a session ends when its initiator may not use the target any more", async 
   assert.equal(portalGroup.sessions.size + portalGroup.units.size, 0);
 });
 
-test("RESERVE(6) ends with its nexus, even if the cluster is unavailable at first", async () => {
+test("RESERVE(6) of a lost nexus is released, even if the cluster is unavailable at first", async () => {
   const { portalGroup, volumes } = twoDisks();
   const volume = volumes[0]!;
   const initiator = login(portalGroup, "iqn.2026-11.endisk:disk1");
@@ -218,7 +218,7 @@ test("commands after a reset wait for its answer and are not aborted by it", asy
   };
   const reset = { immediate: true, initiatorTaskTag: 77, function: 5, cmdSn: initiator.cmdSn };
   initiator.send(taskManagementRequest, reset);
-  const behind = initiator.command(testUnitReady);
+  const afterReset = initiator.command(testUnitReady);
   initiator.send(taskManagementRequest, { ...reset, initiatorTaskTag: 78 });
   const last = initiator.command(testUnitReady);
   await settled();
@@ -227,7 +227,7 @@ test("commands after a reset wait for its answer and are not aborted by it", asy
   await settled();
   const [first, status] = initiator.takeAnswers();
   assert.equal(first?.opcode, taskManagementResponse.opcode);
-  assert.equal(status?.values.initiatorTaskTag, behind);
+  assert.equal(status?.values.initiatorTaskTag, afterReset);
   assert.equal(senseText(status!.data.subarray(2)), "6/29/03");
   decide();
   await settled();
@@ -273,7 +273,7 @@ test("a reset waits for writes of a session that has just ended", async () => {
   assert.equal(initiator.takeAnswer(taskManagementResponse).values.response, 0);
 });
 
-test("RFC 7144: queries and I_T NEXUS RESET", async () => {
+test("the RFC 7144 queries and I_T NEXUS RESET affect only the requesting nexus", async () => {
   const { portalGroup, volumes } = twoDisks();
   const initiator = login(portalGroup);
   const other = login(portalGroup, shared, 2);

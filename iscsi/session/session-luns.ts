@@ -39,7 +39,7 @@ export function volumesOf(portalGroup: PortalGroup, identity: LoginIdentity): Ma
   return volumes;
 }
 
-/** Whether the initiator port looks for a deleted volume whose name another volume has now. */
+/** Whether the initiator port used a deleted volume whose name now belongs to a new one. */
 export function isOrphanOf(
   portalGroup: PortalGroup,
   identity: LoginIdentity,
@@ -64,7 +64,7 @@ function attach(session: Session, volume: Volume): AttachedUnit {
   const { portalGroup, identity } = session;
   const unit = openUnit(portalGroup, volume);
   const nexus = addNexus(unit, initiatorPortOf(identity), session.questionsAsked);
-  // A reservation from before this portal restarted: the nexus that made it was lost then.
+  // A reservation left from before this portal restarted is released: its nexus was lost.
   if (holdsReserve6(unit, nexus)) releaseReserve6(portalGroup, unit, nexus, 0);
   return { unit, nexus };
 }
@@ -73,7 +73,7 @@ function openUnit(portalGroup: PortalGroup, volume: Volume): LogicalUnit {
   const { uuid, name } = volume.info;
   const known = portalGroup.units.get(uuid);
   if (known !== undefined) {
-    // The volume may have been renamed while sessions of the common target kept its unit.
+    // The volume may have been renamed while sessions of the common target kept its unit open.
     known.unit.targetName = targetNameOf(name);
     return known.unit;
   }
@@ -84,7 +84,7 @@ function openUnit(portalGroup: PortalGroup, volume: Volume): LogicalUnit {
   return unit;
 }
 
-/** Applies what initiators of any portal did to the unit: queues attentions, ends tasks. */
+/** Applies changes made to the unit through any portal: queues unit attentions, aborts tasks. */
 function applyRecord(
   portalGroup: PortalGroup,
   unit: LogicalUnit,
@@ -93,7 +93,7 @@ function applyRecord(
   const begun: ScsiTask[] = [];
   for (const session of portalGroup.sessions.values()) {
     for (const task of session.tasks.values()) {
-      // A task whose turn has not come is not among those that are ended: it comes after them.
+      // Held and fenced tasks are ordered after the change, so it does not abort them.
       const isBegun = task.state !== "held" && task.state !== "fenced";
       if (isBegun && task.unit === unit) begun.push(task);
     }
@@ -120,7 +120,7 @@ export function detach(portalGroup: PortalGroup, { unit, nexus }: AttachedUnit):
   portalGroup.units.delete(uuid);
 }
 
-/** Whether the nexus holds a RESERVE(6), and no other session is the same nexus. */
+/** Whether the nexus holds a RESERVE(6), and no other session has the same nexus. */
 function holdsReserve6(unit: LogicalUnit, nexus: Nexus): boolean {
   const { reserve6 } = unit.volume.unit().reservations;
   if (reserve6 === null || !sameNexus(reserve6, nexus.id)) return false;
@@ -141,7 +141,7 @@ function releaseReserve6(
     portalGroup.log(`iscsi: the reservation of ${nexus.id.initiatorPort} cannot be released now`);
     if (tried >= nexusLossRetriesMax) return;
     portalGroup.clock.after(nexusLossRetryMs, () => {
-      // The initiator port may have logged in again; then the reservation is its own.
+      // If the initiator port has logged in again, it keeps the reservation.
       if (holdsReserve6(unit, nexus)) releaseReserve6(portalGroup, unit, nexus, tried + 1);
     });
   });

@@ -16,11 +16,9 @@ import type { PduStream } from "../wire/pdu-stream.ts";
 import type { AuditLog } from "./audit.ts";
 import type { ConnectionLimits } from "./connection-limits.ts";
 
-/**
- * The state that the files of the target share: of the portal group, connections, sessions, tasks.
- */
+/** The state types of the target: portal group, connection, session and task. */
 
-/** Counters of the portal's owner. Calls are cheap and synchronous. */
+/** Metrics hooks supplied by the portal's owner. Calls are cheap and synchronous. */
 export interface TargetMetrics {
   /** How long commands take from the socket to the volume, and back into the socket. */
   readonly stages?: StageTimes;
@@ -32,7 +30,7 @@ export interface TargetMetrics {
     inBytes: number,
     outBytes: number,
   ): void;
-  /** Sessions logged in now. */
+  /** Reports the current number of sessions. */
   sessions(count: number): void;
   /** A login was refused. `status`: see login-status.ts. */
   loginRefused(status: number): void;
@@ -40,7 +38,7 @@ export interface TargetMetrics {
   protocolError(reason: string): void;
 }
 
-/** A login from one address has ended the same initiator's session from another one. */
+/** A login has replaced a session with the same initiator name from a different address. */
 export interface SharedName {
   readonly initiator: string;
   /** IP addresses, without ports. */
@@ -66,7 +64,7 @@ export interface PortalGroup {
   readonly connectionLimits: ConnectionLimits;
   /** Logical units that sessions use, by volume uuid. */
   readonly units: Map<string, WatchedUnit>;
-  /** By TSIH. A session that has ended stays until its last task has settled. */
+  /** By TSIH. An ended session stays here until its last task has finished. */
   readonly sessions: Map<number, Session>;
   /** By I_T nexus. */
   readonly nexuses: Map<string, Session>;
@@ -76,13 +74,13 @@ export interface PortalGroup {
   readonly audit: AuditLog;
   /** Unpredictable random bytes. */
   readonly secretBytes: (lengthBytes: number) => Buffer;
-  /** Tells the operator that two hosts seem to have one initiator name. */
+  /** Warns the operator that two hosts seem to share an initiator name. */
   readonly onNameShared: (shared: SharedName) => void;
-  /** When that was last called. */
+  /** When `onNameShared` was last called. */
   nameSharedMs: number;
-  /** Refuses new logins. */
+  /** True while new logins are refused. */
   draining: boolean;
-  /** When sessions that were asked to log out, and have not, are ended. null: none was asked. */
+  /** The deadline for sessions to log out of a draining portal. Null if it is not draining. */
   drainDueMs: number | null;
   lastTsih: number;
 }
@@ -95,7 +93,7 @@ export interface PortalGroup {
  */
 export interface Connection extends HostConnection {
   readonly portalGroup: PortalGroup;
-  /** The initiator's end, "ADDRESS:PORT". */
+  /** The initiator's endpoint, "ADDRESS:PORT". */
   readonly remote: string;
   /** The address in `remote`. */
   readonly address: string;
@@ -116,11 +114,11 @@ export interface Connection extends HostConnection {
   /** When that response was queued; 0 if it is not timed. */
   answerSinceMs: number;
   readonly openedMs: number;
-  /** When the last PDU was complete: an initiator that sends single bytes counts as silent. */
+  /** When the last complete PDU arrived. An initiator that trickles bytes counts as idle. */
   lastReceivedMs: number;
   /** When the unanswered ping was sent. */
   pingSentMs: number | null;
-  /** Has the socket's driver look at the outbox and at `closing` soon. */
+  /** Schedules the socket's driver to flush the outbox and check `closing`. */
   readonly wake: () => void;
 }
 
@@ -129,23 +127,21 @@ export interface Session {
   readonly connection: Connection;
   readonly identity: LoginIdentity;
   readonly tsih: number;
-  /** Its initiator has authenticated. */
+  /** True if the initiator has authenticated. */
   readonly proven: boolean;
   readonly parameters: SessionParameters;
-  /** Its logical units by LUN; none in a discovery session. */
+  /** The logical units by LUN; empty in a discovery session. */
   readonly luns: Map<number, AttachedUnit>;
   /**
-   * The volume that each LUN has been, by WWN. A host that has mounted it goes on writing, so
-   * within a session the number never becomes another volume.
+   * The WWN of the volume first mapped to each LUN. A host keeps writing to a LUN that it has
+   * mounted, so a LUN is never remapped to another volume within a session.
    */
   readonly places: Map<number, string>;
-  /**
-   * The keys of `luns`, ascending. Replaced, not changed: commands keep the list they began with.
-   */
+  /** The keys of `luns`, ascending. Never mutated, so that commands keep a consistent list. */
   lunList: readonly number[];
   /** The values of `luns`, in the same order. */
   attachedUnits: readonly AttachedUnit[];
-  /** What it has asked about its units: it is told when the answer changes. */
+  /** The topics that the session has queried. It gets a unit attention when they change. */
   readonly questionsAsked: Set<Question>;
   expCmdSn: number;
   maxCmdSn: number;
@@ -154,13 +150,14 @@ export interface Session {
   /** Task management requests that wait for tasks to settle. */
   managementRequests: number;
   /**
-   * Requests that came after one that clears task sets, while that is in flight. They may not begin
-   * before it is answered: their tasks would be ended with the others, and never answered.
+   * Requests queued after a task management request that clears task sets; null if none is in
+   * flight. They must wait for its response, or their tasks would be aborted too and never
+   * answered.
    */
   fence: (() => void)[] | null;
-  /** Requests by CmdSN that came early: one before them is missing. */
+  /** Requests that arrived out of order and wait for a missing CmdSN, by CmdSN. */
   readonly held: NumberMap<() => void>;
-  /** Tasks that wait for memory, or behind an ORDERED command. In order. */
+  /** Tasks that wait for memory or for an ORDERED command, in order. */
   readonly waiting: ScsiTask[];
   admittedTasks: number;
   admittedBytes: number;
@@ -169,7 +166,7 @@ export interface Session {
   text: TextExchange | null;
   /** A Logout Request is being answered: all other PDUs are ignored. */
   loggingOut: boolean;
-  /** It was asked to log out, because nothing is left for it here. */
+  /** True once the session has been asked to log out because it has no volume left. */
   leaving: boolean;
   ended: boolean;
   /** Called when the session has ended and its last task has settled. */
@@ -178,7 +175,7 @@ export interface Session {
 
 export interface R2t {
   tag: number;
-  /** The offset up to which it asks for data. */
+  /** The end of the data range that this R2T requests. */
   endOffset: number;
 }
 
@@ -206,36 +203,35 @@ export interface ScsiTask extends Omit<ScsiCommand, "unit" | "nexus" | "volumeTa
   readonly expectedBytes: number;
   /** Data-Out that the command asks for. No more than `expectedBytes` of it is collected. */
   readonly wantedBytes: number;
-  /** The memory that is set aside for it. */
+  /** The memory reserved for the task. */
   readonly costBytes: number;
   readonly receivedMs: number;
   dataOut: Buffer[];
-  /** The memory of large Data-Out, to be given back. */
+  /** The memory that holds large Data-Out, which must be released. */
   dataOutMemory: LentMemory | null;
   dataOutBytes: number;
   /** The last buffer of `dataOut`, while small pieces are copied into it. */
   gatherBuffer: { readonly buffer: Buffer; length: number } | null;
   /** All Data-Out received, collected or not: the offset at which the next must begin. */
   receivedBytes: number;
-  /** More unsolicited Data-Out will come. */
+  /** True while more unsolicited Data-Out is expected. */
   unsolicited: boolean;
   dataSn: number;
   r2ts: R2t[];
   r2tSn: number;
   r2tOffset: number;
   state: "held" | "fenced" | "waiting" | "receiving" | "running" | "ended";
-  /** No answer may be sent. */
+  /** True if the task was aborted and gets no response. */
   aborted: boolean;
-  /** Ended by another initiator with TAS 0: answered only if it was done by then. */
+  /** Aborted by another initiator with TAS 0: gets a response only if it completes anyway. */
   cleared: boolean;
   /**
-   * Ended by another initiator with TAS 1 before it ran: answered TASK ABORTED once its data have
-   * come.
+   * Aborted by another initiator with TAS 1 before it ran: gets TASK ABORTED after its Data-Out.
    */
   answersAborted: boolean;
   /** Why the command must fail instead of running. */
   failure: Sense | null;
-  /** Some of its data had a wrong digest. */
+  /** True if a Data-Out PDU had a wrong digest. */
   damaged: boolean;
   /** null until the command runs. */
   volumeTask: VolumeTask | null;

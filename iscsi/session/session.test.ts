@@ -78,14 +78,14 @@ test("a command that is refused or aborted before its turn does not widen the wi
   const abort = { immediate: true, function: 1, initiatorTaskTag: 8, referencedTaskTag: 7 };
   initiator.send(taskManagementRequest, { ...abort, cmdSn: first });
   assert.equal(initiator.takeAnswers()[0]!.values.maxCmdSn, maxCmdSn);
-  // When the missing command comes, all their places in the window are free.
+  // When the missing command arrives, the slots of all these commands are freed.
   early(first, 9);
   await settled();
   initiator.ping(Buffer.alloc(0));
   assert.equal(initiator.takeAnswers().at(-1)!.values.maxCmdSn, maxCmdSn + 11);
 });
 
-test("the window closes as commands run, and opens as they end", async () => {
+test("the command window closes as commands start, and opens as they complete", async () => {
   const { initiator, volume } = await attach();
   const finish: (() => void)[] = [];
   volume.read = () =>
@@ -121,7 +121,7 @@ test("an ORDERED command waits for all before it, and all after it wait for it",
   }
 });
 
-/** A volume whose writes end when the test says so, and record whether they were cancelled. */
+/** Makes writes hang until the test completes them, and exposes their tasks. */
 function slowWrites(volume: MemoryVolume) {
   const running: { task: VolumeTask; end(ok: boolean): void }[] = [];
   volume.write = (_offset, _data, task) =>
@@ -141,7 +141,7 @@ for (const [what, fn] of [
   ["LOGICAL UNIT RESET", 5],
   ["TARGET WARM RESET", 6],
 ] as const) {
-  test(`${what} answers when the write has settled, and the write is not answered`, async () => {
+  test(`${what} waits for a running write to stop, and the write gets no response`, async () => {
     const { initiator, volume } = await attach();
     const running = slowWrites(volume);
     const options = { write: true, expectedLength: 512 };
@@ -167,7 +167,7 @@ for (const [what, fn] of [
   });
 }
 
-test("task management that cannot be done is answered with the reason", async () => {
+test("an impossible task management request is answered with the reason", async () => {
   const { initiator } = await attach();
   const ask = (fields: object) => {
     const common = { immediate: true, initiatorTaskTag: 0x500, cmdSn: initiator.cmdSn };
@@ -182,9 +182,9 @@ test("task management that cannot be done is answered with the reason", async ()
   assert.equal(ask({ function: 100 }), 5);
 });
 
-for (const landed of [true, false]) {
-  const what = landed ? "is answered when it had landed" : "gets no answer when it had not";
-  test(`a reset of one session ends another's write, which ${what}`, async () => {
+for (const completed of [true, false]) {
+  const what = completed ? "is answered if it completed" : "gets no response if cancelled";
+  test(`a reset aborts another session's write, which ${what}`, async () => {
     const { initiator, volume, portalGroup } = await attach();
     const other = new TestInitiator(portalGroup);
     other.login({ target, isid: 2 });
@@ -196,10 +196,10 @@ for (const landed of [true, false]) {
     initiator.send(taskManagementRequest, reset);
     await settled();
     assert.deepEqual(initiator.takeAnswers(), []);
-    running[0]?.end(landed);
+    running[0]?.end(completed);
     await settled();
     assert.equal(initiator.takeAnswer(taskManagementResponse).values.response, 0);
-    if (landed) assert.equal((await other.outcome()).status, 0);
+    if (completed) assert.equal((await other.outcome()).status, 0);
     else assert.deepEqual(other.takeAnswers(), []);
     assert.equal(senseText((await other.read(testUnitReady, 0)).sense), "6/29/03");
   });
@@ -214,7 +214,7 @@ async function setTaskAborted(initiator: TestInitiator): Promise<void> {
 
 for (const fn of [4, 5]) {
   const what = fn === 4 ? "CLEAR TASK SET" : "LOGICAL UNIT RESET";
-  test(`with TAS 1 what a ${what} of another session aborts is answered TASK ABORTED`, async () => {
+  test(`with TAS 1, commands aborted by another session's ${what} get TASK ABORTED`, async () => {
     const { initiator, volume, portalGroup } = await attach();
     const other = new TestInitiator(portalGroup);
     other.login({ target, isid: 2 });
@@ -226,8 +226,8 @@ for (const fn of [4, 5]) {
     const options = { write: true, expectedLength: 512 };
     initiator.command(write10(0, 1), options, pattern(512));
     const tag = other.command(write10(8, 1), options, pattern(512));
-    const landedTag = other.command(write10(16, 1), options, pattern(512));
-    // It waits for data that were asked for.
+    const completedTag = other.command(write10(16, 1), options, pattern(512));
+    // This write waits for the data that an R2T has requested.
     const asking = other.command(write10(24, 1), options);
     const { targetTransferTag } = other.takeAnswer(readyToTransfer).values;
     const management = { immediate: true, initiatorTaskTag: 0x500, function: fn };
@@ -247,7 +247,7 @@ for (const fn of [4, 5]) {
       .map(({ values }) => [values.initiatorTaskTag, values.status]);
     assert.deepEqual(answers, [
       [tag, 0x40],
-      [landedTag, 0],
+      [completedTag, 0],
     ]);
     const data = { initiatorTaskTag: asking, targetTransferTag, final: true };
     other.send(dataOut, data, pattern(512));
@@ -332,7 +332,7 @@ test("an idle connection is pinged, and dropped if it does not answer", async ()
   assert.equal(connection.closing, "now");
 });
 
-test("an asynchronous message asks for logout", async () => {
+test("an asynchronous message carries the logout request and its timeout", async () => {
   const { initiator } = await attach();
   sendAsyncMessage(initiator.connection.session!, 1, { parameter3: 10 });
   const { values } = initiator.takeAnswer(asyncMessage);
@@ -341,7 +341,7 @@ test("an asynchronous message asks for logout", async () => {
   assert.equal(values.initiatorTaskTag, noTag);
 });
 
-test("unknown opcodes, SNACK and tags in use are rejected; the session goes on", async () => {
+test("unknown opcodes, SNACK and tags in use are rejected, and the session continues", async () => {
   const { initiator } = await attach();
   const numbered = () => ({ initiatorTaskTag: 9, cmdSn: initiator.cmdSn++ });
   initiator.send({ ...nopOut, opcode: 0x1e }, numbered());
@@ -419,7 +419,7 @@ test("random bytes after a login harm neither the target nor other sessions", as
       initiator.takeAnswers();
       initiator.lose();
       await settled();
-      // Resets by the hostile session are unit attentions here; a cold reset ends us.
+      // The witness sees the hostile session's resets as unit attentions; a cold reset ends it.
       const statuses: number[] = [];
       while (statuses.at(-1) !== 0 && witness.connection.closing === null) {
         assert(statuses.length < 3, `statuses ${statuses}`);

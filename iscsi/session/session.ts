@@ -25,14 +25,11 @@ import { type Session, taskAttribute } from "./session-state.ts";
 import { manageTasks } from "./task-management.ts";
 import { receiveText } from "./text-exchange.ts";
 
-/**
- * The full feature phase: what the target does with each PDU of the initiator (RFC 7143 §4.2.2,
- * §11).
- */
+/** The full feature phase: how the target handles each PDU (RFC 7143 §4.2.2, §11). */
 
 interface Receiver {
   readonly receive: (session: Session, pdu: Pdu) => void;
-  /** Whether the PDU carries a CmdSN, which decides when it is its turn. */
+  /** Whether the PDU carries a CmdSN, which determines its order. */
   readonly isNumbered: boolean;
 }
 
@@ -47,12 +44,12 @@ const receivers: ReadonlyMap<number, Receiver> = new Map([
   [snackRequest.opcode, { receive: receiveSnack, isNumbered: false }],
 ]);
 
-/** §11.1: opcodes from here on are the target's own; an initiator must not send them. */
+/** §11.1: opcodes from this one up belong to the target; an initiator must not send them. */
 const targetOpcodes = 0x20;
 
-/** One PDU of the full feature phase. */
+/** Handles one PDU of the full feature phase. */
 export function receivePdu(session: Session, pdu: Pdu): void {
-  // §11.14: after a Logout Request nothing more may come.
+  // §11.14: no PDU may follow a Logout Request.
   if (session.loggingOut) return;
   const { bhs } = pdu;
   const opcode = common.opcode.get(bhs);
@@ -74,13 +71,13 @@ export function receivePdu(session: Session, pdu: Pdu): void {
     return;
   }
   if (session.held.has(cmdSn)) return;
-  // The data of waiting requests are limited: if the gap is never filled they stay in memory.
+  // Held requests may carry little data: they stay in memory if the gap is never filled.
   if (opcode !== scsiCommand.opcode && pdu.dataLength > heldDataBytesMax) {
     sendReject(session.connection, bhs, rejectReason.protocolError);
-    session.held.set(cmdSn, () => releasePlace(session, bhs));
+    session.held.set(cmdSn, () => releaseSlot(session, bhs));
     return;
   }
-  // A command becomes a task at once, so that Data-Out which follows finds it.
+  // A command becomes a task immediately, so that its Data-Out PDUs can find it.
   if (opcode === scsiCommand.opcode) {
     session.held.set(cmdSn, acceptCommand(session, pdu));
   } else {
@@ -108,7 +105,7 @@ function acceptCommand(session: Session, pdu: Pdu): () => void {
   if (task.immediate) session.immediateTasks += 1;
   return () => {
     if (task.state === "held") queueTask(task);
-    // Aborted before its turn.
+    // The task was aborted before its turn.
     else widenWindow(session);
   };
 }
@@ -128,7 +125,7 @@ function commandRefusal(session: Session, bhs: Buffer, cdb: Buffer | undefined):
 }
 
 function receiveTaskManagement(session: Session, pdu: Pdu): void {
-  releasePlace(session, pdu.bhs);
+  releaseSlot(session, pdu.bhs);
   // §4.3: a discovery session has no tasks.
   if (session.identity.discovery) {
     sendReject(session.connection, pdu.bhs, rejectReason.protocolError);
@@ -141,20 +138,18 @@ function receiveTaskManagement(session: Session, pdu: Pdu): void {
   manageTasks(session, pdu.bhs, () => coldReset(session));
 }
 
-/**
- * Requests other than SCSI commands are done at once, so their place in the command window is free.
- */
-function releasePlace(session: Session, bhs: Buffer): void {
+/** Requests other than SCSI commands free their slot in the command window immediately. */
+function releaseSlot(session: Session, bhs: Buffer): void {
   if (!common.immediate.get(bhs)) widenWindow(session);
 }
 
-/** Only for a CmdSN below ExpCmdSN: otherwise the window, and `held`, would grow without limit. */
+/** Call only for a CmdSN below ExpCmdSN, or the window and `held` would grow without limit. */
 function widenWindow(session: Session): void {
   session.maxCmdSn = serialAdd(session.maxCmdSn, 1);
 }
 
 function receiveNopOut(session: Session, pdu: Pdu): void {
-  releasePlace(session, pdu.bhs);
+  releaseSlot(session, pdu.bhs);
   const fields = nopOut.fields;
   const tag = fields.initiatorTaskTag.get(pdu.bhs);
   // §11.18.1: a NOP-Out that asks for no answer must be immediate.
@@ -162,7 +157,7 @@ function receiveNopOut(session: Session, pdu: Pdu): void {
     sendReject(session.connection, pdu.bhs, rejectReason.protocolError);
     return;
   }
-  // Without a task tag it answers our ping. That the initiator is alive was noted when it came.
+  // A NOP-Out without a task tag answers our ping. Its arrival has already reset the idle timer.
   if (tag === noTag) return;
   const dataLength = Math.min(pdu.dataLength, session.parameters.initiatorDataBytesMax);
   const values = {
@@ -178,7 +173,7 @@ function receiveNopOut(session: Session, pdu: Pdu): void {
 }
 
 function receiveTextRequest(session: Session, pdu: Pdu): void {
-  releasePlace(session, pdu.bhs);
+  releaseSlot(session, pdu.bhs);
   receiveText(session, pdu);
 }
 
@@ -186,7 +181,7 @@ function receiveTextRequest(session: Session, pdu: Pdu): void {
 const logoutReason = { closeSession: 0, closeConnection: 1, recovery: 2 } as const;
 
 function receiveLogout(session: Session, pdu: Pdu): void {
-  releasePlace(session, pdu.bhs);
+  releaseSlot(session, pdu.bhs);
   const fields = logoutRequest.fields;
   const reason = fields.reason.get(pdu.bhs);
   const tag = fields.initiatorTaskTag.get(pdu.bhs);
@@ -231,6 +226,6 @@ function receiveSnack(session: Session, pdu: Pdu): void {
 }
 
 function receiveUnknown(session: Session, pdu: Pdu): void {
-  if (common.opcode.get(pdu.bhs) < targetOpcodes) releasePlace(session, pdu.bhs);
+  if (common.opcode.get(pdu.bhs) < targetOpcodes) releaseSlot(session, pdu.bhs);
   sendReject(session.connection, pdu.bhs, rejectReason.unsupported);
 }

@@ -24,19 +24,19 @@ import type { TextPair } from "../wire/text-keys.ts";
 import { asyncEvent, sendAsyncMessage } from "./outgoing-pdus.ts";
 
 /**
- * The target's connection and session state diagrams (RFC 7143 §8.1.3, §8.3.3), one line a
- * transition that error recovery level 0 has. Of the initiator's states (S2, S3 waiting) and of
- * those that need recovery (S8 with more than one connection, Q5) there are none here.
+ * The target's connection and session state diagrams (RFC 7143 §8.1.3, §8.3.3), with one row per
+ * transition at error recovery level 0. The initiator's states (S2, S3 waiting) and the recovery
+ * states (S8 with more than one connection, Q5) are not covered.
  */
 type ConnectionState =
-  /** S3, TCP is up and nothing has come; S4, login. */
+  /** S3: TCP is connected and nothing has arrived. S4: in login. */
   | "S3"
   | "S4"
-  /** Logged in, logging out, asked to log out. */
+  /** S5: logged in. S6: logging out. S7: asked to log out. */
   | "S5"
   | "S6"
   | "S7"
-  /** S8: gone, with tasks that have not settled. S1: nothing is left. */
+  /** S8: disconnected, with tasks still running. S1: free. */
   | "S8"
   | "S1";
 type SessionState = "Q1 free" | "Q2 active" | "Q3 logged in" | "Q4 failed";
@@ -45,7 +45,7 @@ interface Scene {
   readonly portalGroup: TestPortalGroup;
   readonly initiator: TestInitiator;
   /** Completes the write that is in flight. */
-  land: () => void;
+  completeWrite: () => void;
 }
 
 const isid = Buffer.from("800000000001", "hex");
@@ -114,7 +114,7 @@ type Line = [
 const transitions: Line[] = [
   ["S3", "T4: a Login Request", reach.S4, "S4", "Q1 free"],
   ["S3", "T6: another PDU", ({ initiator }) => initiator.ping(Buffer.alloc(4)), "S1", "Q1 free"],
-  ["S3", "T6: nothing in time", waitFor(loginTimeoutMs + 1), "S1", "Q1 free"],
+  ["S3", "T6: the login timeout", waitFor(loginTimeoutMs + 1), "S1", "Q1 free"],
   ["S3", "T6: the connection is lost", loseConnection, "S1", "Q1 free"],
   [
     "S4",
@@ -131,13 +131,13 @@ const transitions: Line[] = [
     "S1",
     "Q1 free",
   ],
-  ["S4", "T7: too slow", waitFor(loginTimeoutMs + 1), "S1", "Q1 free"],
+  ["S4", "T7: the login timeout", waitFor(loginTimeoutMs + 1), "S1", "Q1 free"],
   ["S4", "T7: the connection is lost", loseConnection, "S1", "Q1 free"],
   ["S5", "T9: logout", logOut, "S1", "Q1 free"],
   ["S5", "T10: logout with a write in flight", both(startWrite, logOut), "S6", "Q3 logged in"],
   [
     "S5",
-    "T11: logout is asked for",
+    "T11: a logout request from the target",
     ({ portalGroup }) => {
       portalGroup.authority.redirectTo = { address: "192.0.2.7:3260" };
       portalGroup.authority.changed();
@@ -183,12 +183,12 @@ const transitions: Line[] = [
     "S5",
     "Q3 logged in",
   ],
-  ["S6", "T13: the write lands", ({ land }) => land(), "S1", "Q1 free"],
+  ["S6", "T13: the write completes", ({ completeWrite }) => completeWrite(), "S1", "Q1 free"],
   ["S6", "T17: the connection is lost", loseConnection, "S8", "Q4 failed"],
   ["S7", "T9: logout", logOut, "S1", "Q1 free"],
   [
     "S7",
-    "T12: asked for again",
+    "T12: a second logout request",
     ({ initiator }) => {
       sendAsyncMessage(initiator.connection.session!, asyncEvent.logoutRequest, { parameter3: 1 });
     },
@@ -196,13 +196,13 @@ const transitions: Line[] = [
     "Q3 logged in",
   ],
   ["S7", "T16: the connection is lost", loseConnection, "S1", "Q1 free"],
-  ["S7", "T16: it stays too long", waitFor(drainLogoutSeconds * 1000), "S1", "Q1 free"],
+  ["S7", "T16: the logout timeout", waitFor(drainLogoutSeconds * 1000), "S1", "Q1 free"],
 ];
 
 async function connectionState({ portalGroup, initiator }: Scene): Promise<ConnectionState> {
   const { connection } = initiator;
   if (connection.closing !== null) {
-    // The driver closes the socket, at once or once all has gone out.
+    // Close the socket as the driver would, immediately or after flushing.
     connection.outbox.takeBuffers();
     initiator.lose();
     await settled();
@@ -223,10 +223,10 @@ function sessionState({ portalGroup }: Scene): SessionState {
 function openScene(): Scene {
   const volume = new MemoryVolume("disk", 1 << 20);
   const portalGroup = testPortalGroup(memoryDirectory([volume]));
-  const scene: Scene = { portalGroup, initiator: new TestInitiator(portalGroup), land: () => {} };
+  const scene: Scene = { portalGroup, initiator: new TestInitiator(portalGroup), completeWrite: () => {} };
   volume.write = () =>
     new Promise((resolve) => {
-      scene.land = () => resolve({ ok: true });
+      scene.completeWrite = () => resolve({ ok: true });
     });
   return scene;
 }
@@ -241,8 +241,8 @@ for (const [from, event, act, connection, session] of transitions) {
     await settled();
     assert.equal(await connectionState(scene), connection);
     assert.equal(sessionState(scene), session);
-    // Whatever happened, nothing is left behind once all has landed.
-    scene.land();
+    // In every case, no state remains once the write has completed.
+    scene.completeWrite();
     scene.initiator.lose();
     await settled();
     assert.equal(

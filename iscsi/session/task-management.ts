@@ -36,7 +36,7 @@ export const taskManagementAnswer = {
   lunUnknown: 2,
   reassignUnsupported: 4,
   unsupported: 5,
-  /** RFC 7144 §6.2: a query's "yes". */
+  /** RFC 7144 §6.2: the positive response to a query. */
   succeeded: 7,
   rejected: 255,
 } as const;
@@ -56,7 +56,7 @@ interface Request {
 interface FunctionRow {
   /** Whether the request must name an existing logical unit. */
   readonly ofUnit: boolean;
-  /** The iSCSIProtocolLevel from which it exists. */
+  /** The lowest iSCSIProtocolLevel that has this function. */
   readonly level: 1 | 2;
   /** Clears the task sets of all initiators: later requests must wait for its answer. */
   readonly fences?: true;
@@ -88,7 +88,7 @@ const rows: ReadonlyMap<number, FunctionRow> = new Map<number, FunctionRow>([
 
 /** `coldReset` is called once the answer to TARGET COLD RESET is queued. */
 export function manageTasks(session: Session, bhs: Buffer, coldReset: () => void): void {
-  // A copy: the request may have to wait, and must not keep the chunk that it came in.
+  // Copied: the request may have to wait, and must not pin the receive buffer.
   const header = Buffer.from(bhs);
   const row = rows.get(taskManagementRequest.fields.function.get(header));
   session.managementRequests += 1;
@@ -160,8 +160,8 @@ function abortTask(request: Request): void {
     abortTasks([task], () => answer(a.complete));
     return;
   }
-  // §11.6.1: a command that has not arrived, though its turn is before this request's, counts as
-  // received from now on and never takes effect; any other that is not here does not exist.
+  // §11.6.1: a missing command with a CmdSN before this request's is treated as received and never
+  // runs. Any other unknown task gets "task does not exist".
   const missing =
     serialWithin(refCmdSn, session.expCmdSn, session.maxCmdSn) && serialLess(refCmdSn, cmdSn);
   if (!missing) {
@@ -180,7 +180,7 @@ function changeUnit(type: "clearTaskSet" | "reset"): (request: Request) => void 
   return (request) => changeUnits(request, type, [request.at!], () => request.answer(a.complete));
 }
 
-/** Both kinds reset every unit that the initiator sees; the cold one ends the sessions too. */
+/** Warm and cold resets reset every unit of the session. A cold reset also ends the sessions. */
 function resetTarget(request: Request, coldReset?: () => void): void {
   const { session, answer } = request;
   changeUnits(request, "reset", [...session.luns.values()], () => {
@@ -190,9 +190,9 @@ function resetTarget(request: Request, coldReset?: () => void): void {
 }
 
 /**
- * Changes the shared state of units, which ends tasks at all portals. Calls `settled` when none of
- * them can have an effect any more. If the cluster is unavailable, the function is rejected
- * (§11.6.1), so that the initiator tries again.
+ * Changes the shared state of units, which aborts tasks at all portals. Calls `settled` when no
+ * such task can have an effect any more. If the cluster is unavailable, the request is rejected
+ * (§11.6.1), so that the initiator retries.
  */
 function changeUnits(
   request: Request,
@@ -222,7 +222,7 @@ function queryTaskSet({ session, at, answer }: Request): void {
   answer(some ? a.succeeded : a.complete);
 }
 
-/** RFC 7144 §6.1, SAM-5 §7.6: the same as a lost session, at every unit of it. */
+/** RFC 7144 §6.1, SAM-5 §7.6: acts like a lost session at each of the session's units. */
 function resetNexus({ session, answer }: Request): void {
   const released = [...session.luns.values()].map(({ unit, nexus }) => {
     queueAttention(nexus, sense.nexusLost);
@@ -237,7 +237,7 @@ function resetNexus({ session, answer }: Request): void {
   });
 }
 
-/** SAM-5 §7.9: the next unit attention, and whether others wait behind it (UADE depth). */
+/** SAM-5 §7.9: reports the next unit attention, and whether more are queued (UADE depth). */
 function queryAsynchronousEvent({ at, answer }: Request): void {
   const [first, second] = at!.nexus.attentions;
   if (first === undefined) {

@@ -22,7 +22,7 @@ function send(initiator: TestInitiator, text: string, fields: object = {}): void
   initiator.send(textRequest, values, Buffer.from(text));
 }
 
-test("a text request may be cut into parts anywhere", () => {
+test("a text request may be split into parts at any byte", () => {
   const initiator = discovery();
   send(initiator, "SendTar", { continue: true, final: false });
   const more = initiator.takeAnswer(textResponse);
@@ -76,7 +76,7 @@ for (const [what, text, fields, reason] of [
   });
 }
 
-test("text is rejected until the whole answer has been fetched", () => {
+test("new text is rejected until the initiator has fetched the whole response", () => {
   const initiator = discovery(60, "512");
   send(initiator, "SendTargets=All\0");
   const { targetTransferTag } = initiator.takeAnswer(textResponse).values;

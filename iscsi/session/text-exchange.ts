@@ -39,7 +39,7 @@ function answerRequest(session: Session, pdu: Pdu): number | null {
   if (exchange.bytes > textBytesMax || exchange.requests > textRequestsMax) {
     return rejectReason.protocolError;
   }
-  // Copied, so that it does not keep the chunk that it came in.
+  // Copied, so that it does not pin the receive buffer.
   for (const part of pdu.data) exchange.parts.push(Buffer.from(part));
   if (continues) {
     exchange.tag = nextTransferTag(session);

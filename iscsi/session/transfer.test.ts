@@ -85,7 +85,7 @@ test("a write takes immediate, unsolicited and solicited data, in that order", a
   assert.deepEqual(back.data, data);
 });
 
-test("Data-In is cut by the initiator's limits, with the status in the last PDU", async () => {
+test("Data-In is split at the initiator's limits, with the status in the last PDU", async () => {
   const { initiator } = await attach([
     ["MaxRecvDataSegmentLength", "1024"],
     ["MaxBurstLength", "2560"],
@@ -135,7 +135,7 @@ test("responses have overflow and underflow residuals", async () => {
   assert.equal(senseText(partial.sense), "5/0e/03");
 });
 
-test("data that break the negotiated rules end only their own command", async () => {
+test("data that break the negotiated rules fail only their own command", async () => {
   const { initiator } = await attach([
     ["InitialR2T", "Yes"],
     ["ImmediateData", "No"],
@@ -154,13 +154,13 @@ test("data that break the negotiated rules end only their own command", async ()
   assert.equal((await initiator.read(testUnitReady, 0)).status, 0);
 });
 
-test("a write announced as a read is refused, and no data are asked for", async () => {
+test("a write flagged as a read is refused without an R2T", async () => {
   const { initiator } = await attach();
   const outcome = await initiator.read(write10(0, 1), 512);
   assert.equal(senseText(outcome.sense), "5/0e/03");
 });
 
-test("more data than negotiated or asked for are refused", async () => {
+test("Data-Out beyond the negotiated or requested length is refused", async () => {
   const { initiator } = await attach([
     ["InitialR2T", "No"],
     ["FirstBurstLength", "1024"],
@@ -219,7 +219,7 @@ test("commands wait when a session's data would exceed its memory", async () => 
   }
   assert.equal(finish.length, sessionDataBytesMax / transferBytesMax);
   finish[0]!();
-  // Its place is free when its data have gone out, in several turns.
+  // The command's memory is freed once its data have been sent, which takes several turns.
   for (let turn = 0; turn <= transferBytesMax / dataInTurnBytesMax; turn += 1) await settled();
   assert.equal(finish.length, sessionDataBytesMax / transferBytesMax + 1);
 });
@@ -246,7 +246,7 @@ test("a read of many Data-In PDUs is sent in several turns and can be aborted", 
   const counts: number[] = [];
   let data: Answer[] = [];
   while (data.at(-1)?.values.hasStatus !== true) {
-    // Others are served in between.
+    // Other requests are served between the turns.
     initiator.ping(Buffer.alloc(0));
     const answers = initiator.takeAnswers();
     assert.equal(answers.at(-1)!.opcode, nopIn.opcode);

@@ -6,7 +6,7 @@ import type { Pdu } from "../wire/pdu-stream.ts";
 import { nextTransferTag } from "./outgoing-pdus.ts";
 import type { ScsiTask } from "./session-state.ts";
 
-/** How a command gets its data: R2T asks for them, Data-Out brings them (RFC 7143 §4.2.5). */
+/** Collects a command's write data: R2Ts request it, Data-Out delivers it (RFC 7143 §4.2.5). */
 
 /** How much Data-Out the command will get. */
 export function collectedBytes(task: ScsiTask): number {
@@ -67,9 +67,8 @@ function acceptData(task: ScsiTask, pdu: Pdu, endOffsetMax: number): Sense | nul
 }
 
 /**
- * Keeps received bytes where they are, unless the chunk that they came in is much larger and would
- * stay in memory with them: then they are copied. `missingBytes`: how much is still to come, with
- * these.
+ * Keeps received bytes in place, unless they would pin a much larger receive buffer: then they are
+ * copied. `missingBytes` is the length still to be collected, including this slice.
  */
 function keepData(task: ScsiTask, slice: Buffer, missingBytes: number): void {
   task.dataOutBytes += slice.length;

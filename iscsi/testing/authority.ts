@@ -3,8 +3,8 @@ import type { Authority, Proof, TargetView } from "../login/authority.ts";
 import { openAuthority } from "../login/open-authority.ts";
 
 /**
- * An authority that tests can change: everybody may use every volume of a directory until a test
- * says something else. `changed` tells the portal.
+ * An authority that tests can change. By default every initiator may use every volume of the
+ * directory. Call `changed` to notify the portal.
  */
 export class TestAuthority implements Authority {
   readonly #open: Authority;
@@ -17,7 +17,7 @@ export class TestAuthority implements Authority {
   readonly proofs = new Map<string, Proof>();
   /** How all other initiators must authenticate. */
   proofOfOthers: Proof = { method: "none" };
-  /** Initiator ports that used deleted volumes, each with the volume's name behind a space. */
+  /** Initiator ports that used deleted volumes, each as "PORT VOLUME_NAME". */
   readonly orphans = new Set<string>();
   redirectTo: { address: string } | null = null;
   ready = true;

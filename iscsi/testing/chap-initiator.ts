@@ -51,7 +51,7 @@ export class ChapInitiator extends TestInitiator {
     return { status: (values.statusClass << 8) | values.statusDetail, values, text };
   }
 
-  /** Goes on until the challenge has come. */
+  /** Runs the login up to the target's challenge. */
   challenged(algorithms = "8,7,6,5") {
     const first = this.ask([...this.who, ["AuthMethod", "CHAP,None"]]);
     assert.equal(first.text.get("AuthMethod"), "CHAP");

@@ -55,7 +55,7 @@ export class ManualClock implements Clock {
     setImmediate(action);
   }
 
-  /** Lets time pass, and runs what was due by then. */
+  /** Advances the clock and runs the timers that are due. */
   advance(ms: number): void {
     this.ms += ms;
     const due = this.#due.filter((timer) => timer.atMs <= this.ms);
@@ -253,7 +253,7 @@ export class TestInitiator {
     assert.equal(senseText(sense), "6/29/00");
   }
 
-  /** REPORT TARGET PORT GROUPS: hosts ask this, and are told of changes from then on. */
+  /** Sends REPORT TARGET PORT GROUPS, which subscribes the session to unit attentions. */
   async askPortGroups(): Promise<void> {
     const cdb = Buffer.from("a30a00000000000001000000", "hex");
     assert.equal((await this.read(cdb, 256)).status, 0);
@@ -298,7 +298,7 @@ export function senseText(sense: Buffer | null): string {
   return `${(sense[2]! & 0xf).toString(16)}/${hex(sense[12]!)}/${hex(sense[13]!)}`;
 }
 
-/** Waits until everything that is ready has run. */
+/** Waits one turn of the event loop, so that pending callbacks run. */
 export function settled(): Promise<void> {
   return new Promise((resolve) => setImmediate(resolve));
 }

@@ -21,22 +21,22 @@ import type {
 export const wwnOf = (uuid: string) => newWwn("", uuid, 1);
 
 /**
- * A thin volume in memory, for tests alone: grains are made when they are written and dropped when
- * they are unmapped as a whole. `fault`, when set, is what every operation ends with.
+ * A thin in-memory volume for tests. Grains are allocated on write and freed when fully unmapped.
+ * While `fault` is set, every operation fails with it.
  */
 export class MemoryVolume implements Volume {
   info: VolumeInfo;
   fault: VolumeFault | null = null;
-  /** What `space` answers. */
+  /** The result of `space()`. */
   spaceNow: VolumeSpace = {
     usedBytes: 0,
     freeBytes: 2 ** 40,
     poolUsedBytes: 0,
     poolBytes: 2 ** 41,
   };
-  /** What `ports` answers. */
+  /** The result of `ports()`. */
   portsNow: VolumePort[] = [{ targetPort: 1, state: "optimized" }];
-  /** Whether a sanitize that was started ends at once. */
+  /** Whether a sanitize completes automatically. */
   sanitizes = true;
   /** Volumes that `copyFrom` may name besides this one. */
   readonly others = new Map<string, MemoryVolume>();
@@ -170,7 +170,7 @@ export class MemoryVolume implements Volume {
     const holes = await from.allocation(source.offsetBytes, lengthBytes, Number.MAX_SAFE_INTEGER);
     const done = await this.write(offsetBytes, [Buffer.concat(bytes.buffers)], task);
     if (!done.ok || !holes.ok) return done;
-    // Where nothing was written in the source, nothing is in the copy.
+    // Holes in the source stay holes in the copy.
     let at = offsetBytes;
     for (const { lengthBytes: runBytes, mapped } of holes.runs) {
       if (!mapped) await this.unmap(at, runBytes);

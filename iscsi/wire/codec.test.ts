@@ -21,8 +21,8 @@ import {
 import { type Pdu, PduStream } from "./pdu-stream.ts";
 import { serialAdd, serialLess, serialWithin } from "./serial32.ts";
 
-test("CRC32C of RFC 3720's examples", () => {
-  // RFC 3720 B.4 prints the digests as their bytes stand on the wire.
+test("CRC32C matches the examples of RFC 3720", () => {
+  // RFC 3720 B.4 prints the digests in wire byte order.
   assert.equal(crc32c(Buffer.alloc(32)), 0x8a9136aa);
   assert.equal(crc32c(Buffer.alloc(32, 0xff)), 0x62a8ab43);
   assert.equal(crc32c(Buffer.from(Array.from({ length: 32 }, (_, at) => at))), 0x46dd794e);
@@ -66,7 +66,7 @@ for (const [name, layout] of Object.entries(layouts) as [string, Layout][]) {
   });
 }
 
-test("a SCSI command as RFC 7143 §11.3 lays it out", () => {
+test("a SCSI command is encoded as RFC 7143 §11.3 specifies", () => {
   const bhs = Buffer.alloc(bhsBytes);
   encode(
     scsiCommand,
@@ -119,7 +119,7 @@ interface Sent {
   tag: number;
 }
 
-/** The events of a stream whose bytes arrive in pieces of the given sizes. */
+/** Feeds `bytes` to the stream in pieces of the given sizes, and returns the parsed PDUs. */
 function received(stream: PduStream, bytes: Buffer, sizes: readonly number[]): Sent[] {
   const found: Sent[] = [];
   for (let at = 0, turn = 0; at < bytes.length; turn += 1) {
@@ -143,10 +143,7 @@ function* wholePdus(stream: PduStream): Generator<Pdu> {
   }
 }
 
-/**
- * The same of bytes that are received where the stream wants them, as many at a time as there is
- * space.
- */
+/** Like `received`, but writes the bytes into the stream's own receive buffers. */
 function receivedInPlace(stream: PduStream, bytes: Buffer, sizes: readonly number[]): Pdu[] {
   const found: Pdu[] = [];
   for (let at = 0, turn = 0; at < bytes.length; turn += 1) {
@@ -160,7 +157,7 @@ function receivedInPlace(stream: PduStream, bytes: Buffer, sizes: readonly numbe
   return found;
 }
 
-test("large data are received into memory of their own, which can be given back", () => {
+test("large data segments are received into their own memory, which can be released", () => {
   const length = fc.oneof(fc.nat(700), fc.integer({ min: lentBytesMin - 5, max: 200_000 }));
   const sizes = fc.array(fc.oneof(fc.integer({ min: 1, max: 300 }), fc.nat(150_000)), {
     minLength: 1,
@@ -197,7 +194,7 @@ test("large data are received into memory of their own, which can be given back"
   );
 });
 
-test("a stream may be cut anywhere", () => {
+test("PDUs parse correctly wherever the byte stream is split", () => {
   const pdus = fc.array(
     fc.record(
       {
@@ -244,7 +241,7 @@ test("digests detect any flipped bit", () => {
   }
 });
 
-test("more data or header segments than declared are faults", () => {
+test("a PDU with oversized data or header segments is reported as a fault", () => {
   const stream = new PduStream();
   stream.dataBytesMax = 512;
   const bhs = Buffer.alloc(bhsBytes);
@@ -260,7 +257,7 @@ test("more data or header segments than declared are faults", () => {
   assert(second !== null && !second.ok && second.fault.code === "ahs_too_long");
 });
 
-test("the outbox keeps the order of small data, which it copies, and large data", () => {
+test("the outbox preserves PDU order across copied small and uncopied large data", () => {
   const outbox = new Outbox();
   // Enough to need a second slab of headers.
   const sizes = [0, 1, 255, 256, 257, 5000, 3, 0, 20_000];

@@ -1,8 +1,8 @@
 import { crc32c as crc32cNative } from "@node-rs/crc32";
 
 /**
- * CRC32C (Castagnoli, RFC 7143 §13.1). Short inputs, such as headers, are summed here, eight bytes
- * at a time with eight tables: a call of native code would cost more than the work.
+ * CRC32C (Castagnoli, RFC 7143 §13.1). Short inputs, such as headers, are computed here with
+ * slicing-by-8, because a native call would cost more than the computation.
  */
 
 const nativeFromBytes = 192;

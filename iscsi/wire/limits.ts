@@ -7,19 +7,16 @@ import {
   readBytesMax,
 } from "../../brick/volume/limits.ts";
 
-/** Every bound of the iSCSI target. Times are in milliseconds. */
+/** All limits of the iSCSI target. Times are in milliseconds. */
 
 /**
  * Memory of one idle connection: some 25 KiB were measured. How many connections a portal accepts
  * follows from the memory and open files of its process (connection-limits.ts).
  */
 export const idleConnectionBytes = 32 * KiB;
-/**
- * The other file descriptors are for the brick's files, its connections to other bricks and its
- * API.
- */
+/** Share of file descriptors for iSCSI. The rest are for the brick's files, peers and API. */
 export const openFilesShare = 1 / 2;
-/** A TSIH has 16 bits, and 0 is none. */
+/** A TSIH has 16 bits, and 0 is reserved. */
 export const connectionsMax = 0xffff;
 /** Share of the connections that may log in, discover targets or be closing. */
 export const transientShare = 1 / 4;
@@ -27,25 +24,23 @@ export const transientShare = 1 / 4;
 export const hostShareMax = 3 / 4;
 export const loginTimeoutMs = 15_000;
 export const loginRequestsMax = 64;
-/**
- * Login text that we send in one PDU: the limit of RFC 7143 §13.12 before anything is negotiated.
- */
+/** Login text that we send in one PDU: the default limit of RFC 7143 §13.12. */
 export const loginAnswerBytesMax = 8 * KiB;
 /**
- * Pauses between proofs of one initiator name from one address. The first failures cause none; then
- * the pause doubles with each failure, up to the maximum.
+ * Delays between CHAP attempts of one initiator name from one address. The first failures cause no
+ * delay; then it doubles with each failure, up to the maximum.
  */
 export const loginPenaltyFreeFailures = 3;
 export const loginPenaltyMs = 25;
 export const loginPenaltyMsMax = 400;
-/** A proof that would have to wait longer is refused. */
+/** A CHAP attempt that would have to wait longer is refused. */
 export const loginWaitMsMax = 800;
 export const loginPenaltyForgottenMs = 60_000;
 export const loginPenaltiesMax = 4096;
-/** Log lines about refused logins. */
+/** Rate limit for log lines about refused logins. */
 export const auditBurst = 32;
 export const auditLinesPerSecond = 4;
-/** An initiator does not see further LUNs. */
+/** LUNs beyond this count are hidden from the initiator. */
 export const lunsPerSessionMax = 1024;
 /** Retries to release the RESERVE(6) of a lost nexus. */
 export const nexusLossRetriesMax = 60;
@@ -77,39 +72,35 @@ export const outstandingR2tMax = 8;
 /** Commands of a session that may be unanswered at a time. */
 export const commandWindow = 128;
 export const immediateTasksMax = 16;
-/** Data of a request, other than a command, that waits because a CmdSN before it is missing. */
+/** Data allowed in a non-command request that is held because an earlier CmdSN is missing. */
 export const heldDataBytesMax = 8 * KiB;
-/** Data of a session's running commands. A single command always runs, however large. */
+/** Memory for a session's running commands. A single command always runs, however large. */
 export const sessionDataBytesMax = 64 * MiB;
-/** Buffer of a busy connection for everything but large data, which have memory of their own. */
+/** Receive buffer of a busy connection. Large data segments get their own memory instead. */
 export const receiveSlabBytes = 64 * KiB;
-/** The same for a connection that has received less than this in the last second. */
+/** Receive buffer of a connection that received less than this in the last second. */
 export const quietSlabBytes = 8 * KiB;
-/** What is read behind large data, to find the next header. */
+/** How much is read after a large data segment, to find the next header. */
 export const peekBytes = 4 * KiB;
 assert(quietSlabBytes > peekBytes);
-/**
- * Received data stay in the chunk that they came in unless it is more than this many times larger.
- */
+/** Received data stay in their receive buffer unless it is more than this many times their size. */
 export const chunkShareMax = 16;
-/** Otherwise they are copied into buffers of this size. */
+/** Size of the buffers into which small pieces of Data-Out are copied. */
 export const gatherBytes = 64 * KiB;
-/**
- * Unsent bytes in a socket's queue. Above this, nothing is read from it and no command is started.
- */
+/** Back-pressure: with more unsent bytes on a socket, reading pauses and no command starts. */
 export const unsentBytesMax = 16 * MiB;
 
 /** Data-In of one command in one turn of the event loop. Other commands are served in between. */
 export const dataInTurnPdusMax = 2048;
 export const dataInTurnBytesMax = 4 * MiB;
 
-/** Data of one command. Initiators read this limit in VPD page B0. */
+/** Maximum transfer length of one command, reported in VPD page B0. */
 export const transferBytesMax = 32 * MiB;
 assert(transferBytesMax <= readBytesMax);
 export const unmapBlocksMax = 0x10_0000;
 export const unmapDescriptorsMax = 256;
 export const writeSameBlocksMax = 0x2_0000;
-/** The length field has one byte. */
+/** The length field of COMPARE AND WRITE has one byte. */
 export const compareAndWriteBlocksMax = 0xff;
 assert(compareAndWriteBlocksMax * 512 <= compareBytesMax);
 export const atomicBlocksMax = atomicBytesMax / sectorBytes;
@@ -123,18 +114,15 @@ export const copiesPerSessionMax = 16;
 export const portGroupListBytesMax = 8 * KiB;
 /** How long an initiator should wait for a change of access state to finish. */
 export const portTransitionSeconds = 30;
-/** Commands that touch more than they are sent, such as VERIFY, work in steps of this size. */
+/** Commands that access more data than they transfer, such as VERIFY, use steps of this size. */
 export const stepBytesMax = 1 * MiB;
-/** Range that one GET LBA STATUS looks at. A descriptor can count this many blocks. */
+/** The range that one GET LBA STATUS scans. Its block count fits in one descriptor. */
 export const allocationBytesMax = 1 * TiB;
 export const allocationRunsMax = 1024;
 /** Initiators are warned when the free space falls to this share of the pool. */
 export const softThresholdShare = 0.2;
 /** Ports and free space are checked once in this many reads and writes. */
 export const conditionCheckCommands = 16;
-/**
- * Parameter list of PERSISTENT RESERVE OUT. It has space for some thirty initiator ports
- * (SPEC_I_PT).
- */
+/** Parameter list of PERSISTENT RESERVE OUT: enough for about 30 initiator ports (SPEC_I_PT). */
 export const reservationListBytesMax = 8 * KiB;
 export const unitAttentionsMax = 8;

@@ -3,17 +3,14 @@ import { bhsBytes, common, encode, type Field, type Layout, type Values } from "
 
 /** Holds the responses to a full command window. */
 const slabBytes = 8 * 1024;
-/** What one PDU without data needs in the slab at most: header, padding, two digests. */
+/** The most that a PDU without data needs in the slab: header, padding and two digests. */
 const reserveBytes = bhsBytes + 12;
-/**
- * Data up to this size are copied behind their header: that costs less than one more buffer to
- * write.
- */
+/** Data up to this size are copied after their header, which is cheaper than an extra buffer. */
 const copyBytesMax = 256;
 
 /**
- * PDUs that wait to be sent, as buffers for one gathered write. Headers are laid one behind the
- * other in a slab, so that consecutive responses without data are one buffer. Data are not copied.
+ * PDUs that wait to be sent, as buffers for one gathered write. Headers are packed into a slab, so
+ * that consecutive responses without data form one buffer. Large data are not copied.
  */
 export class Outbox {
   headerDigest = false;
@@ -56,7 +53,7 @@ export class Outbox {
     return taken;
   }
 
-  /** The callbacks for when the buffers taken last have been sent. */
+  /** The callbacks to run once the result of the last `takeBuffers` has been sent. */
   takeSentCallbacks(): (() => void)[] {
     const taken = this.#whenSent;
     this.#whenSent = [];

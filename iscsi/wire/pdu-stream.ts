@@ -17,7 +17,7 @@ export interface Pdu {
   /** The data segment in order, without padding. */
   data: Buffer[];
   dataLength: number;
-  /** The data are one buffer with memory of its own, to be given back (lent-memory.ts). */
+  /** True if the data are one buffer of lent memory, which must be returned (lent-memory.ts). */
   lent: boolean;
 }
 
@@ -26,7 +26,7 @@ export type PduFault =
   | { code: "header_digest" }
   /** Only the data are damaged: reject the PDU and read on. */
   | { code: "data_digest"; pdu: Pdu }
-  /** More than we have declared: close the connection. */
+  /** The data exceed our declared limit: close the connection. */
   | { code: "data_too_long"; bhs: Buffer; lengthBytes: number; limitBytes: number }
   | { code: "ahs_too_long"; bhs: Buffer; lengthBytes: number };
 
@@ -50,7 +50,7 @@ export class PduStream {
   #chunk: Buffer = Buffer.alloc(0);
   #at = 0;
   #phase: "header" | "data" | "trailer" = "header";
-  /** The part of a header or trailer that has come so far. */
+  /** The part of a header or trailer received so far. */
   readonly #partial = Buffer.alloc(bhsBytes + ahsBytesMax + digestBytes);
   #partialBytes = 0;
   #pdu: Pdu = { bhs: this.#partial, ahs: null, data: [], dataLength: 0, lent: false };
@@ -60,11 +60,11 @@ export class PduStream {
   #slab: Buffer = Buffer.alloc(0);
   #slabAt = 0;
   #readsLittle = false;
-  /** Idle connections are many, so each gets a smaller slab. */
+  /** Idle connections get a smaller slab, because there can be many of them. */
   #isIdle = true;
   #receivedBytes = 0;
 
-  /** Where to put the next bytes; `received` is called afterwards. Never empty. */
+  /** The buffer for the next socket read, never empty. Call `received` after the read. */
   receiveBuffer(): Buffer {
     if (this.#largeData !== null)
       return this.#largeData.subarray(this.#largeData.length - this.#dataMissing);
@@ -96,15 +96,15 @@ export class PduStream {
     this.push(this.#slab.subarray(this.#slabAt - count, this.#slabAt));
   }
 
-  /** Adds a chunk. `next` must have returned every PDU of the chunk before. */
+  /** Adds a chunk. `next` must already have returned every PDU of the previous chunk. */
   push(chunk: Buffer): void {
     this.#chunk = chunk;
     this.#at = 0;
   }
 
   /**
-   * The next whole PDU, or null when more bytes are needed. Only a data digest fault can be
-   * followed by more.
+   * The next complete PDU, or null if more bytes are needed. Only data digest faults are
+   * recoverable.
    */
   next(): PduEvent | null {
     for (;;) {
@@ -122,7 +122,7 @@ export class PduStream {
     }
   }
 
-  /** undefined: the header is whole. null: more bytes are needed. */
+  /** Returns undefined if the header is complete, and null if more bytes are needed. */
   #readHeader(): PduFault | null | undefined {
     const bhs = this.#gather(bhsBytes);
     if (bhs === null) return null;
@@ -172,7 +172,7 @@ export class PduStream {
         );
       } else if (end > this.#at) {
         const slice = this.#chunk.subarray(this.#at, end);
-        // Mostly there is one slice. An array that grows by `push` takes memory for seventeen.
+        // There is usually one slice, and `push` on an empty array allocates 17 elements.
         if (this.#pdu.data.length === 0) this.#pdu.data = [slice];
         else this.#pdu.data.push(slice);
       }
@@ -180,8 +180,7 @@ export class PduStream {
       this.#at = end;
     }
     if (this.#dataMissing > 0) return false;
-    // Large data are often followed by more: of these, little should come into the slab and be
-    // copied.
+    // Another large segment often follows, so read little into the slab to minimize copying.
     this.#readsLittle = this.#largeData !== null;
     this.#largeData = null;
     this.#phase = "trailer";
@@ -210,7 +209,7 @@ export class PduStream {
     return { ok: true, pdu: this.#pdu };
   }
 
-  /** The next `length` bytes in one piece, not yet consumed; null when they have not all come. */
+  /** Peeks at the next `length` bytes as one buffer. Null if they have not all arrived. */
   #gather(length: number): Buffer | null {
     const here = this.#chunk.length - this.#at;
     if (this.#partialBytes === 0 && here >= length) {

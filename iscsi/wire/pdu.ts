@@ -57,7 +57,7 @@ function flag(at: number, mask: number): Field<boolean> {
   };
 }
 
-/** A number in the adjacent bits of one byte. */
+/** A bit field within one byte. */
 function bits(at: number, mask: number): Field<number> {
   const shift = 31 - Math.clz32(mask & -mask);
   return {

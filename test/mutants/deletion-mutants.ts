@@ -72,14 +72,14 @@ export const deletionMutants: readonly Mutant[] = [
       file: "iscsi/session/session-luns.ts",
       text: "if ((places.get(lun) ?? info.wwn) !== info.wwn) volumes.delete(lun);",
       instead: "if ((places.get(lun) ?? info.wwn) === null) volumes.delete(lun);",
-      scenario: "a session never writes to a volume that has the name of its own",
+      scenario: "a session never writes to a new volume that took the name of its deleted one",
     },
     {
       name: "an initiator that lost its volume logs in to the next one",
       file: "iscsi/session/session-luns.ts",
       text: "    if (portalGroup.authority.isOrphaned(port, name, identity.targetName)) continue;\n",
       instead: "",
-      scenario: "an initiator port that lost its volume does not get into its successor",
+      scenario: "a port that used a deleted volume cannot log in to a new volume of that name",
     },
   ]),
 ];

@@ -9,7 +9,7 @@ const abandoned = [
       file: "iscsi/target-io.ts",
       text: "fd === null || isSocketClosedByPeer(fd)",
       instead: "fd === null",
-      scenario: "a write that lies in the socket before a reset is not run",
+      scenario: "a write still unread in the socket when the host resets it is not run",
     },
   ]),
   ...inFile("test/sim/rules/abandoned-write.test.ts", [

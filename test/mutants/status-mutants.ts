@@ -158,7 +158,7 @@ export const statusMutants: readonly Mutant[] = [
       file: "iscsi/connection.ts",
       text: "connection.login!.mayBeBehind = !isCurrent;",
       instead: "",
-      scenario: "a portal that may be behind refuses nobody for good, and all alike",
+      scenario: "a portal with possibly stale access rules makes every refusal retryable",
     },
   ]),
   ...inFile("test/sim/starvation.test.ts", [

@@ -13,9 +13,7 @@ import { MemoryVolume, memoryDirectory } from "../../testing/memory-volume.ts";
 export const sizeBytes = 4 << 20;
 export const blocks = sizeBytes / 512;
 
-/**
- * One volume and two hosts that are logged in to it. Their first unit attentions have been cleared.
- */
+/** One volume and two logged-in hosts whose initial unit attentions have been cleared. */
 export async function attachTwo(volume = new MemoryVolume("disk", sizeBytes)) {
   const portalGroup = testPortalGroup(memoryDirectory([volume]));
   const first = new TestInitiator(portalGroup);
@@ -53,12 +51,10 @@ export function expectConflict(outcome: CommandOutcome): void {
   assert.equal(outcome.status, 0x18);
 }
 
-/**
- * The byte of the CDB ("c2") or of the parameter list ("p20.3": and its bit) that sense points at.
- */
+/** Formats the sense data's field pointer: "c2" is CDB byte 2, "p20.3" parameter byte 20, bit 3. */
 export function fieldPointer({ sense }: CommandOutcome): string {
   assert(sense !== null && (sense[15]! & 0x80) !== 0, "no field pointer");
-  const place = (sense[15]! & 0x40) === 0 ? "p" : "c";
+  const source = (sense[15]! & 0x40) === 0 ? "p" : "c";
   const bit = (sense[15]! & 0x08) === 0 ? "" : `.${sense[15]! & 7}`;
-  return `${place}${sense.readUInt16BE(16)}${bit}`;
+  return `${source}${sense.readUInt16BE(16)}${bit}`;
 }
