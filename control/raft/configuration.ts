@@ -14,12 +14,12 @@ export function members(configuration: Configuration): BrickNumber[] {
   return [...configuration.voters, ...configuration.learners];
 }
 
-/** How many voters are a majority. */
+/** The number of voters that form a majority. */
 export function quorumSize(configuration: Configuration): number {
   return Math.floor(configuration.voters.length / 2) + 1;
 }
 
-/** The greatest number that a majority of the voters reaches. */
+/** The greatest value that a majority of the voters has reached. */
 export function quorumValue(
   configuration: Configuration,
   numberOf: (voter: BrickNumber) => number,
@@ -47,13 +47,13 @@ export function changeConfiguration(
   return { ok: true, configuration: { ...changed.configuration, expelled } };
 }
 
-/** The configuration of a forced quorum: `self` votes alone, and the other survivors learn. */
+/** The configuration of a forced quorum: `self` is the only voter, other survivors are learners. */
 export function forcedConfiguration(
   before: Configuration,
   self: BrickNumber,
   { survivors, lost }: { survivors: readonly BrickNumber[]; lost: readonly BrickNumber[] },
 ): Configuration {
-  const all = new Set([...(before.expelled ?? []), ...lost].filter((one) => one <= brickNumberMax));
+  const all = new Set([...(before.expelled ?? []), ...lost].filter((brick) => brick <= brickNumberMax));
   // Beyond the limit, the bricks that were expelled longest ago are forgotten.
   const expelled = [...all].slice(-raftLimits.membersMax).sort((a, b) => a - b);
   return { voters: [self], learners: without(survivors, self).sort((a, b) => a - b), expelled };
@@ -127,7 +127,7 @@ export function encodeConfiguration({ voters, learners, expelled = [] }: Configu
   return out;
 }
 
-/** null when the bytes are no configuration. */
+/** Null if the bytes are not a valid configuration. */
 export function decodeConfiguration(bytes: Buffer): Configuration | null {
   if (bytes.length < 6 || bytes[0] !== configurationVersion || bytes[1] !== 0) return null;
   const voterCount = bytes.readUInt16BE(2);

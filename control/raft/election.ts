@@ -8,8 +8,8 @@ import { becomeLeader } from "./replication.ts";
 import { becomeFollower, enterTerm, isSticky } from "./roles.ts";
 
 /**
- * Pre-vote (thesis, section 9.6): asks whether an election could be won before it raises the term,
- * so that a server that was cut off does not depose the leader when it returns.
+ * Pre-vote (thesis, section 9.6): checks that an election could be won before raising the term, so
+ * that a partitioned server does not depose the leader when it reconnects.
  */
 export function startPreVote(raft: Raft): void {
   assert(mayStand(raft));
@@ -29,7 +29,7 @@ export function startElection(raft: Raft, transfer: boolean): void {
   assert(mayStand(raft));
   becomeFollower(raft, raft.term, 0);
   enterTerm(raft, raft.term + 1, raft.self);
-  // Its own vote is counted by countOwnVote, once it is durable.
+  // The candidate's own vote is counted by countOwnVote, once it is durable.
   raft.role = { name: "candidate", granted: new Set(), transfer };
   resetElectionTimer(raft);
   const { lastIndex, lastTerm } = raft.log;
@@ -61,7 +61,7 @@ function countPreVotes(raft: Raft): void {
   if (raft.role.granted.size >= quorumSize(configurationOf(raft))) startElection(raft, false);
 }
 
-/** The terms are equal here: a lower one was refused, a higher one was entered. */
+/** The terms are equal here: the caller has refused a lower term or adopted a higher one. */
 export function receiveVote(raft: Raft, from: BrickNumber, message: Vote): void {
   // Raft figure 2: "If votedFor is null or candidateId, and candidate's log is at least as
   // up-to-date as receiver's log, grant vote".
@@ -81,7 +81,7 @@ export function receiveVoteReply(raft: Raft, from: BrickNumber, message: VoteRep
   countVotes(raft);
 }
 
-/** Called when the store has done something: a candidate's own vote counts once it is durable. */
+/** Called after each flush of the store: a candidate's own vote counts once it is durable. */
 export function countOwnVote(raft: Raft): void {
   if (raft.role.name !== "candidate" || !isHardStateDurable(raft.outbox)) return;
   if (isVoter(configurationOf(raft), raft.self)) raft.role.granted.add(raft.self);
@@ -90,7 +90,7 @@ export function countOwnVote(raft: Raft): void {
 
 function countVotes(raft: Raft): void {
   assert(raft.role.name === "candidate");
-  // A leader's messages rest on its term being durable: others' votes alone do not suffice.
+  // A leader sends without waiting for the store, so its term must be durable before it leads.
   const won = raft.role.granted.size >= quorumSize(configurationOf(raft));
   if (won && isHardStateDurable(raft.outbox)) becomeLeader(raft);
 }

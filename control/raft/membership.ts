@@ -5,7 +5,7 @@ import type { MembershipChange, RejectFault } from "./raft-types.ts";
 import { appendAsLeader, syncPeers } from "./replication.ts";
 import { becomeFollower } from "./roles.ts";
 
-/** Begins a single-server change (thesis, chapter 4). It rules as soon as it is in the log. */
+/** Begins a single-server change (thesis, chapter 4). It takes effect once it is in the log. */
 export function takeMembershipChange(raft: Raft, id: number, change: MembershipChange): void {
   const { role } = raft;
   if (role.name !== "leader") {
@@ -42,7 +42,7 @@ function reject(raft: Raft, id: number, fault: RejectFault): void {
   raft.effects.push({ type: "rejected", id, fault });
 }
 
-/** A voter that must first fetch the log would only make majorities harder to reach. */
+/** Only caught-up learners are promoted: a lagging voter makes a quorum harder to reach. */
 function hasCaughtUp(raft: Raft, leader: Leader, brick: number): boolean {
   const peer = leader.peers.get(brick);
   if (peer === undefined) return false;
@@ -51,7 +51,7 @@ function hasCaughtUp(raft: Raft, leader: Leader, brick: number): boolean {
   return near && peer.matchIndex > 0 && silentMs <= raft.timing.electionTimeoutMsMin;
 }
 
-/** Thesis, section 4.2.2: a leader without a vote leads until the change that took it commits. */
+/** Thesis, section 4.2.2: a removed or demoted leader steps down once that change is committed. */
 export function leaveIfNoVoter(raft: Raft, leader: Leader): void {
   const { index, configuration } = raft.configurations.at(-1)!;
   if (isVoter(configuration, raft.self) || index > raft.commitIndex) return;

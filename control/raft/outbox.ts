@@ -4,22 +4,22 @@ import { raftLimits } from "./raft-limits.ts";
 import type { Entry, HardState, RaftEffect, RaftMessage, Snapshot } from "./raft-types.ts";
 
 /**
- * Everything that a server sends or gives to its store passes here. A message that promises
- * something is held until that survives a power cut. The table `promiseOf` alone says what each
- * message promises.
+ * Collects a server's outgoing messages and its writes to the store. A message that promises
+ * something (a vote, stored entries) is held until that is durable. The table `promiseOf` defines
+ * what each message promises.
  */
 export interface Outbox {
-  /** Tickets are given to persist effects in order. */
+  /** The latest ticket issued. Tickets number the persist effects in order. */
   issuedTicket: number;
   durableTicket: number;
   /** The ticket of the latest change of term or vote. */
   hardStateTicket: number;
-  /** The last entry of the log once each ticket is durable. */
+  /** For each pending ticket, the last log index that becomes durable with it. */
   logTickets: { readonly ticket: number; lastIndex: number }[];
-  /** The log is on the medium up to here. */
+  /** The log is durable up to this index. */
   durableIndex: number;
   held: { readonly ticket: number; readonly to: BrickNumber; readonly message: RaftMessage }[];
-  /** Messages of the present step. */
+  /** Messages produced by the current step. */
   messages: { readonly to: BrickNumber; readonly message: RaftMessage }[];
   dirty: Dirty;
 }
@@ -34,21 +34,21 @@ interface Dirty {
 }
 
 /**
- * What must be durable before a message may leave (Raft figure 2: "updated on stable storage
- * before responding to RPCs").
+ * What must be durable before a message is sent (Raft figure 2: "updated on stable storage before
+ * responding to RPCs").
  */
 const promiseOf = {
-  // A candidate votes for itself by asking.
+  // A vote request implies the candidate's vote for itself.
   vote: "hardState",
   voteReply: "hardState",
-  // "I have these entries": everything given to the store so far.
+  // These replies acknowledge entries, so all writes issued so far must be durable.
   appendReply: "everything",
   snapshotReply: "everything",
   heartbeatReply: "hardState",
   preVote: "nothing",
   preVoteReply: "nothing",
-  // A leader's own copy counts only once durable (advanceCommit of raft.ts); sending overlaps the
-  // flush. Its term is durable, or it would not have been elected.
+  // The leader sends while it flushes: its own copy counts only once durable (advanceCommit in
+  // raft.ts). Its term is already durable, or it would not have been elected.
   append: "nothing",
   heartbeat: "nothing",
   snapshotChunk: "nothing",
@@ -101,7 +101,7 @@ export function persistSnapshot(outbox: Outbox, snapshot: Snapshot): void {
   outbox.dirty.snapshot = snapshot;
 }
 
-/** Entries after `index` are void, whether the store has them already or not. */
+/** Truncates the log after `index`, including entries that have not reached the store yet. */
 export function persistCut(outbox: Outbox, index: number): void {
   const { dirty } = outbox;
   dirty.entries = dirty.entries.filter((entry) => entry.index <= index);
@@ -111,7 +111,7 @@ export function persistCut(outbox: Outbox, index: number): void {
   for (const entry of outbox.logTickets) entry.lastIndex = Math.min(entry.lastIndex, index);
 }
 
-/** The log begins anew after a snapshot; `index` is the snapshot's. */
+/** Discards the whole log, which restarts after the snapshot at `index`. */
 export function persistReset(outbox: Outbox, index: number): void {
   outbox.dirty = {
     ...outbox.dirty,
@@ -128,7 +128,7 @@ export function isHardStateDurable(outbox: Outbox): boolean {
   return !outbox.dirty.hardState && outbox.durableTicket >= outbox.hardStateTicket;
 }
 
-/** Everything up to `ticket` is durable. */
+/** Records that every write up to `ticket` is durable. */
 export function takePersisted(outbox: Outbox, ticket: number): void {
   assert(ticket > outbox.durableTicket && ticket <= outbox.issuedTicket);
   outbox.durableTicket = ticket;
@@ -137,7 +137,7 @@ export function takePersisted(outbox: Outbox, ticket: number): void {
   }
 }
 
-/** Ends a step: the work for the store first, then every message whose promise holds. */
+/** Ends a step: returns the persist effect, then every message whose promise is durable. */
 export function flushOutbox(
   outbox: Outbox,
   present: { hardState: HardState; lastIndex: number; compactThroughIndex: number },

@@ -9,7 +9,7 @@ class Brick {
   indexes: number[] = [];
   leads = false;
   restored = 0;
-  /** Stands in for a state of which no snapshot can be made. */
+  /** Set to false to simulate a state that is too large to snapshot. */
   canSnapshot = true;
   node!: RaftNode;
   readonly number: number;
@@ -76,7 +76,7 @@ async function propose(world: SimWorld, brick: Brick, text: string): Promise<boo
   return result.ok;
 }
 
-test("three bricks elect a leader, commit, and all apply the same", async () => {
+test("three bricks elect a leader and apply the same committed commands", async () => {
   const { world, bricks } = await cluster(1, 3);
   const leader = await leaderOf(world, bricks);
   for (let at = 0; at < 10; at += 1) assert(await propose(world, leader, `command ${at}`));
@@ -99,7 +99,7 @@ test("a follower refuses proposals and reads, and names the leader", async () =>
   assert.deepEqual(read, { ok: false, fault });
 });
 
-test("a single brick leads alone, and keeps what it acknowledged through power cuts", async () => {
+test("a single brick leads alone, and keeps acknowledged commands across power cuts", async () => {
   const { world, bricks } = await cluster(3, 1);
   const brick = bricks[0]!;
   for (let boot = 0; boot < 5; boot += 1) {
@@ -115,7 +115,7 @@ test("a single brick leads alone, and keeps what it acknowledged through power c
   assert(brick.restored > 0, "snapshots were used");
 });
 
-test("when no snapshot can be made, bricks go on and keep their logs", async () => {
+test("a brick that cannot make a snapshot keeps running and keeps its log", async () => {
   const { world, bricks } = await cluster(13, 1);
   const brick = bricks[0]!;
   brick.canSnapshot = false;
@@ -135,7 +135,7 @@ test("when no snapshot can be made, bricks go on and keep their logs", async () 
   assert.equal(brick.restored, 1);
 });
 
-test("acknowledged commands survive the leader's loss and a power cut of all", async () => {
+test("acknowledged commands survive a leader crash and a cluster-wide power cut", async () => {
   const { world, bricks } = await cluster(4, 3);
   const expected: string[] = [];
   for (let round = 0; round < 4; round += 1) {
@@ -180,7 +180,7 @@ test("an empty brick joins as learner, fetches a snapshot, and becomes a voter",
   assert(result.ok || result.fault.code !== "closed");
 });
 
-test("a failed flush ends the brick", async () => {
+test("a failed flush crashes the brick instead of acknowledging", async () => {
   const { world, bricks } = await cluster(6, 1);
   await leaderOf(world, bricks);
   world.machine(1).disk.dials.syncErrorChance = 1;
@@ -201,7 +201,7 @@ test("leadership is handed over without waiting for a timeout", async () => {
   assert.deepEqual(to.applied, ["before", "after"]);
 });
 
-test("junk instead of a message is dropped", async () => {
+test("a malformed message is dropped", async () => {
   const { world, bricks } = await cluster(8, 1);
   const leader = await leaderOf(world, bricks);
   for (const junk of ["", "x", "\u0001\u0005junk that is longer than a header"]) {

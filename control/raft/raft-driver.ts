@@ -26,13 +26,13 @@ interface RaftNodeOptions {
   readonly host: Host;
   readonly self: BrickNumber;
   readonly messageType: number;
-  /** Begins a cluster of these voters; ignored when there is a log already. */
+  /** Creates a new cluster of these voters; ignored if a log exists. */
   readonly bootstrap?: { readonly voters: readonly BrickNumber[] };
-  /** The store is an older copy, which may have forgotten votes and entries of terms below this. */
+  /** The store is an older copy, which may lack votes and entries of terms below this one. */
   readonly termFloor?: number;
-  /** Committed commands, in order, each once after the state last given to restore. */
+  /** Receives each committed command after the last restored snapshot once, in order. */
   readonly apply: (entries: readonly { index: number; term: number; payload: Buffer }[]) => void;
-  /** The state machine's state after everything that was applied. */
+  /** Serializes the state machine, including every applied command. */
   readonly snapshot: () => Buffer;
   readonly restore: (snapshot: Buffer, index: number) => void;
   readonly onRoleChange?: (leads: boolean, term: number, leader: BrickNumber) => void;
@@ -43,9 +43,9 @@ interface RaftNodeOptions {
 
 type RaftFault =
   | RejectFault
-  /** Another entry was committed in its place: it will never take effect. */
+  /** Another entry was committed at its index, so the proposal will never take effect. */
   | { readonly code: "lost" }
-  /** It may or may not take effect. */
+  /** The proposal may or may not take effect. */
   | { readonly code: "uncertain" }
   /** No majority confirmed the read in time. */
   | { readonly code: "timeout" }
@@ -62,10 +62,10 @@ interface RaftStatus {
   readonly lastIndex: number;
   readonly lastTerm: number;
   readonly configuration: Configuration;
-  /** The server has lost entries, and does not vote until it has them back. */
+  /** The server has lost entries, and does not vote until it has recovered them. */
   readonly isHealing: boolean;
   readonly holes: number;
-  /** At a leader: each follower, and when it last answered, by the host's clock. */
+  /** On a leader: each follower, with the time of its last reply by the host's clock. */
   readonly peers: readonly {
     readonly brick: BrickNumber;
     readonly matchIndex: number;
@@ -73,12 +73,12 @@ interface RaftStatus {
   }[];
 }
 
-/** What the store found makes this server unfit to take part. */
+/** The store is so damaged that this server must not take part in Raft. */
 class RaftStoreLost extends Error {
   override readonly name = "RaftStoreLost";
 }
 
-/** Pause before a write to a full file system is tried again. */
+/** Delay before a write to a full file system is retried. */
 const fullRetryMs = 500;
 
 interface Waiting {
@@ -97,14 +97,14 @@ export class RaftNode {
   #closed = false;
   #timer: { readonly atMs: number; readonly handle: TimerHandle } | null = null;
   #nextId = 1;
-  /** Payloads of this tick, proposed together at its end. */
+  /** Payloads proposed during this tick, submitted as one batch at its end. */
   #proposals: { id: number; payload: Buffer }[] = [];
-  /** Proposals, changes and reads by id, in order of their deadlines. */
+  /** Pending proposals and membership changes by id, in deadline order. */
   readonly #waiting = new Map<number, Waiting>();
   readonly #reads = new Map<number, Waiting>();
   readonly #accepted = new Map<number, { id: number; term: number }>();
   #bytesSinceSnapshot = 0;
-  /** The last index for which a snapshot was tried. */
+  /** The last index at which a snapshot was attempted. */
   #triedThroughIndex = 0;
   #sweep: TimerHandle | null = null;
 
@@ -141,7 +141,7 @@ export class RaftNode {
     };
     const { termFloor = 0 } = options;
     if ((loaded.hardState?.term ?? 0) < termFloor) {
-      // It votes again once it has the log of a leader that the others have elected without it.
+      // The server votes again once it has the log of a leader that was elected without it.
       const healing = { throughIndex: Number.MAX_SAFE_INTEGER, term: termFloor };
       loaded = { ...loaded, hardState: { term: termFloor, votedFor: 0, healing } };
       await persist({ ...loaded, entries: [] });
@@ -167,7 +167,10 @@ export class RaftNode {
     this.#raft = createRaft({ self, loaded, timing: this.#timing, prng, nowMs });
   }
 
-  /** Resolves when the entry is committed and applied here, or its fate can no longer be known. */
+  /**
+   * Resolves when the entry is committed and applied here, or with a fault if it failed or is in
+   * doubt.
+   */
   propose(payload: Buffer): Promise<RaftDone> {
     return this.#begin(this.#waiting, this.#timing.proposalTimeoutMs, (id) => {
       if (this.#proposals.length === 0) {
@@ -181,7 +184,7 @@ export class RaftNode {
     });
   }
 
-  /** ok: this server led after the call, and has applied all that was committed before it. */
+  /** Succeeds if this server was leader after the call and has applied all earlier commits. */
   readBarrier(): Promise<RaftDone> {
     return this.#begin(this.#reads, this.#timing.readTimeoutMs, (id) =>
       this.#handleEvent({ type: "read", id }),
@@ -195,7 +198,7 @@ export class RaftNode {
     );
   }
 
-  /** Only tries: the role tells whether it worked. */
+  /** Best effort: check the role to see whether the transfer succeeded. */
   transferLeadership(to: BrickNumber): void {
     this.#handleEvent({ type: "transferLeadership", to });
   }
@@ -205,7 +208,7 @@ export class RaftNode {
     this.#handleEvent({ type: "force", configuration });
   }
 
-  /** The commands that the log has beyond those applied, whether they are committed or not. */
+  /** The commands in the log that are not applied yet, committed or not. */
   unapplied(): Buffer[] {
     const { log, appliedIndex } = this.#raft;
     const all = { toIndex: log.wholeThroughIndex, bytesMax: Infinity, countMax: Infinity };
@@ -275,7 +278,7 @@ export class RaftNode {
     caller?.done(result);
   }
 
-  /** Callbacks may cause further events, which wait until the effects of this one are done. */
+  /** Events that callbacks raise are queued until this event's effects have been performed. */
   #handleEvent(event: RaftEvent): void {
     if (this.#closed) return;
     this.#events.push(event);
@@ -373,8 +376,8 @@ export class RaftNode {
   }
 
   /**
-   * null when the state does not fit a snapshot. Every brick has the same state, so a crash here
-   * would end them all. The log is kept until a later try succeeds.
+   * Null if the state is too large for a snapshot. Every brick has the same state, so crashing here
+   * would take them all down. The log is kept until a later attempt succeeds.
    */
   #makeSnapshot(): Buffer | null {
     const { host, snapshot } = this.#options;
@@ -465,7 +468,7 @@ function damageText({ damage, holes, lostThroughIndex, damagedSnapshots }: Store
   return found.filter((text) => text !== false).join(", and ");
 }
 
-/** Raft behind the port that the control plane uses. */
+/** Opens Raft as the `RaftPort` that the control plane uses. */
 export function openRaft({
   host,
   self,

@@ -5,7 +5,7 @@ import { type LogFile, replayLog } from "./raft-log-replay.ts";
 import { decodeSnapshotFile } from "./raft-state-format.ts";
 import type { Entry, Hole, Snapshot } from "./raft-types.ts";
 
-/** The files in Raft's folder (raft-store.ts), and how they are read. */
+/** Names and reads the files in Raft's folder (see raft-store.ts). */
 
 export const raftFolderDefault = "raft";
 export const tailName = "tail";
@@ -21,14 +21,14 @@ export function snapshotName(index: number): string {
 }
 
 export interface FoundSnapshots {
-  /** The newest sound one. */
+  /** The newest intact snapshot. */
   readonly snapshot: Snapshot | null;
-  /** Indexes of all sound ones, ascending. */
+  /** Indexes of all intact snapshots, ascending. */
   readonly sound: number[];
   readonly damaged: readonly number[];
 }
 
-/** `names` are those of the folder's files, here and below. */
+/** `names` lists the files in the folder. */
 export async function readSnapshots(
   disk: Disk,
   folder: string,
@@ -48,7 +48,7 @@ export async function readSnapshots(
   return { snapshot, sound, damaged };
 }
 
-/** In order of their numbers. */
+/** Reads the log files in the order of their numbers. */
 export async function readLogFiles(
   disk: Disk,
   folder: string,
@@ -61,16 +61,16 @@ export async function readLogFiles(
   return files;
 }
 
-/** What a server that is stopped has in its folder. */
+/** The contents of a stopped server's folder. */
 export interface StoppedRaft {
   readonly snapshot: Snapshot | null;
-  /** In order and dense, after the snapshot. Entries that cannot be read are holes. */
+  /** The consecutive entries after the snapshot. Unreadable entries are holes. */
   readonly log: readonly (Entry | Hole)[];
-  /** Whether the log has its end: everything that the server acknowledged. */
+  /** Whether the log reaches the last entry that the server acknowledged. */
   readonly hasEnd: boolean;
 }
 
-/** Reads the folder without changing it; null: nothing in it can be read. */
+/** Reads the folder without changing it. Null if nothing in it is readable. */
 export async function readStoppedRaft(
   disk: Disk,
   folder = raftFolderDefault,
@@ -96,13 +96,13 @@ async function readFile(disk: Disk, path: string): Promise<Buffer> {
   }
 }
 
-/** Sectors that the disk cannot read come back as junk, and count as damage. */
+/** Unreadable sectors are returned as junk, which is later detected as damage. */
 export async function readWhole(file: DiskFile): Promise<Buffer> {
   const sizeBytes = await file.sizeBytes();
   return Buffer.from(await new SegmentReader(file, sizeBytes).read(0, sizeBytes));
 }
 
-/** Ascending. */
+/** The numbers in the file names that have this prefix, ascending. */
 function numbersOf(names: readonly string[], prefix: string): number[] {
   return names
     .filter((name) => name.startsWith(prefix))

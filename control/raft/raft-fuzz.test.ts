@@ -9,11 +9,11 @@ const seedCount = Number(process.env.RAFT_SEEDS ?? 250);
 const firstSeed = Number(process.env.RAFT_SEED ?? 1);
 
 for (let group = 0; group < 5; group += 1) {
-  test(`a cluster keeps Raft's promises through seeds, part ${group + 1}`, () => {
+  test(`Raft stays safe under random faults and then recovers, part ${group + 1}`, () => {
     let reads = 0;
     let entries = 0;
     for (let seed = firstSeed + group; seed < firstSeed + seedCount; seed += 5) {
-      const cluster = guarded(seed, () => live(seed));
+      const cluster = guarded(seed, () => runSeed(seed));
       reads += cluster.confirmedReads;
       entries += cluster.committed.length;
     }
@@ -23,16 +23,16 @@ for (let group = 0; group < 5; group += 1) {
 
 test("the same seed gives the same history", () => {
   for (const seed of [3, 77, 1234]) {
-    const [first, second] = [live(seed), live(seed)];
+    const [first, second] = [runSeed(seed), runSeed(seed)];
     assert.equal(first.traceHash, second.traceHash);
     assert.equal(first.eventCount, second.eventCount);
   }
-  assert.notEqual(live(3).traceHash, live(4).traceHash);
+  assert.notEqual(runSeed(3).traceHash, runSeed(4).traceHash);
 });
 
-test("seeds that found something stay", () => {
-  // 5961: a follower whose log ends otherwise than a compacted leader's needs the snapshot.
-  for (const seed of [5961]) guarded(seed, () => live(seed));
+test("seeds that once exposed a bug still pass", () => {
+  // 5961: a follower whose log diverges from a compacted leader's needs the snapshot.
+  for (const seed of [5961]) guarded(seed, () => runSeed(seed));
 });
 
 function guarded(seed: number, action: () => Cluster): Cluster {
@@ -46,14 +46,14 @@ function guarded(seed: number, action: () => Cluster): Cluster {
 interface World {
   readonly chance: Prng;
   readonly all: readonly number[];
-  /**
-   * Servers are damaged. Then the voters stay the same, because a healing one cannot help others.
-   */
+  /** Whether logs get damaged. Membership is then fixed, because a healing voter cannot vote. */
   readonly loses: boolean;
 }
 
-/** One cluster's life: some seconds of trouble, then peace, in which it must recover. */
-function live(seed: number): Cluster {
+/**
+ * Runs one cluster through seconds of random faults, then a calm phase in which it must recover.
+ */
+function runSeed(seed: number): Cluster {
   const chance = new Prng(seed * 7919);
   const all = [1, 2, 3, 4, 5].slice(0, chance.between(1, 5));
   const voterCount = chance.between(1, all.length);
@@ -75,14 +75,14 @@ function live(seed: number): Cluster {
   ] as const);
   const world = { chance, all, loses: voterCount >= 3 && chance.chance(0.5) };
   for (let at = 0; at < 250; at += 1) {
-    trouble(cluster, world, at);
+    injectFault(cluster, world, at);
     cluster.run(cluster.nowMs + chance.between(1, 120));
   }
-  peace(cluster, all);
+  checkRecovery(cluster, all);
   return cluster;
 }
 
-function trouble(cluster: Cluster, world: World, at: number): void {
+function injectFault(cluster: Cluster, world: World, at: number): void {
   const { chance, all } = world;
   const brick = chance.pick(all);
   const server = cluster.servers.get(brick)!;
@@ -111,7 +111,7 @@ function stop(cluster: Cluster, { chance, loses }: World, server: Server): void 
   if (chance.chance(0.5)) cluster.start(server.brick);
 }
 
-/** One server at a time is damaged, until it has healed. */
+/** Only one server at a time is damaged, so the next fault waits until it has healed. */
 function isAnyDamaged(cluster: Cluster): boolean {
   return [...cluster.servers.values()].some(({ medium }) => {
     const isHealing = medium.hardState !== null && medium.hardState.healing !== null;
@@ -119,7 +119,7 @@ function isAnyDamaged(cluster: Cluster): boolean {
   });
 }
 
-/** The end of the log is lost, including the identities of its entries. */
+/** Drops the end of the log, including the indexes and terms of its entries. */
 function loseEnd(chance: Prng, { medium }: Server): void {
   if (medium.log.length === 0) return;
   const throughIndex = medium.log.at(-1)!.index;
@@ -128,7 +128,7 @@ function loseEnd(chance: Prng, { medium }: Server): void {
   medium.hardState = { ...medium.hardState!, healing: { throughIndex, term } };
 }
 
-/** Entries known by index and term are lost in content, where another server has them. */
+/** Turns random entries into holes, provided that another server has their content. */
 function loseContent(cluster: Cluster, chance: Prng, server: Server): void {
   const others = [...cluster.servers.values()].filter((other) => other !== server);
   server.medium.log = server.medium.log.map((entry): Entry | Hole => {
@@ -151,7 +151,7 @@ function changeMembers(cluster: Cluster, chance: Prng, leader: Server, brick: nu
   cluster.change(leader.brick, { type, brick });
 }
 
-function haveAllEverything(cluster: Cluster): boolean {
+function areAllCaughtUp(cluster: Cluster): boolean {
   const leader = cluster.leader();
   if (leader === null) return false;
   const { voters, learners } = configurationOf(leader.raft!);
@@ -161,10 +161,8 @@ function haveAllEverything(cluster: Cluster): boolean {
   });
 }
 
-/**
- * Every server is up and every message arrives: soon there is a leader, and all have everything.
- */
-function peace(cluster: Cluster, all: readonly number[]): void {
+/** With all servers up and no message loss, a leader must be elected and all must catch up. */
+function checkRecovery(cluster: Cluster, all: readonly number[]): void {
   cluster.cut.clear();
   cluster.dials.lossChance = 0;
   cluster.dials.latencyMs = [1, 5];
@@ -172,14 +170,14 @@ function peace(cluster: Cluster, all: readonly number[]): void {
   for (const brick of all) if (cluster.servers.get(brick)!.raft === null) cluster.start(brick);
   const elected = cluster.run(cluster.nowMs + 20_000, () => cluster.leader() !== null);
   assert(elected, `there is a leader ${cluster.describe()}`);
-  const quiet = cluster.run(cluster.nowMs + 10_000, () => haveAllEverything(cluster));
+  const quiet = cluster.run(cluster.nowMs + 10_000, () => areAllCaughtUp(cluster));
   assert(quiet, `everyone has everything, without a further proposal ${cluster.describe()}`);
-  // What is left of the trouble may still cost a leader its term.
+  // Messages left over from the faults may still depose a leader.
   cluster.run(cluster.nowMs + 3000);
   const before = cluster.committed.length - 1;
   cluster.propose(cluster.leader()!.brick, "peace");
   const caughtUp = cluster.run(cluster.nowMs + 20_000, () => {
-    return cluster.committed.length - 1 > before && haveAllEverything(cluster);
+    return cluster.committed.length - 1 > before && areAllCaughtUp(cluster);
   });
   assert(caughtUp, `everyone has everything ${cluster.describe()}`);
   const reads = cluster.confirmedReads;

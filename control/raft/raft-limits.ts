@@ -5,14 +5,14 @@ import { KiB, MiB } from "../../brick/sizes.ts";
 /** Timeouts and intervals. */
 export interface RaftTiming {
   readonly heartbeatMs: number;
-  /** A follower that heard nothing for a random time between these asks for votes. */
+  /** A follower starts an election after a random silence between these two bounds. */
   readonly electionTimeoutMsMin: number;
   readonly electionTimeoutMsMax: number;
-  /** An append or a snapshot chunk without answer is sent again after this. */
+  /** An unanswered append or snapshot chunk is resent after this time. */
   readonly retryMs: number;
-  /** A proposal whose fate is not known after this is answered "uncertain". */
+  /** A proposal still undecided after this time fails as "uncertain". */
   readonly proposalTimeoutMs: number;
-  /** A read that no quorum confirmed within this is given up. */
+  /** A read that no quorum has confirmed within this time fails. */
   readonly readTimeoutMs: number;
 }
 
@@ -25,7 +25,7 @@ export const defaultRaftTiming: RaftTiming = {
   readTimeoutMs: 5_000,
 };
 
-/** The bounds of everything; each is explained at its value. */
+/** Size and count limits; each is explained in `raftLimits`. */
 export interface RaftLimits {
   readonly payloadBytesMax: number;
   readonly appendBytesMax: number;
@@ -48,38 +48,40 @@ export interface RaftLimits {
 }
 
 export const raftLimits: RaftLimits = {
-  /** One proposal. */
+  /** The size of one proposal. */
   payloadBytesMax: 1 * MiB,
-  /** Entries' bytes in one append; a single larger entry travels alone. */
+  /** Payload bytes in one append. A single larger entry is sent alone. */
   appendBytesMax: 256 * KiB,
   appendEntriesMax: 512,
-  /** Appends without answer, per follower. */
+  /** Unacknowledged appends per follower. */
   inflightAppendsMax: 32,
   /** Proposed and not yet committed; more are refused as "busy". */
   uncommittedBytesMax: 64 * MiB,
   uncommittedEntriesMax: 16_384,
-  /** Reads that wait for their round. */
+  /** Reads that wait for a heartbeat round to confirm them. */
   readsMax: 16_384,
   snapshotBytesMax: 256 * MiB,
   snapshotChunkBytes: 256 * KiB,
-  /** Entries kept behind a snapshot, so that a follower a little late needs none. */
+  /** Entries kept from before a snapshot, so that a slightly lagging follower needs no snapshot. */
   trailingEntries: 1024,
-  /** A snapshot is made after this much log. */
+  /** A snapshot is taken after this many entries, or this many bytes, of log. */
   snapshotEveryEntries: 8192,
   snapshotEveryLogBytes: 16 * MiB,
   votersMax: 5,
   membersMax: 1024,
   /** A learner may become a voter when it lacks at most this many committed entries. */
   promotionLagEntriesMax: 256,
-  /** Messages that wait for durability; beyond, the oldest are dropped as a network would. */
+  /**
+   * Messages held until a flush. Beyond this the oldest are dropped, as if the network lost them.
+   */
   heldMessagesMax: 4096,
-  /** One log file of the store. */
+  /** The size of one log file. */
   logFileBytesMax: 8 * MiB,
-  /** Zeros written ahead of the log's end: at least half of them are there at any time. */
+  /** Zeros preallocated after the log's end. They are topped up when less than half remain. */
   logAheadBytes: 1 * MiB,
 };
 
-/** What else is in a message that carries one entry or one chunk. */
+/** Space for the other fields of a message that carries one entry or one snapshot chunk. */
 const fieldsBytesMax = 16 * KiB;
 // Any proposal fits one message, and a chunk is no larger than an append.
 assert(raftLimits.payloadBytesMax + fieldsBytesMax <= messageBodyBytesMax);

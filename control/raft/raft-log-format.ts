@@ -25,16 +25,16 @@ import type { Entry, Hole, PersistEffect } from "./raft-types.ts";
  *         44      4  CRC-32 of the 44 bytes before, then of the record's offset[8] in the file
  *
  * then the payload, then zeros up to a multiple of 8. The header has its own checksum, so that an
- * entry whose payload is damaged is still known by index and term; file number and offset are under
- * it, so that a record that strayed is no record.
+ * entry with a damaged payload is still known by index and term. The checksum covers file number
+ * and offset, so that a misdirected write is detected.
  *
- * A batch is what one flush made durable. It opens with `begin`, whose index counts the records
- * that follow in the batch, and whose payload lists the identities of its entries and holes once
- * more: index[8] term[8] count[8] for each dense run of one term, zeros for a restart. `entry`
- * voids all entries from its index on, `cut` all after its index, `repair` gives a hole its
- * content, `hole` is an entry whose content is lost, `restart` voids everything before.
+ * A batch is the records of one flush. It opens with `begin`, whose index counts the batch's other
+ * records, and whose payload repeats the identities of its entries and holes: index[8] term[8]
+ * count[8] for each consecutive run of one term, zeros for a restart. `entry` replaces all entries
+ * from its index on, `cut` truncates the log after its index, `repair` fills a hole, `hole` is an
+ * entry whose content is lost, and `restart` discards all earlier records.
  *
- * The file `tail` says which batch was flushed last; it is written and flushed after the batch, and
+ * The file `tail` records the last flushed batch. It is written and flushed after the batch, and
  * before the batch is acknowledged. Only a batch that it does not cover may be torn.
  */
 const recordKindNumber = {
@@ -64,24 +64,24 @@ export interface LogRecord {
   readonly payload: Buffer;
 }
 
-interface RecordPlace {
+interface RecordLocation {
   readonly file: number;
   readonly offsetBytes: number;
 }
 
-/** What a record with such a payload occupies. */
+/** The size of a record with this payload length, including header and padding. */
 export function recordBytes(payloadBytes: number): number {
   const bytes = recordHeaderBytes + payloadBytes;
   return Math.ceil(bytes / recordAlignBytes) * recordAlignBytes;
 }
 
-/** One after another, the first at `place`. */
-export function encodeRecords(records: readonly LogRecord[], place: RecordPlace): Buffer[] {
+/** Encodes the records back to back, the first at `location`. */
+export function encodeRecords(records: readonly LogRecord[], location: RecordLocation): Buffer[] {
   const out: Buffer[] = [];
-  let { offsetBytes } = place;
+  let { offsetBytes } = location;
   for (const record of records) {
     const { payload } = record;
-    out.push(encodeHeader(record, { file: place.file, offsetBytes }), payload);
+    out.push(encodeHeader(record, { file: location.file, offsetBytes }), payload);
     const size = recordBytes(payload.length);
     const padding = size - recordHeaderBytes - payload.length;
     if (padding > 0) out.push(Buffer.alloc(padding));
@@ -90,7 +90,7 @@ export function encodeRecords(records: readonly LogRecord[], place: RecordPlace)
   return out.filter((part) => part.length > 0);
 }
 
-function encodeHeader(record: LogRecord, { file, offsetBytes }: RecordPlace): Buffer {
+function encodeHeader(record: LogRecord, { file, offsetBytes }: RecordLocation): Buffer {
   assert(offsetBytes % recordAlignBytes === 0);
   const header = Buffer.alloc(recordHeaderBytes);
   let at = header.writeUInt32BE(recordMagic, 0);
@@ -116,14 +116,14 @@ function headerChecksum(header: Buffer, offsetBytes: number): number {
 
 export interface ScannedRecord extends LogRecord {
   readonly offsetBytes: number;
-  /** False when the header holds and the payload does not. */
+  /** False if the header is valid but the payload is damaged. */
   readonly whole: boolean;
 }
 
-/** The record at this place of a file's bytes; null when its header does not hold. */
+/** Decodes the record at this offset of a file. Null if its header is invalid. */
 export function decodeRecord(
   bytes: Buffer,
-  { file, offsetBytes }: RecordPlace,
+  { file, offsetBytes }: RecordLocation,
 ): ScannedRecord | null {
   if (offsetBytes + recordHeaderBytes > bytes.length) return null;
   if (bytes.readUInt32BE(offsetBytes) !== recordMagic) return null;
@@ -147,7 +147,7 @@ export function decodeRecord(
   };
 }
 
-/** The records of a group of persist effects, as one batch; empty when the log is untouched. */
+/** The records of a group of persist effects, as one batch. Empty if the log is unchanged. */
 export function recordsOf(works: readonly PersistEffect[], batch: number): LogRecord[] {
   const records: LogRecord[] = [];
   for (const { resetsLog, cutAfterIndex, repairs, entries } of works) {
@@ -159,7 +159,7 @@ export function recordsOf(works: readonly PersistEffect[], batch: number): LogRe
   return records.length === 0 ? [] : [beginRecord(batch, records), ...records];
 }
 
-/** The whole log written anew, after damage: what is whole, and the identities of what is not. */
+/** Records that rewrite the whole log after damage: intact entries, and holes for the rest. */
 export function restartRecords(log: readonly (Entry | Hole)[], batch: number): LogRecord[] {
   const records = log.map((entry) =>
     "payload" in entry ? entryRecord("entry", batch, entry) : bare("hole", batch, entry),
@@ -199,7 +199,7 @@ function beginRecord(batch: number, records: readonly LogRecord[]): LogRecord {
   return { ...bare("begin", batch, { index: records.length, term: 0 }), payload };
 }
 
-/** Stands for `restart` among the identities of entries. */
+/** Marks a `restart` record in a batch's list of entry identities. */
 export const restartIdentity: Hole = { index: 0, term: 0 };
 
 /** The entries of a batch, in order, from the payload of its `begin` record. */
@@ -220,7 +220,7 @@ export function entryOf({ index, term, payload, whole, entryKindNumber }: Scanne
   return whole ? checkedEntry(entryKindNumber, { index, term, payload }) : null;
 }
 
-/** The last batch that was flushed, and the last entry of the log then. */
+/** The last batch that was flushed, and the log's last entry at that time. */
 export interface Tail {
   readonly batch: number;
   readonly lastIndex: number;
@@ -232,7 +232,7 @@ const tailBytes = 36;
 const tailMagic = 0x454e4474;
 
 /**
- * One of the two slots of `tail`, used in turn: magic[4]="ENDt" version[1]=1 zero[3] batch[8]
+ * One of the two slots of `tail`, used alternately: magic[4]="ENDt" version[1]=1 zero[3] batch[8]
  * lastIndex[8] lastTerm[8] checksum[4], the CRC-32 of the bytes before.
  */
 export function encodeTail({ batch, lastIndex, lastTerm }: Tail): Buffer {
@@ -247,11 +247,11 @@ export function encodeTail({ batch, lastIndex, lastTerm }: Tail): Buffer {
   return out;
 }
 
-/** What `tail` says. */
+/** The decoded contents of the file `tail`. */
 export interface FoundTail {
   /** The later of the two slots; zeros when neither is valid. */
   readonly latest: Tail;
-  /** The other slot is the batch before: no later one was flushed, unless the log itself has it. */
+  /** True if the other slot holds the preceding batch, so damage cannot be hiding a later slot. */
   readonly isLast: boolean;
 }
 

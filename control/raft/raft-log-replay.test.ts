@@ -20,7 +20,7 @@ function entries(first: number, terms: readonly number[]): Entry[] {
   });
 }
 
-/** One file with these batches; a null leaves its number out. */
+/** Encodes a log file with these batches. A null skips that batch number. */
 function fileOf(batches: readonly (readonly Entry[] | null)[]): Buffer {
   let bytes = Buffer.alloc(0);
   for (const [at, batch] of batches.entries()) {
@@ -49,7 +49,7 @@ function replay(bytes: Buffer, latest: Tail, isLast = true) {
   return replayLog([{ number: 1, bytes }], { latest, isLast }, nothing);
 }
 
-test("a last batch that is bad and was not flushed is a torn tail", () => {
+test("a corrupt last batch that was never flushed is a torn write", () => {
   const good = fileOf([entries(1, [1, 1])]);
   const bytes = fileOf([entries(1, [1, 1]), entries(3, [1])]);
   bytes[bytes.length - 6]! ^= 1;
@@ -64,7 +64,7 @@ test("a last batch that is bad and was not flushed is a torn tail", () => {
   assert.equal(nextBatch, 2);
 });
 
-test("the same bad batch is damage when it was flushed", () => {
+test("a corrupt last batch that was flushed is damage, and leaves a hole", () => {
   const bytes = fileOf([entries(1, [1, 1]), entries(3, [1])]);
   bytes[bytes.length - 6]! ^= 1;
   const { torn, log } = replay(bytes, { batch: 2, lastIndex: 3, lastTerm: 1 });
@@ -72,7 +72,7 @@ test("the same bad batch is damage when it was flushed", () => {
   assert.deepEqual(log, [...entries(1, [1, 1]), { index: 3, term: 1 }]);
 });
 
-test("a bad batch that good ones follow is damage", () => {
+test("a corrupt batch followed by intact ones is damage, and leaves a hole", () => {
   const bytes = fileOf([entries(1, [1, 1]), entries(3, [1]), entries(4, [1])]);
   const at = bytes.indexOf("3.1");
   bytes[at]! ^= 1;
@@ -82,7 +82,7 @@ test("a bad batch that good ones follow is damage", () => {
   assert.deepEqual(log, [...entries(1, [1, 1]), { index: 3, term: 1 }, ...entries(4, [1])]);
 });
 
-test("entries that are missing between two of one term are known to be of that term", () => {
+test("entries missing between two entries of one term become holes of that term", () => {
   const bytes = fileOf([entries(1, [1, 1]), null, entries(5, [1])]);
   const { log, lostThroughIndex } = replay(bytes, { batch: 3, lastIndex: 5, lastTerm: 1 });
   assert.equal(lostThroughIndex, null);
@@ -90,7 +90,7 @@ test("entries that are missing between two of one term are known to be of that t
   assert.deepEqual(log, [...entries(1, [1, 1]), ...holes, ...entries(5, [1])]);
 });
 
-test("entries after a missing batch are unknown when the term changed across it", () => {
+test("entries after a missing batch are dropped if the term changed across the gap", () => {
   // The missing batch had entry 3 of term 2.
   const bytes = fileOf([entries(1, [1, 1, 1]), null, entries(4, [2])]);
   const { log, lostThroughIndex } = replay(bytes, { batch: 3, lastIndex: 4, lastTerm: 2 });
@@ -98,7 +98,7 @@ test("entries after a missing batch are unknown when the term changed across it"
   assert.deepEqual(log, entries(1, [1, 1, 1]));
 });
 
-test("a flushed batch of which nothing is left is missed", () => {
+test("the tail file reveals a flushed batch that has vanished from the log", () => {
   const bytes = fileOf([entries(1, [1, 1])]);
   const same = replay(bytes, { batch: 2, lastIndex: 4, lastTerm: 1 });
   assert.deepEqual(same.log, [...entries(1, [1, 1]), { index: 3, term: 1 }, { index: 4, term: 1 }]);
@@ -106,25 +106,25 @@ test("a flushed batch of which nothing is left is missed", () => {
   assert.equal(later.lostThroughIndex, 4);
 });
 
-test("damage at the end of the log has no known bound when the tail is damaged as well", () => {
+test("the loss is unbounded if both the log's end and the tail file are damaged", () => {
   const bytes = fileOf([entries(1, [1, 1]), entries(3, [1])]);
   bytes.fill(0x55, fileOf([entries(1, [1, 1])]).length);
   const before = { batch: 1, lastIndex: 2, lastTerm: 1 };
-  // Not torn, and no hole that the others fill: what was acknowledged there may have been any.
+  // Neither a torn write nor a hole: any entries may have been acknowledged there.
   const { torn, log, lostThroughIndex } = replay(bytes, before, false);
   assert.deepEqual([torn, lostThroughIndex], [null, unknownIndex]);
   assert.deepEqual(log, entries(1, [1, 1]));
   assert.notEqual(replay(bytes, before).torn, null);
 });
 
-test("a tail that is more than one batch behind the log was damaged", () => {
+test("a tail file that lags the log by more than one batch counts as damaged", () => {
   const bytes = fileOf([entries(1, [1]), entries(2, [1]), entries(3, [1])]);
   bytes.fill(0x55, fileOf([entries(1, [1]), entries(2, [1])]).length);
   const blank = { batch: 0, lastIndex: 0, lastTerm: 0 };
   assert.equal(replay(bytes, blank).lostThroughIndex, unknownIndex);
 });
 
-test("the tail is the later slot, and the last one only beside the one before it", () => {
+test("the tail file yields its later slot, trusted only if the other slot precedes it", () => {
   const tailOf = (batch: number): Tail => ({ batch, lastIndex: 10 * batch, lastTerm: 1 });
   const fileOfSlots = (...batches: readonly (number | "damaged" | null)[]) => {
     const bytes = Buffer.alloc(2 * tailSlotBytes);

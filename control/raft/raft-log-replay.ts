@@ -11,7 +11,7 @@ import {
 } from "./raft-log-format.ts";
 import type { Entry, Hole } from "./raft-types.ts";
 
-/** Stands for a loss whose end is not known. */
+/** The value of `lostThroughIndex` when the extent of a loss is unknown. */
 export const unknownIndex = Number.MAX_SAFE_INTEGER;
 
 export interface LogFile {
@@ -20,35 +20,32 @@ export interface LogFile {
 }
 
 export interface Replayed {
-  /** In order and dense. */
+  /** Consecutive entries and holes. */
   readonly log: readonly (Entry | Hole)[];
-  /** The batch that follows. */
+  /** The number of the next batch to write. */
   readonly nextBatch: number;
-  /**
-   * A flush that never finished, so nothing of it was acknowledged: the file has to be cut here.
-   */
+  /** Where to truncate a torn write: a flush that never finished, so was never acknowledged. */
   readonly torn: { readonly file: number; readonly atBytes: number } | null;
-  /** Bytes that were once durable and cannot be read: never cut, but healed. */
+  /** Ranges that were durable and are now unreadable. They are healed, never truncated. */
   readonly damage: readonly {
     readonly file: number;
     readonly fromBytes: number;
     readonly toBytes: number;
   }[];
   /**
-   * Entries are missing after the log given here and not even their identities are known; none
-   * beyond this index was ever acknowledged (`unknownIndex`: no bound is known). null: everything
-   * is known.
+   * Set if entries are missing after `log` and even their terms are unknown. No entry beyond this
+   * index was ever acknowledged (`unknownIndex` if no bound is known). Null if nothing is missing.
    */
   readonly lostThroughIndex: number | null;
   /** The highest index in each file. */
   readonly files: { number: number; highestIndex: number }[];
   /** End of the last file's content. Only zeros follow. */
   readonly lastFileEndBytes: number;
-  /** Something was damaged, or all is void, so that the log has to be written anew. */
+  /** True if the log must be rewritten, because it is damaged or superseded by the snapshot. */
   readonly mustRestart: boolean;
 }
 
-/** A record, or the bytes between two records that are not one. */
+/** A record, or a gap of invalid bytes between two records. */
 type Piece =
   | { readonly type: "record"; readonly file: number; readonly record: ScannedRecord }
   | {
@@ -59,15 +56,15 @@ type Piece =
     };
 
 /**
- * Rebuilds the log from its files. Torn writes are told from damage as in PAR (Alagappan et al.,
- * FAST 2018): a batch is written only once the one before it is durable, and `tail` as well. So a
- * bad batch is torn only if it is the last one and `tail` does not cover it. `tail` covers
- * everything that was acknowledged, unless it is damaged itself.
+ * Rebuilds the log from its files. Torn writes are distinguished from damage as in PAR (Alagappan
+ * et al., FAST 2018): a batch is written only after the previous batch and `tail` are durable. So a
+ * bad batch is torn only if it is the last one and `tail` does not cover it. `tail` covers every
+ * acknowledged batch, unless it is damaged itself.
  */
 export function replayLog(
   files: readonly LogFile[],
   tail: FoundTail,
-  /** What the snapshot covers; zeros when there is none. */
+  /** Index and term of the snapshot; zeros if there is none. */
   snapshot: Hole,
 ): Replayed {
   const scanned = files.flatMap(scanFile);
@@ -105,8 +102,8 @@ export function replayLog(
 }
 
 /**
- * Drops a flush that never finished: the last batch begun, if `tail` does not say that it was
- * flushed. After a complete batch there may be the beginning of another.
+ * Drops a torn write: an incomplete last batch that `tail` does not record as flushed, or the
+ * unreadable beginning of a batch after the last complete one.
  */
 function withoutTornEnd(pieces: readonly Piece[], lastBatch: number, flushedBatch: number) {
   const isLastComplete = lastBatch === 0 || isComplete(pieces, lastBatch);
@@ -119,7 +116,7 @@ function withoutTornEnd(pieces: readonly Piece[], lastBatch: number, flushedBatc
   if (end === pieces.length || !(isLastTorn || isNextBegun)) {
     return { torn: null, whole: pieces, wholeBatch };
   }
-  return { torn: cutPlace(pieces, end), whole: pieces.slice(0, end), wholeBatch };
+  return { torn: truncationPoint(pieces, end), whole: pieces.slice(0, end), wholeBatch };
 }
 
 function endOf(piece: Piece): number {
@@ -128,7 +125,7 @@ function endOf(piece: Piece): number {
   return offsetBytes + recordBytes(payload.length);
 }
 
-/** Drops what is before the last restart, where the log was written anew. */
+/** Drops the pieces before the last `restart` record, where the log was rewritten. */
 function sinceRestart(pieces: readonly Piece[]): readonly Piece[] {
   const restart = pieces.findLast(
     (piece) => piece.type === "record" && piece.record.kind === "restart",
@@ -144,8 +141,8 @@ function scanFile({ number: file, bytes }: LogFile): Piece[] {
   const closeGap = (toBytes: number) => {
     if (toBytes > gapFrom) pieces.push({ type: "gap", file, fromBytes: gapFrom, toBytes });
   };
-  // Zeros at the end were written ahead of the log. Should records have been there, it is as if the
-  // file ended here.
+  // Trailing zeros are preallocated space. Records that were zeroed there look like a truncated
+  // file.
   const endBytes = bytes.length - zerosAtEnd(bytes);
   while (at < endBytes) {
     const record = decodeRecord(bytes, { file, offsetBytes: at });
@@ -181,7 +178,7 @@ function lastBatchOf(pieces: readonly Piece[]): number {
   return last;
 }
 
-/** Whether every record that the batch lists is there, whole. */
+/** Whether every record that the batch lists is present and intact. */
 function isComplete(pieces: readonly Piece[], batch: number): boolean {
   const records = pieces.flatMap((piece) => (isOfBatch(piece, batch) ? [piece.record] : []));
   const begin = records[0]!;
@@ -197,8 +194,8 @@ function isOfBatch(piece: Piece, batch: number): piece is Piece & { type: "recor
   return piece.type === "record" && piece.record.batch === batch;
 }
 
-/** The end of the last good record, when it is in the file that has the first bad piece. */
-function cutPlace(pieces: readonly Piece[], end: number): { file: number; atBytes: number } {
+/** Where to truncate: after the last good record in the file of the first bad piece, or at 0. */
+function truncationPoint(pieces: readonly Piece[], end: number): { file: number; atBytes: number } {
   const { file } = pieces[end]!;
   const before = pieces[end - 1];
   if (before?.type !== "record" || before.file !== file) return { file, atBytes: 0 };
@@ -209,13 +206,13 @@ class LogAssembly {
   readonly #base: Hole;
   #log: (Entry | Hole)[] = [];
   isDamaged = false;
-  /** Entries are missing and it is not known which: later ones are ignored. */
+  /** True once unidentifiable entries are missing. All later entries are then ignored. */
   lost = false;
-  /** Records may be missing since the last one taken. */
+  /** True if records may be missing since the last record taken. */
   #gap = false;
   /** The batch of the last record. */
   #batch: number | null = null;
-  /** The last batch that came with its list. */
+  /** The last batch whose list of entries (its `begin` record) was intact. */
   #listedBatch: number | null = null;
 
   constructor(snapshot: Hole) {
@@ -233,7 +230,8 @@ class LogAssembly {
       const { kind, batch, whole } = record;
       const opens = kind === "begin" && whole;
       if (this.#batch === null ? !opens : batch > this.#batch + 1) this.#gap = true;
-      // The list is damaged but the number of its records is not, and there are fewer.
+      // The batch's list is damaged, but its record count is intact and shows that records are
+      // missing.
       if (kind === "begin" && !whole && recordCount(pieces, batch) <= record.index)
         this.#gap = true;
       // Nothing can be missing between two consecutive batches that both list their entries.
@@ -319,7 +317,7 @@ class LogAssembly {
     }
   }
 
-  /** The entry before the next one: the log's last, unless the snapshot reaches further. */
+  /** The log's last entry, or the snapshot's if that reaches further. */
   #last(): Hole {
     const last = this.#log.at(-1);
     return last === undefined || last.index < this.#base.index ? this.#base : last;
@@ -338,7 +336,7 @@ class LogAssembly {
     if (index > this.#last().index + 1) this.lost = true;
     if (this.lost) return;
     const last = this.#log.at(-1);
-    // Below the snapshot the log may have a jump: entries that the snapshot made superfluous.
+    // The log may skip entries that the snapshot covers.
     if (last !== undefined && index > last.index + 1) this.#log = [];
     else if (last !== undefined && index <= last.index) {
       this.#log = this.#log.filter((known) => known.index < index);
@@ -347,8 +345,9 @@ class LogAssembly {
   }
 
   /**
-   * Records were lost between the log's last entry and this one. When both are of one term, nothing
-   * was voided in between and all entries between them are of this term. Else nothing is known.
+   * Bridges lost records between the log's last entry and this one. If both have the same term, no
+   * truncation happened in between, and the missing entries are holes of that term. Otherwise they
+   * cannot be identified.
    */
   #bridge({ index, term }: Hole): void {
     this.#gap = false;
@@ -368,8 +367,7 @@ function isSame(a: Hole, b: Hole): boolean {
 }
 
 /**
- * The snapshot came from a leader, in place of a log that was not the leader's; the crash came
- * before the log was told.
+ * Whether a leader's snapshot replaced this log, and the server crashed before resetting the log.
  */
 function isStale(log: readonly (Entry | Hole)[], { index, term }: Hole): boolean {
   const covered = log.find((entry) => entry.index === index);

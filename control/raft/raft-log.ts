@@ -3,9 +3,9 @@ import { copyIfPinning } from "../../brick/memory/small-buffers.ts";
 import type { Entry, Hole } from "./raft-types.ts";
 
 /**
- * The log in memory, without the entries that a snapshot covers. A hole is an entry whose content
- * was lost but whose index and term are known: it counts for positions and votes like any other,
- * and its content comes back from any peer.
+ * The log in memory, without compacted entries. A hole is an entry whose content was lost but whose
+ * index and term are known. It counts for log matching and votes like any other entry, and any peer
+ * can supply its content.
  */
 export class RaftLog {
   #baseIndex: number;
@@ -15,7 +15,7 @@ export class RaftLog {
   #holes: number[] = [];
   #bytes = 0;
 
-  /** Takes index and term of the entry before the first one kept. */
+  /** Takes the index and term of the entry before the first one kept. */
   constructor(baseIndex: number, baseTerm: number) {
     this.#baseIndex = baseIndex;
     this.#baseTerm = baseTerm;
@@ -42,7 +42,7 @@ export class RaftLog {
     return this.#holes;
   }
 
-  /** No entry up to here is a hole. */
+  /** The last index before the first hole. */
   get wholeThroughIndex(): number {
     return this.#holes.length > 0 ? this.#holes[0]! - 1 : this.lastIndex;
   }
@@ -75,7 +75,7 @@ export class RaftLog {
     }
   }
 
-  /** Voids everything after `index`. */
+  /** Truncates the log after `index`. */
   cutAfter(index: number): void {
     assert(index >= this.#baseIndex && index <= this.lastIndex);
     this.#forget(this.#entries.splice(index - this.#baseIndex));
@@ -89,7 +89,7 @@ export class RaftLog {
     this.#holes = this.#holes.filter((hole) => hole !== entry.index);
   }
 
-  /** Forgets everything up to `index`. */
+  /** Discards the entries up to `index`. */
   compactThrough(index: number): void {
     if (index <= this.#baseIndex) return;
     const term = this.termAt(index);
@@ -100,7 +100,7 @@ export class RaftLog {
     this.#holes = this.#holes.filter((hole) => hole > index);
   }
 
-  /** Begins anew after an entry that is not in the log. */
+  /** Empties the log, which then continues after the given entry. */
   reset(baseIndex: number, baseTerm: number): void {
     this.#baseIndex = baseIndex;
     this.#baseTerm = baseTerm;
@@ -109,7 +109,9 @@ export class RaftLog {
     this.#bytes = 0;
   }
 
-  /** Entries from `fromIndex` on, within the bounds but at least one if any; ends at a hole. */
+  /**
+   * Entries from `fromIndex` up to the limits or the first hole. The first may exceed `bytesMax`.
+   */
   slice(
     fromIndex: number,
     limits: { toIndex: number; bytesMax: number; countMax: number },
@@ -131,7 +133,9 @@ export class RaftLog {
   }
 }
 
-/** Entries stay for hours: they must not keep the message or file alive in which they came. */
+/**
+ * Entries stay for hours, so they must not pin the buffer of the message or file they came from.
+ */
 function kept(entry: Entry): Entry {
   return { ...entry, payload: copyIfPinning(entry.payload) };
 }

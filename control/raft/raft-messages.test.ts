@@ -55,14 +55,14 @@ const samples: RaftMessage[] = [
   { type: "repairReply", term: 5, entries },
 ];
 
-test("every message comes back as it was", () => {
+test("every message type survives encoding and decoding", () => {
   for (const message of samples) {
     const decoded = decodeRaftMessage(Buffer.concat(encodeRaftMessage(message)));
     assert.deepEqual(decoded, { ok: true, message });
   }
 });
 
-test("every message shortened or lengthened is malformed", () => {
+test("a truncated or extended message is rejected as malformed", () => {
   for (const message of samples) {
     const bytes = Buffer.concat(encodeRaftMessage(message));
     for (let length = 0; length < bytes.length; length += 1) {
@@ -72,7 +72,7 @@ test("every message shortened or lengthened is malformed", () => {
   }
 });
 
-test("junk never throws", () => {
+test("decoding random or corrupted bytes never throws", () => {
   const mutated = fc.tuple(
     fc.constantFrom(...samples),
     fc.array(fc.tuple(fc.nat(200), fc.nat(255)), { minLength: 1, maxLength: 6 }),
@@ -93,7 +93,7 @@ test("junk never throws", () => {
   );
 });
 
-test("an append whose entries do not follow each other is malformed", () => {
+test("an append with inconsistent indexes or terms is rejected as malformed", () => {
   const [message] = samples.filter((sample) => sample.type === "append");
   assert(message?.type === "append");
   for (const wrong of [
@@ -106,7 +106,7 @@ test("an append whose entries do not follow each other is malformed", () => {
   }
 });
 
-test("the formats on the medium stay as they are", () => {
+test("the on-disk formats match their golden bytes", () => {
   const state = { term: 7, votedFor: 3, healing: { throughIndex: 9, term: 6 } };
   const hardState = encodeHardState({ sequence: 5, state });
   assert.deepEqual(decodeHardState(hardState), { sequence: 5, state });
@@ -119,7 +119,7 @@ test("the formats on the medium stay as they are", () => {
   assert.equal(log.toString("hex"), golden.log);
 });
 
-test("a record is one only where it was written", () => {
+test("a log record is valid only in the file and at the offset where it was written", () => {
   const log = Buffer.concat([
     Buffer.alloc(64),
     ...encodeRecords(logRecords(), { file: 3, offsetBytes: 64 }),
@@ -152,7 +152,7 @@ const golden = {
   log: "454e447201040000000000000000000c0000000000000004000000000000000000000030f338ba7f000000037247ee1f000000000000000800000000000000030000000000000001000000000000000900000000000000040000000000000002454e447201030000000000000000000c0000000000000007000000000000000000000000000000000000000345c2a5c3454e447201010300000000000000000c0000000000000008000000000000000300000000000000000000000360cb207c454e447201010200000000000000000c000000000000000900000000000000040000000e665bbe0300000003af47cb27010000020002000100030002ffff0000454e447201010100000000000000000c000000000000000a000000000000000400000007422c6a15000000036a1af99c7061796c6f616400",
 };
 
-test("whatever may be proposed fits one message between bricks", () => {
+test("the largest allowed proposal fits in one message between bricks", () => {
   const payload = Buffer.alloc(raftLimits.payloadBytesMax);
   const entries = [{ index: 1, term: 1, kind: "command" as const, payload }];
   const head = { previousIndex: 0, previousTerm: 0, commitIndex: 0 };

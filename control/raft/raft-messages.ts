@@ -83,7 +83,7 @@ const entryKindByNumber = new Map<number, EntryKind>(
   Object.entries(entryKindNumber).map(([kind, number]) => [number, kind as EntryKind]),
 );
 
-/** null when the kind is unknown or the payload does not suit it. */
+/** Null if the kind is unknown or the payload is invalid for it. */
 export function checkedEntry(
   kindNumber: number,
   entry: { index: number; term: number; payload: Buffer },
@@ -94,7 +94,7 @@ export function checkedEntry(
   return { ...entry, kind };
 }
 
-/** In parts, so that payloads are not copied. */
+/** Returns several buffers, so that payloads are not copied. */
 export function encodeRaftMessage(message: RaftMessage): Buffer[] {
   const { number, fields } = layout[message.type];
   const header = Buffer.alloc(headerBytes);
@@ -153,7 +153,7 @@ function uint32(value: number): Buffer {
 
 type DecodedMessage =
   | { ok: true; message: RaftMessage }
-  /** Dropped, as if the network had lost it; `reason` is for the log. */
+  /** The message is dropped, as if the network had lost it. `reason` is for the log. */
   | { ok: false; fault: { code: "malformed"; reason: string } };
 
 export function decodeRaftMessage(body: Buffer): DecodedMessage {

@@ -1,13 +1,13 @@
 import type { BrickNumber } from "../../brick/sizes.ts";
 import type { Configuration, MembershipChange } from "./raft-types.ts";
 
-/** What the control plane needs of Raft; control/raft/ keeps it. */
+/** The control plane's interface to Raft, implemented by `openRaft` in raft-driver.ts. */
 export interface RaftPort {
-  /** Resolves when the entry is committed; not ok when this brick does not lead, or no more. */
+  /** Resolves when the entry is committed. Fails if this brick is not, or no longer, the leader. */
   propose(payload: Buffer): Promise<{ ok: boolean }>;
   /**
-   * ok: at some moment after the call this brick was still the leader, and everything committed
-   * until then has been applied here.
+   * Succeeds if this brick was still the leader at some time after the call, and has applied
+   * everything committed until then.
    */
   readBarrier(): Promise<{ ok: boolean }>;
   receive(from: BrickNumber, body: Buffer): void;
@@ -18,14 +18,14 @@ export interface RaftPort {
   change(change: MembershipChange): Promise<boolean>;
   transferLeadership(to: BrickNumber): void;
   logEnd(): LogEnd;
-  /** The commands that the log has beyond those applied, whether they are committed or not. */
+  /** The commands in the log that are not applied yet, committed or not. */
   unapplied(): readonly Buffer[];
-  /** Makes this brick the only voter (force.ts). Its log must be whole. */
+  /** Makes this brick the only voter (force.ts). Its log must have no holes. */
   force(configuration: Configuration): void;
   close(): Promise<void>;
 }
 
-/** The last entry of a brick's log. `isWhole`: none before it is damaged. */
+/** The last entry of a brick's log. `isWhole` is true if the log has no holes. */
 export interface LogEnd {
   readonly lastTerm: number;
   readonly lastIndex: number;
@@ -36,7 +36,7 @@ export interface RaftCallbacks {
   apply(payloads: readonly Buffer[]): void;
   snapshot(): Buffer;
   restore(snapshot: Buffer): void;
-  /** `term` grows with each leader; a brick that leads again in a later term begins anew. */
+  /** `term` grows with each leader. A brick that leads again in a later term starts afresh. */
   onRoleChange(leads: boolean, term: number): void;
 }
 

@@ -16,9 +16,8 @@ const hardStateBytes = 52;
 /**
  * The files `state-a` and `state-b`, version 1, big-endian: magic[4]="ENDh" version[1]=1 zero[1]
  * votedFor[2] sequence[8] term[8] healing[1], 0 or 1, zero[7] throughIndex[8] healingTerm[8]
- * checksum[4], the CRC-32 of the bytes before. Each change is written to both, one flushed before
- * the other is begun: whichever one is damaged, at rest or by a crash, the other holds everything
- * that was promised.
+ * checksum[4], the CRC-32 of the bytes before. Each change is written and flushed to one file, then
+ * to the other. If bit rot or a crash damages one, the other holds everything that was promised.
  */
 export function encodeHardState({ sequence, state }: HardStateCopy): Buffer {
   const { term, votedFor, healing } = state;

@@ -15,47 +15,47 @@ import type {
   Snapshot,
 } from "./raft-types.ts";
 
-/**
- * One Raft server. Plain data, changed only within step() of raft.ts, by the files beside this one.
- */
+/** The state of one Raft server. Plain data, changed only during step() of raft.ts. */
 export interface Raft {
   readonly self: BrickNumber;
   readonly timing: RaftTiming;
   readonly limits: RaftLimits;
   readonly prng: Prng;
-  /** The moment of the present step. */
+  /** The time of the current step. */
   nowMs: number;
-  /** The driver gives a `wake` event at this moment; Infinity when nothing is due. */
+  /** When the driver must deliver a `wake` event; Infinity if nothing is due. */
   wakeAtMs: number;
 
   term: number;
   votedFor: BrickNumber;
   role: Role;
-  /** The leader of the present term; 0 while unknown. */
+  /** The leader of the current term; 0 while unknown. */
   leader: BrickNumber;
   readonly log: RaftLog;
   snapshot: Snapshot | null;
   commitIndex: number;
   /** Invariant: appliedIndex <= commitIndex. */
   appliedIndex: number;
-  /** Configurations by the entries that brought them; the last one rules (thesis, section 4.1). */
+  /**
+   * Configurations with their entries' indexes. The last one is in effect (thesis, section 4.1).
+   */
   configurations: { index: number; configuration: Configuration }[];
 
   healing: Healing | null;
-  /** Our log agrees with the present leader's up to here; 0 in a new term. */
+  /** This log matches the current leader's up to this index; 0 in a new term. */
   agreedIndex: number;
 
   electionDeadlineMs: number;
-  /** When the present leader was last heard. */
+  /** When the last message from the current leader arrived. */
   leaderHeardMs: number;
   repairAtMs: number;
-  /** A snapshot that arrives in chunks. */
+  /** A snapshot that is being received in chunks. */
   incoming: IncomingSnapshot | null;
 
   readonly outbox: Outbox;
-  /** Effects of the present step, besides messages and work for the store. */
+  /** Effects of the current step, other than messages and writes to the store. */
   effects: RaftEffect[];
-  /** As last told by a roleChanged effect. */
+  /** The role last reported by a roleChanged effect. */
   announcedRole: { leads: boolean; term: number; leader: BrickNumber };
 }
 
@@ -63,7 +63,7 @@ export interface Raft {
  *     follower --timeout--> preCandidate --majority would--> candidate --majority does--> leader
  *        ^________________________|______________________________|__________higher term______|
  *
- * A learner is a follower that is asked for no votes and never times out.
+ * A learner is a follower that is never asked to vote and never starts an election.
  */
 export type Role =
   | { readonly name: "follower" }
@@ -74,15 +74,15 @@ export type Role =
 export interface Leader {
   readonly name: "leader";
   readonly peers: Map<BrickNumber, Peer>;
-  /** The first entry of this term; once it is committed, reads and changes may go on. */
+  /** The first entry of this term. Reads and membership changes wait until it is committed. */
   readonly firstIndex: number;
   heartbeatAtMs: number;
   roundAtMs: number;
-  /** The latest heartbeat round begun. */
+  /** The latest heartbeat round that was started. */
   round: number;
   /** The latest round that a majority answered. */
   confirmedRound: number;
-  /** In order of their rounds. */
+  /** Pending reads, ordered by the heartbeat round that confirms them. */
   reads: { readonly id: number; readonly round: number }[];
   transfer: { readonly to: BrickNumber; readonly untilMs: number } | null;
   /** Payload bytes proposed and not yet committed. */
@@ -97,16 +97,16 @@ export interface Leader {
  */
 export interface Peer {
   readonly brick: BrickNumber;
-  /** Known to be durable there. */
+  /** The follower's log is known to be durable up to this index. */
   matchIndex: number;
   nextIndex: number;
   progress:
     | { readonly state: "probe"; waiting: boolean }
     | { readonly state: "replicate"; readonly inflight: number[] }
     | { readonly state: "snapshot"; readonly snapshot: Snapshot; offsetBytes: number };
-  /** Whatever has had no answer by then is sent again. */
+  /** When an unanswered append or snapshot chunk is resent. */
   retryAtMs: number;
-  /** The commit index it was last told. */
+  /** The commit index last sent to the follower. */
   sentCommitIndex: number;
   lastContactMs: number;
   ackedRound: number;
@@ -140,7 +140,7 @@ export function createRaft(options: RaftOptions): Raft {
     limits: { ...raftLimits, ...options.limits },
     prng,
     nowMs,
-    // At once: the first step says when it is really due.
+    // Wake immediately: the first step computes the real deadline.
     wakeAtMs: nowMs,
     term: hardState?.term ?? 0,
     votedFor: hardState?.votedFor ?? 0,
@@ -178,7 +178,7 @@ export function appendToLog(raft: Raft, entry: Entry | Hole): void {
   if ("payload" in entry) noteConfiguration(raft, entry);
 }
 
-/** A configuration rules from the moment it is in the log, committed or not. */
+/** A configuration takes effect as soon as it is in the log, committed or not. */
 export function noteConfiguration(raft: Raft, entry: Entry): void {
   if (entry.kind !== "configuration") return;
   const configuration = decodeConfiguration(entry.payload);
@@ -191,7 +191,7 @@ export function configurationOf(raft: Raft): Configuration {
   return raft.configurations.at(-1)!.configuration;
 }
 
-/** The configuration that ruled when `index` was the last entry. */
+/** The configuration that was in effect when `index` was the last entry. */
 export function configurationAt(raft: Raft, index: number): Configuration {
   return raft.configurations.findLast((change) => change.index <= index)!.configuration;
 }
@@ -201,9 +201,9 @@ export function mayVote(raft: Raft): boolean {
 }
 
 /**
- * Only a voter that lacks no entries stands for election. Thesis, section 4.2.2: a server whose
- * removal is in its log but not known to be committed stands as well, because the log that has the
- * removal may be the only one that can win.
+ * Only a voter that lacks no entries stands for election. Thesis, section 4.2.2: so does a server
+ * whose removal is in its log but not known to be committed, because its log may be the only one
+ * that can win.
  */
 export function mayStand(raft: Raft): boolean {
   if (raft.healing !== null || raft.log.holes.length > 0) return false;

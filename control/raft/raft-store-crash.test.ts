@@ -4,9 +4,9 @@ import { Prng } from "../../brick/host/prng.ts";
 import { exploreCrashes, type StateCounts } from "../../brick/store/testing/crash-states.ts";
 import { recordRaft } from "./testing/story.ts";
 
-/** A share of what `npm run crash-states` looks at. */
+/** A sample of the crash states that `npm run crash-states` explores. */
 for (const seed of [1, 3]) {
-  test(`no power cut takes back a vote, an entry or a snapshot, seed ${seed}`, async () => {
+  test(`no power cut loses an acknowledged vote, entry or snapshot, seed ${seed}`, async () => {
     const prng = new Prng(seed);
     const counts: StateCounts = new Map();
     const options = { statesPerCut: 6, cutShare: 1, workShare: 0.3 };

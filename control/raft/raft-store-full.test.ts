@@ -6,9 +6,9 @@ import { FakeDisk } from "./testing/disk.ts";
 import { Script } from "./testing/script.ts";
 import { type Opened, openStore, settle } from "./testing/store.ts";
 
-/** Raft's store on a file system that is full at times. */
+/** Raft's store on a file system that is intermittently full. */
 
-/** Ends the wait of a store, which would keep a failed test from ending. */
+/** Releases a store that waits for space, so that a failed test does not hang. */
 function makeSpace(disk: FakeDisk): void {
   disk.isFull = false;
 }
@@ -18,8 +18,8 @@ async function turns(count: number): Promise<void> {
 }
 
 /**
- * Checks that everything durable is there. An older snapshot may be the last one, because the log
- * still holds what followed.
+ * Checks that all durable state was loaded. The snapshot may be an older one, if the log still
+ * holds the entries after it.
  */
 function checkKept(loaded: Loaded, truth: Loaded, what: string): void {
   assert.deepEqual(loaded.hardState, truth.hardState, what);
@@ -32,7 +32,7 @@ function checkKept(loaded: Loaded, truth: Loaded, what: string): void {
   assert.equal(loaded.entries[0]?.index ?? from + 1, from + 1, what);
 }
 
-test("a full disk delays what it has no space for, and loses none of it", async (context) => {
+test("a full disk delays writes until there is space, and loses none", async (context) => {
   let waited = 0;
   let skipped = 0;
   for (let seed = 1; seed <= 25; seed += 1) {
@@ -70,7 +70,7 @@ async function reopened(opened: Opened, disk: FakeDisk): Promise<Opened> {
   return openStore(disk);
 }
 
-test("a full disk takes votes and entries until the zeros are used up", async (context) => {
+test("a full disk accepts votes and entries until the preallocated space is used up", async (context) => {
   const disk = new FakeDisk();
   context.after(() => makeSpace(disk));
   const opened = await openStore(disk);
@@ -96,7 +96,7 @@ test("a full disk takes votes and entries until the zeros are used up", async (c
   }
 });
 
-test("a store is closed while it waits for space", async (context) => {
+test("a store can be closed while it waits for space, and acknowledges nothing", async (context) => {
   const disk = new FakeDisk();
   context.after(() => makeSpace(disk));
   const opened = await openStore(disk);

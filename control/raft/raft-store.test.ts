@@ -8,7 +8,7 @@ import { Medium } from "./testing/raft-cluster.ts";
 import { findModel, Script, worksOf } from "./testing/script.ts";
 import { checkHarmed, filledStore, openStore, settle } from "./testing/store.ts";
 
-test("what was persisted comes back, through reopenings and snapshots", async () => {
+test("persisted state is loaded unchanged after restarts and snapshots", async () => {
   for (let seed = 1; seed <= 30; seed += 1) {
     const { disk, script } = await filledStore(seed, 60);
     const { loaded, report } = await openStore(disk);
@@ -18,7 +18,7 @@ test("what was persisted comes back, through reopenings and snapshots", async ()
   }
 });
 
-test("a power cut at any operation keeps what was acknowledged, and finds no damage", async () => {
+test("a power cut at any point keeps acknowledged state and is not reported as damage", async () => {
   for (let seed = 1; seed <= 150; seed += 1) {
     const prng = new Prng(seed);
     const disk = new FakeDisk();
@@ -41,7 +41,7 @@ test("a power cut at any operation keeps what was acknowledged, and finds no dam
       assert.equal(report.lostThroughIndex, null);
       const found = findModel(script.works, { from: Math.max(from, acknowledged), loaded });
       assert(found !== null, `seed ${seed} boot ${boot}: what is found was never so`);
-      // Go on from what was kept.
+      // Continue from the state that survived.
       await store.close();
       base = found;
       script.works.length = 0;
@@ -53,7 +53,7 @@ test("a power cut at any operation keeps what was acknowledged, and finds no dam
   }
 });
 
-/** Changes the bytes in place, or gives others. */
+/** Damages the bytes in place, or returns damaged bytes to replace them. */
 type Harm = (bytes: Buffer, prng: Prng) => Buffer | undefined;
 const harms: Record<string, Harm> = {
   "one bit": (bytes, prng) => {
@@ -71,12 +71,12 @@ const harms: Record<string, Harm> = {
     prng.fill(bytes.subarray(at, at + 4096));
     return undefined;
   },
-  "an end that is gone": (bytes, prng) => bytes.subarray(0, prng.between(0, bytes.length - 1)),
-  "all content": () => Buffer.alloc(0),
+  "a truncated end": (bytes, prng) => bytes.subarray(0, prng.between(0, bytes.length - 1)),
+  "an emptied file": () => Buffer.alloc(0),
 };
 
 for (const [name, harm] of Object.entries(harms)) {
-  test(`damage of ${name} in any file is known, and nothing false is read`, async () => {
+  test(`damage to any file (${name}) is detected and never yields wrong data`, async () => {
     const seen = { holes: 0, lost: 0, none: 0 };
     for (let seed = 1; seed <= 25; seed += 1) {
       const { disk, script } = await filledStore(seed, 40);
@@ -100,7 +100,7 @@ for (const [name, harm] of Object.entries(harms)) {
   });
 }
 
-test("a power cut together with damage at the end of the log is always noticed", async () => {
+test("damage at the end of the log is detected even together with a power cut", async () => {
   let lost = 0;
   for (let seed = 1; seed <= 200; seed += 1) {
     const prng = new Prng(seed);
@@ -150,7 +150,7 @@ async function healAndReopen(
   }
 }
 
-test("a server that lost both copies of its vote does not open", async () => {
+test("a store that lost both copies of its vote refuses to open", async () => {
   const { disk } = await filledStore(5, 10);
   for (const name of ["state-a", "state-b"]) disk.names.get(`raft/${name}`)!.content.fill(0);
   const opened = await RaftStore.open({
@@ -163,7 +163,7 @@ test("a server that lost both copies of its vote does not open", async () => {
   assert.deepEqual(opened, { ok: false, fault: { code: "hard_state_lost" } });
 });
 
-test("everything that waits is flushed at once", async () => {
+test("queued writes are batched into one flush", async () => {
   const disk = new FakeDisk();
   const opened = await openStore(disk);
   const script = new Script(new Prng(9));
@@ -175,6 +175,6 @@ test("everything that waits is flushed at once", async () => {
     opened.store.persist({ ...work, hardState: null, snapshot: null });
   }
   await settle(opened, 51);
-  // The first goes alone, the other 49 together: two writes, two marks, and a flush of each.
+  // The first write is one batch, the other 49 another. Each writes and flushes the log and `tail`.
   assert(disk.operationCount - before <= 10, `${disk.operationCount - before} operations`);
 });

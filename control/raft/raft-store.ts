@@ -30,7 +30,9 @@ import {
 import type { HardState, Loaded, PersistEffect, Snapshot } from "./raft-types.ts";
 
 type StoreFault =
-  /** Neither copy of term and vote holds, though the server has voted: it must not take part. */
+  /**
+   * Both copies of term and vote are damaged, and the server may have voted: it must not rejoin.
+   */
   { readonly code: "hard_state_lost" };
 
 export interface StoreReport {
@@ -48,13 +50,13 @@ type OpenedStore =
 export interface StoreOptions {
   readonly disk: Disk;
   readonly folder: string;
-  /** Every persist effect up to this ticket survives a power cut. */
+  /** Called when every persist effect up to this ticket is durable. */
   readonly onPersisted: (ticket: number) => void;
-  /** A write or flush failed: what is on the medium is not known any more. */
+  /** Called when a write or flush has failed, which leaves the state on disk unknown. */
   readonly onFailure: (reason: unknown) => void;
-  /** The file system is full: resolves when the write may be tried again. */
+  /** Called when the file system is full. Resolves when the write may be retried. */
   readonly waitForSpace: (reason: unknown) => Promise<void>;
-  /** Zeros kept ahead of the log's end. */
+  /** Zeros to preallocate after the log's end. */
   readonly aheadBytes?: number;
 }
 
@@ -63,25 +65,25 @@ interface CurrentFile {
   readonly number: number;
   /** End of the log's records. */
   sizeBytes: number;
-  /** End of the zeros written behind them. */
+  /** End of the preallocated zeros after the records. */
   preparedBytes: number;
 }
 
-/** Most bytes in one flush; the rest waits for the next. */
+/** The most bytes in one flush. The rest waits for the next. */
 const groupBytesMax = raftLimits.logFileBytesMax;
 
 /**
- * Term, vote, log and snapshots in one folder:
+ * Keeps Raft's term, vote, log and snapshots durable, in one folder:
  *
  *     state-a state-b     term and vote
  *     log-NUMBER          the log, in order of the numbers; a start never appends to an old file
  *     tail                how far the log was flushed
  *     snapshot-INDEX      the last two, so that one damaged snapshot costs nothing
  *
- * The current log file has zeros written ahead, and the files of term and vote never grow, so a
- * server can go on for a while when the file system is full. When the zeros are used up it waits
- * for space, like a server with a slow disk. A write that found no space is repeated in the same
- * place; a failed flush never is.
+ * The current log file is preallocated with zeros, and the state files never grow, so a server
+ * keeps running for a while on a full file system. When the preallocation is used up it waits for
+ * space, like a server with a slow disk. A write that found no space is retried at the same offset;
+ * a failed flush is never retried.
  */
 export class RaftStore {
   readonly #options: StoreOptions;
@@ -92,9 +94,9 @@ export class RaftStore {
   #sequence = 0;
   #nextBatch = 1;
   #tail: Tail = { batch: 0, lastIndex: 0, lastTerm: 0 };
-  /** Indexes of the sound snapshot files, ascending. */
+  /** Indexes of the intact snapshot files, ascending. */
   #snapshots: number[] = [];
-  /** Log files with the highest index each has; the last one is written to. */
+  /** The log files, each with its highest index. The last one is the current file. */
   #files: { number: number; highestIndex: number }[] = [];
   #current: CurrentFile | null = null;
   #stateFiles: DiskFile[] = [];
@@ -108,7 +110,7 @@ export class RaftStore {
     this.#options = options;
   }
 
-  /** Queues work; onPersisted answers, in order. */
+  /** Queues a write. `onPersisted` reports completions in order. */
   persist(work: PersistEffect): void {
     this.#queue.push(work);
     if (this.#busy || this.#closed) return;
@@ -118,7 +120,7 @@ export class RaftStore {
     });
   }
 
-  /** Finishes the present write and drops what is queued, as a crash would. */
+  /** Finishes the write in flight and drops the queued ones, as a crash would. */
   async close(): Promise<void> {
     this.#closed = true;
     await this.#running;
@@ -145,8 +147,8 @@ export class RaftStore {
     const { index: lastIndex, term: lastTerm } = log.at(-1) ?? base;
     this.#tail = { batch: replayed.nextBatch - 1, lastIndex, lastTerm };
     if (replayed.torn !== null) await this.#cut(replayed.torn);
-    // What was read may not have been flushed: flush it before it counts as durable. The zeros
-    // behind it are cut off, because each start begins a new file.
+    // The data just read may never have been flushed, so flush it before treating it as durable.
+    // The preallocated zeros are truncated, because each start begins a new file.
     const last = logFiles.at(-1);
     if (last !== undefined && last.number !== replayed.torn?.file) {
       await this.#cut({ file: last.number, atBytes: replayed.lastFileEndBytes });
@@ -183,7 +185,7 @@ export class RaftStore {
     }
     this.#sequence = latest?.sequence ?? 0;
     if (latest === null) return null;
-    // Both copies hold the same from here on, whatever a crash or damage did to one.
+    // Rewrite both copies, in case a crash or damage left one of them stale.
     await this.#writeHardState(latest.state);
     return latest.state;
   }
@@ -208,7 +210,7 @@ export class RaftStore {
   }
 
   /**
-   * After damage the log is written anew into one file, and the others go once that is durable. A
+   * Rewrites a damaged log into one new file, and removes the old files once that is durable. A
    * crash in between leaves either the old files or the new one.
    */
   async #restartLog(log: Loaded["entries"]): Promise<void> {
@@ -226,28 +228,28 @@ export class RaftStore {
       const group = this.#takeGroup();
       const hardState = group.findLast((work) => work.hardState !== null)?.hardState;
       const snapshot = group.findLast((work) => work.snapshot !== null)?.snapshot;
-      // 1. A vote never comes after what it allowed; entries never lack their term.
+      // 1. Term and vote come first, so that no durable entry has a term above the durable one.
       if (hardState) await this.#withSpace(() => this.#writeHardState(hardState));
-      // 2. A snapshot is there before the log that it replaces goes.
+      // 2. A snapshot is durable before the log that it replaces is discarded.
       const replacesLog = group.some((work) => work.resetsLog);
       if (snapshot) await this.#keepSnapshot(snapshot, replacesLog);
-      // 3. One write and one flush for all the entries that wait.
+      // 3. One write and one flush for all queued entries.
       const batch = this.#nextBatch;
       const records = recordsOf(group, batch);
       if (records.length > 0) {
         this.#nextBatch += 1;
         await this.#withSpace(() => this.#appendBatch(records, batch));
       }
-      // 4. Only now may the core count on it.
+      // 4. Only now may the core treat the writes as durable.
       this.#options.onPersisted(group.at(-1)!.ticket);
       if (snapshot) await this.#compact(group.at(-1)!.compactThroughIndex);
-      // 5. Nothing waits for the zeros, except work that has come meanwhile.
+      // 5. Preallocation comes last, so it delays only writes that were queued meanwhile.
       await this.#writeZerosAhead();
     }
     this.#busy = false;
   }
 
-  /** Repeats the action until the file system has space for it, or the store is closed. */
+  /** Retries the action until the file system has space for it, or the store is closed. */
   async #withSpace(action: () => Promise<void>): Promise<void> {
     for (;;) {
       try {
@@ -261,8 +263,8 @@ export class RaftStore {
   }
 
   /**
-   * Skips a snapshot that finds no space: the log is kept until the next one. A snapshot that
-   * another server sent in place of the log cannot be skipped.
+   * Skips the snapshot if the disk is full: the log is then kept until the next one. A leader's
+   * snapshot that replaces the log cannot be skipped.
    */
   async #keepSnapshot(snapshot: Snapshot, replacesLog: boolean): Promise<void> {
     if (replacesLog) return this.#withSpace(() => this.#writeSnapshot(snapshot));
@@ -273,7 +275,7 @@ export class RaftStore {
     }
   }
 
-  /** Writes zeros behind the log's end, if there is space. */
+  /** Preallocates zeros after the log's end, if there is space. */
   async #writeZerosAhead(): Promise<void> {
     const current = this.#current;
     const { aheadBytes = raftLimits.logAheadBytes } = this.#options;
@@ -316,7 +318,7 @@ export class RaftStore {
       await file.write(0, encodeSnapshotFile(snapshot));
       await flushOnce(file.sync());
     } catch (error) {
-      // Give back the space it took.
+      // Free the space of the partial file.
       if (isNoSpace(error)) await file.truncate(0);
       throw error;
     } finally {
@@ -335,7 +337,8 @@ export class RaftStore {
       try {
         await this.#openLogFile();
       } catch (error) {
-        // While the zeros ahead last, the file may exceed its limit.
+        // Without space for a new file, the current one may exceed its limit within its
+        // preallocation.
         const isAhead = current.sizeBytes + sizeBytes <= current.preparedBytes;
         if (!isNoSpace(error) || !isAhead) throw error;
       }
@@ -376,8 +379,8 @@ export class RaftStore {
   }
 
   /**
-   * Written before the batch is reported as durable. If the log is damaged later, it tells what
-   * must have been there.
+   * Written before the batch is reported as durable. If the log is damaged later, `tail` shows how
+   * far it must have reached.
    */
   async #writeTail(): Promise<void> {
     const file = this.#tailFile!;
@@ -385,7 +388,7 @@ export class RaftStore {
     await flushOnce(file.sync());
   }
 
-  /** Removes snapshots and log files that the last two snapshots make superfluous, oldest first. */
+  /** Keeps the last two snapshots, and removes older ones and the log files that both cover. */
   async #compact(throughIndex: number): Promise<void> {
     const { disk, folder } = this.#options;
     const kept = this.#snapshots.slice(-2);
@@ -396,21 +399,19 @@ export class RaftStore {
     if (dropped.length > 0) await disk.syncFolder(folder);
     while (this.#files.length > 1 && this.#files[0]!.highestIndex <= through) {
       await disk.remove(this.#path(logName(this.#files.shift()!.number)));
-      // One flush for each removal: if a power cut brought back an older file without the next, the
-      // log would seem to have lost its middle.
+      // Flush after each removal: if a power cut brought back an older file but not the next one,
+      // the log would appear to have a gap.
       await disk.syncFolder(folder);
     }
   }
 }
 
-/**
- * Thrown to end a wait for space when the store is closed. Nothing that waited was acknowledged.
- */
+/** Aborts a wait for space when the store is closed. No waiting write has been acknowledged. */
 const closedFull = new Error("closed while the file system was full");
 
 /**
- * A failed flush is never repeated: the next could succeed without writing the data. So an error
- * that means "no space", which callers retry, becomes one that ends the brick.
+ * A failed flush is never retried: the retry could succeed without writing the data. So "no space",
+ * which callers retry, is converted to an I/O error, which crashes the brick.
  */
 async function flushOnce(flush: Promise<void>): Promise<void> {
   try {

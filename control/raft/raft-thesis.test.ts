@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { defaultRaftTiming as timing } from "./raft-limits.ts";
 import { append, command, Server, terms, vote } from "./testing/server.ts";
 
-// The rules of Ongaro's thesis that END keeps beyond figure 2, and the healing of damage.
+// The rules of Ongaro's thesis that END follows beyond figure 2, and healing after disk damage.
 
 test("Pre-vote: a server that cannot win does not raise its term", () => {
   const server = new Server({});
@@ -11,7 +11,7 @@ test("Pre-vote: a server that cannot win does not raise its term", () => {
   assert.equal(server.raft.term, 1);
 });
 
-test("Pre-vote: it is not granted while a leader is heard, nor does it change anything", () => {
+test("Pre-vote: is refused while a leader is alive, and changes neither term nor vote", () => {
   const server = new Server({});
   server.receive(2, { type: "heartbeat", term: 1, round: 1, commitIndex: 0 });
   server.take();
@@ -25,7 +25,7 @@ test("Pre-vote: it is not granted while a leader is heard, nor does it change an
   assert.equal(server.raft.votedFor, 0);
 });
 
-test("Stickiness: a vote request is ignored while a leader is heard, except in transfers", () => {
+test("Stickiness: vote requests are ignored while a leader is alive, except in transfers", () => {
   const server = new Server({});
   server.receive(2, { type: "heartbeat", term: 1, round: 1, commitIndex: 0 });
   server.take();
@@ -38,7 +38,7 @@ test("Stickiness: a vote request is ignored while a leader is heard, except in t
   assert.deepEqual(server.replies(), [{ type: "voteReply", term: 7, granted: true }]);
 });
 
-test("Check-quorum: a leader that no majority answers steps down", () => {
+test("Check-quorum: a leader steps down when no majority replies", () => {
   const server = new Server({});
   server.lead();
   for (let at = 0; at < 20; at += 1) {
@@ -51,7 +51,7 @@ test("Check-quorum: a leader that no majority answers steps down", () => {
   assert.equal(server.raft.role.name, "follower");
 });
 
-test("Reads: confirmed by a round begun after the request, once the term has a commit", () => {
+test("Reads: a read waits for a later heartbeat round and for a commit in this term", () => {
   const server = new Server({});
   server.lead();
   const { term } = server.raft;
@@ -66,7 +66,7 @@ test("Reads: confirmed by a round begun after the request, once the term has a c
     });
   const confirmed = () => server.effects.filter((effect) => effect.type === "readConfirmed").length;
   server.give({ type: "read", id: 1 });
-  // Round 1 was begun with the term, before the read was asked for.
+  // Round 1 began with the term, before the read was requested.
   answer(1);
   assert.equal(confirmed(), 0);
   answer(2);
@@ -81,7 +81,7 @@ test("Reads: confirmed by a round begun after the request, once the term has a c
   assert.equal(confirmed(), 2);
 });
 
-test("Reads: all that come during a round share the next", () => {
+test("Reads: all reads that arrive during a heartbeat round share the next round", () => {
   const server = new Server({});
   server.lead();
   server.flush();
@@ -98,7 +98,7 @@ test("Reads: all that come during a round share the next", () => {
   assert.equal(server.effects.filter((effect) => effect.type === "readConfirmed").length, 100);
 });
 
-test("Reads: a round goes to voters only, and learners get heartbeats however busy it is", () => {
+test("Reads: heartbeat rounds go to voters only, and learners still get periodic heartbeats", () => {
   const server = new Server({ voters: [1, 2], learners: [3, 4] });
   server.lead();
   server.flush();
@@ -125,7 +125,7 @@ test("Reads: a round goes to voters only, and learners get heartbeats however bu
   assert.deepEqual(Object.fromEntries(heartbeats), { 2: 30, 3: 3, 4: 3 });
 });
 
-test("Reads: a leader deposed rejects what waits", () => {
+test("Reads: a deposed leader rejects its pending reads", () => {
   const server = new Server({});
   server.lead();
   server.give({ type: "read", id: 5 });
@@ -187,12 +187,12 @@ test("Membership: a learner has no vote, and must catch up to be promoted", () =
   server.acknowledge(3, 2);
   assert(server.give(promote).some((effect) => effect.type === "accepted"));
   server.flush();
-  // Three voters now, from the moment the change is in the log.
+  // There are three voters as soon as the change is in the log.
   server.acknowledge(3, 3);
   assert.equal(server.raft.commitIndex, 3);
 });
 
-test("Membership: a leader that removes itself leads, without a vote, until that commits", () => {
+test("Membership: a leader that removes itself steps down once the change is committed", () => {
   const server = new Server({});
   server.lead();
   server.flush();
@@ -218,7 +218,7 @@ test("Membership: learners never stand for election, but vote when asked", () =>
   assert.deepEqual(server.replies(), [{ type: "voteReply", term: 2, granted: true }]);
 });
 
-test("Transfer: proposals stop until the other has the whole log and stands, or time is up", () => {
+test("Transfer: proposals are refused until the target takes over or the transfer times out", () => {
   const server = new Server({});
   server.lead();
   server.give({ type: "transferLeadership", to: 2 });
@@ -246,7 +246,7 @@ test("Transfer: proposals stop until the other has the whole log and stands, or 
   assert(taken.some((effect) => effect.type === "accepted"));
 });
 
-test("Transfer: a server told to stand does so at once, past stickiness", () => {
+test("Transfer: the target starts an election at once, overriding stickiness", () => {
   const server = new Server({});
   server.receive(2, { type: "heartbeat", term: 1, round: 1, commitIndex: 0 });
   server.take();
@@ -255,14 +255,14 @@ test("Transfer: a server told to stand does so at once, past stickiness", () => 
   assert.deepEqual(server.replies(), [vote(2, [1, 1], true), vote(2, [1, 1], true)]);
 });
 
-test("Snapshots: one that the log reaches beyond keeps the rest of the log", () => {
+test("Snapshots: a snapshot that matches the log keeps the entries after it", () => {
   const server = new Server({ terms: [2, 2, 2] });
   receiveSnapshot(server, { index: 3, term: 2 });
   assert.deepEqual(terms(server.raft), [2]);
   assert.equal(server.raft.appliedIndex, 3);
 });
 
-test("Snapshots: one at odds with the log replaces it", () => {
+test("Snapshots: a snapshot that conflicts with the log replaces it", () => {
   const server = new Server({ terms: [2, 2, 2] });
   receiveSnapshot(server, { index: 3, term: 3 });
   assert.deepEqual(terms(server.raft), []);
@@ -289,7 +289,7 @@ function receiveSnapshot(server: Server, { index, term }: { index: number; term:
   });
 }
 
-test("Healing: a server that may have forgotten entries neither votes nor stands", () => {
+test("Healing: a server that may have lost entries neither votes nor stands for election", () => {
   const healing = { throughIndex: 9, term: 2 };
   const server = new Server({ terms: [2], state: { term: 2, healing } });
   server.receive(3, vote(3, [20, 2]));
@@ -299,7 +299,7 @@ test("Healing: a server that may have forgotten entries neither votes nor stands
   assert.equal(server.raft.role.name, "follower");
 });
 
-test("Healing: ends with everything up to the loss, durable and the leader's", () => {
+test("Healing: ends once the leader has resent all lost entries and they are durable", () => {
   const healing = { throughIndex: 4, term: 2 };
   const server = new Server({ terms: [2], state: { term: 2, healing } });
   server.receive(2, append(2, [2, 2], [2], 4));
@@ -311,7 +311,7 @@ test("Healing: ends with everything up to the loss, durable and the leader's", (
   assert.equal(server.raft.healing, null);
 });
 
-test("Healing: entries that were durable and voided do not count for those in their place", () => {
+test("Healing: entries that replace durable, truncated ones must be flushed themselves", () => {
   const healing = { throughIndex: 4, term: 2 };
   const server = new Server({ terms: [2, 2, 2], state: { term: 2, healing } });
   server.receive(2, append(3, [1, 1], [3, 3, 3]));
@@ -320,7 +320,7 @@ test("Healing: entries that were durable and voided do not count for those in th
   assert.equal(server.raft.healing, null);
 });
 
-test("Healing: a flush of entries voided meanwhile does not count for those in their place", () => {
+test("Healing: a flush of entries truncated meanwhile does not cover their replacements", () => {
   const healing = { throughIndex: 3, term: 2 };
   const server = new Server({ state: { term: 2, healing } });
   server.receive(2, append(2, [1, 1], [2]));
@@ -332,7 +332,7 @@ test("Healing: a flush of entries voided meanwhile does not count for those in t
   assert.equal(server.raft.healing, null);
 });
 
-test("Healing: ends with a later leader's own commit, should its log be shorter", () => {
+test("Healing: ends when a later leader with a shorter log commits in its own term", () => {
   const healing = { throughIndex: 40, term: 2 };
   const server = new Server({ terms: [2], state: { term: 2, healing } });
   server.receive(2, append(3, [2, 2], [3], 2));
@@ -342,7 +342,7 @@ test("Healing: ends with a later leader's own commit, should its log be shorter"
   assert.equal(server.raft.healing, null);
 });
 
-test("Holes: every member is asked, only the same entry fills one, none is acknowledged", () => {
+test("Holes: a hole is requested from all members, and only the same entry fills it", () => {
   const server = new Server({ terms: [2, 2], holes: [2] });
   server.wait(0);
   const asked = server.take().filter(({ message }) => message.type === "repairRequest");
@@ -365,7 +365,7 @@ test("Holes: every member is asked, only the same entry fills one, none is ackno
   assert.equal(server.raft.appliedIndex, 3);
 });
 
-test("bounds: too much uncommitted is refused as busy, a large payload as too large", () => {
+test("Limits: oversized proposals and too many uncommitted bytes are refused", () => {
   const server = new Server({});
   server.lead();
   const faultOf = (bytes: number) => {
@@ -377,7 +377,7 @@ test("bounds: too much uncommitted is refused as busy, a large payload as too la
   assert.equal(faultOf(server.raft.limits.payloadBytesMax + 1), "too_large");
   let taken = 0;
   while (faultOf(server.raft.limits.payloadBytesMax) === null) taken += 1;
-  // The configuration of the beginning is not committed either.
+  // The initial configuration entry is uncommitted too.
   const { uncommittedBytesMax, payloadBytesMax } = server.raft.limits;
   assert.equal(taken, uncommittedBytesMax / payloadBytesMax - 1);
   assert.equal(faultOf(server.raft.limits.payloadBytesMax), "busy");

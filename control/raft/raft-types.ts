@@ -14,7 +14,7 @@ export interface Entry {
 export interface Configuration {
   readonly voters: readonly BrickNumber[];
   readonly learners: readonly BrickNumber[];
-  /** Bricks that a forced quorum has given up (force.ts), sorted; absent: none. */
+  /** Bricks that a forced quorum has expelled (force.ts), sorted. Absent if there are none. */
   readonly expelled?: readonly BrickNumber[];
 }
 
@@ -26,7 +26,7 @@ export type MembershipChange =
   | { readonly type: "remove"; readonly brick: BrickNumber };
 
 export interface Snapshot {
-  /** The last entry it covers. */
+  /** The index of the last entry that the snapshot covers. */
   readonly index: number;
   readonly term: number;
   readonly configuration: Configuration;
@@ -34,9 +34,9 @@ export interface Snapshot {
 }
 
 /**
- * The store lost entries whose identity (index, term) it cannot tell: this server may have
- * acknowledged them. It neither votes nor stands for election until a leader has sent it everything
- * that may have been committed with its help.
+ * The state of a server whose store lost entries that it may have acknowledged, including their
+ * indexes and terms. The server neither votes nor stands for election until a leader has resent
+ * every entry that may have been committed with its help.
  */
 export interface Healing {
   /** No entry beyond this was ever acknowledged. */
@@ -45,21 +45,21 @@ export interface Healing {
   readonly term: number;
 }
 
-/** What must survive besides the log (Raft figure 2, "persistent state"). */
+/** The durable state besides the log (Raft figure 2, "persistent state"). */
 export interface HardState {
   readonly term: number;
-  /** 0 when the vote of this term is not given. */
+  /** 0 if the server has not voted in this term. */
   readonly votedFor: BrickNumber;
   readonly healing: Healing | null;
 }
 
-/** An entry whose content is damaged on this server, though its identity is known. */
+/** An entry whose content is damaged on this server, but whose index and term are known. */
 export interface Hole {
   readonly index: number;
   readonly term: number;
 }
 
-/** What the store found at the start. Entries are dense after the snapshot, holes included. */
+/** What the store loaded at startup. Entries and holes follow the snapshot without gaps. */
 export interface Loaded {
   readonly hardState: HardState | null;
   readonly snapshot: Snapshot | null;
@@ -84,14 +84,14 @@ export type RaftMessage =
 /** "Would you vote for me in this term?" Changes nothing at the receiver. */
 export interface PreVote {
   readonly type: "preVote";
-  /** The term the sender would stand in. */
+  /** The term in which the sender would stand for election. */
   readonly term: number;
   readonly lastIndex: number;
   readonly lastTerm: number;
 }
 export interface PreVoteReply {
   readonly type: "preVoteReply";
-  /** The term asked for when granted, else the receiver's own. */
+  /** The requested term if granted, otherwise the replying server's own. */
   readonly term: number;
   readonly granted: boolean;
 }
@@ -100,7 +100,7 @@ export interface Vote {
   readonly term: number;
   readonly lastIndex: number;
   readonly lastTerm: number;
-  /** The leader itself asked the sender to stand: stickiness does not apply. */
+  /** The leader asked the sender to take over, so leader stickiness does not apply. */
   readonly transfer: boolean;
 }
 export interface VoteReply {
@@ -120,9 +120,11 @@ export interface AppendReply {
   readonly type: "appendReply";
   readonly term: number;
   readonly ok: boolean;
-  /** ok: everything up to here is durable and the leader's. Not ok: the previousIndex refused. */
+  /**
+   * If ok, the log is durable and matches up to this index. Otherwise the refused previousIndex.
+   */
   readonly index: number;
-  /** Not ok: the last entry of the follower that may be the leader's. */
+  /** If not ok, the follower's last entry that may match the leader's log. */
   readonly hintIndex: number;
   readonly hintTerm: number;
   /** The follower has lost entries: the leader may have to lower its match index. */
@@ -138,9 +140,9 @@ export interface HeartbeatReply {
   readonly type: "heartbeatReply";
   readonly term: number;
   readonly round: number;
-  /** The follower's log is whole up to here. */
+  /** The follower's log has no holes up to this index. */
   readonly lastIndex: number;
-  /** The follower's log agrees with the leader's up to here. Starts low again after a restart. */
+  /** The follower's log matches the leader's up to this index. Reset by a restart. */
   readonly agreedIndex: number;
   readonly healing: boolean;
 }
@@ -160,14 +162,14 @@ export interface SnapshotReply {
   readonly type: "snapshotReply";
   readonly term: number;
   readonly index: number;
-  /** The receiver has everything before this. */
+  /** The follower has received all bytes before this offset. */
   readonly offsetBytes: number;
 }
 interface TimeoutNow {
   readonly type: "timeoutNow";
   readonly term: number;
 }
-/** Asks any member for entries whose content was damaged; not part of the consensus. */
+/** Requests damaged entries from any member. Not part of the consensus protocol. */
 export interface RepairRequest {
   readonly type: "repairRequest";
   readonly term: number;
@@ -180,19 +182,19 @@ export interface RepairReply {
   readonly entries: readonly Entry[];
 }
 
-/** Why a proposal, a read or a change was refused. A refused one has no effect. */
+/** Why a proposal, read or membership change was refused. A refused request has no effect. */
 export type RejectFault =
-  /** Ask the leader; 0 when none is known. */
+  /** Retry at `leader`, which is 0 if no leader is known. */
   | { readonly code: "not_leader"; readonly leader: BrickNumber }
-  /** Leadership is on its way to this brick. */
+  /** Leadership is being transferred to the brick `leader`. */
   | { readonly code: "transferring"; readonly leader: BrickNumber }
-  /** A bound is reached: try again later. */
+  /** A limit has been reached: retry later. */
   | { readonly code: "busy" }
   | { readonly code: "too_large"; readonly bytesMax: number }
   /** The previous change, or the first entry of this term, is not yet committed. */
   | { readonly code: "change_pending" }
   | { readonly code: "not_caught_up" }
-  /** The change makes no sense in this configuration. */
+  /** The change is not valid in the current configuration. */
   | { readonly code: "invalid_change"; readonly reason: string };
 
 export type RaftEvent =
@@ -207,7 +209,7 @@ export type RaftEvent =
     }
   | { readonly type: "read"; readonly id: number }
   | { readonly type: "changeMembership"; readonly id: number; readonly change: MembershipChange }
-  /** This server is to be the only voter from now on (force.ts). */
+  /** Makes this server the only voter (force.ts). */
   | { readonly type: "force"; readonly configuration: Configuration }
   | { readonly type: "transferLeadership"; readonly to: BrickNumber }
   /** The state machine's state after the entry `index`, which must have been applied. */
@@ -215,11 +217,11 @@ export type RaftEvent =
 
 export type RaftEffect =
   | PersistEffect
-  /** May be lost, doubled, reordered. */
+  /** The message may be lost, duplicated or reordered. */
   | { readonly type: "send"; readonly to: BrickNumber; readonly message: RaftMessage }
-  /** Committed, in order, each once; only entries of kind "command" concern the state machine. */
+  /** Committed entries, in order, each once. Only kind "command" goes to the state machine. */
   | { readonly type: "apply"; readonly entries: readonly Entry[] }
-  /** The state machine begins anew from this snapshot. */
+  /** The state machine replaces its state with this snapshot. */
   | { readonly type: "restore"; readonly snapshot: Snapshot }
   | {
       readonly type: "accepted";
@@ -228,7 +230,7 @@ export type RaftEffect =
       readonly term: number;
     }
   | { readonly type: "rejected"; readonly id: number; readonly fault: RejectFault }
-  /** This server led after the read was asked for, and has applied everything up to `index`. */
+  /** This server was leader after the read was requested, and has applied entries up to `index`. */
   | { readonly type: "readConfirmed"; readonly id: number; readonly index: number }
   | { readonly type: "readRejected"; readonly id: number; readonly fault: RejectFault }
   | {
@@ -239,22 +241,22 @@ export type RaftEffect =
     };
 
 /**
- * Work for the store, to be done in the order of the tickets and answered by `persisted`. Within
- * one: the snapshot, the reset, the cut, the repairs, the entries; the hard state before them.
+ * Writes for the store, performed in ticket order and answered by `persisted`. The order within one
+ * effect: hard state, snapshot, log reset, truncation, repairs, entries.
  */
 export interface PersistEffect {
   readonly type: "persist";
   readonly ticket: number;
   readonly hardState: HardState | null;
   readonly snapshot: Snapshot | null;
-  /** Every entry is void: the snapshot stands in place of a log that was not the leader's. */
+  /** Discards every entry: the snapshot replaces a log that conflicted with the leader's. */
   readonly resetsLog: boolean;
-  /** Entries after this index are void. null: none are. */
+  /** Truncates the log after this index; null for no truncation. */
   readonly cutAfterIndex: number | null;
-  /** The content of holes; nothing after them is void. */
+  /** The content of holes. Unlike `entries`, a repair does not truncate the log. */
   readonly repairs: readonly Entry[];
-  /** Dense; the first one voids every entry from its index on. */
+  /** Consecutive entries. The first one truncates the log from its index on. */
   readonly entries: readonly Entry[];
-  /** The log may forget everything up to here. */
+  /** The store may discard the entries up to this index. */
   readonly compactThroughIndex: number;
 }

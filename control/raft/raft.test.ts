@@ -57,7 +57,7 @@ test("AppendEntries 5: commitIndex = min(leaderCommit, index of last new entry)"
   assert.equal(server.raft.commitIndex, 3);
 });
 
-test("a heartbeat commits nothing that this leader has not shown to agree", () => {
+test("a heartbeat commits no entry that is not known to match the leader's log", () => {
   const server = new Server({ terms: [2, 2] });
   server.receive(2, { type: "heartbeat", term: 3, round: 1, commitIndex: 3 });
   assert.equal(server.raft.commitIndex, 0);
@@ -86,7 +86,7 @@ test("RequestVote 1: reply false if term < currentTerm", () => {
   assert.deepEqual(server.replies(), [{ type: "voteReply", term: 5, granted: false }]);
 });
 
-test("RequestVote 2: one vote a term, first come first served, also after a restart", () => {
+test("RequestVote 2: one vote per term, first come first served, even across a restart", () => {
   const server = new Server({});
   server.receive(2, vote(2, [1, 1]));
   server.receive(3, vote(2, [1, 1]));
@@ -119,7 +119,7 @@ test("RequestVote 2: only a log at least as up to date gets the vote", () => {
   }
 });
 
-test("All servers: a higher term is entered, as follower", () => {
+test("All servers: a message with a higher term converts a leader to follower", () => {
   const server = new Server({});
   server.lead();
   server.receive(3, {
@@ -144,7 +144,7 @@ test("Followers: without a leader for the election timeout, an election begins",
   assert.equal(server.raft.role.name, "preCandidate");
 });
 
-test("Followers: hearing the leader puts the election off", () => {
+test("Followers: heartbeats from the leader postpone the election", () => {
   const server = new Server({});
   for (let at = 0; at < 20; at += 1) {
     server.receive(2, { type: "heartbeat", term: 1, round: at + 1, commitIndex: 0 });
@@ -153,7 +153,7 @@ test("Followers: hearing the leader puts the election off", () => {
   }
 });
 
-test("Candidates: the term grows, and others are asked once the own vote is durable", () => {
+test("Candidates: votes are requested only once the new term and own vote are durable", () => {
   const server = new Server({});
   server.wait(timing.electionTimeoutMsMax + 1);
   server.take();
@@ -169,7 +169,7 @@ test("Candidates: the term grows, and others are asked once the own vote is dura
   ]);
 });
 
-test("Candidates: votes of a majority make a leader, and its own counts only when durable", () => {
+test("Candidates: a sole voter becomes leader only once its own vote is durable", () => {
   const alone = new Server({ voters: [1] });
   alone.wait(timing.electionTimeoutMsMax + 1);
   assert.equal(alone.raft.role.name, "candidate");
@@ -177,7 +177,7 @@ test("Candidates: votes of a majority make a leader, and its own counts only whe
   assert.equal(alone.raft.role.name, "leader");
 });
 
-test("Candidates: votes of bricks that are no voters count nothing", () => {
+test("Candidates: votes from learners and non-members are not counted", () => {
   const server = new Server({ voters: [1, 2, 3], learners: [4, 5] });
   server.wait(timing.electionTimeoutMsMax + 1);
   for (const from of [4, 5, 9])
@@ -185,7 +185,7 @@ test("Candidates: votes of bricks that are no voters count nothing", () => {
   assert.equal(server.raft.role.name, "preCandidate");
 });
 
-test("Candidates: an append of a new leader makes a follower", () => {
+test("Candidates: an append from a new leader converts a candidate to follower", () => {
   const server = new Server({});
   server.wait(timing.electionTimeoutMsMax + 1);
   server.receive(2, { type: "preVoteReply", term: 2, granted: true });
@@ -194,7 +194,7 @@ test("Candidates: an append of a new leader makes a follower", () => {
   assert.equal(server.raft.leader, 3);
 });
 
-test("Leaders: heartbeats at once and during idle times", () => {
+test("Leaders: an idle leader sends heartbeats to all followers", () => {
   const server = new Server({});
   server.lead();
   for (let at = 0; at < 3; at += 1) {
@@ -207,7 +207,7 @@ test("Leaders: heartbeats at once and during idle times", () => {
   }
 });
 
-test("Leaders: a proposal is sent before the own flush, and applied once a majority has it", () => {
+test("Leaders: a proposal is sent before the local flush, and commits on a durable majority", () => {
   const server = new Server({});
   server.lead();
   server.flush();
@@ -215,7 +215,7 @@ test("Leaders: a proposal is sent before the own flush, and applied once a major
   server.take();
   server.give({ type: "propose", proposals: [{ id: 7, payload: Buffer.from("x") }] });
   assert(server.take().some(({ to, message }) => to === 2 && message.type === "append"));
-  // Another brick has it, this one not durably: no majority of three.
+  // Only one follower has the entry durably, which is no majority of three.
   server.acknowledge(2, 3);
   assert.equal(server.raft.commitIndex, 2);
   server.flush();
@@ -231,7 +231,7 @@ test("Leaders: two followers are a majority while the leader's own disk is slow"
   assert.equal(server.raft.commitIndex, 2);
 });
 
-test("Leaders: an entry of an earlier term is committed only with one of this term (5.4.2)", () => {
+test("Leaders: an entry of an earlier term commits only with one of this term (5.4.2)", () => {
   const server = new Server({ terms: [2, 2], state: { term: 3 } });
   server.lead();
   server.flush();
@@ -241,7 +241,7 @@ test("Leaders: an entry of an earlier term is committed only with one of this te
   assert.equal(server.raft.commitIndex, 4);
 });
 
-test("Leaders: after a refusal nextIndex goes down and the append is tried again", () => {
+test("Leaders: a refused append is retried with a lower nextIndex", () => {
   const server = new Server({ terms: [2, 2, 3] });
   server.lead();
   const refusal = { ok: false, index: 4, hintIndex: 2, hintTerm: 2, healing: false } as const;
@@ -255,12 +255,12 @@ test("Leaders: a follower that unknowingly lost acknowledged entries gets them a
   server.lead();
   server.acknowledge(2, 4);
   server.take();
-  // It has restarted with a log that ends earlier, and refuses what follows.
+  // The follower has restarted with a shorter log, and refuses the next append.
   const refusal = { ok: false, index: 4, hintIndex: 1, hintTerm: 2, healing: false } as const;
   const { term } = server.raft;
   const refuse = () => server.receive(2, { type: "appendReply", term, ...refusal });
   server.give({ type: "propose", proposals: [{ id: 7, payload: Buffer.from("x") }] });
-  // The first may be an old answer; the same to what is asked again cannot be.
+  // The first refusal may be stale. The same refusal of the retry cannot be.
   refuse();
   server.take();
   server.wait(timing.retryMs);

@@ -15,9 +15,10 @@ import * as snapshot from "./snapshot.ts";
 import * as transfer from "./transfer.ts";
 
 /**
- * One Raft server (Ongaro and Ousterhout 2014, and Ongaro's thesis): takes an event, changes `raft`
- * and returns what has to be done. It has no clock, socket, file or randomness of its own, so the
- * same events at the same moments give the same effects.
+ * All bricks must agree on the cluster state despite crashes and partitions, so its changes go
+ * through Raft (Ongaro and Ousterhout 2014, and Ongaro's thesis). This is one server's core: it
+ * takes an event, updates `raft` and returns the effects for raft-driver.ts to perform. It has no
+ * clock, I/O or randomness of its own, so the same events at the same times give the same effects.
  */
 export function step(raft: Raft, nowMs: number, event: RaftEvent): RaftEffect[] {
   assert(nowMs >= raft.nowMs, "time does not go back");
@@ -93,7 +94,7 @@ function receive(raft: Raft, from: BrickNumber, message: RaftMessage): void {
       election.receivePreVoteReply(raft, from, message);
       return;
     case "vote":
-      // Thesis, section 4.2.3: a server that hears a leader ignores both the term and the request.
+      // Thesis, section 4.2.3: a server with a live leader ignores both the term and the request.
       if (isSticky(raft) && !message.transfer) return;
       break;
     default:
@@ -105,7 +106,7 @@ function receive(raft: Raft, from: BrickNumber, message: RaftMessage): void {
   else receiveInTerm(raft, from, message);
 }
 
-/** Raft figure 2: "Reply false if term < currentTerm"; the sender so learns of the later term. */
+/** Raft figure 2: "Reply false if term < currentTerm". The reply gives the sender the new term. */
 function answerStale(raft: Raft, from: BrickNumber, message: RaftMessage): void {
   const { term, outbox } = raft;
   switch (message.type) {
@@ -215,7 +216,7 @@ function wake(raft: Raft): void {
 
 function heartbeat(raft: Raft, leader: Leader): void {
   leader.heartbeatAtMs = raft.nowMs + raft.timing.heartbeatMs;
-  // Check-quorum (thesis, section 6.2): a leader that no majority answers steps down.
+  // Check-quorum (thesis, section 6.2): a leader steps down if no majority replies.
   const contactMs = quorumValue(configurationOf(raft), (voter) =>
     voter === raft.self ? raft.nowMs : (leader.peers.get(voter)?.lastContactMs ?? 0),
   );
@@ -225,7 +226,7 @@ function heartbeat(raft: Raft, leader: Leader): void {
   }
   for (const peer of leader.peers.values()) replication.retryUnanswered(raft, peer);
   transfer.continueTransfer(raft, leader);
-  // A read may just have begun a round, which is a heartbeat as well.
+  // Skip the round if a read has just started one, which served as a heartbeat.
   if (raft.nowMs - leader.roundAtMs >= raft.timing.heartbeatMs / 2) beginRound(raft, leader);
   sendHeartbeats(raft, leader, configurationOf(raft).learners);
 }
@@ -266,9 +267,9 @@ function applyCommitted(raft: Raft): void {
 }
 
 function announceRole(raft: Raft): void {
-  const { announcedRole: told, term, leader } = raft;
+  const { announcedRole: announced, term, leader } = raft;
   const leads = raft.role.name === "leader";
-  if (told.leads === leads && told.leader === leader && (!leads || told.term === term)) return;
+  if (announced.leads === leads && announced.leader === leader && (!leads || announced.term === term)) return;
   raft.announcedRole = { leads, term, leader };
   raft.effects.push({ type: "roleChanged", leads, term, leader });
 }

@@ -4,8 +4,8 @@ import { send } from "./outbox.ts";
 import { configurationOf, type Leader, type Raft } from "./raft-state.ts";
 
 /**
- * Linearizable reads (thesis, section 6.4): a read is confirmed by a heartbeat round begun after it
- * was asked for. Reads that come during a round share the next one.
+ * Linearizable reads (thesis, section 6.4): a read is confirmed by a heartbeat round that starts
+ * after the read was requested. Reads that arrive during a round share the next one.
  */
 export function takeRead(raft: Raft, id: number): void {
   const { role } = raft;
@@ -19,14 +19,13 @@ export function takeRead(raft: Raft, id: number): void {
     return;
   }
   role.reads.push({ id, round: role.round + 1 });
-  // Earlier reads, if any, wait for the present round or for the term's first commit; the next
-  // round begins after that.
+  // If a round is in flight, `confirmReads` starts the next one when that is confirmed.
   if (role.confirmedRound === role.round) beginRound(raft, role);
 }
 
 /**
- * Only voters can confirm a round, so learners are left out. Every keepalive of every brick begins
- * one: with learners, the messages would grow with the square of the number of bricks.
+ * Only voters can confirm a round, so learners are left out. Every brick's keepalive starts a
+ * round, so including learners would make the traffic quadratic in the number of bricks.
  */
 export function beginRound(raft: Raft, leader: Leader): void {
   leader.round += 1;
@@ -53,7 +52,7 @@ export function confirmReads(raft: Raft, leader: Leader): void {
     leader.confirmedRound = quorumValue(configurationOf(raft), (voter) =>
       voter === raft.self ? leader.round : (leader.peers.get(voter)?.ackedRound ?? 0),
     );
-    // A leader knows what is committed only after an entry of its own term is.
+    // A leader knows the commit index only after it has committed an entry of its own term.
     if (raft.commitIndex < leader.firstIndex) return;
     while (leader.reads.length > 0 && leader.reads[0]!.round <= leader.confirmedRound) {
       const { id } = leader.reads.shift()!;

@@ -6,9 +6,9 @@ import type { RepairReply, RepairRequest } from "./raft-types.ts";
 import { fillHole } from "./replication.ts";
 
 /**
- * Repairs entries that the disk damaged. An entry is determined by its index and term (figure 3,
- * "Log Matching"), so any peer may send its content, leader or not. Where not even these are known,
- * only a leader can say what belongs there.
+ * Repairs entries that were damaged on disk. Index and term identify an entry (figure 3, "Log
+ * Matching"), so any peer may send its content, leader or not. If the term is lost too, only a
+ * leader can supply the entry.
  */
 export function requestRepairs(raft: Raft, from: readonly BrickNumber[]): void {
   raft.repairAtMs = raft.nowMs + raft.timing.retryMs;
@@ -24,8 +24,8 @@ export function requestRepairs(raft: Raft, from: readonly BrickNumber[]): void {
 }
 
 /**
- * The members to ask for repairs. The damaged entry may itself hold the configuration: see
- * receive() of raft.ts.
+ * The members to ask for repairs. The list is incomplete if the damaged entry is a configuration,
+ * so receive() in raft.ts also asks any other sender.
  */
 export function knownMembers(raft: Raft): BrickNumber[] {
   return members(configurationOf(raft));
@@ -52,10 +52,10 @@ export function receiveRepairReply(raft: Raft, from: BrickNumber, message: Repai
 }
 
 /**
- * Ends healing when no entry that may have been committed with this server's help can be missing.
- * Either its log agrees, durably, with the leader's up to everything it ever acknowledged. Or it
- * agrees with a leader of a later term up to an entry that this leader committed itself, because a
- * leader's log holds all that was committed before its term (figure 3, "Leader Completeness").
+ * Ends healing once no entry that this server may have helped to commit can be missing. That holds
+ * if its durable log matches the leader's through the last entry that it ever acknowledged. It also
+ * holds if the log matches a later leader's through an entry committed in that leader's term,
+ * because a leader has all earlier committed entries (figure 3, "Leader Completeness").
  */
 export function endHealing(raft: Raft): void {
   const { healing } = raft;

@@ -56,7 +56,7 @@ export function appendAsLeader(
   return entry;
 }
 
-/** Replicates to exactly the members of the present configuration. */
+/** Makes the leader's peers match the members of the current configuration. */
 export function syncPeers(raft: Raft, leader: Leader): void {
   const wanted = new Set(members(configurationOf(raft)));
   wanted.delete(raft.self);
@@ -81,7 +81,7 @@ function newPeer(raft: Raft, brick: BrickNumber): Peer {
   };
 }
 
-/** Sends appends until the follower has as many in flight as it may, or has everything. */
+/** Sends appends until the follower is up to date or its in-flight limit is reached. */
 export function replicateTo(raft: Raft, peer: Peer): void {
   for (;;) {
     if (peer.progress.state === "snapshot") return;
@@ -134,7 +134,7 @@ function sendAppend(raft: Raft, peer: Peer): void {
   }
 }
 
-/** Sends again what the follower has not answered in time. */
+/** Resends an append or snapshot chunk that has timed out. */
 export function retryUnanswered(raft: Raft, peer: Peer): void {
   if (raft.nowMs < peer.retryAtMs) return;
   const { progress } = peer;
@@ -151,7 +151,7 @@ function probeFrom(peer: Peer, nextIndex: number): void {
 export function receiveAppend(raft: Raft, from: BrickNumber, message: Append): void {
   followLeader(raft, from);
   const { log } = raft;
-  // What is committed here agrees with the leader's log, and may be compacted: begin after it.
+  // Skip committed entries: they match the leader's log, and may already be compacted.
   const settledIndex = Math.min(raft.commitIndex, log.wholeThroughIndex);
   const skip = Math.max(0, settledIndex - message.previousIndex);
   const previousIndex = message.previousIndex + skip;
@@ -204,8 +204,8 @@ export function fillHole(raft: Raft, entry: Entry): void {
 }
 
 /**
- * Refuses an append. The hint is our last entry whose term is not above that of the leader's entry,
- * so that the leader skips whole terms.
+ * Refuses an append. The hint is our last entry with a term of at most `previousTerm`, which lets
+ * the leader skip whole terms.
  */
 function refuseAppend(raft: Raft, to: BrickNumber, message: Append): void {
   const { log } = raft;
@@ -230,9 +230,8 @@ export function receiveAppendReply(raft: Raft, leader: Leader, peer: Peer, messa
     return;
   }
   const { progress } = peer;
-  // The follower has lost entries that it acknowledged. Either it says so, or it does not know and
-  // refuses the very entry up to which it had agreed. Taking an old refusal for that costs one
-  // round.
+  // Detect a follower that has lost acknowledged entries: it reports that it is healing, or it
+  // refuses the very entry that it had matched. Misreading a stale refusal costs only a round trip.
   const asked = progress.state === "probe" && message.index === peer.nextIndex - 1;
   const unaware = asked && message.index === peer.matchIndex;
   if ((message.healing || unaware) && message.hintIndex < peer.matchIndex) {
@@ -240,10 +239,10 @@ export function receiveAppendReply(raft: Raft, leader: Leader, peer: Peer, messa
     probeFrom(peer, message.hintIndex + 1);
     return;
   }
-  // A refusal older than the last acceptance, or answered already, is stale.
+  // Ignore stale refusals: those older than the last acceptance, or already handled.
   if (message.index <= peer.matchIndex || progress.state === "snapshot") return;
   if (progress.state === "probe" && message.index !== peer.nextIndex - 1) return;
-  // Below the base of the log the follower needs the snapshot.
+  // If nextIndex falls to the log's base, the follower gets the snapshot.
   let nextIndex = Math.min(message.hintIndex, raft.log.lastIndex) + 1;
   while (nextIndex > raft.log.baseIndex && raft.log.termAt(nextIndex - 1)! > message.hintTerm) {
     nextIndex -= 1;
@@ -285,8 +284,8 @@ export function receiveHeartbeat(raft: Raft, from: BrickNumber, message: Heartbe
 
 export function receiveHeartbeatReply(peer: Peer, message: HeartbeatReply): void {
   peer.ackedRound = Math.max(peer.ackedRound, message.round);
-  // A follower that restarted takes no commit index until an append has shown that its log agrees:
-  // send one, empty if need be.
+  // A restarted follower accepts no commit index until an append has shown that its log matches.
+  // Trigger an append, empty if necessary.
   if (message.agreedIndex < Math.min(peer.matchIndex, peer.sentCommitIndex)) {
     peer.sentCommitIndex = 0;
   }

@@ -3,7 +3,7 @@ import type { BrickNumber } from "../../brick/sizes.ts";
 import { persistHardState } from "./outbox.ts";
 import { type Raft, resetElectionTimer } from "./raft-state.ts";
 
-/** Enters a term, or stays in it, as a follower; `leader` is 0 when the term has none we know. */
+/** Becomes a follower in this or a later term. `leader` is 0 if no leader is known. */
 export function becomeFollower(raft: Raft, term: number, leader: BrickNumber): void {
   assert(term >= raft.term, "terms do not go down");
   if (raft.role.name === "leader") {
@@ -17,7 +17,7 @@ export function becomeFollower(raft: Raft, term: number, leader: BrickNumber): v
   raft.leader = leader;
 }
 
-/** The term and the vote change together, so that one flush keeps both. */
+/** The term and the vote change together, so that one flush persists both. */
 export function enterTerm(raft: Raft, term: number, votedFor: BrickNumber): void {
   assert(term > raft.term);
   raft.term = term;
@@ -40,8 +40,8 @@ export function followLeader(raft: Raft, leader: BrickNumber): void {
 }
 
 /**
- * Leader stickiness (thesis, section 4.2.3): a server that hears a leader does not help to replace
- * it. This ends by itself, because a leader without a majority steps down (check-quorum).
+ * Leader stickiness (thesis, section 4.2.3): a server with a live leader does not help to replace
+ * it. This cannot block elections forever: a leader without a majority steps down (check-quorum).
  */
 export function isSticky(raft: Raft): boolean {
   if (raft.role.name === "leader") return true;

@@ -4,7 +4,7 @@ import { send } from "./outbox.ts";
 import type { Peer, Raft } from "./raft-state.ts";
 import type { Snapshot } from "./raft-types.ts";
 
-/** Computed once for a snapshot, however many chunks and followers it has. */
+/** The snapshot's CRC-32, cached across chunks and followers. */
 export function checksumOf(snapshot: Snapshot): number {
   const known = checksums.get(snapshot);
   if (known !== undefined) return known;
@@ -13,7 +13,7 @@ export function checksumOf(snapshot: Snapshot): number {
   return checksum;
 }
 
-/** One chunk is on its way at a time: snapshots are small and rare, and heartbeats go on. */
+/** Only one chunk is in flight at a time: snapshots are small and rare, and heartbeats continue. */
 export function sendSnapshotChunk(raft: Raft, peer: Peer): void {
   assert(peer.progress.state === "snapshot");
   const { snapshot, offsetBytes } = peer.progress;

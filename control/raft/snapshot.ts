@@ -8,7 +8,7 @@ import { acceptAppend } from "./replication.ts";
 import { followLeader } from "./roles.ts";
 import { sendSnapshotChunk } from "./snapshot-sender.ts";
 
-/** The state machine gave its state after `index`: the log up to there may go (section 7). */
+/** Stores the state machine's snapshot at `index` and compacts the log (Raft section 7). */
 export function takeSnapshotMade(raft: Raft, index: number, data: Buffer): void {
   if (index <= (raft.snapshot?.index ?? 0)) return;
   assert(index <= raft.appliedIndex, "a snapshot is made of what was applied");

@@ -4,7 +4,9 @@ import { startElection } from "./election.ts";
 import { send } from "./outbox.ts";
 import { configurationOf, type Leader, mayStand, type Raft } from "./raft-state.ts";
 
-/** Thesis, section 3.10: proposals stop, the other catches up, then it stands at once. */
+/**
+ * Thesis, section 3.10: the leader stops proposals, catches `to` up, then has it start an election.
+ */
 export function takeTransfer(raft: Raft, to: BrickNumber): void {
   const { role } = raft;
   if (role.name !== "leader" || to === raft.self) return;
@@ -13,7 +15,7 @@ export function takeTransfer(raft: Raft, to: BrickNumber): void {
   continueTransfer(raft, role);
 }
 
-/** Called when the other has answered and at each heartbeat: the message may be lost. */
+/** Called on each reply of the target, and at each heartbeat in case `timeoutNow` was lost. */
 export function continueTransfer(raft: Raft, leader: Leader): void {
   if (leader.transfer === null) return;
   const { to, untilMs } = leader.transfer;

@@ -37,7 +37,7 @@ export const commandMutants: readonly Mutant[] = [
       file: "control/raft/raft-driver.ts",
       text: "    } catch (reason) {\n      host.log(",
       instead: "    } catch (reason) {\n      host.crash(reason);\n      host.log(",
-      scenario: "when no snapshot can be made, bricks go on and keep their logs",
+      scenario: "a brick that cannot make a snapshot keeps running and keeps its log",
     },
   ]),
   ...inFile("test/sim/skipped-entry.test.ts", [

@@ -8,21 +8,21 @@ export const raftMutants: readonly Mutant[] = [
       file: "control/raft/raft-store.ts",
       text: "        if (this.#closed) throw closedFull;\n",
       instead: "        return;\n",
-      scenario: "a full disk delays what it has no space for, and loses none of it",
+      scenario: "a full disk delays writes until there is space, and loses none",
     },
     {
       name: "Raft drops a snapshot that replaced its log",
       file: "control/raft/raft-store.ts",
       text: "    if (replacesLog) return this.#withSpace",
       instead: "    if (replacesLog && this.#closed) return this.#withSpace",
-      scenario: "a full disk delays what it has no space for, and loses none of it",
+      scenario: "a full disk delays writes until there is space, and loses none",
     },
     {
       name: "Raft preallocates no space for its log",
       file: "control/raft/raft-store.ts",
       text: "      await this.#writeZerosAhead();\n",
       instead: "",
-      scenario: "a full disk takes votes and entries until the zeros are used up",
+      scenario: "a full disk accepts votes and entries until the preallocated space is used up",
     },
   ]),
   ...inFile("control/raft/raft-thesis.test.ts", [
@@ -38,7 +38,7 @@ export const raftMutants: readonly Mutant[] = [
       file: "control/raft/raft.ts",
       text: "if (raft.nowMs - contactMs > raft.timing.electionTimeoutMsMax) {",
       instead: "if (contactMs < 0) {",
-      scenario: "Check-quorum: a leader that no majority answers steps down",
+      scenario: "Check-quorum: a leader steps down when no majority replies",
     },
     {
       name: "a Raft server votes while it hears a leader",
@@ -46,7 +46,7 @@ export const raftMutants: readonly Mutant[] = [
       text: "      if (isSticky(raft) && !message.transfer) return;\n",
       instead: "",
       scenario:
-        "Stickiness: a vote request is ignored while a leader is heard, except in transfers",
+        "Stickiness: vote requests are ignored while a leader is alive, except in transfers",
     },
     {
       name: "two membership changes of Raft overlap",
@@ -67,14 +67,14 @@ export const raftMutants: readonly Mutant[] = [
       file: "control/raft/read-index.ts",
       text: "role.reads.push({ id, round: role.round + 1 });",
       instead: "role.reads.push({ id, round: role.round });",
-      scenario: "Reads: confirmed by a round begun after the request, once the term has a commit",
+      scenario: "Reads: a read waits for a later heartbeat round and for a commit in this term",
     },
     {
       name: "a Raft server votes though it may have forgotten entries",
       file: "control/raft/raft-state.ts",
       text: "  return raft.healing === null;\n",
       instead: "  return raft.self > 0;\n",
-      scenario: "Healing: a server that may have forgotten entries neither votes nor stands",
+      scenario: "Healing: a server that may have lost entries neither votes nor stands for election",
     },
     {
       name: "a Raft learner votes before it has the log",
@@ -91,7 +91,7 @@ export const raftMutants: readonly Mutant[] = [
       text: "if (index <= raft.commitIndex || raft.log.termAt(index) !== raft.term) return;",
       instead: "if (index <= raft.commitIndex) return;",
       scenario:
-        "Leaders: an entry of an earlier term is committed only with one of this term (5.4.2)",
+        "Leaders: an entry of an earlier term commits only with one of this term (5.4.2)",
     },
   ]),
   ...inFile("control/raft/raft-store.test.ts", [
@@ -101,7 +101,7 @@ export const raftMutants: readonly Mutant[] = [
       text: "    await file.write((this.#tail.batch % 2) * tailSlotBytes, [encodeTail(this.#tail)]);\n    await flushOnce(file.sync());\n",
       instead:
         "    await file.write((this.#tail.batch % 2) * tailSlotBytes, [encodeTail(this.#tail)]);\n",
-      scenario: "a power cut together with damage at the end of the log is always noticed",
+      scenario: "damage at the end of the log is detected even together with a power cut",
     },
   ]),
   ...inFile("control/raft/raft-log-replay.test.ts", [
@@ -110,28 +110,28 @@ export const raftMutants: readonly Mutant[] = [
       file: "control/raft/raft-log-replay.ts",
       text: "!isLastComplete && lastBatch > flushedBatch;",
       instead: "!isLastComplete;",
-      scenario: "the same bad batch is damage when it was flushed",
+      scenario: "a corrupt last batch that was flushed is damage, and leaves a hole",
     },
     {
       name: "Raft's tail counts as the last one although the other slot is unreadable",
       file: "control/raft/raft-log-replay.ts",
       text: "const isTailKnown = tail.isLast && lastBatch",
       instead: "const isTailKnown = lastBatch",
-      scenario: "damage at the end of the log has no known bound when the tail is damaged as well",
+      scenario: "the loss is unbounded if both the log's end and the tail file are damaged",
     },
     {
       name: "an outdated tail of Raft's log is trusted",
       file: "control/raft/raft-log-replay.ts",
       text: "tail.isLast && lastBatch <= flushedBatch + 1;",
       instead: "tail.isLast;",
-      scenario: "a tail that is more than one batch behind the log was damaged",
+      scenario: "a tail file that lags the log by more than one batch counts as damaged",
     },
     {
       name: "an unreadable slot of Raft's tail counts as never written",
       file: "control/raft/raft-log-format.ts",
       text: "isLast: isEach && before.batch === Math.max(0, latest.batch - 1) };",
       instead: "isLast: isEach || before.batch === 0 };",
-      scenario: "the tail is the later slot, and the last one only beside the one before it",
+      scenario: "the tail file yields its later slot, trusted only if the other slot precedes it",
     },
   ]),
 ];

@@ -9,7 +9,7 @@ export const scaleMutants: readonly Mutant[] = [
       text: "sendHeartbeats(raft, leader, configurationOf(raft).voters);",
       instead: "sendHeartbeats(raft, leader, [...leader.peers.keys()]);",
       scenario:
-        "Reads: a round goes to voters only, and learners get heartbeats however busy it is",
+        "Reads: heartbeat rounds go to voters only, and learners still get periodic heartbeats",
     },
   ]),
   ...inFile("test/real/index-filters.test.ts", [

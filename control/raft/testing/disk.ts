@@ -7,25 +7,25 @@ const tearBytes = 512;
 interface FakeFile {
   /** What a reader sees. */
   content: Buffer;
-  /** What a power cut leaves for certain. */
+  /** The content that is certain to survive a power cut. */
   durable: Buffer;
   unsynced: { offsetBytes: number; bytes: Buffer }[];
 }
 
 /**
- * A disk in memory for tests of the store. After `operationsLeft` more operations it has no power:
- * nothing resolves any more, until powerCut has decided what is left and it is mounted anew.
+ * An in-memory disk for tests of the store. It loses power after `operationsLeft` operations: all
+ * further ones hang. `powerCut` then decides what survives, and the disk can be mounted again.
  */
 export class FakeDisk {
   names = new Map<string, FakeFile>();
   #durableNames = new Map<string, FakeFile>();
   operationsLeft = Number.POSITIVE_INFINITY;
   operationCount = 0;
-  /** No file may be made or grow. */
+  /** While true, creating or growing a file fails with ENOSPC. */
   isFull = false;
   #mounts = 0;
 
-  /** Unflushed writes and names come through or not, as chance has it. */
+  /** Randomly keeps or drops unflushed writes and directory changes. */
   powerCut(prng: Prng): void {
     this.#mounts += 1;
     this.names = prng.chance(0.5) ? new Map(this.names) : new Map(this.#durableNames);
@@ -56,7 +56,7 @@ export class FakeDisk {
     return other;
   }
 
-  /** As one process sees it; after a power cut that process does nothing more. */
+  /** The disk as one process sees it. After a power cut, that process's operations hang. */
   mount(): Disk {
     this.#mounts += 1;
     const mount = this.#mounts;

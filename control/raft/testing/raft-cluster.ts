@@ -19,7 +19,7 @@ import type {
   Snapshot,
 } from "../raft-types.ts";
 
-/** How unkind the world is to a cluster in memory. */
+/** Fault rates and latencies of the simulated network and disks. */
 export interface Dials {
   lossChance: number;
   doubleChance: number;
@@ -27,7 +27,7 @@ export interface Dials {
   persistMs: readonly [number, number];
 }
 
-/** What a server has on its medium: persist effects are done one by one, in order. */
+/** A model of a server's disk. It applies persist effects one by one, in order. */
 export class Medium {
   hardState: HardState | null = null;
   snapshot: Snapshot | null = null;
@@ -68,14 +68,14 @@ export interface Server {
   readonly brick: BrickNumber;
   readonly medium: Medium;
   raft: Raft | null;
-  /** Counts boots; what was begun in an earlier one is void. */
+  /** Counts boots, so that callbacks of an earlier boot can be ignored. */
   boot: number;
-  /** A digest of everything applied, and the entry it reaches. */
+  /** A digest of all applied entries, and the index of the last. */
   state: { index: number; digest: number };
   persistBusyUntilMs: number;
 }
 
-interface Happening {
+interface ScheduledEvent {
   readonly atMs: number;
   readonly order: number;
   readonly action: () => void;
@@ -91,9 +91,8 @@ const limits = {
 };
 
 /**
- * A whole cluster of the pure core in one process, with one seed and one timeline. It checks at
- * every step what figure 3 of the Raft paper promises, and that nothing is promised before it is
- * durable.
+ * A deterministic simulation of a cluster of Raft cores. At every step it checks the safety
+ * properties of figure 3 of the Raft paper, and that nothing is acknowledged before it is durable.
  */
 export class Cluster {
   readonly prng: Prng;
@@ -105,19 +104,19 @@ export class Cluster {
     persistMs: [1, 10],
   };
   nowMs = 0;
-  /** "from>to" that carries nothing. */
+  /** Links that drop every message, as "from>to". */
   readonly cut = new Set<string>();
   traceHash = 0;
   eventCount = 0;
   confirmedReads = 0;
   #order = 0;
-  readonly #heap: Happening[] = [];
+  readonly #heap: ScheduledEvent[] = [];
   readonly #leaderOfTerm = new Map<number, BrickNumber>();
   readonly #votes = new Map<string, BrickNumber>();
   readonly #identities = new Map<string, { previousTerm: number; content: number }>();
-  /** Every entry there ever was, by "index.term". */
+  /** Every entry ever written, by "index.term". */
   readonly originals = new Map<string, Entry>();
-  /** Term and content of every committed entry, and the digest of all up to it. */
+  /** Term and content of every committed entry, and the digest of the log up to it. */
   readonly committed: { term: number; content: number; digest: number }[] = [
     { term: 0, content: 0, digest: 0 },
   ];
@@ -163,7 +162,7 @@ export class Cluster {
     this.#arm(server);
   }
 
-  /** Loses what was not durable. */
+  /** Stops the server, which loses everything that was not durable. */
   crash(brick: BrickNumber): void {
     const server = this.servers.get(brick)!;
     server.raft = null;
@@ -195,7 +194,7 @@ export class Cluster {
     this.give(brick, { type: "changeMembership", id: this.#nextId++, change });
   }
 
-  /** One event to one server, and all that follows from it at once. */
+  /** Delivers one event to a server and performs the resulting effects. */
   give(brick: BrickNumber, event: RaftEvent): void {
     const server = this.servers.get(brick)!;
     if (server.raft === null) return;
@@ -209,7 +208,7 @@ export class Cluster {
     this.#arm(server);
   }
 
-  /** The state of every server, for the message of a failure. */
+  /** The state of every server, for failure messages. */
   describe(): string {
     const lines = [...this.servers.values()].map(({ brick, raft, state }) => {
       if (raft === null) return `${brick}: down`;
@@ -229,7 +228,7 @@ export class Cluster {
     return [`at ${this.nowMs} ms`, ...lines].join("\n");
   }
 
-  /** Lets time pass until `untilMs`, or until `done` holds. */
+  /** Runs the simulation until `untilMs`, or until `done` returns true. */
   run(untilMs: number, done: () => boolean = () => false): boolean {
     while (!done()) {
       const next = this.#heap[0];
@@ -408,16 +407,16 @@ export class Cluster {
     this.traceHash = hash;
   }
 
-  #push(happening: Happening): void {
+  #push(event: ScheduledEvent): void {
     const heap = this.#heap;
-    let at = heap.push(happening) - 1;
+    let at = heap.push(event) - 1;
     while (at > 0) {
       const parent = (at - 1) >> 1;
-      if (!isBefore(happening, heap[parent]!)) break;
+      if (!isBefore(event, heap[parent]!)) break;
       heap[at] = heap[parent]!;
       at = parent;
     }
-    heap[at] = happening;
+    heap[at] = event;
   }
 
   #pop(): void {
@@ -439,7 +438,7 @@ export class Cluster {
 
 const armedWakes = new WeakMap<Raft, number>();
 
-function isBefore(a: Happening, b: Happening): boolean {
+function isBefore(a: ScheduledEvent, b: ScheduledEvent): boolean {
   return a.atMs < b.atMs || (a.atMs === b.atMs && a.order < b.order);
 }
 

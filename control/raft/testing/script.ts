@@ -3,7 +3,8 @@ import type { Entry, Loaded, PersistEffect } from "../raft-types.ts";
 import { Medium } from "./raft-cluster.ts";
 
 /**
- * Work as Raft's core would give it: dense entries, rising terms, and cuts only above the commits.
+ * Generates persist effects like the core's: consecutive entries, rising terms, and truncation only
+ * above the commit index.
  */
 export class Script {
   readonly model = new Medium();
@@ -16,7 +17,7 @@ export class Script {
     this.#prng = prng;
   }
 
-  /** The story goes on from what was loaded, as its work number one. */
+  /** A script that continues from the loaded state, which becomes its first effect. */
   static from(prng: Prng, loaded: Loaded): Script {
     const script = new Script(prng);
     script.works.push(...worksOf(loaded));
@@ -68,7 +69,7 @@ export class Script {
     return withSnapshot;
   }
 
-  /** A snapshot of a later leader takes the place of the log. */
+  /** Replaces the log with a later leader's snapshot. */
   #install(): PersistEffect {
     const prng = this.#prng;
     const last = this.model.log.at(-1)?.index ?? this.model.snapshot?.index ?? 0;
@@ -106,10 +107,7 @@ function modelAfter(works: readonly PersistEffect[], count: number): Loaded {
   return medium.load();
 }
 
-/**
- * Finds the number of works, at least `from`, after which the log is as loaded. The hard state may
- * be ahead.
- */
+/** Finds how many effects, at least `from`, produce the loaded log. The hard state may be ahead. */
 export function findModel(
   works: readonly PersistEffect[],
   { from, loaded }: { from: number; loaded: Loaded },
@@ -120,13 +118,13 @@ export function findModel(
   return null;
 }
 
-/** Whether the loaded log is that of `model`. Some of the work `next` may be there already. */
+/** Whether the loaded log matches `model`. The effect `next` may be partly applied. */
 export function isAsAfter(model: Loaded, next: PersistEffect | undefined, loaded: Loaded): boolean {
   if ((loaded.hardState?.term ?? 0) < (model.hardState?.term ?? 0)) return false;
   if ((loaded.snapshot?.index ?? 0) < (model.snapshot?.index ?? 0)) return false;
   const through = Math.max(model.snapshot?.index ?? 0, loaded.snapshot?.index ?? 0);
   const kept = model.entries.filter((entry) => entry.index > through);
-  // The snapshot is written before the log; with it, the cut may be there.
+  // The snapshot is written before the log, so it may already imply the truncation of `next`.
   const cut = next?.cutAfterIndex ?? Number.POSITIVE_INFINITY;
   const expected = through > cut ? kept.filter((entry) => entry.index <= cut) : kept;
   const got = loaded.entries.filter((entry) => entry.index > through);
@@ -146,7 +144,7 @@ function same(a: Loaded["entries"], b: Loaded["entries"]): boolean {
   });
 }
 
-/** One work that leads to what was loaded. */
+/** A single persist effect that reproduces the loaded state. */
 export function worksOf({ hardState, snapshot, entries }: Loaded): PersistEffect[] {
   if (hardState === null) return [];
   return [

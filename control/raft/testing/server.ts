@@ -62,7 +62,7 @@ export class Server {
     return this.give({ type: "message", from, message });
   }
 
-  /** Everything given to the store becomes durable. */
+  /** Completes all pending writes to the store. */
   flush(): void {
     while (this.raft.outbox.durableTicket < this.#ticket) {
       this.give({ type: "persisted", ticket: this.#ticket });

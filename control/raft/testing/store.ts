@@ -6,9 +6,9 @@ import type { Loaded } from "../raft-types.ts";
 import { FakeDisk } from "./disk.ts";
 import { Script } from "./script.ts";
 
-/** Raft's files on a disk in memory: filled by a script, opened, and examined after damage. */
+/** Helpers that fill a Raft store on an in-memory disk, open it, and check it after damage. */
 
-/** So few that they are used up now and then. */
+/** A preallocation small enough for the tests to exhaust it. */
 const testAheadBytes = 2048;
 
 export interface Opened {
@@ -44,7 +44,7 @@ export async function settle(opened: Opened, ticket: number): Promise<void> {
   }
 }
 
-/** Makes a store whose script is all durable, and which was reopened now and then. */
+/** Persists a random script, with occasional restarts, and returns the disk and the script. */
 export async function filledStore(seed: number, count: number) {
   const disk = new FakeDisk();
   const prng = new Prng(seed);
@@ -82,11 +82,11 @@ export function checkHarmed(found: {
   const { lostThroughIndex } = report;
   assert.equal(loaded.hardState?.term, truth.hardState?.term, what);
   assert.equal(loaded.hardState?.votedFor, truth.hardState?.votedFor, what);
-  // Zeros follow the last flush, so whatever is found there counts as an unfinished flush. If
-  // damage moved it there from elsewhere in the file, the gap it left is reported.
+  // Anything after the last flush counts as a torn write. If damage moved data there from elsewhere
+  // in the file, the gap that it left must be reported.
   const isWhole = isDeepStrictEqual(loaded.entries, truth.entries);
-  const isSaid = report.damage.length > 0 && (report.holes > 0 || lostThroughIndex !== null);
-  assert(report.torn === null || isWhole || isSaid, `${what}: taken for a torn write`);
+  const isReported = report.damage.length > 0 && (report.holes > 0 || lostThroughIndex !== null);
+  assert(report.torn === null || isWhole || isReported, `${what}: taken for a torn write`);
   const from = loaded.snapshot?.index ?? 0;
   const trueFrom = truth.snapshot?.index ?? 0;
   assert(from <= trueFrom, `${what}: a snapshot that nobody took`);
@@ -97,12 +97,12 @@ export function checkHarmed(found: {
   for (const entry of loaded.entries) {
     const original = known.get(entry.index);
     if (original === undefined) {
-      // Entries below the newer snapshot did exist. What voided them may be lost.
+      // An unknown entry is plausible if the newer snapshot covers it, or its truncation was lost.
       const mayBe = entry.index <= trueFrom || lostThroughIndex !== null;
       assert(mayBe, `${what}: entry ${entry.index} was written by nobody`);
       continue;
     }
-    // Before a lost end there may be entries that were voided there; healing replaces them.
+    // The lost end of the log may have overwritten this entry. Healing will replace it.
     if (lostThroughIndex !== null && original.term !== entry.term) continue;
     assert.equal(entry.term, original.term, what);
     if ("payload" in entry) assert.deepEqual(entry, original, what);

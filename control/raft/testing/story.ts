@@ -14,7 +14,9 @@ import type { HardState, Loaded, PersistEffect, Snapshot } from "../raft-types.t
 import { Medium } from "./raft-cluster.ts";
 import { isAsAfter, Script, worksOf } from "./script.ts";
 
-/** Raft's files on a traced disk: what was to be persisted, and what was reported as durable. */
+/**
+ * Runs Raft's store on a traced disk, recording what was submitted and what was reported durable.
+ */
 
 export type Mark = { type: "persist"; work: PersistEffect } | { type: "persisted"; ticket: number };
 
@@ -31,7 +33,7 @@ async function openStore(host: TraceHost) {
 }
 
 class RaftStory implements Story {
-  /** What was reported as durable. */
+  /** The state that was reported as durable. */
   #acked: Medium;
   #pending: PersistEffect[] = [];
 
@@ -65,8 +67,8 @@ class RaftStory implements Story {
   }
 
   /**
-   * The log must be as after some number of works; term, vote and snapshot must be those of one of
-   * them.
+   * The log must match some prefix of the pending effects. Term, vote and snapshot must each come
+   * from one of those effects.
    */
   #verify(loaded: Loaded, what: string): void {
     const medium = copyOf(this.#acked);
@@ -108,7 +110,7 @@ async function persistSome(
   }
 }
 
-/** Persists until so many operations have written, with restarts: each begins another log file. */
+/** Persists until `writesMin` writes are traced, with restarts, which each begin a new log file. */
 export async function recordRaft(prng: Prng, writesMin: number): Promise<Recording> {
   const host = new TraceHost();
   const script = new Script(prng);
