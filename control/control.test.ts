@@ -5,14 +5,14 @@ import { type Command, decodeEnvelope } from "./state/commands.ts";
 import { deletion, uuid } from "./state/testing/test-cluster.ts";
 import { addressesOf, ControlCluster } from "./testing/control-cluster.ts";
 
-test("the first brick begins a cluster, and is up with a lease well within a second", async () => {
+test("the first brick creates a cluster, and is up with a lease within a second", async () => {
   const cluster = new ControlCluster(1);
   await cluster.start(1);
   await cluster.world.runUntil(() => cluster.isUp(1) && cluster.holdsLease(1), 900);
   assert.equal(cluster.leads(1), 8);
 });
 
-test("bricks join, shards become whole, primaries spread by release, three vote", async () => {
+test("when three bricks have joined, all vote and each leads some shards", async () => {
   const cluster = new ControlCluster(2);
   await cluster.three();
   await cluster.world.runUntil(
@@ -28,7 +28,7 @@ test("bricks join, shards become whole, primaries spread by release, three vote"
   assert.equal(cluster.holdsLease(2), true);
 });
 
-test("a killed brick's shards are led again within three seconds, and it comes back", async () => {
+test("a killed brick's shards fail over within three seconds, and it can rejoin", async () => {
   const cluster = new ControlCluster(3);
   await cluster.three();
   await cluster.world.runUntil(() => cluster.leads(3) > 0, 20_000);
@@ -50,7 +50,7 @@ test("when the Raft leader is killed, the next one grants leases and new views",
   await cluster.world.runUntil(() => rest.every((number) => cluster.holdsLease(number)), 2000);
 });
 
-test("a leader that is cut off renews no lease, and its own ends before it is down", async () => {
+test("a partitioned leader's lease expires before it is marked down", async () => {
   const cluster = new ControlCluster(5);
   await cluster.three();
   const old = cluster.oracle.leader;
@@ -66,7 +66,7 @@ test("a leader that is cut off renews no lease, and its own ends before it is do
   await cluster.world.runUntil(() => cluster.isUp(old) && cluster.holdsLease(old), 2000);
 });
 
-test("no brick holds a lease while the committed state says that it is down", async () => {
+test("no brick holds a lease while the committed state marks it down", async () => {
   const cluster = new ControlCluster(6);
   await cluster.three();
   for (let round = 0; round < 6; round += 1) {
@@ -84,7 +84,7 @@ test("no brick holds a lease while the committed state says that it is down", as
   }
 });
 
-test("a command is applied once, from any brick, also while the leader changes", async () => {
+test("a command from any brick is applied once, even during a leader change", async () => {
   const cluster = new ControlCluster(7);
   await cluster.three();
   const create = (name: string, number: number) =>
@@ -113,7 +113,7 @@ test("a command is applied once, from any brick, also while the leader changes",
   assert.equal(!refused.ok && refused.fault.code, "leader_only");
 });
 
-test("a value that no brick could apply is refused by name, and not committed", async () => {
+test("a command with an invalid value is refused, naming the field, and not committed", async () => {
   const cluster = new ControlCluster(11);
   await cluster.three();
   const { log } = cluster.oracle;
@@ -134,7 +134,7 @@ test("a value that no brick could apply is refused by name, and not committed", 
   assert.deepEqual(cluster.world.crashes, []);
 });
 
-test("what a brick says of itself is checked before the leader commits it", async () => {
+test("a brick's announcement is validated before the leader commits it", async () => {
   const cluster = new ControlCluster(12);
   await cluster.three();
   cluster.crash(3);
@@ -150,7 +150,7 @@ test("what a brick says of itself is checked before the leader commits it", asyn
   await cluster.world.runUntil(() => cluster.isUp(3), 10_000);
 });
 
-test("after a power cut that cut every log, shards are recovered from all reports", async () => {
+test("after a power cut that tore every log, shards are recovered by merging logs", async () => {
   const cluster = new ControlCluster(8);
   await cluster.three();
   for (const number of [1, 2, 3]) cluster.crash(number);
@@ -167,7 +167,7 @@ test("after a power cut that cut every log, shards are recovered from all report
   }
 });
 
-test("the leader destroys deleted volumes once their time is over", async () => {
+test("the leader destroys deleted volumes once their retention has expired", async () => {
   const cluster = new ControlCluster(10);
   await cluster.three();
   const submit = (command: Command) =>
@@ -176,7 +176,7 @@ test("the leader destroys deleted volumes once their time is over", async () => 
   for (const [at, name] of ["kept", "deleted"].entries()) {
     await submit({ type: "createVolume", name, uuid: uuid(at + 1), ...sizes });
   }
-  // Nothing else depends on the time by then: all bricks are up, and the join tokens have ended.
+  // No other timer needs the cluster time by then: all bricks are up and join tokens have expired.
   const keepMs = 200_000;
   assert.equal((await submit(deletion(uuid(2), keepMs))).ok, true);
   await cluster.world.runFor(keepMs / 2);
@@ -185,7 +185,7 @@ test("the leader destroys deleted volumes once their time is over", async () => 
   assert.deepEqual(Object.keys(cluster.state().volumes), ["kept"]);
 });
 
-test("full bricks cost one deleted volume at a time, also when the leader changes", async () => {
+test("full bricks destroy one deleted volume at a time, even across a leader change", async () => {
   const cluster = new ControlCluster(11);
   await cluster.three();
   const submit = (command: Command) =>
@@ -205,7 +205,7 @@ test("full bricks cost one deleted volume at a time, also when the leader change
   assert.equal(kept(), 2);
 });
 
-test("refresh sees what was committed before it", async () => {
+test("refresh returns once the brick has every change committed before the call", async () => {
   const cluster = new ControlCluster(9);
   await cluster.three();
   const { control } = cluster.bricks.get(1)!;
@@ -221,8 +221,8 @@ test("refresh sees what was committed before it", async () => {
   assert.ok(other.state().joinTokens.x !== undefined);
 });
 
-/** One second of one kind of trouble; then everything heals. */
-async function trouble(cluster: ControlCluster, prng: Prng): Promise<void> {
+/** Injects one random fault, then runs for a while and checks that each shard has one primary. */
+async function injectFault(cluster: ControlCluster, prng: Prng): Promise<void> {
   const number = prng.between(1, 3);
   const kind = prng.pick(["crash", "isolate", "freeze", "none"]);
   const running = cluster.bricks.has(number);
@@ -238,11 +238,11 @@ async function trouble(cluster: ControlCluster, prng: Prng): Promise<void> {
 }
 
 for (const seed of [21, 22, 23]) {
-  test(`at no moment do two bricks answer for one shard, and all heals (seed ${seed})`, async () => {
+  test(`a shard never has two primaries under faults, and all recover (seed ${seed})`, async () => {
     const cluster = new ControlCluster(seed);
     await cluster.three();
     const prng = new Prng(seed);
-    for (let round = 0; round < 30; round += 1) await trouble(cluster, prng);
+    for (let round = 0; round < 30; round += 1) await injectFault(cluster, prng);
     cluster.heal();
     for (const number of [1, 2, 3]) {
       if (!cluster.bricks.has(number)) await cluster.start(number);

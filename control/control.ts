@@ -52,14 +52,16 @@ interface ControlOptions {
   readonly addresses: { readonly peer: string; readonly portal: string; readonly api: string };
   readonly domain?: string;
   readonly machine?: MachineFacts;
-  /** Begins a cluster with this brick as its first. Ignored when it has begun already. */
+  /** Creates a cluster with this brick as its first. Ignored if the cluster exists. */
   readonly bootstrap?: Bootstrap;
-  /** Addresses of other bricks, as the joining brick was told. Later starts know their own. */
+  /** Addresses of other bricks, given at join time. Later starts use the saved addresses. */
   readonly seeds?: ReadonlyMap<BrickNumber, string>;
-  /** The store lost the tail of its log: its replicas may lack what they acknowledged. */
+  /**
+   * True if the store lost the tail of its log, so that its replicas may lack acknowledged writes.
+   */
   readonly cut: boolean;
   readonly map: MapControl;
-  /** The feature levels that this brick knows; absent: those of its build. */
+  /** The feature levels that this brick supports; by default those of its build. */
   readonly levels?: FeatureLevels;
   space(): Pick<Keepalive, "capacityBytes" | "usedBytes" | "full" | "pressure">;
   /** See `garbage` of Keepalive. */
@@ -68,32 +70,31 @@ interface ControlOptions {
   health(): BrickHealth;
   /** See `changed` of Keepalive. */
   changedVolumes?(): readonly string[];
-  /** Absent: this brick can take none. */
+  /** Absent if this brick cannot take snapshots. */
   readonly takeSnapshot?: TakeSnapshot;
-  /** Called after each change, when the network's peers are set already. */
+  /** Called after each change of the state, once the network's peers have been updated. */
   onState(state: ClusterState): void;
-  /** The leader has told this brick that it was removed. Its own state may never show that. */
+  /**
+   * Called when the leader reports that this brick was removed. Its own state may never show that.
+   */
   onRemoved?(): void;
-  /** The lease became longer: until this moment of the host's clock the brick may act. */
+  /** Called when the lease is extended. The brick may serve until `untilMs` on the host's clock. */
   onLease(untilMs: number): void;
   readonly timing?: Partial<MembershipTiming>;
   readonly openRaft: OpenRaft;
 }
 
-/** How a new cluster cuts its address map, for good. */
+/** How a new cluster shards its address map. This cannot be changed later. */
 export interface Bootstrap {
   readonly shardCount: number;
-  /** Shards of one family of branches. */
+  /** The number of shards that one family of branches uses. */
   readonly shardSpan: number;
 }
 
-/**
- * Gives sixteen volumes shards of their own, and spreads each over as many bricks as four shards
- * can use.
- */
+/** Gives each of 16 volumes four shards of its own, which can be on different bricks. */
 export const bootstrapDefault: Bootstrap = { shardCount: 64, shardSpan: 4 };
 const refreshTimeoutMs = 5000;
-/** How long a removed brick stays a peer, so that it can still be told. */
+/** How long a removed brick stays a peer, so that it can still learn of its removal. */
 const farewellMs = 60_000;
 
 function addressesOf(peers: ReadonlyMap<BrickNumber, PeerPlace>): Map<BrickNumber, string> {
@@ -101,8 +102,9 @@ function addressesOf(peers: ReadonlyMap<BrickNumber, PeerPlace>): Map<BrickNumbe
 }
 
 /**
- * A brick's part in the control plane: its copy of the cluster state, its lease, and the leader's
- * work when Raft elects it.
+ * Every brick needs the same picture of the cluster, and must know whether it may serve. This is a
+ * brick's part of the control plane: it keeps a copy of the cluster state by Raft, renews its lease
+ * by keepalives, and runs `Leadership` (leader.ts) while it is the Raft leader.
  */
 export class Control {
   readonly #options: ControlOptions;
@@ -116,7 +118,7 @@ export class Control {
   readonly #expulsion: Expulsion;
   readonly #levels: FeatureLevels;
   #machine = emptyMachine;
-  /** The last result of `loggedState`, which every HTTP request asks for. */
+  /** The cached result of `loggedState`, which every HTTP request calls. */
   #logged: { key: string; state: ClusterState } | null = null;
   /** Size of the last snapshot made or restored. */
   #stateBytes = 0;
@@ -192,33 +194,33 @@ export class Control {
     });
   }
 
-  /** Never changed in place; version 0 before anything is known. */
+  /** The cluster state, which is immutable. Its version is 0 until this brick has a state. */
   state(): ClusterState {
     return this.#machine.cluster;
   }
 
   /**
-   * Whether state() has been as new as the leader's since this boot. Before that, volumes and
-   * access rules may be missing from it.
+   * Whether state() has caught up with the leader's at least once in this boot. Until then, volumes
+   * and access rules may be missing from it.
    */
   isStateKnown(): boolean {
     return this.#lease.untilMs !== Number.NEGATIVE_INFINITY;
   }
 
-  /** The cluster's event log; never changed in place. */
+  /** The cluster's event log, which is immutable. */
   events(): EventLog {
     return this.#machine.events;
   }
 
   /**
-   * Has the command applied once, or refused, wherever the leader is. `unavailable` when no leader
-   * answers in time. `by`: who asked for it, for the event log.
+   * Sends the command to the leader, which applies it once or refuses it. Fails with `unavailable`
+   * if no leader answers in time. `by` names the requester, for the event log.
    */
   submit(command: Command, by?: string): Promise<CommandResult> {
     return this.#submitter.submit(command, by);
   }
 
-  /** 0 when none is known. */
+  /** The Raft leader; 0 if none is known. */
   leader(): BrickNumber {
     return this.#raft.leader();
   }
@@ -247,7 +249,7 @@ export class Control {
     return machine.cluster;
   }
 
-  /** Lets the survivors go on without a quorum, with this brick's log (raft/force.ts). */
+  /** Forces a quorum: the survivors continue from this brick's log (raft/force.ts). */
   force(survivors: readonly BrickNumber[], lost: readonly BrickNumber[]): void {
     const { brick } = this.#options.superblock;
     this.#raft.force(forcedConfiguration(this.members(), brick, { survivors, lost }));
@@ -262,7 +264,7 @@ export class Control {
     return !this.#closed && isLeaseValid(this.#lease, nowMs);
   }
 
-  /** For how long this brick has been without a lease; 0: it has one. */
+  /** How long this brick has been without a lease; 0 if it has one. */
   unleasedMs(nowMs: number): number {
     return Math.max(0, nowMs - Math.max(this.#lease.untilMs, this.#openedMs));
   }
@@ -273,9 +275,8 @@ export class Control {
   }
 
   /**
-   * Another brick now listens at this address, whatever the cluster state says: when most voters
-   * have moved, the state cannot change. Holds until that brick announces an address by a later
-   * start.
+   * Overrides another brick's address, until that brick announces one in a later boot. This is
+   * needed when most voters have moved, because the cluster state then cannot be updated.
    */
   learnPeer(number: BrickNumber, address: string): void {
     const { superblock, host } = this.#options;
@@ -292,8 +293,8 @@ export class Control {
   }
 
   /**
-   * Resolves true once state() holds everything that was committed before the call; false when no
-   * leader answered in time.
+   * Resolves to true once state() includes everything committed before the call, or to false if no
+   * leader answers in time.
    */
   async refresh(withinMs = refreshTimeoutMs): Promise<boolean> {
     const { clock } = this.#options.host;
@@ -369,7 +370,7 @@ export class Control {
     this.#leadership?.end();
     this.#leadership = null;
     if (!leads) return;
-    // Between two terms of ours another leader may have granted leases, so what we knew is void.
+    // Another leader may have granted leases between our two terms, so start with fresh state.
     this.#ledTerm = term;
     const { host, superblock } = this.#options;
     this.#leadership = new Leadership({
@@ -404,8 +405,7 @@ export class Control {
     const before = this.#machine.cluster;
     for (const payload of payloads) {
       const applied = applyEntry(this.#machine, payload);
-      // If not every brick can apply an entry, this one must stop: going on would divide the
-      // cluster.
+      // Crash rather than skip an entry that other bricks may apply: the states would diverge.
       if (!applied.ok) this.#options.host.crash(new Error(applied.message));
       const { machine, id, result, skipped } = applied;
       this.#machine = machine;
@@ -431,7 +431,7 @@ export class Control {
 
   #stateChanged(): void {
     const state = this.#machine.cluster;
-    // An older build may have been started, which must not go on with a newer state.
+    // A brick that was started with an older build must not run on a state of a newer level.
     const { newest } = this.#levels;
     const level = levelRefusal(state.level, { oldest: 1, newest });
     if (level !== null) this.#options.host.crash(new Error(`this brick cannot go on: ${level}`));
@@ -467,8 +467,8 @@ export class Control {
   }
 
   /**
-   * A brick that still runs must be told that it was removed: it stays a peer for a while. An
-   * expelled one may return at any time, and stays until another brick has its address.
+   * A removed brick stays a peer for a while, so that it learns of its removal if it is running. An
+   * expelled brick may return at any time, so it stays until another brick takes its address.
    */
   #staysPeer(number: BrickNumber, place: PeerPlace, others: Map<BrickNumber, PeerPlace>): boolean {
     if (this.#expelled().includes(number)) {
@@ -530,7 +530,7 @@ export class Control {
     }
     if (answer.boot !== this.#options.superblock.boot) return;
     this.#refusal = "";
-    // The brick is a member again. If it is given up once more, it has new replicas to discard.
+    // The brick is a member again. If it is declared lost again, it has new replicas to discard.
     this.#discarded = false;
     const isLonger = takeGrant(this.#lease, answer, this.state().version);
     if (isLonger) this.#options.onLease(this.#lease.untilMs);

@@ -45,33 +45,33 @@ import { levelCommand } from "./state/levels.ts";
 import { restartsDue } from "./state/loss-commands.ts";
 
 const checkEveryMs = 100;
-/** Without news, plans are reviewed this often: some steps become due by time alone. */
+/** Plans are reviewed at least this often, because some steps become due just with time. */
 const reviewEveryMs = 1000;
-/** Views changed in one round of planning; the rest follow in the next. */
+/** The most views changed in one planning round. The rest follow in the next. */
 const changesMax = 64;
-/** Keepalives that wait for the same quorum round; more are dropped, and the bricks send again. */
+/** The most keepalives that wait for one quorum round. Further ones are dropped, and sent again. */
 const pendingMax = 4096;
 
 interface LeaderDeps {
   host: Host;
-  /** This brick and its start. */
+  /** This brick and its boot. */
   self: { readonly brick: BrickNumber; readonly boot: number };
   timing: MembershipTiming;
-  /** Feature levels that this brick itself knows. */
+  /** The feature levels that this brick supports. */
   levels: LevelRange;
   raft(): RaftPort;
   state(): ClusterState;
   decide(command: Command): Promise<CommandResult>;
   recoveries: Recoveries;
   takeSnapshot: TakeSnapshot;
-  /** Makes the first state of a new cluster. */
+  /** The command that creates the first state of a new cluster. */
   foundingCommand(): Command;
 }
 
 interface Review {
   readonly state: ClusterState | null;
   readonly reportsVersion: number;
-  /** The bricks heard recently. */
+  /** The bricks with a recent keepalive. */
   readonly heard: string;
   readonly atMs: number;
 }
@@ -83,15 +83,14 @@ interface PendingKeepalive {
 }
 
 /**
- * One term as the Raft leader: grants leases, records which bricks come and go, and has views
- * changed.
+ * One term as the Raft leader: grants leases, marks bricks up and down, and changes shard views.
  */
 export class Leadership {
   readonly #deps: LeaderDeps;
   readonly #tracker: BrickTracker;
   readonly #snapshots: SnapshotKeeper;
   /**
-   * The cluster's time when this brick's clock was `fromMs`; null before the first quorum round.
+   * The cluster time was `atMs` when this brick's clock was `fromMs`. Null until `begin` is done.
    */
   #clusterTime: { atMs: number; fromMs: number } | null = null;
   #pending: PendingKeepalive[] = [];
@@ -101,14 +100,14 @@ export class Leadership {
   #planning = false;
   #planAgain = false;
   #changingVoters = false;
-  /** What the last review of all plans was based on. */
+  /** The inputs of the last review. */
   #reviewed: Review = { state: null, reportsVersion: 0, heard: "", atMs: 0 };
-  /** The last plan had steps to take, which may have failed. */
+  /** True if the last plan had steps, which may have failed and need a retry. */
   #unfinished = false;
-  /** Views that their primaries should give up, by shard. */
+  /** Views that their primaries should release, by shard. */
   #releases = new Map<number, { view: number; primary: BrickNumber }>();
   #timer: TimerHandle | null = null;
-  /** Since when deleted volumes have been in the way, in cluster time; null: they are not. */
+  /** Since when, in cluster time, deleted volumes have coexisted with a space shortage; or null. */
   #shortSinceMs: number | null = null;
   #ended = false;
 
@@ -137,7 +136,7 @@ export class Leadership {
     if (this.#ended) return;
     const atMs = this.#deps.state().clusterTimeMs;
     this.#clusterTime = { atMs, fromMs: this.#nowMs() };
-    // The first command makes known that this brick leads, even if there is nothing to decide.
+    // Commit one command, so that the state records the new leader even if nothing else changes.
     this.#deps.decide({ type: "advanceTime", toMs: this.timeMs() });
     this.#checkBricks();
   }
@@ -172,7 +171,7 @@ export class Leadership {
     return this.#deps.host.clock.nowMs();
   }
 
-  /** The state has changed, or something was reported: there may be something to do. */
+  /** Schedules planning, after a change of the state or a new report. */
   wake(): void {
     if (this.#ended || this.#clusterTime === null) return;
     this.#planAgain = true;
@@ -271,7 +270,7 @@ export class Leadership {
     this.#changeVoters();
   }
 
-  /** Whether there is news since the last review, or a step may be due by time alone. */
+  /** Whether any input has changed since the last review, or the review interval has passed. */
   #isReviewDue(state: ClusterState): boolean {
     const { host } = this.#deps;
     const nowMs = host.clock.nowMs();
@@ -324,8 +323,8 @@ export class Leadership {
   }
 
   /**
-   * The brick gets no lease before the fate of the command is certain: an entry that is still in
-   * flight could take effect right after a grant.
+   * Withholds leases from the brick until the command's outcome is certain, because an entry still
+   * in flight could mark it down right after a grant.
    */
   async #markDown(command: CommandOf<"brickDown">): Promise<void> {
     while (!this.#ended) {

@@ -38,7 +38,7 @@ class KeeperScene extends ControlCluster {
   }
 }
 
-test("the leader takes a snapshot every hour, and deletes what the schedule does not keep", async () => {
+test("the leader takes hourly snapshots, and deletes those beyond the retention rule", async () => {
   const cluster = new KeeperScene(1);
   const uuids = await cluster.begin(2);
   await cluster.submit({ type: "setSchedule", uuids, keep: { hourly: 1 } });
@@ -51,7 +51,7 @@ test("the leader takes a snapshot every hour, and deletes what the schedule does
   assert.notEqual(cluster.snapshots()[0]!.id, first!.id);
 });
 
-test("a scheduled snapshot that fails is tried again after a minute, and stops no other", async () => {
+test("a failed scheduled snapshot is retried after a minute, and blocks no other", async () => {
   const cluster = new KeeperScene(2);
   const [sick, well] = (await cluster.begin(2)) as [string, string];
   cluster.stuck.add(sick);
@@ -66,7 +66,7 @@ test("a scheduled snapshot that fails is tried again after a minute, and stops n
   await cluster.world.runUntil(() => cluster.snapshots().length === 2, 30 * second);
 });
 
-test("volumes that are written get their recovery points together, by two commands", async () => {
+test("changed volumes get each recovery point together, at the cost of two commands", async () => {
   const cluster = new KeeperScene(3);
   const uuids = await cluster.begin(5);
   for (const volume of uuids) await cluster.submit({ type: "setJournal", uuid: volume, journal });
@@ -85,7 +85,7 @@ test("volumes that are written get their recovery points together, by two comman
   assert.equal(types.filter((type) => type !== "advanceTime").length, 2 * 3, `${types}`);
 });
 
-test("a volume that cannot be cut does not keep the others from getting recovery points", async () => {
+test("a volume whose snapshots fail does not block the recovery points of others", async () => {
   const cluster = new KeeperScene(4);
   const uuids = await cluster.begin(3);
   for (const volume of uuids) {
@@ -106,7 +106,7 @@ test("a volume that cannot be cut does not keep the others from getting recovery
   assert.ok(cluster.recoveryPointsOf(sick).length > sickBefore!);
 });
 
-test("the snapshot of a brick that died is removed, and another one can be taken", async () => {
+test("a pending snapshot of a crashed brick is removed, so that another can be taken", async () => {
   const cluster = new KeeperScene(5);
   const uuids = await cluster.begin(1);
   const by = { brick: [1, 2, 3].find((number) => number !== cluster.oracle.leader)!, boot: 1 };

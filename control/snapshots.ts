@@ -18,13 +18,13 @@ import { snapshotIdsMax, snapshotVolumesMax } from "./state/snapshot-schema.ts";
 /** Takes a snapshot, from `beginSnapshot` to `endSnapshot`. */
 export type TakeSnapshot = (request: SnapshotRequest) => Promise<SnapshotTaken>;
 
-/** The answer of a brick that cannot take any now. */
+/** The result from a brick that cannot take snapshots yet. */
 export const snapshotNotTaken: SnapshotTaken = {
   ok: false,
   fault: { code: "unavailable", message: "the brick that should take the snapshot is starting" },
 };
 
-/** Without an id, the snapshot gets one. */
+/** A snapshot request. An id is generated if it has none. */
 type Wanted = Omit<SnapshotRequest, "id"> & { readonly id?: string };
 
 interface SnapshotKeeperDeps {
@@ -34,55 +34,52 @@ interface SnapshotKeeperDeps {
   timeMs(): number;
   /** Volumes that were changed since their newest recovery point, by uuid. */
   changed(): ReadonlySet<string>;
-  /** Commits a command that would not be refused. */
+  /** Commits a command, unless it would be refused. */
   decide(command: Command): Promise<boolean>;
   readonly takeSnapshot: TakeSnapshot;
 }
 
-/** If a scheduled snapshot or that of a backup cannot be taken, the next try comes after this. */
+/** Delay before a failed scheduled or backup snapshot is retried. */
 const scheduleAgainMs = 60_000;
-/** A brick's report of its space may be this much older than a change of its shards. */
+/** A brick's space report may lag a change of its shards by this much. */
 const reportsLateMs = 3000;
-/** Snapshots that the leader takes at the same time. */
+/** The most snapshots that the leader takes concurrently. */
 const takesMax = 16;
-/**
- * The same while only volumes are left whose last recovery point failed, each of which may take
- * long.
- */
+/** A lower limit for retries of single volumes whose recovery point failed, which may be slow. */
 const takesAloneMax = takesMax / 2;
-/** Outdated snapshots and recovery points are looked for this often. */
+/** Interval between scans for expired snapshots. */
 const tidyEveryMs = 60_000;
-/**
- * Journals that are looked at in one review, so that thousands of recovery points delay nothing.
- */
+/** Journals scanned per review, so that thousands of recovery points do not stall the leader. */
 const journalsAtOnce = 8;
 
-/** What the Raft leader does by itself about snapshots. */
+/**
+ * The Raft leader's automatic snapshots: schedules, backup runs, recovery points and their expiry.
+ */
 export class SnapshotKeeper {
   readonly #deps: SnapshotKeeperDeps;
   /** Volumes in a snapshot that is being taken. */
   readonly #busy = new Set<string>();
-  /** Volumes whose scheduled snapshot failed a recovery point ago. */
+  /** Volumes whose scheduled snapshot failed recently, and that wait for the retry. */
   readonly #paused = new Set<string>();
-  /** The same for backup runs, by id. */
+  /** Backup runs whose snapshot failed recently, by id. */
   readonly #pausedRuns = new Set<string>();
   /**
-   * Volumes whose last recovery point failed. They get the next one alone, because a single volume
-   * that cannot be cut makes the snapshot fail for all.
+   * Volumes whose last recovery point failed. Each gets its next one separately, because one
+   * failing volume fails the snapshot for the whole group.
    */
   readonly #alone = new Set<string>();
   #takes = 0;
-  /** Since when the bricks know all their garbage; null: they do not. */
+  /** Since when the bricks have counted all their garbage; null while they have not. */
   #countedSinceMs: number | null = null;
   #tidiedMs = Number.NEGATIVE_INFINITY;
-  /** The journal that was looked at last. */
-  #lookedAt = "";
+  /** The uuid of the journal that was scanned last. */
+  #lastScanned = "";
 
   constructor(deps: SnapshotKeeperDeps) {
     this.#deps = deps;
   }
 
-  /** To be called every second or so. */
+  /** Call about once a second. */
   review(): void {
     const { decide, host, timeMs } = this.#deps;
     const state = this.#deps.state();
@@ -100,7 +97,8 @@ export class SnapshotKeeper {
   }
 
   /**
-   * Gives old recovery points and spare snapshots up, unless the shortage may be uncounted garbage.
+   * Drops old recovery points and spare snapshots, unless uncounted garbage may explain the
+   * shortage.
    */
   #makeSpace(state: ClusterState): void {
     const { decide, timeMs } = this.#deps;
@@ -189,12 +187,14 @@ export class SnapshotKeeper {
     });
   }
 
-  /** Journals are trimmed with each new recovery point. This is for volumes that nobody writes. */
+  /**
+   * Trims the journals of idle volumes. Other journals are trimmed with each new recovery point.
+   */
   #trimJournals(state: ClusterState): void {
     const all = Object.keys(state.journals);
-    const from = all.indexOf(this.#lookedAt) + 1;
+    const from = all.indexOf(this.#lastScanned) + 1;
     const some = [...all.slice(from), ...all.slice(0, from)].slice(0, journalsAtOnce);
-    this.#lookedAt = some.at(-1) ?? "";
+    this.#lastScanned = some.at(-1) ?? "";
     const nowMs = this.#deps.timeMs();
     const uuids = some.filter((uuid) => isTrimDue(state.journals[uuid]!, nowMs));
     if (uuids.length > 0) this.#deps.decide({ type: "trimJournals", uuids, beforeMs: 0 });

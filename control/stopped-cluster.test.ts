@@ -21,7 +21,7 @@ function entry(index: number, command: Command, term = 1): Entry {
   return { index, term, kind: "command", payload: encodeEnvelope(envelope) };
 }
 
-/** Makes a token, which shows in the state that this entry counted. */
+/** An entry that adds a join token, which shows in the state whether the entry was applied. */
 function token(index: number, term = 1): Entry {
   const id = `entry ${index} of term ${term}`;
   return entry(index, { type: "addJoinToken", id, hash: "a".repeat(64), lifeMs: 1e9 }, term);
@@ -41,13 +41,13 @@ function tokensIn(rafts: readonly StoppedRaft[]): string[] {
 
 const first = entry(1, begin);
 
-test("the log with the newest term counts, not the longest one", () => {
+test("the log with the newest term wins over the longest log", () => {
   const old = logOf(first, token(2), token(3), token(4));
   const newer = logOf(first, token(2), token(3, 2));
   assert.deepEqual(tokensIn([old, newer]), ["entry 2 of term 1", "entry 3 of term 2"]);
 });
 
-test("a damaged entry is taken from another folder, if one has the same", () => {
+test("a damaged entry is read from another brick's log, if index and term match", () => {
   const damaged = logOf(first, hole(token(2)), token(3));
   assert.equal(tokensIn([damaged, logOf(first, token(2))]).length, 2);
   const other = logOf(first, token(2, 0));
@@ -58,7 +58,7 @@ test("a damaged entry is taken from another folder, if one has the same", () => 
   }
 });
 
-test("a snapshot of one folder serves for the log of another", () => {
+test("one brick's snapshot combines with another brick's log", () => {
   const { machine } = newestCluster([logOf(first, token(2))])!;
   const configuration = { voters: [1], learners: [] };
   const snapshot = { index: 2, term: 1, configuration, data: encodeSnapshot(machine) };
@@ -69,12 +69,12 @@ test("a snapshot of one folder serves for the log of another", () => {
   assert.equal(tokensIn([short, { snapshot: junk, log: [], hasEnd: true }]).length, 1);
 });
 
-test("without any entry there is no state", () => {
+test("empty logs yield no cluster state", () => {
   assert.equal(newestCluster([]), null);
   assert.equal(newestCluster([logOf()]), null);
 });
 
-test("the newest command that can be read tells how long a brick ran", () => {
+test("the newest readable command gives the last time that a brick was running", () => {
   const command: Command = { type: "advanceTime", toMs: 2 };
   const at = (index: number, wallMs: number): Entry => {
     const payload = encodeEnvelope({ id: null, timeMs: index, wallMs, command });
@@ -90,7 +90,7 @@ test("the newest command that can be read tells how long a brick ran", () => {
   assert.equal(lastCommandMs({ snapshot, log: [], hasEnd: true }), 9_000);
 });
 
-test("a log without its end is not taken for the newest state", () => {
+test("a log that lost its end yields a state with a fault", () => {
   const whole = logOf(first, token(2));
   assert.equal(newestCluster([whole])!.fault, null);
   const { machine, fault } = newestCluster([{ ...whole, hasEnd: false }])!;

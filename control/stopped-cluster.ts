@@ -8,19 +8,19 @@ import {
   type ReplicatedMachine,
 } from "./state/replicated-machine.ts";
 
-/** The cluster state as the folders of stopped bricks tell it. */
+/** The cluster state as reconstructed from the folders of stopped bricks. */
 export interface StoppedCluster {
   readonly machine: ReplicatedMachine;
-  /** Why newer entries could not be used, if there were any; null: there are none. */
+  /** Why newer entries could not be used; null if no entry is known to be missing. */
   readonly fault: string | null;
 }
 
 /**
- * The newest state that the logs of some stopped bricks give together; null: they know none.
+ * The newest state that the logs of some stopped bricks yield together; null if they have none.
  *
- * Whatever was committed with their help is in the log that a vote among them would prefer. Its
- * last entries may never have committed. But then nobody was told of them, and they may count as
- * well. A damaged entry is taken from another brick.
+ * Every entry that these bricks helped to commit is in the log that would win an election among
+ * them. Its last entries may be uncommitted, but applying those is harmless, because no client was
+ * told their outcome. A damaged entry is read from another brick.
  */
 export function newestCluster(rafts: readonly StoppedRaft[]): StoppedCluster | null {
   const [newest] = [...rafts].sort(newerFirst);
@@ -49,8 +49,8 @@ export function newestCluster(rafts: readonly StoppedRaft[]): StoppedCluster | n
 }
 
 /**
- * The wall clock at the newest command that the brick has, in ms since 1970; 0: not known. The
- * brick ran at least until then. Times of files may be those of a copy.
+ * The wall-clock time of the brick's newest command, in ms since 1970; 0 if unknown. The brick ran
+ * at least until then. File times are unreliable, because the folder may be a copy.
  */
 export function lastCommandMs({ log, snapshot }: StoppedRaft): number {
   for (const entry of log.toReversed()) {
@@ -73,7 +73,7 @@ function lastOf({ log, snapshot }: StoppedRaft): Hole {
   return log.at(-1) ?? snapshot ?? { index: 0, term: 0 };
 }
 
-/** What a snapshot covers has committed, so the newest one of any brick will do. */
+/** A snapshot holds only committed entries, so the newest one of any brick can be used. */
 function newestSnapshot(rafts: readonly StoppedRaft[]) {
   let fault: string | null = null;
   const snapshots = rafts.flatMap(({ snapshot }) => (snapshot === null ? [] : [snapshot]));
@@ -85,7 +85,7 @@ function newestSnapshot(rafts: readonly StoppedRaft[]) {
   return { machine: emptyMachine, index: 0, fault };
 }
 
-/** The entry of the newest log, with its content if any brick has that. */
+/** The entry of the newest log, with its content if any brick has it. */
 function entryAt(
   index: number,
   newest: StoppedRaft,

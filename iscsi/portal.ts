@@ -16,6 +16,7 @@ import { idleCheckMs } from "./wire/limits.ts";
  * portal: target-io.ts owns the sockets, wire/ parses PDUs, login/ authenticates and negotiates,
  * session/ orders commands and transfers data, and scsi/ runs the commands on a volume.
  */
+
 export interface PortalOptions {
   /** "HOST:PORT" to listen on; port 0 picks a free port. */
   listen: string;

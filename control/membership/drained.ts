@@ -3,9 +3,9 @@ import type { BrickNumber } from "../../brick/sizes.ts";
 import { holdsReplica, replicasNow } from "../state/shard-commands.ts";
 
 /**
- * Whether nothing on the brick is needed any more, as far as the state tells: every shard is led
- * and complete without it, and no primary is still copying data off leaving or lost bricks.
- * Primaries report that with a little delay.
+ * Whether the cluster state shows that the brick is no longer needed: every shard has a primary and
+ * no replica on this brick, and no primary is still copying data off draining or lost bricks. The
+ * primaries' reports lag slightly, so the result may be premature.
  */
 export function looksDrained(state: ClusterState, number: BrickNumber): boolean {
   const isSettled = state.shards.every(
@@ -14,7 +14,7 @@ export function looksDrained(state: ClusterState, number: BrickNumber): boolean 
   return isSettled && isRepaired(state);
 }
 
-/** Whether everything has the copies that it should have, the address map included. */
+/** Whether all data and all shards of the address map appear fully replicated. */
 export function looksComplete(state: ClusterState): boolean {
   const wanted = replicasNow(state);
   const isWhole = state.shards.every((shard, number) => {

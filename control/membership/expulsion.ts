@@ -7,24 +7,24 @@ import type { BrickNumber } from "../../brick/sizes.ts";
 import { decodeJson } from "./keepalive.ts";
 
 /**
- * After a forced quorum the bricks that were given up may return. They know nothing of it, and may
- * be a majority: then two clusters would serve the same volumes, each with its own data.
+ * Bricks that a forced quorum expelled may come back. They do not know of their expulsion and may
+ * form a majority, which would be a split brain: two clusters serving the same volumes.
  *
- * Nothing can prevent that while the two cannot reach each other. So the survivors ignore all that
- * an expelled brick sends, and keep telling it that it is expelled. A brick that hears this passes
- * it on, notes it in a file, and stops for good. Its data and keys stay, for `endisk rescue`. The
- * survivors report that it has run.
+ * Nothing can prevent that while the two sides are partitioned. So the survivors ignore every
+ * message of an expelled brick, and keep sending it an expulsion notice. On receiving one, the
+ * brick forwards it, records it in a file, and stops permanently. Its data and keys remain for
+ * `endisk rescue`. The survivors record in the event log that it was running.
  */
 
 const folder = "control";
 const fileName = "expelled";
-const tellEveryMs = 1000;
-/** The last messages of a brick that stops have left after this. */
+const noticeEveryMs = 1000;
+/** How long a stopping brick waits for its last messages to be sent. */
 const sendMs = 50;
-/** An expelled brick that keeps running is reported this often. */
+/** An expelled brick that keeps running is reported at this interval. */
 const reportEveryMs = 10 * 60_000;
 
-/** The body of a notice, as JSON: the expelled bricks. There is no reply. */
+/** The JSON body of an expulsion notice: the expelled bricks. There is no reply. */
 const notice = z.array(z.int().min(1));
 
 /** This brick was expelled, and must not take part again. */
@@ -39,7 +39,7 @@ export class ExpelledError extends Error {
   }
 }
 
-/** Throws `ExpelledError` if this brick has learnt in an earlier boot that it is expelled. */
+/** Throws `ExpelledError` if this brick recorded its expulsion in an earlier boot. */
 export async function refuseIfExpelled(host: Host, self: BrickNumber): Promise<void> {
   if ((await host.disk.list(folder)).includes(fileName)) throw new ExpelledError(self);
 }
@@ -49,14 +49,14 @@ interface ExpulsionDeps {
   readonly calls: Calls;
   readonly self: BrickNumber;
   peers(): Iterable<BrickNumber>;
-  /** Notes in the event log that the brick has run; false: that did not work. */
+  /** Records in the event log that the expelled brick was running. False on failure. */
   report(brick: BrickNumber): Promise<boolean>;
 }
 
 export class Expulsion {
   readonly #deps: ExpulsionDeps;
   #expelled: readonly BrickNumber[] = [];
-  /** Expelled bricks that were heard since the last notices, and when each was last reported. */
+  /** Expelled bricks that have sent a message since the last round of notices. */
   readonly #heard = new Set<BrickNumber>();
   readonly #reportedMs = new Map<BrickNumber, number>();
   #timer: TimerHandle | null = null;
@@ -70,7 +70,7 @@ export class Expulsion {
     });
   }
 
-  /** Takes the list of Raft's present configuration. */
+  /** Adopts the list of expelled bricks from Raft's current configuration. */
   follow(expelled: readonly BrickNumber[] = []): void {
     if (expelled.length + this.#expelled.length === 0 || expelled === this.#expelled) return;
     this.#expelled = expelled;
@@ -79,18 +79,18 @@ export class Expulsion {
       this.#heard.add(brick);
       return true;
     };
-    if (this.#timer === null) this.#tell();
+    if (this.#timer === null) this.#sendNotices();
   }
 
   close(): void {
     this.#timer?.cancel();
   }
 
-  #tell(): void {
+  #sendNotices(): void {
     const { host, calls, peers, report } = this.#deps;
-    this.#timer = host.clock.after(tellEveryMs, () => this.#tell());
+    this.#timer = host.clock.after(noticeEveryMs, () => this.#sendNotices());
     const body = [Buffer.from(JSON.stringify(this.#expelled))];
-    // One that has moved is no peer, but can be answered while it is connected.
+    // A brick that changed its address is not a known peer, but is reachable while connected.
     for (const brick of new Set([...peers(), ...this.#heard])) {
       if (this.#expelled.includes(brick)) calls.tell(brick, messageType.expelled, body);
     }
@@ -108,11 +108,12 @@ export class Expulsion {
     }
   }
 
-  async #stop(teller: BrickNumber, body: Buffer): Promise<void> {
+  async #stop(sender: BrickNumber, body: Buffer): Promise<void> {
     const { host, calls, self, peers } = this.#deps;
     this.#isStopping = true;
-    // So the other expelled bricks stop as well, and the survivors learn that this one has run.
-    for (const peer of new Set([teller, ...peers()])) {
+    // Forward the notice, so that other expelled bricks stop too and survivors learn that this one
+    // ran.
+    for (const peer of new Set([sender, ...peers()])) {
       calls.tell(peer, messageType.expelled, [Buffer.from(body)]);
     }
     const sent = pauseFor(host.clock, sendMs);

@@ -11,7 +11,7 @@ import {
 import type { MembershipTiming } from "./membership.ts";
 import type { PeerPlace } from "./peers.ts";
 
-/** Least time between keepalives sent out of turn. */
+/** Minimum interval before an unscheduled keepalive. */
 const nudgeGapMs = 20;
 const retryAfterMs = 50;
 
@@ -19,7 +19,7 @@ interface KeepaliveDeps {
   host: Host;
   calls: Calls;
   timing: MembershipTiming;
-  /** Everything but `sentMs`. */
+  /** Builds the keepalive, except for `sentMs`. */
   compose(): Omit<Keepalive, "sentMs">;
   leader(): BrickNumber;
   peers(): readonly BrickNumber[];
@@ -33,7 +33,7 @@ export class KeepaliveSender {
   readonly #deps: KeepaliveDeps;
   #round: TimerHandle | null = null;
   #nudge: TimerHandle | null = null;
-  /** The brick said to lead; 0 when unknown. */
+  /** The leader according to other bricks; 0 if unknown. */
   #hint: BrickNumber = 0;
   #tried = 0;
   #sentAtMs = Number.NEGATIVE_INFINITY;
@@ -50,7 +50,7 @@ export class KeepaliveSender {
     this.#round = host.clock.after(timing.keepaliveEveryMs, () => this.start());
   }
 
-  /** Sends one out of turn, at once unless the last has just left: the leader waits for news. */
+  /** Sends an extra keepalive as soon as the rate limit allows, to report news to the leader. */
   nudge(): void {
     const { clock } = this.#deps.host;
     this.#sendAfter(Math.max(0, this.#sentAtMs + nudgeGapMs - clock.nowMs()));
@@ -93,7 +93,7 @@ export class KeepaliveSender {
     });
   }
 
-  /** The leader as Raft knows it, as others said, or the next peer in turn. */
+  /** The destination: the leader known to Raft, else the hinted one, else the next peer in turn. */
   #target(): BrickNumber {
     const known = this.#deps.leader() || this.#hint;
     if (known !== 0) return known;

@@ -9,26 +9,26 @@ import type { PeerPlace } from "./peers.ts";
  */
 const keepaliveVersion = 1;
 const keepaliveBytesMax = 1024 * 1024;
-/** Shards reported in one keepalive. */
+/** The most shards that one keepalive reports on. */
 const shardStatusMax = 4096;
 
 const counter = z.number().int().min(0).max(Number.MAX_SAFE_INTEGER);
 const text = z.string().max(255);
 
-/** What a replica reports on its view; absent fields mean "nothing new". */
+/** A replica's report on its view. Absent fields mean that there is nothing to report. */
 const shardStatus = z.object({
   shard: counter,
   view: counter,
-  /** A candidate that has become complete. */
+  /** Set by a candidate that has caught up. */
   complete: z.boolean().optional(),
-  /** A primary that answers nothing in this view any more. */
+  /** Set by a primary that has stopped serving this view. */
   released: z.boolean().optional(),
-  /** A primary whose shard holds nothing. */
+  /** Set by a primary whose shard is empty. */
   empty: z.boolean().optional(),
-  /** The replica cannot be trusted, and has stopped answering. */
+  /** Set by a replica that cannot trust its data and has stopped serving. */
   damaged: z.boolean().optional(),
   /**
-   * A primary: the garbage collection epoch in which everything that its shard refers to is marked.
+   * Set by a primary: the GC epoch in which it has marked every chunk that its shard references.
    */
   marked: counter.optional(),
 });
@@ -40,7 +40,7 @@ const keepalive = z.object({
   uuid: text,
   boot: counter,
   incarnation: text,
-  /** The sender's clock when it sent this; comes back in the answer. */
+  /** The sender's clock at sending, echoed in the answer. */
   sentMs: z.number(),
   peerAddress: text,
   portalAddress: text,
@@ -51,29 +51,28 @@ const keepalive = z.object({
   usedBytes: counter,
   full: z.boolean(),
   pressure: spacePressure.optional(),
-  /** The end of its log was torn and cut at the start. */
+  /** The brick's log had a torn tail, which was truncated at startup. */
   cut: z.boolean(),
-  /** See `setBackBoot` of Lineage; absent: it never was an older copy. */
+  /** See `Lineage.setBackBoot`. Absent if the brick never ran from an older copy. */
   setBackBoot: counter.optional(),
-  /** It counted as lost, and has discarded its map replicas since. */
+  /** The brick was declared lost, and has since discarded its map replicas. */
   discarded: z.boolean(),
   shards: z.array(shardStatus).max(shardStatusMax),
-  /** The feature levels that the brick's build knows. */
+  /** The feature levels that the brick's build supports. */
   levels: z.object({ oldest: counter, newest: counter }),
   /** The brick's view of its own health. */
   health: brickHealth,
-  /** Garbage that waits for collection; absent when there is not enough. */
+  /** Garbage that waits for collection. Absent if there is too little to collect. */
   garbage: z
     .object({
-      /** Collection is wanted up to this epoch. */
+      /** The brick requests garbage collection up to this epoch. */
       wantedEpoch: counter,
       /** The brick is short of space. */
       urgent: z.boolean(),
     })
     .optional(),
   /**
-   * Volumes that were changed since the newest moment of their journals, in the shards that the
-   * brick leads, by uuid; absent: none.
+   * Uuids of volumes written since their newest recovery point, in the shards that the brick leads.
    */
   changed: z.array(text).max(journalsMax).optional(),
 });
@@ -88,18 +87,18 @@ const answer = z.discriminatedUnion("type", [
     boot: counter,
     leaseMs: z.number().min(0).max(60_000),
     stateVersion: counter,
-    /** Shards led by the brick that it should give up: it answers nothing in these views again. */
+    /** Shards that the brick should release: it must stop serving as primary in these views. */
     release: z.array(z.object({ shard: counter, view: counter })).max(shardStatusMax),
   }),
-  /** Another brick leads (0: unknown). */
+  /** This brick is not the leader. `leader` is 0 if unknown. */
   z.object({
     type: z.literal("elsewhere"),
     version: z.literal(keepaliveVersion),
     leader: z.number().int().min(0).max(65_535),
-    /** Where the leader is reached; null: the brick that answers does not know it. */
+    /** The leader's address; null if the answering brick does not know it. */
     at: z.object({ address: text, boot: counter }).nullable(),
   }),
-  /** Recorded, but no lease now: the brick is coming up, or may not take part. */
+  /** No lease is granted: the brick is still being admitted, or may not take part. */
   z.object({
     type: z.literal("refused"),
     version: z.literal(keepaliveVersion),
@@ -123,7 +122,7 @@ export function encodeKeepalive(value: Keepalive): Buffer {
   return Buffer.from(JSON.stringify({ version: keepaliveVersion, ...value }));
 }
 
-/** null when the bytes are no keepalive of this version. */
+/** Null if the bytes are not a keepalive of this version. */
 export function decodeKeepalive(bytes: Buffer): Keepalive | null {
   return decodeJson(bytes, keepalive);
 }
@@ -136,7 +135,7 @@ export function decodeAnswer(bytes: Buffer): KeepaliveAnswer | null {
   return decodeJson(bytes, answer);
 }
 
-/** null when the bytes are too long, no JSON, or not of that schema. */
+/** Null if the bytes are too long, are not JSON, or do not match the schema. */
 export function decodeJson<Value>(bytes: Buffer, schema: z.ZodType<Value>): Value | null {
   if (bytes.length > keepaliveBytesMax) return null;
   try {

@@ -1,8 +1,8 @@
 /**
- * A brick's own lease: its right to answer as primary or gateway. It is counted from the moment the
- * keepalive was sent, so it ends before the leader assumes that it has. A grant counts only once
- * the brick's cluster state is as new as the leader's was: a brick that comes back must not act on
- * views that were changed while it was away.
+ * A brick's lease: its right to serve as primary or gateway. The lease runs from the time the
+ * keepalive was sent, so it expires before the leader assumes that it has. A grant takes effect
+ * only once the brick's cluster state is as new as the leader's was, so that a returning brick does
+ * not act on stale views.
  */
 interface Lease {
   untilMs: number;
@@ -20,7 +20,7 @@ interface LeaseGrant {
   readonly stateVersion: number;
 }
 
-/** Whether the lease became longer. */
+/** Applies a grant. Returns whether it extended the lease. */
 export function takeGrant(lease: Lease, grant: LeaseGrant, ownVersion: number): boolean {
   const untilMs = grant.sentMs + grant.leaseMs;
   if (untilMs <= lease.untilMs) return false;
@@ -28,14 +28,14 @@ export function takeGrant(lease: Lease, grant: LeaseGrant, ownVersion: number): 
     lease.untilMs = untilMs;
     return true;
   }
-  // Answers may overtake each other: keep only the one that lasts longest.
+  // Answers may be reordered, so keep only the grant that lasts longest.
   if (lease.waiting === null || lease.waiting.untilMs < untilMs) {
     lease.waiting = { untilMs, stateVersion: grant.stateVersion };
   }
   return false;
 }
 
-/** The brick's state has reached a version; whether the lease became longer by it. */
+/** Called when the brick's state reaches a version. Returns whether that extended the lease. */
 export function reachVersion(lease: Lease, ownVersion: number): boolean {
   const { waiting } = lease;
   if (waiting === null || ownVersion < waiting.stateVersion) return false;

@@ -28,27 +28,27 @@ import {
 
 /**
  * A brick may be started from a snapshot of its disk, or twice from two copies of it. An older copy
- * has forgotten its votes and the writes that it acknowledged, and a second copy would take the
- * place of the first. Neither can tell from its own disk. Only the other bricks know.
+ * has forgotten its votes and acknowledged writes, and a second copy would displace the first.
+ * Neither case can be detected from the brick's own disk, only by the other bricks.
  *
- * So each brick tells each peer once a second how far its store is (lineage.ts), and the peer
- * remembers that on its disk. This does not use Raft, because the answer is needed before the first
- * vote. A brick that starts asks its peers what they last saw of it, and exchanges no message with
- * a peer before it has checked that peer's answer:
+ * So once a second each brick reports its store's progress (lineage.ts) to each peer, which
+ * persists it as a sighting. This does not use Raft, because the answer is needed before the first
+ * vote. A starting brick asks its peers for their last sighting of it, and exchanges no other
+ * message with a peer until it has checked that peer's answer:
  *
- * - If the brick is still being seen at another address, this process is a clone. It ends.
- * - If its store does not descend from what was seen, it is an older copy. It marks its store as
+ * - If the brick is still being seen at another address, this process is a clone. It exits.
+ * - If its store does not descend from the sighting, it is an older copy. It marks its store as
  *   damaged and restarts. Then it leads no shard and does not vote until it has caught up.
  *
- * The check goes on while the brick runs. That catches a virtual machine that was resumed with its
- * memory, and an older copy that started while all peers that know better were down.
+ * The check continues while the brick runs. That catches a virtual machine resumed with its memory,
+ * and an older copy that started while all peers with newer sightings were down.
  *
- * The guard lies below the relay (rpc/relay.ts). A peer behind a broken link cannot be asked, and
+ * The guard sits below the relay (rpc/relay.ts). A peer behind a broken link cannot be asked, so
  * its messages pass once the brick that relays them has been checked.
  */
 
 const tickMs = 250;
-/** Reports are sent, and progress is counted, every so many ticks. */
+/** Reports are sent, and progress is counted, once per this many ticks. */
 const ticksPerBeat = 4;
 const inquiryTimeoutMs = 1000;
 /** Sightings are saved at most this often, unless a peer has restarted. */
@@ -70,25 +70,25 @@ export interface LineageGuardDeps {
   } | null;
   /** Ends this process at once, and starts the brick again. */
   restart(): void;
-  /** Ends this process for good. */
+  /** Ends this process permanently. */
   refuse(why: string): void;
 }
 
 interface Peer {
-  /** This brick has checked what the peer last saw of it. */
+  /** True once this brick has checked the peer's last sighting of it. */
   isChecked: boolean;
-  /** An inquiry is in flight. */
+  /** True while an inquiry is in flight. */
   isAsked: boolean;
-  /** Where it was last asked; null: it never was. */
+  /** The address of the last inquiry; null if there was none. */
   askedAt: string | null;
   silentTicks: number;
-  /** When its newest sighting came; null: before this start. */
+  /** When the peer's newest sighting arrived; null if before this start. */
   seenMs: number | null;
 }
 
-/** The network, closed towards peers that may know this brick to be an older or a second copy. */
+/** Wraps the network, and blocks each peer until its sighting of this brick has been checked. */
 export class LineageGuard implements Network {
-  /** The sightings of peers that would survive a power cut. */
+  /** The sightings of peers that are durable. */
   saved: ReadonlyMap<BrickNumber, Sighting> = new Map();
   readonly #deps: LineageGuardDeps;
   readonly #peers = new NumberMap<Peer>();
@@ -97,14 +97,14 @@ export class LineageGuard implements Network {
   #store: Store | null = null;
   #ticks = 0;
   #beat = 0;
-  /** The last durable progress. `written` differs later if the log or Raft has written since. */
+  /** The last durable progress, with a fingerprint (`written`) of the log and Raft at that time. */
   #counted = { progress: 0, written: "", tick: 0 };
-  /** The expelled bricks at the last look; undefined: the control plane was not open yet. */
+  /** The expelled bricks at the last check; undefined while the control plane is not open. */
   #expelled: string | undefined;
   #counting: Promise<void> | null = null;
   #saving: Promise<void> | null = null;
   #saveAtMs = Number.POSITIVE_INFINITY;
-  /** This brick was seen at another address: since when that is known, and how long it counts. */
+  /** Set if this brick was seen at another address: when that was learned, and when it expires. */
   #elsewhere: { readonly sinceMs: number; readonly untilMs: number } | null = null;
   #timer: TimerHandle | null = null;
   /** Set once the process is ending. It never resolves. */
@@ -115,15 +115,15 @@ export class LineageGuard implements Network {
   }
 
   /**
-   * Asks all peers that this brick remembers, and waits for those that are running. Call it once
-   * the network listens, and before Raft is opened.
+   * Queries all known peers, and waits for those that are running. Call it once the network is
+   * listening, and before Raft is opened.
    */
   async open(store: Store): Promise<void> {
     const { host, inquiries } = this.#deps;
     this.#sightings = await readPeers(host, sightingsFile);
     this.saved = new Map(this.#sightings);
-    const listed = await readPeers(host, placesFile);
-    const places = listed.size > 0 ? listed : this.#sightings;
+    const savedAddresses = await readPeers(host, placesFile);
+    const addresses = savedAddresses.size > 0 ? savedAddresses : this.#sightings;
     this.#store = store;
     this.#counted = { progress: store.superblock.lineage.progress, written: "", tick: 0 };
     inquiries.onQuestion((from, question) => {
@@ -131,7 +131,7 @@ export class LineageGuard implements Network {
       return this.#reportTo(from);
     });
     for (;;) {
-      await Promise.all([...places].map(([brick, { address }]) => this.#ask(brick, address)));
+      await Promise.all([...addresses].map(([brick, { address }]) => this.#ask(brick, address)));
       await this.#ending;
       if (!this.#isHeld()) break;
       await pauseFor(host.clock, tickMs);
@@ -139,7 +139,7 @@ export class LineageGuard implements Network {
     this.#tick();
   }
 
-  /** The cluster state knows of starts, too, in case all peers have lost their sightings. */
+  /** Also checks the boot in the cluster state, in case all peers have lost their sightings. */
   onState(state: ClusterState): void {
     const { brick, boot, lineage } = this.#store!.superblock;
     const known = brickOf(state, brick);
@@ -165,7 +165,7 @@ export class LineageGuard implements Network {
       if (message.type === messageType.lineage) this.#takeReport(from, Buffer.concat(message.body));
       if (!this.#isOpenTo(from)) return;
       const peer = this.#peer(from);
-      // It may have been resumed from a snapshot. It must learn that before it gets an answer.
+      // A peer that was silent may have been resumed from a snapshot, so send it the report first.
       if (peer.silentTicks > 2 * ticksPerBeat) this.#sendReport(from);
       peer.silentTicks = 0;
       if (message.type !== messageType.lineage) receiver(from, message);
@@ -176,7 +176,7 @@ export class LineageGuard implements Network {
     const before = this.#addresses;
     this.#addresses = addresses;
     for (const brick of before.keys()) if (!addresses.has(brick)) this.#sightings.delete(brick);
-    // No peer knows a store in its first boot, and none that has just joined knows another store.
+    // A new peer needs no check during this store's first boot, or if it has only just joined.
     const isUnknown = this.#store!.superblock.boot === 1 || this.#hasLease();
     for (const [brick, address] of addresses) {
       if (isUnknown && !before.has(brick)) this.#peer(brick).isChecked = true;
@@ -209,7 +209,7 @@ export class LineageGuard implements Network {
     return this.#deps.control()?.leaseValid(this.#deps.host.clock.nowMs()) === true;
   }
 
-  /** The network dials every address that it is given. */
+  /** Passes on only the checked peers, because the network dials every address that it is given. */
   #connect(): void {
     const open = [...this.#addresses].filter(([brick]) => this.#isOpenTo(brick));
     this.#deps.host.network.setPeers(new Map(open));
@@ -237,7 +237,8 @@ export class LineageGuard implements Network {
     const { boot, lineage } = this.#store!.superblock;
     const { seenMs } = this.#peer(brick);
     let own: Sighting | null = null;
-    // A peer keeps its old sighting until that has been checked, and never takes one of a clone.
+    // Report ourselves only when checked and leased, so that a stale copy or clone replaces no
+    // sighting.
     if (this.#isOpenTo(brick) && this.#hasLease()) {
       this.#beat += 1;
       const mark = { start: lineage.starts.at(-1)!.id, progress: this.#counted.progress };
@@ -281,7 +282,9 @@ export class LineageGuard implements Network {
 
   // Verdicts.
 
-  /** A brick that has moved was last seen before this start. A live original is seen again. */
+  /**
+   * Tells a move from a clone: only a running original is seen again after this process started.
+   */
   #noteElsewhere(witness: BrickNumber, { seen, seenAgoMs }: LineageReport): void {
     const { host, inquiries, address, refuse } = this.#deps;
     const nowMs = host.clock.nowMs();
@@ -293,8 +296,8 @@ export class LineageGuard implements Network {
     const why = `brick ${brick} is running at ${seen!.address}, and this folder is a copy of it; to add a brick, join with an empty folder`;
     const notice = encodeReport({ own: null, seen: null, seenAgoMs: null, refusedAt: address });
     const at = this.#peer(witness).askedAt;
-    const told = at === null ? null : inquiries.ask(witness, at, notice, inquiryTimeoutMs);
-    this.#end(Promise.resolve(told), () => refuse(why));
+    const notified = at === null ? null : inquiries.ask(witness, at, notice, inquiryTimeoutMs);
+    this.#end(Promise.resolve(notified), () => refuse(why));
   }
 
   /** Durably marks the store as an older copy, and restarts the brick. */
@@ -310,7 +313,7 @@ export class LineageGuard implements Network {
     this.#end(store.changeSuperblock({ boot, damaged: true, lineage }), restart);
   }
 
-  /** A forced quorum changes the term too, so the next count makes the new lineage durable. */
+  /** A forced quorum also changes the term, so `#countProgress` will persist the new lineage. */
   #followForcedQuorum(): void {
     const members = this.#deps.control()?.members();
     const before = this.#expelled;
@@ -325,7 +328,7 @@ export class LineageGuard implements Network {
     prepared.then(end, (error: unknown) => this.#deps.host.crash(error));
   }
 
-  // Once a tick.
+  // Periodic work.
 
   #tick(): void {
     const { clock } = this.#deps.host;
@@ -345,7 +348,7 @@ export class LineageGuard implements Network {
     if (clock.nowMs() >= this.#saveAtMs && this.#saving === null) this.#save();
   }
 
-  /** A brick at rest writes nothing. A peer hears of progress only once it is durable. */
+  /** Advances the progress counter if anything was written, and reports it once it is durable. */
   #countProgress(): void {
     const { host, control } = this.#deps;
     const store = this.#store!;

@@ -50,8 +50,8 @@ function check(tracker: BrickTracker, cluster: TestCluster, nowMs: number, clust
   return membershipCommands(tracker, cluster.state, clusterNowMs, nowMs);
 }
 
-/** Checks every 100 ms, as the leader does, and hears brick 1 each time. */
-function lookUntil(tracker: BrickTracker, cluster: TestCluster, fromMs: number, untilMs: number) {
+/** Checks every 100 ms, as the leader does, with a keepalive from brick 1 each time. */
+function checkUntil(tracker: BrickTracker, cluster: TestCluster, fromMs: number, untilMs: number) {
   for (let nowMs = fromMs; nowMs < untilMs; nowMs += 100) {
     recordKeepalive(tracker, 1, keepalive(1, 1), nowMs);
     assert.deepEqual(check(tracker, cluster, nowMs), [], `at ${nowMs}`);
@@ -60,20 +60,20 @@ function lookUntil(tracker: BrickTracker, cluster: TestCluster, fromMs: number, 
   return check(tracker, cluster, untilMs);
 }
 
-test("a brick is down as soon as its last lease must have ended, not before", () => {
+test("a silent brick is marked down as soon as its last lease has expired, not before", () => {
   const cluster = new TestCluster(2);
   const tracker = createTracker(defaultTiming, 0, nobody);
   recordKeepalive(tracker, 2, keepalive(2, 1), 500);
   recordGrant(tracker, 2, 500);
   const down = [{ type: "brickDown", number: 2, boot: 1 }];
-  assert.deepEqual(lookUntil(tracker, cluster, 0, 2600), down);
+  assert.deepEqual(checkUntil(tracker, cluster, 0, 2600), down);
   assert.deepEqual(check(tracker, cluster, 2650), [], "asked for once");
   downSettled(tracker, 2);
   recordKeepalive(tracker, 1, keepalive(1, 1), 2700);
   assert.deepEqual(check(tracker, cluster, 2700), down);
 });
 
-test("the exact millisecond: lease plus drift margin after the grant", () => {
+test("a brick is marked down exactly one lease plus drift margin after its last grant", () => {
   for (const [nowMs, count] of [
     [2599, 0],
     [2600, 1],
@@ -82,44 +82,44 @@ test("the exact millisecond: lease plus drift margin after the grant", () => {
     const tracker = createTracker(defaultTiming, 0, nobody);
     recordKeepalive(tracker, 2, keepalive(2, 1), 500);
     recordGrant(tracker, 2, 500);
-    lookUntil(tracker, cluster, 0, 2500);
+    checkUntil(tracker, cluster, 0, 2500);
     assert.equal(check(tracker, cluster, nowMs).length, count, `at ${nowMs}`);
   }
 });
 
-test("a keepalive right before the end keeps the brick up", () => {
+test("a keepalive just before the lease expires keeps the brick up", () => {
   const cluster = new TestCluster(2);
   const tracker = createTracker(defaultTiming, 0, nobody);
   recordKeepalive(tracker, 2, keepalive(2, 1), 500);
   recordGrant(tracker, 2, 500);
-  lookUntil(tracker, cluster, 0, 2500);
+  checkUntil(tracker, cluster, 0, 2500);
   recordKeepalive(tracker, 2, keepalive(2, 1), 2599);
-  assert.deepEqual(lookUntil(tracker, cluster, 2600, 3700), []);
+  assert.deepEqual(checkUntil(tracker, cluster, 2600, 3700), []);
 });
 
-test("a new leader waits one lease, for it does not know what the old one granted", () => {
+test("a new leader waits out one lease before it marks a brick down", () => {
   const cluster = new TestCluster(2);
   const tracker = createTracker(defaultTiming, 10_000, nobody);
-  assert.equal(lookUntil(tracker, cluster, 10_000, 12_100).length, 1);
+  assert.equal(checkUntil(tracker, cluster, 10_000, 12_100).length, 1);
 });
 
-test("a leader that was suspended starts counting missed keepalives anew", () => {
+test("a leader that was suspended restarts its count of missed keepalives", () => {
   const cluster = new TestCluster(2);
   const tracker = createTracker(defaultTiming, 0, nobody);
   recordKeepalive(tracker, 2, keepalive(2, 1), 400);
   recordGrant(tracker, 2, 400);
   check(tracker, cluster, 500);
   assert.deepEqual(check(tracker, cluster, 90_000), []);
-  assert.deepEqual(lookUntil(tracker, cluster, 90_100, 91_100), []);
-  assert.equal(lookUntil(tracker, cluster, 91_200, 91_200).length, 1);
+  assert.deepEqual(checkUntil(tracker, cluster, 90_100, 91_100), []);
+  assert.equal(checkUntil(tracker, cluster, 91_200, 91_200).length, 1);
 });
 
-test("a brick that is going down, is down or speaks under another boot gets no lease", () => {
+test("a brick gets no lease while going down, while down, or under another boot", () => {
   const cluster = new TestCluster(2);
   const tracker = createTracker(defaultTiming, 0, nobody);
   assert.equal(mayGrant(tracker, cluster.state, 2, 1), true);
   assert.equal(mayGrant(tracker, cluster.state, 2, 2), false);
-  assert.equal(lookUntil(tracker, cluster, 0, 2100).length, 1);
+  assert.equal(checkUntil(tracker, cluster, 0, 2100).length, 1);
   recordKeepalive(tracker, 2, keepalive(2, 1), 2101);
   assert.equal(mayGrant(tracker, cluster.state, 2, 1), false);
   cluster.down(2);
@@ -145,7 +145,7 @@ test("a keepalive of an older boot is ignored", () => {
   assert.deepEqual([...heardBricks(tracker, cluster.state, 20)], [2]);
 });
 
-test("a brick back within permanentAfter is up; after it, it must drop its replicas first", () => {
+test("a brick down for permanentAfterMs fails, and must discard its replicas to rejoin", () => {
   const cluster = new TestCluster(2);
   cluster.down(2);
   const since = cluster.state.bricks[2]!.downSinceMs;
@@ -166,16 +166,16 @@ test("a brick back within permanentAfter is up; after it, it must drop its repli
   assert.equal(cluster.state.bricks[2]!.status, "up");
 });
 
-test("space is noted in coarse steps, and fullness at once", () => {
+test("used space is committed in coarse steps, and a full disk immediately", () => {
   const cluster = new TestCluster(2);
   const tracker = createTracker(defaultTiming, 0, nobody);
   const step = 2 ** 30 / 64;
-  const look = (usedBytes: number, full: boolean) => {
+  const report = (usedBytes: number, full: boolean) => {
     recordKeepalive(tracker, 2, { ...keepalive(2, 1), usedBytes, full }, 10);
     return check(tracker, cluster, 10);
   };
-  assert.deepEqual(look(step - 1, false), []);
-  const [noted] = look(step + 5, false);
+  assert.deepEqual(report(step - 1, false), []);
+  const [noted] = report(step + 5, false);
   assert.deepEqual(noted, {
     type: "brickSpace",
     number: 2,
@@ -185,11 +185,11 @@ test("space is noted in coarse steps, and fullness at once", () => {
     health: noHealth,
   });
   cluster.ok(noted!);
-  assert.deepEqual(look(step + 5, false), []);
-  assert.equal(look(step + 5, true).length, 1);
+  assert.deepEqual(report(step + 5, false), []);
+  assert.equal(report(step + 5, true).length, 1);
 });
 
-test("the time is noted when a record ends, and each minute until then", () => {
+test("cluster time is committed when a record expires, and each minute until then", () => {
   const sizes = { sizeBytes: 2 ** 30, copies: 1, degradedWrites: true };
   const disk = uuid(7);
   const create = { type: "createVolume", name: "disk", uuid: disk, ...sizes } as const;
@@ -213,14 +213,14 @@ test("the time is noted when a record ends, and each minute until then", () => {
   }
 });
 
-test("the time is noted while writes may wait for the space of a destroyed volume", () => {
+test("cluster time is committed while writes may wait for a destroyed volume's space", () => {
   const spaceFreed = { atMs: 1000, epoch: 2, markedMs: 11_000 };
   const isWorthNotingAt = (clusterTimeMs: number) =>
     isTimeWorthNoting({ ...new TestCluster(1).state, spaceFreed, clusterTimeMs }, 100_000);
   assert.deepEqual([20_000, 21_000].map(isWorthNotingAt), [true, false]);
 });
 
-test("reports count only for the present view, from those who may make them", () => {
+test("shard reports count only for the current view and from the right replica", () => {
   const cluster = new TestCluster(2, 1);
   const tracker = createTracker(defaultTiming, 0, nobody);
   cluster.ok({
@@ -265,7 +265,7 @@ test("reports count only for the present view, from those who may make them", ()
   assert.equal(shardReports(tracker, cluster.state).get(0)?.released, true);
 });
 
-test("a damaged primary that is the only member does not lead view after view", () => {
+test("a shard whose only member is damaged is recovered, not given a new view", () => {
   const cluster = new TestCluster(1);
   const tracker = createTracker(defaultTiming, 0, nobody);
   recordKeepalive(tracker, 1, keepalive(1, 1, [{ shard: 0, view: 1, damaged: true }]), 0);
@@ -284,7 +284,7 @@ test("a damaged primary that is the only member does not lead view after view", 
   assert.deepEqual(plan(), [{ type: "recover", shard: 0, view: 1, bricks: [1] }]);
 });
 
-test("a lease counts from the keepalive's sending, once the state is new enough", () => {
+test("a lease runs from the keepalive's send time, once the brick's state is current", () => {
   const lease = noLease();
   assert.equal(takeGrant(lease, { sentMs: 100, leaseMs: 2000, stateVersion: 7 }, 6), false);
   assert.equal(lease.untilMs, Number.NEGATIVE_INFINITY);
@@ -296,7 +296,7 @@ test("a lease counts from the keepalive's sending, once the state is new enough"
   assert.equal(lease.untilMs, 2500);
 });
 
-/** Carries out changes until there are none. */
+/** Applies planned voter changes until there are none. */
 function settleVoters(cluster: TestCluster, members: Configuration): Configuration {
   const drained = new Set<BrickNumber>();
   let { voters, learners } = members;
@@ -321,7 +321,7 @@ function settleVoters(cluster: TestCluster, members: Configuration): Configurati
   return assert.fail("the changes do not come to an end");
 }
 
-test("with the most voters allowed, one that fails or drains makes space for another", () => {
+test("at the voter limit, a failed or draining voter is replaced by a learner", () => {
   for (const leave of ["brickFailed", "drainBrick"] as const) {
     const cluster = new TestCluster(7, 1);
     const before = settleVoters(cluster, { voters: [1], learners: [] });
@@ -337,7 +337,7 @@ test("with the most voters allowed, one that fails or drains makes space for ano
   }
 });
 
-test("one voter until there are three bricks, then three, from five on five", () => {
+test("there is one voter below three bricks, three below five, and five from then on", () => {
   for (const [bricks, voters] of [
     [1, 1],
     [2, 1],
@@ -353,7 +353,7 @@ test("one voter until there are three bricks, then three, from five on five", ()
   }
 });
 
-test("a voter that is down keeps its vote; one that is given up or drained is replaced", () => {
+test("a voter that is down keeps its vote, and one that has failed is replaced", () => {
   const cluster = new TestCluster(4);
   const start = settleVoters(cluster, { voters: [1], learners: [] });
   assert.deepEqual(start.voters, [1, 2, 3]);
@@ -366,7 +366,7 @@ test("a voter that is down keeps its vote; one that is given up or drained is re
   assert.deepEqual(settleVoters(cluster, replaced).learners, []);
 });
 
-test("when one of three voters is lost for good, the two others take its vote", () => {
+test("when one of three voters is removed, the remaining two bricks have one voter", () => {
   const cluster = new TestCluster(3);
   const start = settleVoters(cluster, { voters: [1], learners: [] });
   assert.deepEqual(start, { voters: [1, 2, 3], learners: [] });
@@ -390,15 +390,15 @@ test("when one of three bricks drains, all three vote until it is drained", () =
   assert.deepEqual(planVoters(cluster.state, start, new Set([2])), { type: "demote", brick: 2 });
 });
 
-test("a brick is drained once no shard is on it and every primary has had time to object", () => {
+test("a brick counts as drained after two leases without replicas or pending repair", () => {
   const cluster = new TestCluster(3);
   cluster.ok({ type: "drainBrick", number: 2, drain: true });
   const { state } = cluster;
   const health = { ...noHealth, repairPending: 4 };
-  const kept = (members: BrickNumber[], facts: Partial<BrickRecord> = {}): ClusterState => ({
+  const kept = (members: BrickNumber[], changes: Partial<BrickRecord> = {}): ClusterState => ({
     ...state,
     shards: state.shards.map((shard) => ({ ...shard, members, primary: 1, primaryBoot: 1 })),
-    bricks: { ...state.bricks, 1: { ...state.bricks[1]!, ...facts } },
+    bricks: { ...state.bricks, 1: { ...state.bricks[1]!, ...changes } },
   });
   const drained = kept([1, 3]);
   const tracker = createTracker(defaultTiming, 0, nobody);
@@ -411,7 +411,7 @@ test("a brick is drained once no shard is on it and every primary has had time t
   }
 });
 
-test("a brick that drains gives up its vote once another has it", () => {
+test("a draining brick is demoted only after its replacement has been promoted", () => {
   const cluster = new TestCluster(4);
   const start = settleVoters(cluster, { voters: [1], learners: [] });
   assert.deepEqual(start, { voters: [1, 2, 3], learners: [4] });

@@ -24,27 +24,33 @@ import type { Keepalive, ShardStatus } from "./keepalive.ts";
 import { nextQuiescence, type Quiescence } from "./quiescence.ts";
 import { isSpaceWorthNoting, notedSpace } from "./space-reports.ts";
 
+/**
+ * A brick must stop serving before another takes over, even if it is only partitioned. So bricks
+ * serve under leases, which they renew by keepalives to the Raft leader. The leader marks a silent
+ * brick down only after its last lease has expired. This file holds the leader's side of that.
+ */
+
 export interface MembershipTiming {
   readonly keepaliveEveryMs: number;
-  /** A brick may act for this long after it sent a keepalive that was answered. */
+  /** The lease duration, counted from when the brick sent the keepalive. */
   readonly leaseMs: number;
-  /** Keepalives missed in a row before a brick counts as gone. */
+  /** Consecutive missed keepalives before a brick is marked down. */
   readonly missedRounds: number;
-  /** Clocks of different machines run at rates that differ by at most this share. */
+  /** The most by which the clock rates of two machines may differ. */
   readonly clockDriftPercent: number;
-  /** `down` for this long is `failed`. */
+  /** A brick that is `down` for this long becomes `failed`. */
   readonly permanentAfterMs: number;
   /**
    * How long a shard waits for a replica that is down before it copies its older records to another
-   * brick. Longer than a server's reboot, which would otherwise copy the whole map in vain.
-   * Meanwhile these records have one replica less (docs/failures.md).
+   * brick. Longer than a server's reboot, which would otherwise copy the whole map needlessly.
+   * Meanwhile these records are under-replicated (docs/failures.md).
    */
   readonly transferAfterMs: number;
-  /** Replicas move for speed or balance only after their reason has lasted this long. */
+  /** Replicas move for speed or balance only after the reason has persisted this long. */
   readonly stableAfterMs: number;
-  /** Least time between the starts of two garbage collection epochs. */
+  /** Minimum interval between the starts of two garbage collection epochs. */
   readonly gcEveryMs: number;
-  /** The same while a brick with garbage is short of space. */
+  /** The minimum interval instead of `gcEveryMs` while a brick with garbage is short of space. */
   readonly gcUrgentEveryMs: number;
 }
 
@@ -60,11 +66,11 @@ export const defaultTiming: MembershipTiming = {
   gcUrgentEveryMs: 500,
 };
 
-/** The progress of repair is noted in steps of this share of the shards. */
+/** Repair progress is committed in this many steps over all shards. */
 const repairSteps = 8;
-/** While something depends on it, the committed cluster time lags by at most this. */
+/** The most that the committed cluster time may lag while a timer depends on it. */
 const timeStepMs = 5000;
-/** The same while only records that end much later depend on it, such as deleted volumes. */
+/** The allowed lag while only long timers depend on it, such as those of deleted volumes. */
 const slowTimeStepMs = 60_000;
 
 /**
@@ -73,34 +79,32 @@ const slowTimeStepMs = 60_000;
  */
 export interface BrickTracker {
   readonly timing: MembershipTiming;
-  /** This leader's own start. */
+  /** This leader's own brick and boot. */
   readonly self: { readonly brick: BrickNumber; readonly boot: number };
   /** When this leader was elected. An earlier leader may have granted leases until then. */
   readonly sinceMs: number;
-  /** Keepalives missed before this moment are not counted: this leader was not running. */
+  /** Keepalives missed before this time do not count, because this leader was not running. */
   missesCountFromMs: number;
   checkedMs: number;
   readonly heard: Map<BrickNumber, HeardBrick>;
-  /** Grows with each keepalive that reports something new about shards. */
+  /** Incremented by each keepalive with a changed shard report. */
   reportsVersion: number;
-  /** Bricks whose `brickDown` is in flight: they get no lease until it is settled. */
+  /** Bricks whose `brickDown` is in flight. They get no lease until its outcome is known. */
   readonly goingDown: Set<BrickNumber>;
-  /**
-   * By uuid of each attached volume: the brick that serves it, and since when this leader knows.
-   */
+  /** By volume uuid: the gateway, and since when this leader has seen it serve the volume. */
   readonly served: Map<string, { readonly brick: BrickNumber; readonly sinceMs: number }>;
   /** null while the cluster is not quiescent. */
   quiescence: Quiescence | null;
-  /** Since when each draining or lost brick has looked drained. */
+  /** Since when each draining or lost brick has appeared drained. */
   readonly drainedSinceMs: Map<BrickNumber, number>;
-  /** Since when each volume that was given more copies has looked complete. */
+  /** Since when each volume with an increased copy count has appeared fully replicated. */
   readonly completeSinceMs: Map<string, number>;
 }
 
 interface HeardBrick {
   boot: number;
   heardMs: number;
-  /** When the newest lease was granted; null: none by this leader. */
+  /** When this leader last granted a lease; null if it has not. */
   grantedMs: number | null;
   keepalive: Keepalive;
 }
@@ -131,7 +135,7 @@ export function leaseSpanMs(timing: MembershipTiming): number {
   return timing.leaseMs * (1 + timing.clockDriftPercent / 100);
 }
 
-/** Why a keepalive is refused: it is not from the store that the cluster knows. null: it is. */
+/** Why a keepalive is refused as not from the store that the cluster knows; null if it is. */
 export function identityMismatch(
   state: ClusterState,
   number: BrickNumber,
@@ -151,8 +155,8 @@ export function identityMismatch(
 }
 
 /**
- * The code of that refusal. A removed brick must learn of its removal, because it then destroys the
- * keys that it holds.
+ * The refusal code for an identity mismatch. A removed brick must get "removed", because it then
+ * destroys its keys.
  */
 export function mismatchCode(
   state: ClusterState,
@@ -164,7 +168,7 @@ export function mismatchCode(
   return known && isRemoved(state, number) ? "removed" : "stranger";
 }
 
-/** Returns false, and ignores the keepalive, if a newer boot of the brick was heard before. */
+/** Records a keepalive. Ignores it and returns false if a newer boot was already heard from. */
 export function recordKeepalive(
   tracker: BrickTracker,
   from: BrickNumber,
@@ -203,8 +207,8 @@ export function recordGrant(tracker: BrickTracker, number: BrickNumber, nowMs: n
 }
 
 /**
- * The commands that bring the cluster state in line with the keepalives heard and missed so far.
- * Bricks found gone are added to `goingDown`, and leave it by `downSettled`.
+ * The commands that update the cluster state from the keepalives received and missed so far.
+ * Timed-out bricks stay in `goingDown` until `downSettled` is called.
  */
 export function membershipCommands(
   tracker: BrickTracker,
@@ -213,7 +217,7 @@ export function membershipCommands(
   nowMs: number,
 ): Command[] {
   const { timing } = tracker;
-  // This leader was suspended, and keepalives wait unread in its sockets: count from now.
+  // This leader was suspended, so keepalives may be unread in its sockets: count from now.
   if (nowMs - tracker.checkedMs > timing.keepaliveEveryMs) tracker.missesCountFromMs = nowMs;
   tracker.checkedMs = nowMs;
   const commands: Command[] = [];
@@ -221,7 +225,7 @@ export function membershipCommands(
   for (const brick of Object.values(state.bricks)) {
     const { number } = brick;
     const newest = tracker.heard.get(number);
-    // A newer boot that is not announced yet does not count as a sign of life of this one.
+    // A keepalive of a newer, unannounced boot does not keep the recorded boot alive.
     const heard = newest?.boot === brick.boot ? newest : undefined;
     if (isReachable(brick)) {
       if (!tracker.goingDown.has(number) && isGone(tracker, heard, nowMs)) {
@@ -239,7 +243,9 @@ export function membershipCommands(
   return commands;
 }
 
-/** The command that a keepalive calls for at once: to announce a start, or that a brick is back. */
+/**
+ * The command that a keepalive requires immediately: to announce a new boot, or mark a brick up.
+ */
 export function arrivalCommand(
   tracker: BrickTracker,
   state: ClusterState,
@@ -275,8 +281,8 @@ export function arrivalCommand(
 }
 
 /**
- * Whether to wait before a start is announced. A brick that ran before may still be heard and so
- * witness the start (see afterPowerLoss of unit-commands.ts).
+ * Whether to delay announcing a new boot. A brick that kept running may yet send a keepalive, and
+ * so witness that the cluster did not lose power (see afterPowerLoss in unit-commands.ts).
  */
 export function awaitsWitness(tracker: BrickTracker, state: ClusterState, nowMs: number): boolean {
   const { keepaliveEveryMs, missedRounds } = tracker.timing;
@@ -285,13 +291,13 @@ export function awaitsWitness(tracker: BrickTracker, state: ClusterState, nowMs:
   const ranBefore = Object.values(state.bricks).filter(
     (brick) => isReachable(brick) && !brick.unwitnessed && brick.number !== tracker.self.brick,
   );
-  // A brick that is heard under another boot has restarted, and witnesses nothing.
+  // A brick that was heard under another boot has restarted, so it cannot be a witness.
   return ranBefore.some((brick) => !tracker.heard.has(brick.number));
 }
 
 /**
- * Whether the cluster has had power since before the unwitnessed starts: this leader, or a brick
- * that it has heard, still runs under a boot that is itself witnessed.
+ * Whether a cluster-wide power loss is ruled out: this leader, or a brick that it has heard from,
+ * still runs under a boot that is itself witnessed.
  */
 function hasWitness(tracker: BrickTracker, state: ClusterState): boolean {
   const heard = [...tracker.heard].map(([brick, { boot }]) => ({ brick, boot }));
@@ -301,13 +307,13 @@ function hasWitness(tracker: BrickTracker, state: ClusterState): boolean {
   });
 }
 
-/** Whether to commit the cluster's time: something depends on it, and it has moved on enough. */
+/** Whether to commit the cluster time: a timer depends on it, and it has advanced enough. */
 export function isTimeWorthNoting(state: ClusterState, clusterNowMs: number): boolean {
   const { clusterTimeMs, deleted, orphans, pendingKeys } = state;
   const sinceMs = clusterNowMs - clusterTimeMs;
   const ending = [...Object.values(deleted), ...orphans, ...Object.values(pendingKeys)];
   if (sinceMs >= slowTimeStepMs && (ending.length > 0 || countsTime(state))) return true;
-  // Each record ends only once the committed time says so.
+  // A record expires only once the committed time has reached its deadline.
   if (ending.some(({ endsMs }) => clusterTimeMs < endsMs && endsMs <= clusterNowMs)) return true;
   if (sinceMs < timeStepMs) return false;
   return (
@@ -319,18 +325,18 @@ export function isTimeWorthNoting(state: ClusterState, clusterNowMs: number): bo
   );
 }
 
-/** Whether locks of snapshots or the ages of moments go by the cluster's time. */
+/** Whether snapshot locks or the ages of recovery points depend on the cluster time. */
 function countsTime({ journals, snapshots, clusterTimeMs }: ClusterState): boolean {
   if (Object.keys(journals).length > 0) return true;
   return snapshots.some(({ lockedUntilMs }) => lockedUntilMs > clusterTimeMs);
 }
 
-/** A `brickDown` was applied or refused. */
+/** Called when a `brickDown` has been applied or refused. */
 export function downSettled(tracker: BrickTracker, number: BrickNumber): void {
   tracker.goingDown.delete(number);
 }
 
-/** Bricks heard recently under the boot that the state names. */
+/** Bricks with a recent keepalive under the boot that the state records. */
 export function heardBricks(
   tracker: BrickTracker,
   state: ClusterState,
@@ -344,7 +350,7 @@ export function heardBricks(
   return bricks;
 }
 
-/** What the newest keepalives report on the present views, per shard. */
+/** The latest keepalives' reports on the current views, by shard. */
 export function shardReports(tracker: BrickTracker, state: ClusterState): Map<number, ShardReport> {
   const reports = new Map<number, ShardReport>();
   for (const { from, status } of statuses(tracker, state)) {
@@ -353,8 +359,8 @@ export function shardReports(tracker: BrickTracker, state: ClusterState): Map<nu
     const leads = from === shard.primary && brickOf(state, from)?.boot === shard.primaryBoot;
     const report = known ?? { view: shard.view, complete: [], released: false, empty: false };
     const candidate = status.complete === true && shard.candidates.includes(from);
-    // A damaged primary has stopped answering, which counts as a release, but only once the state
-    // knows of the damage. Before that it would become the primary of the next view again.
+    // A damaged primary has stopped serving, which counts as a release once the state records the
+    // damage. Any earlier, the planner would make it the primary of the next view again.
     const stopped = status.damaged === true && isDamaged(shard, from);
     const released = leads && (status.released === true || stopped);
     reports.set(status.shard, {
@@ -368,8 +374,8 @@ export function shardReports(tracker: BrickTracker, state: ClusterState): Map<nu
 }
 
 /**
- * Volumes served by the same brick for `stableAfterMs`, restarts included. Map records are not
- * moved to a gateway that took over from a brick which may soon be back.
+ * Volumes served by the same brick for `stableAfterMs`, across restarts. The delay keeps map
+ * records from moving to a gateway that only stands in for a brick that may soon be back.
  */
 export function findStableVolumes(
   tracker: BrickTracker,
@@ -389,9 +395,7 @@ export function findStableVolumes(
   return stable;
 }
 
-/**
- * Whether the cluster has been quiescent for `stableAfterMs`. Has to be called for every plan.
- */
+/** Whether the cluster has been quiescent for `stableAfterMs`. Must be called for every plan. */
 export function hasLongBeenQuiescent(
   tracker: BrickTracker,
   state: ClusterState,
@@ -410,9 +414,8 @@ export function hasLongBeenQuiescent(
 }
 
 /**
- * Draining and lost bricks that have looked drained for two leases. Within the first, every primary
- * has learnt that the brick leaves; within the second, it would have reported that something is
- * left to move.
+ * Draining and lost bricks that have appeared drained for two lease periods. In the first, every
+ * primary learns that the brick is leaving. In the second, it would report data left to move.
  */
 export function drainedBricks(
   tracker: BrickTracker,
@@ -430,7 +433,9 @@ export function drainedBricks(
   return drained;
 }
 
-/** Volumes that have all copies that they were given, and have looked so for as long. */
+/**
+ * Volumes with an increased copy count that have appeared fully replicated for two lease periods.
+ */
 export function completedVolumes(
   { completeSinceMs, timing }: BrickTracker,
   state: ClusterState,
@@ -446,7 +451,7 @@ export function completedVolumes(
   );
 }
 
-/** For how long something has held without a break; -1: it does not. */
+/** How long a condition has held without interruption; -1 if it does not hold now. */
 function heldFor<Key>(sinceMs: Map<Key, number>, key: Key, holds: boolean, nowMs: number): number {
   if (!holds) {
     sinceMs.delete(key);
@@ -457,7 +462,7 @@ function heldFor<Key>(sinceMs: Map<Key, number>, key: Key, holds: boolean, nowMs
   return nowMs - beganMs;
 }
 
-/** Shards whose primary has marked, in the present epoch, everything that they refer to. */
+/** Shards whose primary has marked every referenced chunk in the current GC epoch. */
 export function markedShards(tracker: BrickTracker, state: ClusterState): Set<number> {
   const marked = new Set<number>();
   for (const { from, status } of statuses(tracker, state)) {
@@ -468,7 +473,7 @@ export function markedShards(tracker: BrickTracker, state: ClusterState): Set<nu
   return marked;
 }
 
-/** Reports on garbage from the bricks that answer. */
+/** The garbage reports of the reachable bricks. */
 export function garbageReports(tracker: BrickTracker, state: ClusterState): GarbageReport[] {
   const reports: GarbageReport[] = [];
   for (const [number, { boot, keepalive }] of tracker.heard) {
@@ -479,7 +484,7 @@ export function garbageReports(tracker: BrickTracker, state: ClusterState): Garb
   return reports;
 }
 
-/** Volumes that were changed since the newest moment of their journals, as the primaries report. */
+/** Volumes written since their newest recovery point, as reported by the primaries. */
 export function changedVolumes(tracker: BrickTracker, state: ClusterState): Set<string> {
   const changed = new Set<string>();
   for (const [number, { boot, keepalive }] of tracker.heard) {
@@ -489,7 +494,7 @@ export function changedVolumes(tracker: BrickTracker, state: ClusterState): Set<
   return changed;
 }
 
-/** Marks replicas that report themselves damaged. */
+/** The `markDamaged` commands for replicas that report themselves damaged. */
 export function damageCommands(tracker: BrickTracker, state: ClusterState): Command[] {
   const commands: Command[] = [];
   for (const { from, status } of statuses(tracker, state)) {
@@ -513,7 +518,7 @@ function* statuses(
   }
 }
 
-/** Enough keepalives were missed, and every lease that could still run has ended. */
+/** Whether enough keepalives were missed, and every lease of the brick has expired. */
 function isGone(tracker: BrickTracker, heard: HeardBrick | undefined, nowMs: number): boolean {
   const { keepaliveEveryMs, missedRounds } = tracker.timing;
   const quietSinceMs = Math.max(heard?.heardMs ?? tracker.sinceMs, tracker.missesCountFromMs);
@@ -540,7 +545,7 @@ function spaceCommands(state: ClusterState, heard: HeardBrick): Command[] {
   return [{ type: "brickSpace", number: brick.number, ...notedSpace(keepalive), health }];
 }
 
-/** Progress of repair is noted when it begins, when it ends, and in steps in between. */
+/** Repair progress is committed when it begins, when it ends, and in steps in between. */
 function isHealthWorthNoting(
   state: ClusterState,
   brick: BrickRecord,

@@ -8,15 +8,15 @@ const folder = "control";
 const fileBytesMax = 1024 * 1024;
 
 /**
- * What a brick notes of each other brick, so that it knows it again after a restart, before it has
- * the cluster state. A file that is absent or damaged counts as empty.
+ * A file with one record per peer, for use after a restart before the cluster state is available. A
+ * missing or damaged file counts as empty.
  */
 export interface PeerFile<Note> {
   readonly name: string;
   readonly schema: z.ZodType<Note>;
 }
 
-/** Where the other bricks were last reached. */
+/** The last known addresses of the other bricks. */
 export const placesFile: PeerFile<PeerPlace> = {
   name: "peers.json",
   schema: z.object({ address: z.string(), boot: z.int().min(0) }),

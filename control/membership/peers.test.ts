@@ -11,16 +11,16 @@ const placesOf = (bricks: readonly BrickNumber[], address: string, boot: number)
 
 test("a brick that replays history keeps the addresses of bricks that joined later", () => {
   const old = new TestCluster(3);
-  const told = placesOf([8, 9], "elsewhere:1", 0);
-  const peers = peersOf(10, old.state, told);
+  const seeds = placesOf([8, 9], "elsewhere:1", 0);
+  const peers = peersOf(10, old.state, seeds);
   assert.deepEqual(numbers(peers), [1, 2, 3, 8, 9]);
   assert.equal(peers.get(8)?.address, "elsewhere:1");
-  // The next state is a little newer, and still knows neither.
+  // The next state is slightly newer, but still has neither brick 8 nor brick 9.
   old.join(4);
   assert.deepEqual(numbers(peersOf(10, old.state, peers)), [1, 2, 3, 4, 8, 9]);
 });
 
-test("a state tells which bricks have left, and where the others were at their last start", () => {
+test("the cluster state drops removed peers and updates the addresses of the others", () => {
   const cluster = new TestCluster(4);
   const elsewhere = placesOf([1, 2, 3, 4, 5], "elsewhere:1", 0);
   cluster.down(3);
@@ -32,13 +32,13 @@ test("a state tells which bricks have left, and where the others were at their l
   assert.equal(peersOf(5, cluster.state, elsewhere).has(5), false);
 });
 
-test("an address that was learnt counts until its brick announces a later start", () => {
+test("a learned address is used until its brick announces a later boot", () => {
   const cluster = new TestCluster(3);
   const { boot } = cluster.state.bricks[2]!;
   const moved = placesOf([2], "elsewhere:1", boot);
   const peers = peersOf(1, cluster.state, moved);
   assert.equal(peers.get(2)?.address, "elsewhere:1");
-  // It still counts while the state changes in other ways.
+  // The learned address survives unrelated changes of the state.
   cluster.join(4);
   assert.equal(peersOf(1, cluster.state, peers).get(2)?.address, "elsewhere:1");
   cluster.ok(announcement(2, boot + 1));

@@ -1,22 +1,21 @@
 import type { ClusterState } from "../../brick/cluster/cluster-state.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 
-/** Where a brick is reached. */
+/** A peer's network address. */
 export interface PeerPlace {
   readonly address: string;
-  /** The newest boot of that brick that was known along with the address. */
+  /** The peer's newest known boot when this address was learned. */
   readonly boot: number;
 }
 
 /**
- * Where this brick reaches the others, from its own state and from what it was known. The address
- * of the later boot counts: a brick changes its address only by a restart, and all bricks may have
- * moved since the newest state that this brick has.
+ * The addresses of the other bricks, merged from the cluster state and from `learned`. The address
+ * of the later boot wins: a brick changes its address only by restarting, and all bricks may have
+ * moved since this brick's newest state.
  *
- * A brick that joins, or was away, replays the cluster's history from states that the present
- * leader may not have joined yet. It must keep the leader's address meanwhile, or it could not
- * answer it and would hear no more. Brick numbers are never reused, so a number that the state has
- * not reached yet belongs to a brick that joined later.
+ * A joining or returning brick replays old states, in which the current leader may not exist yet.
+ * It must keep the leader's address meanwhile, or it could not reply and replication would stall.
+ * Brick numbers are never reused, so a number beyond the state's belongs to a later brick.
  */
 export function peersOf(
   self: BrickNumber,

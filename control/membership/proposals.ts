@@ -8,13 +8,13 @@ import {
   encodeEnvelope,
 } from "../state/commands.ts";
 
-/** A proposal whose fate is not known by then is submitted again, under the same id. */
+/** A proposal still undecided after this time is submitted again, under the same id. */
 const fateWaitMs = 5000;
 
 /**
- * Commands in flight through Raft, at the leader: each waits until it is applied here. Nothing else
- * proposes entries. Each is decoded first, as every brick will decode it once it is committed, and
- * refused if that fails.
+ * The leader's commands in flight through Raft, each tracked until it is applied here. All entries
+ * are proposed through this class. Each is first decoded, as every brick will decode it after the
+ * commit, and refused if that fails.
  */
 export class Proposals {
   readonly #host: Host;
@@ -26,9 +26,7 @@ export class Proposals {
     this.#raft = raft;
   }
 
-  /**
-   * null: this brick does not lead or has lost the lead, and the command may or may not be applied.
-   */
+  /** Null if this brick is not, or no longer, the leader. The command may or may not be applied. */
   propose(envelope: Envelope): Promise<CommandResult | null> {
     const payload = encodeEnvelope(envelope);
     const readBack = decodeEnvelope(payload);

@@ -7,15 +7,15 @@ import { mayHoldChunks } from "../../brick/cluster/placement.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 import { replicasNow } from "../state/shard-commands.ts";
 
-/** Since when a leader has seen the cluster quiescent, and the sum of all boot numbers then. */
+/** A period of quiescence: when it began, and the sum of all boot numbers at that time. */
 export interface Quiescence {
   readonly sinceMs: number;
   readonly bootSum: number;
 }
 
 /**
- * Whether nothing is missing and nothing is in progress: every brick that is not given up is up and
- * was heard, none drains or repairs, and every shard has exactly its complete replicas.
+ * Whether the cluster is healthy and idle: every brick not declared lost is up and sends
+ * keepalives, none is draining or repairing, and every shard has exactly its complete replicas.
  */
 function isQuiescent(state: ClusterState, heard: ReadonlySet<BrickNumber>): boolean {
   const wanted = replicasNow(state);
@@ -36,7 +36,7 @@ function isQuiescent(state: ClusterState, heard: ReadonlySet<BrickNumber>): bool
   );
 }
 
-/** The present period of quiescence, or a new one; null when there is none. */
+/** Continues the period of quiescence, or starts a new one. Null if not quiescent. */
 export function nextQuiescence(
   period: Quiescence | null,
   state: ClusterState,
@@ -44,7 +44,7 @@ export function nextQuiescence(
   nowMs: number,
 ): Quiescence | null {
   if (!isQuiescent(state, heard)) return null;
-  // A restart may be over before it was noticed. Boot numbers only grow, so their sum shows it.
+  // A quick restart may go unnoticed. Boot numbers only grow, so their sum reveals it.
   const bootSum = Object.values(state.bricks).reduce((sum, { boot }) => sum + boot, 0);
   return period?.bootSum === bootSum ? period : { sinceMs: nowMs, bootSum };
 }

@@ -9,14 +9,11 @@ import type { Command } from "../state/commands.ts";
 import { chainBricks, liveMembers } from "../state/shard-commands.ts";
 import type { MapControl } from "./map-control.ts";
 
-/** Shards recovered at the same time; the others wait for the next round of planning. */
+/** The most shards recovered concurrently. The others wait for the next planning round. */
 const recoveriesMax = 8;
 const reportTimeoutMs = 3000;
 const mergeMsMax = 120_000;
-/**
- * A request or its answer may be lost, so it is repeated. The brick goes on with the merge it has
- * begun.
- */
+/** A merge request is retried after this time. The brick continues the merge that it has begun. */
 const mergeRetryMs = 3000;
 const retryAfterMs = 300;
 const reportHeaderBytes = 16;
@@ -27,7 +24,7 @@ interface RecoveryDeps {
   map: MapControl;
   state(): ClusterState;
   decide(command: Command): Promise<CommandResult>;
-  /** Called when planning may go on. */
+  /** Called when a recovery has ended, to trigger planning. */
   wake(): void;
 }
 
@@ -51,7 +48,7 @@ function decodeRecoveryRequest(body: Buffer): { shard: number; view: number; pla
   return { shard: body.readUInt32BE(4), view, plan: body.subarray(reportHeaderBytes) };
 }
 
-/** Answers for this brick's replicas. */
+/** Serves the leader's recovery requests from this brick's replicas. */
 export function serveRecovery(calls: Calls, map: MapControl): void {
   calls.serve(messageType.shardReport, (_from, body, reply) => {
     const request = decodeRecoveryRequest(body);
@@ -72,12 +69,12 @@ export function serveRecovery(calls: Calls, map: MapControl): void {
 }
 
 /**
- * The leader's side of a recovery: gathers reports, has the logs merged on one brick, and begins a
- * view with that brick as primary.
+ * The leader's side of recovering a shard that has no complete replica available. It gathers
+ * reports, has one brick merge the logs, and begins a view with that brick as primary.
  */
 export class Recoveries {
   readonly #deps: RecoveryDeps;
-  /** Shards in recovery, or in the pause after a failed one. */
+  /** Shards in recovery, or in the back-off after a failed one. */
   readonly #busy = new Set<number>();
   /** The last reason logged per shard, so that each is logged once. */
   readonly #logged = new Map<number, string>();
@@ -91,7 +88,7 @@ export class Recoveries {
     this.#busy.add(shard);
     const { host, wake } = this.#deps;
     this.#recover(shard, view, bricks).then((fault) => {
-      // A replica that returns meanwhile ends the recovery, and the shard is served.
+      // A complete replica may have returned meanwhile. The failure is then not worth logging.
       const state = this.#deps.state();
       const isServed = liveMembers(state, state.shards[shard]!).length > 0;
       if (fault !== null && !isServed && this.#logged.get(shard) !== fault) {
@@ -106,7 +103,7 @@ export class Recoveries {
     });
   }
 
-  /** Returns why it failed; null: the shard has a primary again. */
+  /** Returns the reason for a failure, or null if the shard has a primary again. */
   async #recover(
     number: number,
     view: number,
@@ -121,7 +118,7 @@ export class Recoveries {
         if (report !== null) reports.set(brick, report);
       }),
     );
-    // Meanwhile another view may have begun without us.
+    // Another view may have begun while the reports were gathered.
     const state = this.#deps.state();
     const shard = state.shards[number];
     if (shard === undefined || shard.view !== view) return null;

@@ -2,21 +2,19 @@ import { z } from "zod";
 import { descendsFrom, type Lineage } from "../../brick/store/lineage.ts";
 import { decodeJson } from "./keepalive.ts";
 
-/** What bricks tell each other of their stores, and what follows from it (lineage-guard.ts). */
+/** The reports that bricks exchange about their stores, and their evaluation (lineage-guard.ts). */
 
 const counter = z.int().min(0);
 const address = z.string().max(255);
 
-/** A brick's process at one moment, while it held a lease. */
+/** The state of a brick's process at one point in time, while it held a lease. */
 export const sighting = z.object({
   address,
   boot: counter,
-  /** With `progress`, the mark of its store (lineage.ts). */
+  /** `start` and `progress` together identify the state of its store (lineage.ts). */
   start: z.string().max(16),
   progress: counter,
-  /**
-   * Counts its reports. It is in memory only, so it goes back when a snapshot of that is resumed.
-   */
+  /** Counts reports, in memory only. It goes backwards if a memory snapshot is resumed. */
   beat: counter,
   /** Its Raft term. */
   term: counter,
@@ -24,13 +22,13 @@ export const sighting = z.object({
 export type Sighting = z.infer<typeof sighting>;
 
 const report = z.object({
-  /** The sender; null while it has no lease, or the receiver has not checked it yet. */
+  /** The sender's own state; null while it has no lease or has not yet checked the receiver. */
   own: sighting.nullable(),
-  /** The receiver as the sender last saw it; null: never. */
+  /** The sender's last sighting of the receiver; null if it has none. */
   seen: sighting.nullable(),
-  /** How long ago that was; null: before the sender's start. */
+  /** The age of `seen`; null if it dates from before the sender's start. */
   seenAgoMs: z.number().nullable(),
-  /** The sender is a second copy of its brick, at this address, and stops. */
+  /** Set if the sender is a clone of its brick, running at this address, and is stopping. */
   refusedAt: address.optional(),
 });
 export type LineageReport = z.infer<typeof report>;
@@ -47,8 +45,8 @@ export function decodeReport(bytes: Buffer): LineageReport | null {
 export const aliveMs = 3000;
 
 /**
- * What a report says about the process that gets it. `elsewhere`: the brick has just been seen at
- * another address. `older`: it has been further than this process knows.
+ * Judges the receiving process by a report. `elsewhere`: its brick was just seen at another
+ * address. `older`: its brick was seen in a later state than this process has.
  */
 export function judge(
   own: { readonly lineage: Lineage; readonly address: string; readonly beat: number },
@@ -61,8 +59,8 @@ export function judge(
   return descendsFrom(own.lineage, seen) ? "sound" : "older";
 }
 
-/** Reports may overtake each other. */
-export function isNewer(one: Sighting, known: Sighting | undefined): boolean {
-  if (known === undefined || one.progress > known.progress) return true;
-  return one.progress === known.progress && one.beat > known.beat;
+/** Whether a sighting is newer than the known one. Reports may arrive out of order. */
+export function isNewer(seen: Sighting, known: Sighting | undefined): boolean {
+  if (known === undefined || seen.progress > known.progress) return true;
+  return seen.progress === known.progress && seen.beat > known.beat;
 }

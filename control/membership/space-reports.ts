@@ -2,19 +2,19 @@ import type { BrickRecord, SpacePressure } from "../../brick/cluster/cluster-sta
 import type { Keepalive } from "./keepalive.ts";
 
 /**
- * A brick's space changes with every write, and each change of the cluster state costs a round of
- * Raft. So the leader notes space in steps, which become finer as the brick fills.
+ * A brick's free space changes with every write, but each change of the cluster state costs a Raft
+ * round. So the leader commits space in steps, which become finer as the brick fills.
  */
 
-/** Used space is noted in steps of this share of the capacity. */
+/** Used space is committed in steps of this share of the capacity. */
 const usedStepShare = 1 / 64;
-/** The steps for garbage: this share of what is not stored yet, down to a share of the capacity. */
+/** Steps for garbage: this share of the unused space, but at least a share of the capacity. */
 const garbageStepShare = 1 / 32;
 const garbageStepShareMin = 1 / 512;
 
 type SpaceReport = Pick<Keepalive, "capacityBytes" | "usedBytes" | "full" | "pressure">;
 
-/** Whether the report differs enough from what the cluster state says of the brick. */
+/** Whether the report differs enough from the brick's record in the cluster state to commit it. */
 export function isSpaceWorthNoting(brick: BrickRecord, report: SpaceReport): boolean {
   const { capacityBytes, usedBytes, full, pressure } = report;
   if (brick.full !== full || brick.capacityBytes !== capacityBytes) return true;
@@ -23,7 +23,7 @@ export function isSpaceWorthNoting(brick: BrickRecord, report: SpaceReport): boo
   return brick.pressure === undefined || hasChanged(brick.pressure, pressure, capacityBytes);
 }
 
-/** The report as it is noted. */
+/** The report as it is committed, with used space rounded down to a step. */
 export function notedSpace({ capacityBytes, usedBytes, full, pressure }: SpaceReport): SpaceReport {
   const stepBytes = usedStepBytes(capacityBytes);
   const coarseBytes = Math.floor(usedBytes / stepBytes) * stepBytes;
@@ -34,17 +34,17 @@ function usedStepBytes(capacityBytes: number): number {
   return Math.max(1, Math.floor(capacityBytes * usedStepShare));
 }
 
-function hasChanged(known: SpacePressure, said: SpacePressure, capacityBytes: number): boolean {
+function hasChanged(known: SpacePressure, reported: SpacePressure, capacityBytes: number): boolean {
   const flags = ["short", "throttled", "reclaiming", "outOfSpace", "counting"] as const;
-  if (flags.some((flag) => known[flag] !== said[flag])) return true;
+  if (flags.some((flag) => known[flag] !== reported[flag])) return true;
   const stepBytes = Math.max(
-    garbageStepShare * (capacityBytes - said.storedBytes),
+    garbageStepShare * (capacityBytes - reported.storedBytes),
     garbageStepShareMin * capacityBytes,
   );
   const sizes = ["reserveBytes", "storedBytes", "releasedBytes", "hiddenBytes"] as const;
-  // A remainder below one step must not stay in the state of a cluster at rest.
-  const isGone = (size: (typeof sizes)[number]) => said[size] === 0 && known[size] > 0;
-  if (said.throttled && Math.abs(known.lastSweptBytes - said.lastSweptBytes) >= stepBytes)
+  // Always commit a drop to zero, or a remainder below one step would stay in an idle cluster.
+  const isGone = (size: (typeof sizes)[number]) => reported[size] === 0 && known[size] > 0;
+  if (reported.throttled && Math.abs(known.lastSweptBytes - reported.lastSweptBytes) >= stepBytes)
     return true;
-  return sizes.some((size) => Math.abs(known[size] - said[size]) >= stepBytes || isGone(size));
+  return sizes.some((size) => Math.abs(known[size] - reported[size]) >= stepBytes || isGone(size));
 }

@@ -17,7 +17,7 @@ import {
 import { submitWindowMax } from "../state/replicated-machine.ts";
 import type { Proposals } from "./proposals.ts";
 
-/** After this long without an answer from a leader, a command is given up, its fate unknown. */
+/** A command times out after this long without an answer from a leader, its outcome unknown. */
 const submitTimeoutMs = 10_000;
 const submitsInFlightMax = 128;
 const answerTimeoutMs = 2000;
@@ -25,7 +25,7 @@ const retryAfterMs = 50;
 
 type Answer =
   | { type: "result"; result: CommandResult }
-  /** Ask that brick (0: unknown), or this one again later. */
+  /** Retry at the brick `leader`, or later if that is 0 (unknown). */
   | { type: "elsewhere"; leader: BrickNumber };
 
 interface SubmitterDeps {
@@ -36,14 +36,14 @@ interface SubmitterDeps {
   readonly proposals: Proposals;
   /** The leader's estimate of the cluster's time; 0 when it has none. */
   timeMs(): number;
-  /** Why the command must not be proposed for that brick now; null when it may. */
+  /** Why the command must not be proposed now, or null if it may be. */
   refusal(id: CommandId, command: Command): CommandFault | null;
 }
 
-/** Brings commands to the leader, wherever it is, each applied at most once. */
+/** Forwards commands to the current leader, and ensures that each is applied at most once. */
 export class Submitter {
   readonly #deps: SubmitterDeps;
-  /** Sequences in flight, in order. */
+  /** Sequence numbers of the commands in flight, ascending. */
   readonly #inFlight = new Set<number>();
   #sequenceNext = 1;
   #logged = "";
@@ -62,7 +62,7 @@ export class Submitter {
     });
   }
 
-  /** Tries until the command is applied or refused, at most for `submitTimeoutMs`. */
+  /** Retries until the command is applied or refused, for at most `submitTimeoutMs`. */
   async submit(command: Command, by?: string): Promise<CommandResult> {
     const id = this.#beginId();
     if (id === null) {
@@ -106,7 +106,7 @@ export class Submitter {
     this.#closed = true;
   }
 
-  /** The leader plans again and again: a refusal that repeats is logged once. */
+  /** Planning repeats constantly, so a repeated refusal is logged only once. */
   #logOnce({ message }: CommandFault): void {
     if (this.#logged === message) return;
     this.#logged = message;
@@ -136,7 +136,7 @@ export class Submitter {
     return this.#carryOut(from, decoded.envelope);
   }
 
-  /** Carries out a submission if this brick leads; null: its fate is not known yet. */
+  /** Proposes a submitted command if this brick leads. Null if the outcome is not known yet. */
   async #carryOut(from: BrickNumber, { id, command, by }: Envelope): Promise<Answer | null> {
     const raft = this.#deps.raft();
     if (!raft.isLeader()) return { type: "elsewhere", leader: raft.leader() };
@@ -148,7 +148,7 @@ export class Submitter {
       return { type: "result", result: fault("leader_only", message) };
     }
     const timeMs = this.#deps.timeMs();
-    // A new leader does not know yet what was committed before it.
+    // A new leader has not yet applied what was committed before its term.
     if (timeMs === 0) return { type: "elsewhere", leader: 0 };
     const refusal = this.#deps.refusal(id, command);
     if (refusal !== null) return { type: "result", result: { ok: false, fault: refusal } };
@@ -156,7 +156,7 @@ export class Submitter {
     return result === null ? null : { type: "result", result };
   }
 
-  /** Proposes as the leader. Wall clock and leader are for the event log. */
+  /** Proposes as the leader. The wall-clock time and the leader's number are for the event log. */
   #propose(
     id: CommandId,
     timeMs: number,

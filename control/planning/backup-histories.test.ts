@@ -24,7 +24,7 @@ const history = fc.record({
   copies: fc.constantFrom(2, 2, 2, 3),
 });
 
-test("from any history backups come to rest, and then a reboot moves nothing", () => {
+test("after any history backup replicas stop moving, and then a reboot moves none", () => {
   fc.assert(
     fc.property(history, ({ bricks, more, domains, sizes, before, gateways, after, copies }) => {
       const cluster = emptyModel(bricks, volumeCount * span, span);

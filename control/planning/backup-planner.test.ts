@@ -20,7 +20,7 @@ class PlannerScene extends BackupScene {
     return backupsDue(this.state, this.state.wallTimeMs);
   }
 
-  /** Lets time pass, and does what is due every minute. Answers when runs began. */
+  /** Advances time, running due backups every minute. Returns the times at which runs began. */
   pass(forMs: number): number[] {
     const begun: number[] = [];
     for (let passedMs = 0; passedMs < forMs; passedMs += minute) {
@@ -34,13 +34,13 @@ class PlannerScene extends BackupScene {
   }
 }
 
-test("a schedule begins a run in each period, at the time of day at which it was set", () => {
+test("a schedule starts one backup per period, at the time of day when it was set", () => {
   const cluster = new PlannerScene([red], day);
   const setMs = cluster.state.wallTimeMs;
   assert.deepEqual(cluster.pass(3 * day), [setMs, setMs + day, setMs + 2 * day]);
 });
 
-test("one run makes up for all that were missed", () => {
+test("a single backup run catches up on all missed periods", () => {
   const cluster = new PlannerScene([red], hour);
   cluster.pass(2 * hour);
   cluster.wait(20.5 * hour);
@@ -56,7 +56,7 @@ test("no run begins while its volumes are being backed up to that repository", (
   assert.deepEqual(cluster.due(), [{ repository: offsite, uuids: [red, green] }]);
 });
 
-test("deleted volumes are left out, and a clock that was wrong stops nothing", () => {
+test("deleted volumes are skipped, and a clock that was ahead does not stall backups", () => {
   const cluster = new PlannerScene([red, green], hour);
   cluster.state = { ...cluster.state, wallTimeMs: firstWallMs + 1000 * day };
   cluster.backup([red, green], { scheduled: true });
@@ -65,7 +65,7 @@ test("deleted volumes are left out, and a clock that was wrong stops nothing", (
   assert.deepEqual(cluster.due(), [{ repository: offsite, uuids: [red] }]);
 });
 
-test("a run gets one snapshot, named after its repository", () => {
+test("a backup run gets one snapshot, named after its repository", () => {
   const cluster = new BackupScene();
   const run = cluster.beginRun([red, green]);
   const wanted = () => backupSnapshotsDue(cluster.state, firstWallMs);

@@ -9,7 +9,7 @@ import { earlyFreeShareMin, isShortOfSpace } from "../state/free-space.ts";
 import { backupPrefix } from "../state/values.ts";
 import { nameAt } from "./schedule-planner.ts";
 
-/** Which backup runs begin now, and which snapshots they need. */
+/** Decides which backup runs start now, and which snapshots they need. */
 
 const hour = 3_600_000;
 
@@ -20,8 +20,8 @@ interface DueBackup {
 }
 
 /**
- * A schedule begins a run in each of its periods, but none while its volumes are still being
- * backed up to that repository. If some were missed, a single one makes up for them.
+ * A schedule starts one run per period, but none while its volumes are still being backed up to
+ * that repository. A single run catches up on any missed periods.
  */
 export function backupsDue(state: ClusterState, wallMs: number): DueBackup[] {
   const runs = Object.values(state.backupRuns);
@@ -40,20 +40,20 @@ export function backupsDue(state: ClusterState, wallMs: number): DueBackup[] {
 export function isBackupDue(schedule: BackupScheduleRecord, wallMs: number): boolean {
   const { everyMs, setMs, begunMs } = schedule;
   const periodAt = (atMs: number) => Math.floor((atMs - setMs) / everyMs);
-  // Later than now: the clock was wrong then, and has been set back.
+  // A last run that lies in the future means that the clock was ahead and has been corrected.
   return begunMs === 0 || periodAt(wallMs) > periodAt(begunMs) || begunMs > wallMs + hour;
 }
 
 export interface SnapshotToTake {
-  /** The run's id, and that of its snapshot. */
+  /** The run's id. `id` is the id of its snapshot. */
   readonly run: string;
   readonly id: string;
   readonly name: string;
-  /** None: all volumes of the run are deleted, and it can only be given up. */
+  /** Empty if all volumes of the run were deleted, so that it must be abandoned. */
   readonly uuids: readonly string[];
 }
 
-/** Snapshots that runs wait for, and that nobody takes at present. */
+/** Snapshots that backup runs are waiting for, and that are not being taken yet. */
 export function backupSnapshotsDue(state: ClusterState, wallMs: number): SnapshotToTake[] {
   return Object.values(state.backupRuns).flatMap(({ id, repository, snapshot, uuids }) => {
     const isThere =
@@ -66,7 +66,7 @@ export function backupSnapshotsDue(state: ClusterState, wallMs: number): Snapsho
   });
 }
 
-/** A volume may be backed up twice within a second. */
+/** Makes the name unique, because a volume may be backed up twice within a second. */
 function freeName({ snapshots }: ClusterState, wanted: string): string {
   const taken = new Set(snapshots.map(({ name }) => name));
   let name = wanted;
@@ -75,8 +75,8 @@ function freeName({ snapshots }: ClusterState, wanted: string): string {
 }
 
 /**
- * The snapshots of finished backups, while space is short. They only spare the next run from
- * reading the whole volume, and they hold everything that hosts have overwritten or trimmed since.
+ * The snapshots of finished backups to delete when space is short. They only save the next run from
+ * reading the whole volume, and they retain all data that hosts have overwritten or trimmed since.
  */
 export function backupSnapshotsGivenUp(state: ClusterState): string[] {
   if (state.backedUp.length === 0 || !isShortOfSpace(state, earlyFreeShareMin)) return [];

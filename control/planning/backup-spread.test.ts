@@ -13,7 +13,7 @@ import {
 } from "./testing/backup-spread.ts";
 import { emptyModel, type Model, transferAfterMs, writeAll } from "./testing/planner-model.ts";
 
-test("backups of volumes made on two bricks spread evenly once there are eight", () => {
+test("backup replicas spread evenly when a cluster grows from two bricks to eight", () => {
   const cluster = grownModel(8, 16);
   for (let at = 0; at < 16; at += 1) cluster.attach(`v${at}`, (at % 8) + 1);
   makeStable(cluster);
@@ -30,12 +30,12 @@ test("backups of volumes made on two bricks spread evenly once there are eight",
   );
   for (let at = 0; at < 16; at += 1) {
     const members = cluster.shardsOf(`v${at}`).map((shard) => shard.members.join());
-    assert.equal(new Set(members).size, 1, "one backup for all shards of a volume");
+    assert.equal(new Set(members).size, 1, "one backup replica brick per volume");
   }
   cluster.assertWhole();
 });
 
-test("a gateway that serves all keeps its replicas; their backups are shared by the others", () => {
+test("a sole gateway keeps its replicas, and the other bricks share the backup replicas", () => {
   const cluster = grownModel(5, 8);
   for (let at = 0; at < 8; at += 1) cluster.attach(`v${at}`, 1);
   makeStable(cluster);
@@ -46,7 +46,7 @@ test("a gateway that serves all keeps its replicas; their backups are shared by 
   assert.deepEqual(new Set(others), new Set([2 * span]));
 });
 
-test("a backup does not move if that only swaps which brick has more", () => {
+test("a backup replica does not move if that would only reverse the imbalance", () => {
   const cluster = emptyModel(3, 3 * span, span);
   cluster.setFull(2, true);
   for (let at = 0; at < 3; at += 1) cluster.attach(`v${at}`, 1);
@@ -60,7 +60,7 @@ test("a backup does not move if that only swaps which brick has more", () => {
   assert.deepEqual(heldBy(cluster), [3 * span, span, 2 * span]);
 });
 
-test("backups spread by the capacity of bricks", () => {
+test("backup replicas spread according to the bricks' capacity", () => {
   const cluster = grownModel(4, 12);
   offer(cluster, [1, 1, 1, 3], ["", "", "", ""]);
   for (let at = 0; at < 12; at += 1) cluster.attach(`v${at}`, 1);
@@ -71,7 +71,7 @@ test("backups spread by the capacity of bricks", () => {
   assert.ok(four! >= 6 * span && two! + three! <= 6 * span, `${[two, three, four]}`);
 });
 
-test("a backup moves to another failure domain than the gateway's, or not at all", () => {
+test("a backup replica never moves into the gateway's failure domain", () => {
   const cluster = grownModel(5, 8);
   offer(cluster, [1, 1, 1, 1, 1], ["a", "", "a", "a", ""]);
   for (let at = 0; at < 8; at += 1) cluster.attach(`v${at}`, 1);
@@ -81,7 +81,7 @@ test("a backup moves to another failure domain than the gateway's, or not at all
   assert.deepEqual(heldBy(cluster), [8 * span, 4 * span, 0, 0, 4 * span]);
 });
 
-test("bricks that are full, or fuller than others, take no backups", () => {
+test("bricks that are full, or much fuller than others, get no backup replicas", () => {
   const cluster = grownModel(4, 8);
   for (let at = 0; at < 8; at += 1) cluster.attach(`v${at}`, 1);
   makeStable(cluster);
@@ -95,7 +95,7 @@ test("bricks that are full, or fuller than others, take no backups", () => {
   assert.equal(rest(cluster, 8), 4);
 });
 
-/** What disturbs a quiescent cluster, and how that ends. */
+/** Each function disturbs a quiescent cluster, and returns a function that ends the disturbance. */
 const disturbances: { [name: string]: (cluster: Model) => () => void } = {
   "a brick that is down": (cluster) => {
     cluster.down(5);
@@ -120,7 +120,7 @@ const disturbances: { [name: string]: (cluster: Model) => () => void } = {
   },
 };
 
-test("backups move after long quiescence, and any disturbance restarts the wait", () => {
+test("backup replicas move only after long quiescence, and a disturbance resets the wait", () => {
   for (const [name, disturb] of Object.entries(disturbances)) {
     const cluster = grownModel(5, 8);
     const before = membersOf(cluster);
@@ -141,7 +141,7 @@ test("backups move after long quiescence, and any disturbance restarts the wait"
   }
 });
 
-test("a backup leaves when the other is complete, and writes are on both until then", () => {
+test("a backup replica is dropped only once its replacement has caught up", () => {
   const cluster = grownModel(5, 8);
   const before = membersOf(cluster);
   cluster.nowMs += transferAfterMs;
@@ -160,14 +160,14 @@ test("a backup leaves when the other is complete, and writes are on both until t
   cluster.assertWhole();
 });
 
-test("a reboot during a move ends it and starts no other; it is completed later", () => {
+test("a reboot interrupts a replica move without starting another, and it completes later", () => {
   for (let lost = 1; lost <= 5; lost += 1) {
     const cluster = grownModel(5, 8);
     const before = membersOf(cluster);
     cluster.nowMs += transferAfterMs;
     cluster.plan();
     const to = cluster.state.shards.flatMap(({ candidates }) => candidates)[0]!;
-    // One of the four has been moved already.
+    // One of the volume's four shards has already moved.
     const first = cluster.state.shards.findIndex(({ candidates }) => candidates.length > 0);
     for (const op of cluster.holds(first, cluster.state.shards[first]!.primary)) {
       cluster.holds(first, to).add(op);
@@ -187,13 +187,13 @@ test("a reboot during a move ends it and starts no other; it is completed later"
     rest(cluster, 16);
     for (let at = 0; at < 8; at += 1) {
       const members = cluster.shardsOf(`v${at}`).map((shard) => shard.members.join());
-      assert.equal(new Set(members).size, 1, "one backup for all shards of a volume");
+      assert.equal(new Set(members).size, 1, "one backup replica brick per volume");
     }
     cluster.assertWhole();
   }
 });
 
-test("reboots move nothing, even when backups take over for good", () => {
+test("reboots move no replicas, even when gateways fail over permanently", () => {
   const cluster = grownModel(8, 16);
   for (let at = 0; at < 16; at += 1) cluster.attach(`v${at}`, (at % 8) + 1);
   makeStable(cluster);

@@ -3,9 +3,7 @@ import { isLasting } from "../../brick/cluster/placement.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 import type { ShardGateway, ShardGateways } from "./shard-gateways.ts";
 
-/**
- * Backups move only to a brick that has at most this share of the other's replicas, by capacity.
- */
+/** A backup replica moves only to a brick with at most this share of the source brick's load. */
 const farShare = 3 / 4;
 
 /** The replicas of one volume that move from one brick to another. */
@@ -15,27 +13,27 @@ interface BackupMove {
   readonly shards: readonly number[];
 }
 
-/** Whether the other rules let the shard's replica move. */
+/** Whether the other placement rules allow the shard's replica to move. */
 type MayMove = (shard: number, from: BrickNumber, to: BrickNumber) => boolean;
 
 /** The shards that hold the map of a volume. Volumes may share them. */
 interface Family {
   readonly shards: number[];
-  /** How many of them each brick replicates. */
+  /** How many of these shards each brick replicates. */
   readonly held: Map<BrickNumber, number>;
-  /** The stable gateway that leads all of them; null when there is none. */
+  /** The stable gateway that leads all of these shards, or null. */
   gateway: BrickNumber | null;
 }
 
 /**
- * Spreads backups evenly over the bricks. It compares how many replicas of used shards each brick
- * has for its capacity, whichever brick leads them. So neither a failover nor a reboot moves
- * anything. Only backups move, never the gateway's own replica. The backups of a volume move
- * together, because small writes cost least with a single backup brick.
+ * Spreads backup replicas evenly over the bricks. A brick's load is its replicas of used shards
+ * divided by its capacity. Load ignores which brick leads, so neither a failover nor a reboot moves
+ * anything. The gateway's own replica never moves. A volume's backup replicas move together,
+ * because small writes are cheapest when they are all on one brick.
  *
- * Each move lowers a measure, so the moves come to an end. First come volumes whose backups are
- * divided: bringing them together leaves fewer bricks with their backups. Any other move keeps that
- * number, and lowers the sum of replicas² / capacity over the bricks.
+ * Each move lowers a measure, so the moves terminate. First come volumes whose backup replicas are
+ * split: uniting them lowers the number of bricks that hold them. Any other move keeps that number,
+ * and lowers the sum of replicas² / capacity over the bricks.
  */
 export class BackupSpread {
   readonly #state: ClusterState;
@@ -51,9 +49,7 @@ export class BackupSpread {
     }
   }
 
-  /**
-   * Sorts the bricks by the load that each would have with all of the shard's family, lowest first.
-   */
+  /** Sorts bricks by the load that each would have with the shard's whole family, lowest first. */
   ranked(shard: number, bricks: readonly BrickNumber[]): BrickNumber[] {
     const family = this.#families.get(this.#familyOf(shard));
     if (family === undefined) return [...bricks];
@@ -61,20 +57,17 @@ export class BackupSpread {
     return [...bricks].sort((a, b) => share(a) - share(b) || a - b);
   }
 
-  /** The next move; null when backups are even enough. */
+  /** The next move; null if the backup replicas are balanced enough. */
   nextMove(mayMove: MayMove): BackupMove | null {
     const settled = [...this.#families.values()].filter(({ gateway }) => gateway !== null);
     for (const family of settled) {
       const move = this.#unitingMove(family, mayMove);
       if (move !== null) return move;
     }
-    return this.#eveningMove(settled, mayMove);
+    return this.#balancingMove(settled, mayMove);
   }
 
-  /**
-   * Unites the divided backups of a family: the fullest of their bricks gives its part to the
-   * emptiest.
-   */
+  /** Unites a family's split backup replicas, from the most loaded brick to the least loaded. */
   #unitingMove(family: Family, mayMove: MayMove): BackupMove | null {
     const [first] = family.shards;
     const backups = this.ranked(
@@ -91,10 +84,8 @@ export class BackupSpread {
     return null;
   }
 
-  /**
-   * Moves backups from the brick with the most to the one with the least, if that has far fewer.
-   */
-  #eveningMove(families: readonly Family[], mayMove: MayMove): BackupMove | null {
+  /** Moves backup replicas from the most loaded brick to the least, if the difference is large. */
+  #balancingMove(families: readonly Family[], mayMove: MayMove): BackupMove | null {
     const bricks = Object.values(this.#state.bricks)
       .filter(isLasting)
       .map(({ number }) => ({ number, share: this.#heldBy(number) / this.#weightOf(number) }))
@@ -112,7 +103,7 @@ export class BackupSpread {
     return null;
   }
 
-  /** Whether the receiver would still have no more than the giver afterwards. */
+  /** Whether the destination would still have no more load than the source after the move. */
   #isWorthwhile(family: Family, from: BrickNumber, to: BrickNumber): boolean {
     const { gateway, held } = family;
     if (from === gateway || !held.has(from) || held.has(to)) return false;

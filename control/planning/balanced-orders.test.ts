@@ -11,13 +11,13 @@ function keys(count: number): Buffer[] {
   });
 }
 
-function countAt(orders: readonly number[][], place: number): Map<number, number> {
+function countAt(orders: readonly number[][], position: number): Map<number, number> {
   const counts = new Map<number, number>();
-  for (const order of orders) counts.set(order[place]!, (counts.get(order[place]!) ?? 0) + 1);
+  for (const order of orders) counts.set(order[position]!, (counts.get(order[position]!) ?? 0) + 1);
   return counts;
 }
 
-test("every brick comes first as often as the others, and second as well", () => {
+test("equal bricks are ranked first equally often, and second equally often", () => {
   const holders = [1, 2, 3, 4, 5].map((number) => ({ number, weight: 100, domain: "" }));
   const orders = balancedOrders(new Placement(holders), holders, keys(20));
   assert.deepEqual(new Set(countAt(orders, 0).values()), new Set([4]));
@@ -26,7 +26,7 @@ test("every brick comes first as often as the others, and second as well", () =>
   for (const order of orders) assert.deepEqual([...order].sort(), [1, 2, 3, 4, 5]);
 });
 
-test("a brick comes first as often as its weight demands", () => {
+test("a brick is ranked first in proportion to its weight", () => {
   const holders = [1, 2, 3].map((number) => ({ number, weight: number * 10, domain: "" }));
   const orders = balancedOrders(new Placement(holders), holders, keys(60));
   assert.deepEqual([...countAt(orders, 0)].sort(), [
@@ -36,7 +36,7 @@ test("a brick comes first as often as its weight demands", () => {
   ]);
 });
 
-test("the second is of another failure domain, where there is one", () => {
+test("the second brick is in another failure domain than the first, if there is one", () => {
   const holders = [1, 2, 3, 4].map((number) => {
     return { number, weight: 100, domain: number < 4 ? "a" : "b" };
   });

@@ -11,8 +11,8 @@ interface Holder {
 }
 
 /**
- * Where replicas of a shard belong when every brick is up: the shards of a family on the same
- * bricks, and the families evenly over all.
+ * The preferred bricks for each shard when every brick is up. The shards of a family share their
+ * bricks, and the families are spread evenly over all bricks.
  */
 export function shardOrders(
   { shards, shardSpan }: ClusterState,
@@ -27,9 +27,9 @@ export function shardOrders(
 }
 
 /**
- * Orders the bricks for each key, so that every brick comes first as often as its weight demands,
- * and second likewise. The rest keeps the order of `placement`. There are few keys for each brick:
- * hashing alone would make some bricks the backup of several busy volumes and others of none.
+ * Ranks the bricks for each key, so that each brick is first, and second, in proportion to its
+ * weight. The rest keep the order of `placement`. Hashing alone is too uneven for so few keys: some
+ * bricks would hold the backup replicas of several busy volumes, and others none.
  */
 export function balancedOrders(
   placement: Placement,
@@ -52,8 +52,8 @@ export function balancedOrders(
 }
 
 /**
- * Picks the brick used least for its weight, the lowest number among equals. So neighbouring keys,
- * which belong to volumes made together, get different bricks.
+ * Picks the brick used least for its weight; ties go to the lowest number. So neighbouring keys,
+ * which belong to volumes created together, get different bricks.
  */
 function pickLeastUsed(
   from: readonly BrickNumber[],

@@ -3,22 +3,22 @@ import type { CommandOf } from "../state/commands.ts";
 
 /** A brick's report on garbage that waits for collection. */
 export interface GarbageReport {
-  /** Collection is wanted up to this epoch. */
+  /** The brick requests garbage collection up to this epoch. */
   readonly wantedEpoch: number;
   readonly urgent: boolean;
 }
 
 /**
- * The next step of garbage collection, if it is due. An epoch ends when every shard has marked
- * everything that it refers to, so nothing is collected while a shard is away. The next one begins
- * when a brick has garbage: a cluster at rest does nothing.
+ * The next garbage collection step, if one is due. An epoch ends when every shard has marked all
+ * chunks that it references, so nothing is collected while a shard is unavailable. The next epoch
+ * begins only when a brick has garbage, so an idle cluster does no work.
  */
 export function planGc(
   state: ClusterState,
   seen: {
     readonly nowMs: number;
     readonly timing: { readonly gcEveryMs: number; readonly gcUrgentEveryMs: number };
-    /** Shards that are marked in the present epoch. */
+    /** Shards that have finished marking in the current epoch. */
     readonly marked: ReadonlySet<number>;
     readonly garbage: readonly GarbageReport[];
   },
@@ -33,7 +33,7 @@ export function planGc(
   if (wanted.length === 0) return null;
   const { gcEveryMs, gcUrgentEveryMs } = seen.timing;
   const everyMs = wanted.some(({ urgent }) => urgent) ? gcUrgentEveryMs : gcEveryMs;
-  // The first one need not wait.
+  // The first epoch starts without delay.
   const due = epoch === 0 || seen.nowMs - begunMs >= everyMs;
   return due ? { type: "beginGc", expect: epoch } : null;
 }

@@ -14,7 +14,7 @@ function round(cluster: TestCluster, between: () => void = () => {}): void {
 const before = (cluster: TestCluster, brick: number, boot = 1) =>
   sweepBefore(cluster.state, brick, boot);
 
-test("a brick that was up for two whole epochs sweeps what is older than both", () => {
+test("a brick that was up for two whole epochs may sweep garbage older than both", () => {
   const cluster = new TestCluster(3);
   assert.equal(before(cluster, 1), null);
   round(cluster);
@@ -22,14 +22,14 @@ test("a brick that was up for two whole epochs sweeps what is older than both", 
   round(cluster);
   assert.equal(before(cluster, 1), 1);
   cluster.ok({ type: "beginGc", expect: 2 });
-  // The present epoch is not marked: the one before still counts.
+  // The current epoch is not marked yet, so the previous bound still applies.
   assert.equal(before(cluster, 1), 1);
   cluster.ok({ type: "finishGc", epoch: 3 });
   assert.equal(before(cluster, 1), 2);
   assert.equal(before(cluster, 1, 2), null);
 });
 
-test("a brick that was away or restarted waits for two whole epochs again", () => {
+test("a brick that was down or restarted waits two whole epochs before it sweeps again", () => {
   for (const leave of [
     (cluster: TestCluster) => {
       cluster.down(2);
@@ -55,7 +55,7 @@ test("a brick that was away or restarted waits for two whole epochs again", () =
   }
 });
 
-test("an epoch begins only when the one before is marked, and ends once", () => {
+test("a GC epoch begins only after the previous one has finished, and finishes only once", () => {
   const cluster = new TestCluster(3);
   cluster.ok({ type: "beginGc", expect: 0 });
   assert.equal(cluster.refused({ type: "beginGc", expect: 0 }), "stale");
@@ -65,7 +65,7 @@ test("an epoch begins only when the one before is marked, and ends once", () => 
   assert.equal(cluster.refused({ type: "finishGc", epoch: 1 }), "no_change");
 });
 
-test("an epoch begins when a brick asks for it, and ends when every shard is marked", () => {
+test("a GC epoch begins on a brick's request, and ends when every shard is marked", () => {
   const cluster = new TestCluster(3, 2);
   const timing = { gcEveryMs: 1000, gcUrgentEveryMs: 10 };
   const seen = { nowMs: 0, timing, marked: new Set<number>(), garbage: [] };
@@ -85,12 +85,12 @@ test("an epoch begins when a brick asks for it, and ends when every shard is mar
   assert.deepEqual(at(begunMs + 1000, false), { type: "beginGc", expect: 1 });
   assert.equal(at(begunMs + 9, true), null);
   assert.deepEqual(at(begunMs + 10, true), { type: "beginGc", expect: 1 });
-  // Wanted up to the present epoch: done.
+  // A request for an epoch that has already finished starts no new one.
   const done = { ...seen, nowMs: begunMs + 5000, garbage: [{ wantedEpoch: 1, urgent: true }] };
   assert.equal(planGc(cluster.state, done), null);
 });
 
-test("the fence tolerates one epoch's change", () => {
+test("the GC fence accepts a lag of one epoch, but not of two", () => {
   assert.equal(isTooOld(5, 5), false);
   assert.equal(isTooOld(5, 6), false);
   assert.equal(isTooOld(5, 7), true);

@@ -28,7 +28,7 @@ class JournalScene extends SnapshotScene {
     );
   }
 
-  /** Takes a recovery point of "red" after every period. */
+  /** Advances time, taking a recovery point of "red" every `everyMs`. */
   pass(forMs: number, everyMs: number): void {
     for (let passedMs = 0; passedMs < forMs; passedMs += everyMs) {
       this.wait(everyMs);
@@ -44,7 +44,7 @@ class JournalScene extends SnapshotScene {
   }
 }
 
-test("volumes get a recovery point every ten seconds while they are written, all at the same time", () => {
+test("changed volumes are due for a recovery point together, every ten seconds", () => {
   const cluster = new JournalScene();
   assert.deepEqual(cluster.due(new Set()), [red, green], "the first one is due in any case");
   cluster.take("", [red, green], "recoveryPoint");
@@ -58,7 +58,7 @@ test("volumes get a recovery point every ten seconds while they are written, all
   assert.deepEqual(cluster.due(), [green], "the other one is in a snapshot just now");
 });
 
-test("a journal keeps all of the last hour, one a minute of a day, then one in ten minutes", () => {
+test("recovery points thin to one a minute after an hour, one in ten minutes after a day", () => {
   const cluster = new JournalScene(2 * day);
   cluster.pass(2 * day, 600 * second);
   cluster.pass(day - 2 * hour, 60 * second);
@@ -77,7 +77,7 @@ test("a journal keeps all of the last hour, one a minute of a day, then one in t
   assert.ok(lines[0]!.recoveryPoints.length < 8 * 1024);
 });
 
-test("recovery points of a volume that nobody writes thin out as well, down to the last one", () => {
+test("recovery points of an idle volume are thinned too, down to the newest one", () => {
   const cluster = new JournalScene(day);
   cluster.pass(hour, 10 * second);
   const trim = { type: "trimJournals", uuids: [red], beforeMs: 0 } as const;
@@ -94,7 +94,7 @@ test("recovery points of a volume that nobody writes thin out as well, down to t
   assert.deepEqual(cluster.recoveryPoints(red), [last], "the volume has held the same since");
 });
 
-test("a wrong wall clock takes nothing from a journal", () => {
+test("a jump of the wall clock deletes no recovery points", () => {
   const cluster = new JournalScene(day);
   cluster.pass(hour, 60 * second);
   const before = cluster.recoveryPoints(red);
@@ -103,7 +103,7 @@ test("a wrong wall clock takes nothing from a journal", () => {
   assert.deepEqual(cluster.recoveryPoints(red).slice(0, -1), before);
 });
 
-test("journals give way before bricks are full, oldest first, and then wait for the space", () => {
+test("low space trims the oldest recovery points, then waits for garbage collection", () => {
   const cluster = new JournalScene();
   cluster.pass(day, 600 * second);
   cluster.take("", [green], "recoveryPoint");

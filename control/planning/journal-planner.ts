@@ -10,15 +10,15 @@ import { earlyFreeShareMin, isShortOfSpace } from "../state/free-space.ts";
 import { thinned } from "../state/journal-commands.ts";
 import { cutObstacle } from "../state/snapshot-commands.ts";
 
-/** When journals take recovery points, and when they give way. */
+/** Decides when journals get recovery points, and when they are shortened to free space. */
 
-/** Journals lose this share of the time that they reach back, unless writes are about to fail. */
+/** The share of its time span that a journal loses at once, unless writes are about to fail. */
 const shortenedShare = 1 / 4;
 
 /**
- * Volumes whose journals need a recovery point now. `changed` are those that were changed since
- * their last one. Their intervals begin at the same time, so that recovery points of several
- * volumes can be taken together, and fit each other.
+ * Volumes that are due for a recovery point. `changed` holds those written since their last one.
+ * All intervals are aligned, so that several volumes can get one mutually consistent recovery
+ * point.
  */
 export function recoveryPointsDue(
   state: ClusterState,
@@ -36,17 +36,14 @@ export function recoveryPointsDue(
   return due.map(([uuid]) => uuid);
 }
 
-/**
- * Whether the journal has recovery points that have come too close together, or too old, with time.
- */
+/** Whether the journal has recovery points that have expired, or are too dense for their age. */
 export function isTrimDue(journal: JournalRecord, nowMs: number): boolean {
   return thinned(journal, { nowMs }) !== journal;
 }
 
 /**
- * Shortens the journals that reach back furthest while space is short, and then waits until that
- * space is free. If hosts write faster than that, every journal loses all but its newest recovery
- * point.
+ * While space is short, shortens the journals that reach back furthest, then waits for that space
+ * to be freed. If hosts fill it faster, every journal is cut to its newest recovery point.
  */
 export function journalsShortened(
   state: ClusterState,
@@ -55,7 +52,7 @@ export function journalsShortened(
   if (!isShortOfSpace(state, earlyFreeShareMin)) return null;
   const isUrgent = isShortOfSpace(state);
   if (!isUrgent && isSpaceComing(state.journalSpaceFreed, nowMs)) return null;
-  // A journal's oldest recovery point can go from the time of its second one on.
+  // A journal's oldest recovery point is dropped once the cutoff reaches its second-oldest.
   const seconds = Object.entries(state.journals).flatMap(([uuid, { lines }]) => {
     const [, second] = lines
       .slice(0, 2)

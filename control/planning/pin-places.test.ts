@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { emptyModel, type Model, transferAfterMs, writeAll } from "./testing/planner-model.ts";
 
-/** Shards that map volumes with a pinned brick (brick/cluster/pins.ts). */
+/** Replica placement for the shards of volumes with a pinned copy (brick/cluster/pins.ts). */
 
 function modelWithPin(pin: number): Model {
   const cluster = emptyModel(5, 8, 4);
@@ -18,7 +18,7 @@ function membersOf(cluster: Model): number[][] {
   return cluster.shardsOf("disk").map(({ members }) => [...members]);
 }
 
-test("the pinned brick gets a replica of the volume's shards, beside the gateway", () => {
+test("the pinned brick and the gateway both hold a replica of the volume's shards", () => {
   for (const pin of [2, 3, 4, 5]) {
     const cluster = modelWithPin(pin);
     for (const members of membersOf(cluster)) assert.deepEqual(members, [1, pin]);
@@ -26,7 +26,7 @@ test("the pinned brick gets a replica of the volume's shards, beside the gateway
   }
 });
 
-test("every pinned brick of the volumes that share a shard has a replica of it", () => {
+test("a shard shared by several volumes has a replica on each of their pinned bricks", () => {
   const cluster = modelWithPin(2);
   const shards = cluster.shardsOf("disk");
   const others = ["b", "c", "d", "e"];
@@ -43,7 +43,7 @@ test("every pinned brick of the volumes that share a shard has a replica of it",
   }
 });
 
-test("a pinned brick that is away for long is awaited, and returns with the records that it has", () => {
+test("a pinned brick that is down for long is replaced, and rejoins its shards on return", () => {
   const cluster = modelWithPin(4);
   const whole = cluster.shardsOf("disk").map(({ view }) => view);
   cluster.down(4);
@@ -61,7 +61,7 @@ test("a pinned brick that is away for long is awaited, and returns with the reco
   }
 });
 
-test("nothing awaits a brick that is no pinned brick any more, or counts as lost", () => {
+test("shards stop awaiting a pinned brick once it is unpinned or declared lost", () => {
   for (const isLost of [true, false]) {
     const cluster = modelWithPin(4);
     cluster.down(4);

@@ -15,7 +15,7 @@ class ScheduleScene extends SnapshotScene {
     this.ok({ type: "setSchedule", uuids, keep });
   }
 
-  /** Does what is due, as the leader does, every ten minutes. */
+  /** Advances time, taking and expiring snapshots every ten minutes as the leader would. */
   pass(forMs: number): void {
     for (let passedMs = 0; passedMs < forMs; passedMs += 10 * minute) {
       for (const { name, uuids } of this.due()) this.take(name, [...uuids], "scheduled");
@@ -38,7 +38,7 @@ class ScheduleScene extends SnapshotScene {
   }
 }
 
-test("each volume keeps the newest snapshot of its last hours, days and weeks", () => {
+test("retention keeps the newest snapshot of each recent hour, day and week", () => {
   // From Thursday noon to Thursday noon, two weeks later.
   const cluster = new ScheduleScene([red], { hourly: 3, daily: 4, weekly: 3 });
   cluster.pass(14 * day + minute);
@@ -55,7 +55,7 @@ test("each volume keeps the newest snapshot of its last hours, days and weeks", 
   assert.match(cluster.state.snapshots.at(-1)!.name, /^auto-2027-01-07T12:\d\d:\d\dZ$/);
 });
 
-test("months and years are those of the calendar", () => {
+test("monthly and yearly retention follow the calendar", () => {
   const cluster = new ScheduleScene([red], { monthly: 3, yearly: 2 });
   for (let month = 0; month < 16; month += 1) {
     cluster.pass(10 * minute);
@@ -65,7 +65,7 @@ test("months and years are those of the calendar", () => {
   assert.deepEqual(months, ["2027-12", "2028-01", "2028-02", "2028-03"]);
 });
 
-test("one snapshot makes up for all that were missed", () => {
+test("a single snapshot catches up on all missed periods", () => {
   const cluster = new ScheduleScene([red], { hourly: 48 });
   cluster.pass(2 * hour);
   const { length } = cluster.kept(red);
@@ -76,7 +76,7 @@ test("one snapshot makes up for all that were missed", () => {
   assert.equal(cluster.kept(red).length, length + 1);
 });
 
-test("a clock that was set forward for a while stops no schedule", () => {
+test("a clock that was temporarily ahead does not stall a schedule", () => {
   const cluster = new ScheduleScene([red], { hourly: 48 });
   const setClock = (wallTimeMs: number) => {
     cluster.state = { ...cluster.state, wallTimeMs };
@@ -87,7 +87,7 @@ test("a clock that was set forward for a while stops no schedule", () => {
   assert.equal(cluster.due().length, 1);
 });
 
-test("snapshots from a clock that was ahead do not push the newest ones out", () => {
+test("snapshots dated in the future do not expire the newest ones", () => {
   const cluster = new ScheduleScene([red], { hourly: 2 });
   cluster.state = { ...cluster.state, wallTimeMs: firstWallMs + 365 * day };
   cluster.pass(3 * hour);
@@ -98,7 +98,7 @@ test("snapshots from a clock that was ahead do not push the newest ones out", ()
   assert.deepEqual(snapshotsExpired({ ...cluster.state, snapshots }), ahead.slice(0, 1));
 });
 
-test("schedules are spread over the hour", () => {
+test("hourly snapshots of different schedules are staggered over the hour", () => {
   const cluster = new SnapshotScene();
   const volumes = Array.from({ length: 12 }, (_, at) => {
     return `${Math.floor((at / 12) * 2 ** 32)
@@ -121,7 +121,7 @@ test("schedules are spread over the hour", () => {
   }
 });
 
-test("named and locked snapshots are never deleted, nor those of a schedule that was ended", () => {
+test("named and locked snapshots never expire, nor do those of a removed schedule", () => {
   const cluster = new ScheduleScene([red], { hourly: 1 });
   const named = cluster.take("monday", [red]);
   cluster.pass(10 * minute);
@@ -137,7 +137,7 @@ test("named and locked snapshots are never deleted, nor those of a schedule that
   assert.deepEqual(snapshotsExpired(cluster.state), []);
 });
 
-test("a snapshot of several volumes stays while one of them needs it", () => {
+test("a snapshot of several volumes is kept while any volume's retention needs it", () => {
   const cluster = new ScheduleScene([red, green], { hourly: 2 });
   cluster.pass(3 * hour);
   assert.equal(cluster.kept(red).length, 2);

@@ -8,7 +8,7 @@ import { type KeepRule, keptBy, schedulePeriods, slotOf } from "../../brick/clus
 import { lockText } from "../state/snapshot-commands.ts";
 import { scheduledPrefix } from "../state/values.ts";
 
-/** Which snapshots the schedules take now, and which they delete. All days are those of UTC. */
+/** Decides which snapshots the schedules take and delete. Days are in UTC. */
 
 const hour = 3_600_000;
 
@@ -18,8 +18,7 @@ interface ScheduledSnapshot {
 }
 
 /**
- * A schedule takes a snapshot in each of its shortest periods. If some were missed, it takes only
- * one to make up for them.
+ * A schedule takes one snapshot per its shortest period. One snapshot covers any missed periods.
  */
 export function snapshotsDue(state: ClusterState, wallMs: number): ScheduledSnapshot[] {
   const busy = new Set(
@@ -34,17 +33,17 @@ export function snapshotsDue(state: ClusterState, wallMs: number): ScheduledSnap
   });
 }
 
-/** Also for `endisk status`, which reports schedules that are late. */
+/** Whether the schedule is due. `endisk status` also uses this to report late schedules. */
 export function isDue({ uuids, keep, takenMs }: ScheduleRecord, wallMs: number): boolean {
   if (takenMs === 0) return true;
   const period = schedulePeriods.find((period) => keep[period] !== undefined)!;
   const offsetMs = offsetOf(uuids);
   const isNext = slotOf(period, wallMs - offsetMs) > slotOf(period, takenMs - offsetMs);
-  // The clock was wrong then, and has been set back.
+  // A last snapshot that lies in the future means that the clock was ahead and has been corrected.
   return isNext || wallMs < takenMs - hour;
 }
 
-/** Spreads the schedules over the hour. The digits of uuids are random. */
+/** Staggers the schedules over the hour, using the random digits of a uuid. */
 function offsetOf([first]: readonly string[]): number {
   return (Number.parseInt(first!.slice(0, 8), 16) / 2 ** 32) * hour;
 }
@@ -55,13 +54,13 @@ export function nameAt(prefix: string, wallMs: number): string {
 }
 
 /**
- * Snapshots of schedules that none of their volumes needs any more by its rule. A volume whose
- * schedule was ended keeps all.
+ * Scheduled snapshots that no volume's retention rule needs any more. A volume whose schedule was
+ * removed keeps all its snapshots.
  */
 export function snapshotsExpired(state: ClusterState): string[] {
   const rules = new Map<string, KeepRule>();
   for (const { uuids, keep } of state.schedules) for (const uuid of uuids) rules.set(uuid, keep);
-  // By the order in which they were taken, not by their times: the clock may have been ahead.
+  // Ordered by creation, not by timestamp, because the clock may have been ahead.
   const scheduled = state.snapshots.filter((snapshot) => snapshot.scheduled).reverse();
   const byVolume = new Map<string, SnapshotRecord[]>();
   for (const snapshot of scheduled) {

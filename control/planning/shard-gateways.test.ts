@@ -19,7 +19,7 @@ function servedModel(brickCount: number, gateway: number): Model {
   return cluster;
 }
 
-function placesOf(
+function replicasOf(
   cluster: Model,
   name: string,
 ): { primaries: number[]; members: (readonly number[])[] } {
@@ -38,7 +38,7 @@ function membersOf(cluster: Model): (readonly number[])[] {
   return cluster.state.shards.map(({ members }) => members);
 }
 
-test("a family's runs go round its own shards, and the next family's shards follow", () => {
+test("a family's address ranges rotate over its own shards, and the next family's follow", () => {
   const { state } = model(1, 8, 2);
   const runBytes = 1024;
   assert.deepEqual(shardsOfFamily(state, 1), [2, 3]);
@@ -47,22 +47,22 @@ test("a family's runs go round its own shards, and the next family's shards foll
   for (let run = 0; run < 6; run += 1) {
     assert.equal(shardOf(state, 1, run * runBytes + 7), 2 + (run % 2));
   }
-  // The largest numbers that branches may have.
+  // The largest possible branch number.
   for (const shard of shardsOfFamily(state, 2 ** 53 - 1)) assert.ok(shard >= 0 && shard < 8);
 });
 
-test("a span wider than the map is all of it", () => {
+test("a shard span larger than the shard count uses every shard", () => {
   const { state } = model(1, 3, 4);
   assert.deepEqual(shardsOfFamily(state, 1).sort(), [0, 1, 2]);
   for (let run = 0; run < 9; run += 1) assert.ok(shardOf(state, 2, run * 1024) < 3);
 });
 
-test("a new volume's gateway leads all its shards, which share one backup brick", () => {
+test("a new volume's gateway leads all its shards, with all backup replicas on one brick", () => {
   for (let gateway = 1; gateway <= 5; gateway += 1) {
     const cluster = emptyModel(5, 16, 4);
     cluster.attach("disk", gateway);
     cluster.settle();
-    const { primaries, members } = placesOf(cluster, "disk");
+    const { primaries, members } = replicasOf(cluster, "disk");
     assert.deepEqual(primaries, [gateway]);
     assert.equal(members.length, 1);
     assert.ok(members[0]!.includes(gateway));
@@ -70,9 +70,9 @@ test("a new volume's gateway leads all its shards, which share one backup brick"
   }
 });
 
-test("written shards move to a new gateway only after it has served for long", () => {
+test("non-empty shards move to a new gateway only once the attachment is stable", () => {
   const cluster = servedModel(5, 1);
-  const [keepers] = placesOf(cluster, "disk").members;
+  const [keepers] = replicasOf(cluster, "disk").members;
   const elsewhere = [2, 3, 4, 5].find((brick) => !keepers!.includes(brick))!;
   cluster.attach("disk", elsewhere);
   const before = membersOf(cluster);
@@ -80,7 +80,7 @@ test("written shards move to a new gateway only after it has served for long", (
   assert.deepEqual(membersOf(cluster), before);
   makeStable(cluster);
   cluster.settle();
-  const { primaries, members } = placesOf(cluster, "disk");
+  const { primaries, members } = replicasOf(cluster, "disk");
   assert.deepEqual(primaries, [elsewhere]);
   assert.equal(members.length, 1);
   // One replica has moved, not both.
@@ -88,10 +88,10 @@ test("written shards move to a new gateway only after it has served for long", (
   cluster.assertWhole();
 });
 
-test("a backup that takes over a volume leads, and nothing moves when the other returns", () => {
+test("after failover to a backup replica's brick, the old gateway's return moves nothing", () => {
   const cluster = servedModel(5, 2);
   const before = membersOf(cluster);
-  const partner = placesOf(cluster, "disk").members[0]!.find((brick) => brick !== 2)!;
+  const partner = replicasOf(cluster, "disk").members[0]!.find((brick) => brick !== 2)!;
   cluster.down(2);
   cluster.plan();
   cluster.attach("disk", partner);
@@ -103,11 +103,11 @@ test("a backup that takes over a volume leads, and nothing moves when the other 
   makeStable(cluster);
   cluster.settle();
   assert.deepEqual(membersOf(cluster), before);
-  assert.deepEqual(placesOf(cluster, "disk").primaries, [partner]);
+  assert.deepEqual(replicasOf(cluster, "disk").primaries, [partner]);
   cluster.assertWhole();
 });
 
-test("a brick that was added takes nothing of volumes that are served", () => {
+test("an added brick takes no shards of attached volumes", () => {
   const cluster = emptyModel(3, 16, 4);
   for (const [at, name] of ["a", "b", "c", "d"].entries()) cluster.attach(name, (at % 3) + 1);
   cluster.settle();
@@ -117,7 +117,7 @@ test("a brick that was added takes nothing of volumes that are served", () => {
   cluster.join(4);
   cluster.settle();
   assert.deepEqual(membersOf(cluster), before);
-  // Shards without volumes are shared out as usual.
+  // Shards without volumes are rebalanced as usual.
   const idle = emptyModel(3, 16, 4);
   writeAll(idle);
   idle.join(4);
@@ -125,32 +125,32 @@ test("a brick that was added takes nothing of volumes that are served", () => {
   assert.ok(idle.state.shards.some(({ members }) => members.includes(4)));
 });
 
-test("shards leave crowded bricks, even the gateway, and return once all are as full", () => {
+test("shards leave much fuller bricks, even the gateway, and return once usage is even", () => {
   const cluster = servedModel(4, 1);
   makeStable(cluster);
-  const [keepers] = placesOf(cluster, "disk").members;
+  const [keepers] = replicasOf(cluster, "disk").members;
   const partner = keepers!.find((brick) => brick !== 1)!;
   const before = membersOf(cluster);
   // Much fuller than the others, which are empty, but less than half full.
   for (const brick of keepers!) cluster.fill(brick, 0.48);
   cluster.settle();
   assert.deepEqual(membersOf(cluster), before);
-  // Half full, and within bounds: 60 % here where 50 % are used in all.
+  // More than half full, but within bounds: 60 % on these bricks, 50 % overall.
   for (const brick of [1, 2, 3, 4]) cluster.fill(brick, keepers!.includes(brick) ? 0.6 : 0.4);
   cluster.settle();
   assert.deepEqual(membersOf(cluster), before);
   for (const brick of keepers!) cluster.fill(brick, 0.7);
   cluster.settle();
-  assert.ok(!placesOf(cluster, "disk").members.flat().includes(partner));
-  assert.ok(!placesOf(cluster, "disk").members.flat().includes(1));
+  assert.ok(!replicasOf(cluster, "disk").members.flat().includes(partner));
+  assert.ok(!replicasOf(cluster, "disk").members.flat().includes(1));
   cluster.assertWhole();
   for (const brick of [1, 2, 3, 4]) cluster.fill(brick, 0.7);
   cluster.settle();
-  assert.deepEqual(placesOf(cluster, "disk").primaries, [1]);
+  assert.deepEqual(replicasOf(cluster, "disk").primaries, [1]);
   cluster.assertWhole();
 });
 
-test("gateway and backup are in different failure domains", () => {
+test("the gateway and the backup replica are in different failure domains", () => {
   for (let gateway = 1; gateway <= 4; gateway += 1) {
     const cluster = emptyModel(4, 16, 4);
     for (const number of [1, 2, 3, 4]) {
@@ -166,7 +166,7 @@ test("gateway and backup are in different failure domains", () => {
   }
 });
 
-test("shared shards are led by the gateway with more volumes, else by the present one", () => {
+test("a shared shard is led by the gateway with most volumes, and stays put on a tie", () => {
   const cluster = emptyModel(5, 4, 4);
   cluster.attach("a", 1);
   cluster.settle();
@@ -176,15 +176,15 @@ test("shared shards are led by the gateway with more volumes, else by the presen
   makeStable(cluster);
   const before = membersOf(cluster);
   cluster.settle();
-  assert.deepEqual(placesOf(cluster, "a").primaries, [1]);
+  assert.deepEqual(replicasOf(cluster, "a").primaries, [1]);
   assert.deepEqual(membersOf(cluster), before);
   cluster.attach("c", 2);
   makeStable(cluster);
   cluster.settle();
-  assert.deepEqual(placesOf(cluster, "a").primaries, [2]);
+  assert.deepEqual(replicasOf(cluster, "a").primaries, [2]);
 });
 
-test("a deleted volume draws nothing", () => {
+test("a deleted volume's gateway attracts no shards", () => {
   const cluster = emptyModel(3, 8, 4);
   cluster.attach("disk", 3);
   cluster.ok(deletion(uuid(Number.parseInt("disk", 36)), 1000));
@@ -196,7 +196,7 @@ test("a deleted volume draws nothing", () => {
   );
 });
 
-test("plans for many volumes on shared shards come to an end", () => {
+test("planning terminates for many volumes on shared shards", () => {
   const cluster = emptyModel(8, 64, 4);
   for (let at = 0; at < 40; at += 1) cluster.attach(`v${at.toString(36)}`, (at % 8) + 1);
   cluster.settle();

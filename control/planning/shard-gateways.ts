@@ -8,15 +8,15 @@ import { spreadOverDomains } from "../../brick/cluster/failure-domain.ts";
 import { type Crowd, clusterUsedShare, isCrowded } from "../../brick/cluster/placement.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 
-/** When a brick that holds a replica of the shard counts as crowded. */
+/** The usage at which a brick that holds a replica of the shard counts as crowded. */
 const crowdedHolder: Crowd = { least: 5 / 8, above: 1 / 8 };
-/** When any other brick does: sooner, or it would soon give a new replica back. */
+/** A lower threshold for other bricks, so that a new replica does not soon move away again. */
 const crowdedOther: Crowd = { least: 1 / 2, above: 1 / 16 };
 
 /** The brick that serves most of the volumes whose map is in a shard. */
 export interface ShardGateway {
   readonly brick: BrickNumber;
-  /** It has served one of them for so long that replicas may move to it. */
+  /** True if the brick has served one of these volumes long enough for replicas to move to it. */
   readonly isStable: boolean;
 }
 
@@ -26,9 +26,9 @@ interface Tally {
 }
 
 /**
- * Decides where shards belong by the gateways of their volumes. A small write costs least when its
- * volume's gateway leads the shard, and when all shards of the volume have the same backup: then
- * messages and commits are shared by many writes.
+ * Places shards according to the gateways of their volumes. A small write is cheapest when the
+ * gateway leads the shard, and when all of the volume's shards have their backup replica on one
+ * brick, because many writes then share messages and commits.
  */
 export class ShardGateways {
   readonly #state: ClusterState;
@@ -36,14 +36,16 @@ export class ShardGateways {
   readonly #gateways = new Map<number, Map<BrickNumber, Tally>>();
   readonly #usedShare: number;
 
-  /** `stableVolumes`: uuids of volumes that the same brick has served for long. */
+  /** `stableVolumes` holds the uuids of volumes whose gateway has not changed for a while. */
   constructor(state: ClusterState, stableVolumes: ReadonlySet<string>) {
     this.#state = state;
     for (const volume of Object.values(state.volumes)) this.#count(volume, stableVolumes);
     this.#usedShare = clusterUsedShare(state);
   }
 
-  /** Among equals, a brick that holds a replica already comes first, and then the oldest brick. */
+  /**
+   * The shard's main gateway. Ties go to a brick that holds a replica, then to the oldest brick.
+   */
   of(shard: number, holders: readonly BrickNumber[]): ShardGateway | null {
     let best: ShardGateway | null = null;
     let bestRank = 0;
@@ -57,10 +59,9 @@ export class ShardGateways {
   }
 
   /**
-   * Sorts the bricks in `order` for a shard, best first. Its gateway comes first, then its
-   * `holders` in their order, so that nothing moves without need, then the others. Each failure
-   * domain has one brick before any has a second, and crowded bricks come last. A shard that no
-   * volume uses keeps `order`.
+   * Ranks the bricks of `order` for a shard: its gateway, then its `holders` in their order, so
+   * that nothing moves needlessly, then the others. Each failure domain gets one brick before any
+   * gets a second, and crowded bricks come last. A shard that no volume uses keeps `order`.
    */
   orderFor(
     shard: number,
@@ -96,7 +97,7 @@ export class ShardGateways {
     }
   }
 
-  /** Small writes stay on the bricks of their shard, which must not fill up before others. */
+  /** Small writes are stored on their shard's bricks, which must not fill up before the others. */
   #isCrowded(number: BrickNumber, isHolder: boolean): boolean {
     const brick = brickOf(this.#state, number)!;
     return isCrowded(brick, this.#usedShare, isHolder ? crowdedHolder : crowdedOther);

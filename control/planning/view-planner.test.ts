@@ -22,7 +22,7 @@ test("a new cluster spreads replicas and primaries over its bricks", () => {
   for (const count of led.values()) assert.ok(count >= 4 && count <= 12, `${[...led]}`);
 });
 
-test("a stand-in for a down brick logs new ops at once, and older ones later", () => {
+test("a substitute for a down brick logs new ops at once, and older ones after a delay", () => {
   const cluster = model(3, 8);
   writeAll(cluster);
   cluster.down(1);
@@ -52,7 +52,7 @@ test("a stand-in for a down brick logs new ops at once, and older ones later", (
   cluster.assertWhole();
 });
 
-test("a stand-in gets older ops at once when the brick that is down is drained", () => {
+test("a substitute gets older ops at once if the down brick is being drained", () => {
   const cluster = model(3, 8);
   writeAll(cluster);
   cluster.down(1);
@@ -63,7 +63,7 @@ test("a stand-in gets older ops at once when the brick that is down is drained",
   assert.ok(growing.length > 0 && growing.every(({ transfer }) => transfer));
 });
 
-test("a returning brick joins beside its stand-in, catches up and replaces it", () => {
+test("a returning brick rejoins beside its substitute, catches up and replaces it", () => {
   const cluster = model(3, 8);
   const before = cluster.state.shards.map((shard) => shard.members);
   writeAll(cluster);
@@ -86,7 +86,7 @@ test("a returning brick joins beside its stand-in, catches up and replaces it", 
   );
 });
 
-test("a restarted primary loses the lead at once, and no brick its membership", () => {
+test("a restarted primary hands over at once, and the shard's members stay the same", () => {
   const cluster = model(3, 8);
   writeAll(cluster);
   const led = cluster.state.shards.flatMap((shard, at) => (shard.primary === 3 ? [at] : []));
@@ -111,7 +111,7 @@ test("a single brick leads again after each restart, with an empty chain", () =>
   }
 });
 
-test("a member does not lead before this leader has heard it", () => {
+test("a member becomes primary only after the Raft leader has heard from it", () => {
   const cluster = model(2, 1);
   const [shard] = cluster.state.shards;
   const other = shard!.members.find((brick) => brick !== shard!.primary)!;
@@ -122,11 +122,11 @@ test("a member does not lead before this leader has heard it", () => {
   assert.equal(change?.type === "changeView" && change.primary, other);
 });
 
-test("a view is short of replicas only when the state says that bricks are gone", () => {
+test("a view is under-replicated only if the cluster state shows too few bricks up", () => {
   const cluster = model(3, 8);
   writeAll(cluster);
   cluster.down(2);
-  // This leader has heard one brick of the two that are up.
+  // This leader has heard from only one of the two bricks that are up.
   for (const heard of [1, 3]) {
     const input = { ...cluster.input(), heard: new Set([heard]) };
     const changes = planViews(cluster.state, input);
@@ -156,7 +156,7 @@ test("a recovered shard has candidates at once, even without the rest of its cha
   }
 });
 
-test("a third brick takes its share gently: a few whole shards at a time", () => {
+test("an added brick gains replicas gradually, a few shards at a time", () => {
   const cluster = model(2, 32);
   for (let round = 0; round < 3; round += 1) writeAll(cluster);
   cluster.join(3);
@@ -190,14 +190,14 @@ test("a draining brick hands its replicas over and keeps none", () => {
   cluster.ok({ type: "removeBrick", number: 1, drained: true, force: false });
 });
 
-test("a full brick leaves its shards in the first steps, and is back once it has space", () => {
+test("a full brick leaves its shards immediately, and rejoins once it has space", () => {
   const cluster = model(3, 32);
   writeAll(cluster);
   const before = cluster.state.shards.map((shard) => shard.members);
   const led = ledBy(cluster, 1);
   assert.ok(led > handoversMax);
   cluster.setFull(1, true);
-  // One step to add candidates and release its lead, and one to go on without it.
+  // One step adds candidates and releases its primaries, and the next removes the brick.
   for (let step = 0; step < 3; step += 1) cluster.plan();
   for (const [number, shard] of cluster.state.shards.entries()) {
     if (!before[number]!.includes(1)) continue;
@@ -234,7 +234,7 @@ test("a full brick keeps its shards while too few others have space", () => {
   }
 });
 
-test("three copies ask for three members, distinct domains first", () => {
+test("with three copies, each shard has three members in distinct failure domains", () => {
   const cluster = model(5, 16);
   cluster.ok({
     type: "createVolume",
@@ -262,7 +262,7 @@ test("three copies ask for three members, distinct domains first", () => {
   }
 });
 
-test("whatever happens to the bricks, no op is lost and every shard is whole in the end", () => {
+test("after any faults, no op is lost and every shard ends up fully replicated", () => {
   fc.assert(
     fc.property(
       fc.integer({ min: 1, max: 5 }),
@@ -274,7 +274,7 @@ test("whatever happens to the bricks, no op is lost and every shard is whole in 
         for (const next of events) happen(cluster, next);
         for (const brick of Object.values(cluster.state.bricks)) {
           if (!brick.reachable) cluster.up(brick.number);
-          // The other brick of two goes on alone, so its shards stay short.
+          // With two bricks and one full, the other would continue alone and stay under-replicated.
           if (brickCount === 2 && brick.full) cluster.setFull(brick.number, false);
         }
         cluster.nowMs += transferAfterMs;

@@ -30,26 +30,29 @@ import { shardOrders } from "./balanced-orders.ts";
 import { LeadCounts } from "./lead-counts.ts";
 import { ShardGateways } from "./shard-gateways.ts";
 
-/** Most shards that may gain a replica for balance at the same time, empty shards aside. */
-const growthShardsMax = 4;
 /**
- * Most primaries that are asked in one round of planning to hand over to a gateway, or for balance.
+ * As bricks fail, fill up, drain and join, every shard of the address map must keep a primary and
+ * enough replicas. The Raft leader calls `planViews` repeatedly. It compares each shard's view with
+ * the desired one and returns the next step, as a pure function of the state and the reports.
  */
+
+/** The most non-empty shards that may gain a replica for balancing at the same time. */
+const growthShardsMax = 4;
+/** The most primary handovers, to a gateway or for balancing, in one planning round. */
 export const handoversMax = 4;
 
-/** What the Raft leader knows beyond the cluster state; it may be lost at any time. */
+/**
+ * The Raft leader's soft state: what it knows beyond the cluster state, and may lose at any time.
+ */
 export interface PlanInput {
   /** The leader's estimate of the cluster's time. */
   readonly nowMs: number;
   readonly transferAfterMs: number;
-  /** Bricks that answered this leader under the boot that the state names. */
+  /** Bricks with a recent keepalive under the boot that the state records. */
   readonly heard: ReadonlySet<BrickNumber>;
-  /** What the replicas of each shard reported on its present view. */
+  /** The replicas' reports on each shard's current view. */
   readonly reports: ReadonlyMap<number, ShardReport>;
-  /**
-   * Uuids of volumes that the same brick has served for `stableAfterMs`, as far as this leader
-   * knows.
-   */
+  /** Uuids of volumes that this leader has seen served by the same brick for `stableAfterMs`. */
   readonly stableVolumes: ReadonlySet<string>;
   /** The cluster has been quiescent (quiescence.ts) for `stableAfterMs`. */
   readonly quiescent: boolean;
@@ -57,20 +60,20 @@ export interface PlanInput {
 
 export interface ShardReport {
   readonly view: number;
-  /** Candidates that are complete. */
+  /** Candidates that have caught up. */
   readonly complete: readonly BrickNumber[];
-  /** The primary no longer answers in this view. */
+  /** True if the primary has stopped serving this view. */
   readonly released: boolean;
-  /** The shard holds nothing. */
+  /** True if the shard holds no records. */
   readonly empty: boolean;
 }
 
 export type PlannedChange =
   | CommandOf<"changeView">
   | CommandOf<"setTransfer">
-  /** Ask the primary to stop answering in this view, so that another may lead. */
+  /** Asks the primary to stop serving this view, so that another member may lead. */
   | { readonly type: "release"; shard: number; view: number; primary: BrickNumber }
-  /** No complete member answers: merge what these bricks hold. */
+  /** No complete member is reachable, so the logs of these bricks must be merged. */
   | { readonly type: "recover"; shard: number; view: number; bricks: readonly BrickNumber[] };
 
 interface Planning {
@@ -78,13 +81,13 @@ interface Planning {
   readonly input: PlanInput;
   /** How many replicas a shard should have. */
   wantedOf(number: number): number;
-  /** Where replicas of a shard belong when every brick is up. */
+  /** The preferred bricks for a shard when every brick is up. */
   orderOf(number: number): readonly BrickNumber[];
   readonly gateways: ShardGateways;
-  /** Computed on first use, because most plans move no backups. */
+  /** Computed on first use, because most plans move no backup replicas. */
   spread(): BackupSpread;
   readonly leadCounts: LeadCounts;
-  /** Bricks that are out of space, and replaced in their views, as if they were down. */
+  /** Bricks that are out of space. They are replaced in their views as if they were down. */
   readonly leaving: ReadonlySet<BrickNumber>;
   growthLeft: number;
   handoversLeft: number;
@@ -95,11 +98,11 @@ interface DesiredReplicas {
   primary: BrickNumber;
   members: BrickNumber[];
   candidates: BrickNumber[];
-  /** The primary may go on leading, but should hand over. */
+  /** True if the primary can still lead, but should hand over. */
   handsOver: boolean;
 }
 
-/** What should be done now, at most one step per shard. Applying it may lead to further steps. */
+/** The changes to make now, at most one per shard. Applying them may lead to further changes. */
 export function planViews(state: ClusterState, input: PlanInput): PlannedChange[] {
   const planning = beginPlanning(state, input);
   const changes: PlannedChange[] = [];
@@ -110,13 +113,13 @@ export function planViews(state: ClusterState, input: PlanInput): PlannedChange[
   if (!changes.some((change) => change.type === "recover")) {
     changes.push(...planHandovers(planning, changes));
   }
-  // Backups are evened out when there is nothing else to do.
+  // Backup replicas are rebalanced only when there is nothing else to do.
   return changes.length === 0 && input.quiescent ? planSpread(planning) : changes;
 }
 
 /**
- * The candidates beside the primary that a recovery has chosen: bricks that hold something of the
- * shard, and others up to the wanted number. `transfer`: they are sent older records at once.
+ * The candidates to join a recovered shard's primary: bricks that hold part of the shard, then
+ * others up to the wanted number. `transfer` is true if they get the older records immediately.
  */
 export function replicasAfterRecovery(
   state: ClusterState,
@@ -150,7 +153,7 @@ function beginPlanning(state: ClusterState, input: PlanInput): Planning {
     .map((brick) => {
       const { number, capacityBytes } = brick;
       const domain = domainsOf(state).of(number);
-      // A brick that is only full keeps its shards: it may be full one moment and not the next.
+      // Only `isOutOfSpace` lowers the weight, not `full`, which may flap.
       return { number, weight: isOutOfSpace(brick) ? 1 : Math.max(1, capacityBytes), domain };
     });
   let growing = 0;
@@ -203,8 +206,7 @@ function planShard(planning: Planning, number: number, shard: ShardRecord): Plan
 }
 
 /**
- * The replicas that the shard should have, given those it has and the bricks that are up. The
- * primary stays the same.
+ * The replicas that the shard should have next, given the bricks that are up. Keeps the primary.
  */
 function desiredReplicas(
   planning: Planning,
@@ -222,14 +224,14 @@ function desiredReplicas(
       !isDamaged(shard, brick),
   );
   const complete = [...live, ...completed];
-  // A complete replica must go on leading, even on a full brick.
+  // A full brick is kept if it has the only complete replica.
   const left = complete.filter((brick) => !planning.leaving.has(brick));
   const leaves = (brick: BrickNumber) => left.length > 0 && planning.leaving.has(brick);
   const members = sorted(left.length > 0 ? left : complete);
   const staying = members.filter(
     (brick) => !isDraining(state, brick) && !planning.leaving.has(brick),
   );
-  // Damaged members begin again as candidates: what they lack comes from the primary.
+  // Damaged members restart as candidates, and get what they lack from the primary.
   const candidates = [...shard.candidates, ...shard.members].filter(
     (brick) =>
       !members.includes(brick) &&
@@ -245,7 +247,7 @@ function desiredReplicas(
     handsOver: false,
   };
   if (leaves(shard.primary) && !report.released && primaryMayLead(state, shard)) {
-    // It logs new writes until it has handed over.
+    // The leaving primary keeps logging new writes until it has handed over.
     desired.members = sorted([...members, shard.primary]);
     desired.handsOver = true;
   }
@@ -260,7 +262,7 @@ function desiredReplicas(
   const mayLead = !report.released && primaryMayLead(state, shard);
   desired.members = sorted(kept);
   if (mayLead && !kept.includes(shard.primary)) {
-    // It stays a member until it has handed over; the others are enough without it.
+    // The primary is a surplus member, but stays until it has handed over.
     desired.members = sorted([...kept, shard.primary]);
     desired.handsOver = true;
   }
@@ -270,8 +272,8 @@ function desiredReplicas(
 }
 
 /**
- * The bricks that should have the replicas. Members that are all in one failure domain do not wait
- * for a better brick that is away.
+ * The bricks that should hold the replicas. If all members share one failure domain, unavailable
+ * bricks are skipped rather than waited for.
  */
 function idealReplicas(
   planning: Planning,
@@ -284,17 +286,15 @@ function idealReplicas(
   return spreadOverDomains(planning.state, [], able).slice(0, wanted);
 }
 
-/** The bricks on which the shard belongs, best first. */
+/** The preferred bricks for the shard, best first. */
 function orderFor(planning: Planning, number: number, shard: ShardRecord): readonly BrickNumber[] {
   const order = planning.orderOf(number);
   const holders = holdersOf(planning, number, shard, order);
-  return placesFor(planning, number, holders, reportOf(planning.input, number, shard).empty);
+  return rankBricks(planning, number, holders, reportOf(planning.input, number, shard).empty);
 }
 
-/**
- * The pinned bricks of the shard's volumes come first, then the others as their gateways want it.
- */
-function placesFor(
+/** Ranks the pinned bricks of the shard's volumes first, then the others by `ShardGateways`. */
+function rankBricks(
   { state, gateways, orderOf }: Planning,
   number: number,
   holders: readonly BrickNumber[],
@@ -318,18 +318,16 @@ function holdersOf(
   const more = shard.members.length >= wantedOf(number) ? shard.candidates : [];
   const gateway = gateways.of(number, shard.members);
   if (more.length > 0 && gateway !== null && shard.members.includes(gateway.brick)) {
-    // There is one backup too many: the brick with the most replicas loses it.
+    // There is one backup replica too many, so the most loaded brick loses its replica.
     return spread().ranked(number, replicasOf(shard));
   }
-  // A brick that is away for a moment keeps its place before its stand-ins. And a replica that a
-  // whole shard has begun is completed.
+  // A brick that is briefly down ranks above its substitutes. A candidate of a fully replicated
+  // shard is kept, so that its transfer completes.
   const groups = [whole.members, shard.members, more];
   return groups.flatMap((group) => order.filter((brick) => group.includes(brick)));
 }
 
-/**
- * Candidates for a shard with too few members: those it had, those that return, then fresh ones.
- */
+/** Candidates for an under-replicated shard: current ones, then returning bricks, then new ones. */
 function chooseCandidates(
   planning: Planning,
   number: number,
@@ -350,12 +348,13 @@ function chooseCandidates(
   for (const brick of chainBricks(state.shards[number]!)) {
     if (mayJoin(planning, brick) && fits(brick)) chosen.push(brick);
   }
-  // Prefer bricks with space, then full ones, then those not heard now. The last are needed too: a
-  // view may lack replicas only if the state says that bricks are gone. Until such a brick is
-  // heard, or known to be down, nothing commits.
+  // Prefer bricks with space, then full ones, then those without a recent keepalive. The last are
+  // needed because a view may lack replicas only if the state shows that bricks are down. Nothing
+  // commits until such a brick responds or is marked down.
   const heard = order.filter((brick) => mayJoin(planning, brick));
   const spacious = heard.filter((brick) => !isOutOfSpace(brickOf(state, brick)));
-  // The writes of this view must outlive the loss of a failure domain, even if that takes one more.
+  // This view's writes must survive the loss of a failure domain, even if that takes an extra
+  // replica.
   for (const brick of spacious) {
     const replicas = [...staying, ...chosen];
     if (!areTogether(state, replicas, wanted)) break;
@@ -368,16 +367,16 @@ function chooseCandidates(
   return sorted(chosen);
 }
 
-/**
- * Adds a replica to a fully replicated shard where the shard belongs, for a few shards at a time.
- */
+/** Adds a replica on a preferred brick to a fully replicated shard, a few shards at a time. */
 function addReplica(
   planning: Planning,
   desired: DesiredReplicas,
   ideal: readonly BrickNumber[],
   report: ShardReport,
 ): void {
-  const missing = ideal.find((one) => !desired.members.includes(one) && mayGrow(planning, one));
+  const missing = ideal.find(
+    (brick) => !desired.members.includes(brick) && mayGrow(planning, brick),
+  );
   if (missing === undefined) return;
   if (!report.empty) {
     if (planning.growthLeft === 0) return;
@@ -399,7 +398,7 @@ function nextStep(
   const settled =
     isFullyReplicated(shard, planning.wantedOf(number)) &&
     (shard.chain.length > 0 || awaitsInVain(state, number));
-  // A damaged candidate must start over, and replicas start with a view.
+  // A damaged candidate must start over, and a replica can start only with a new view.
   const anew = shard.damaged.length > 0 || shard.interrupted;
   if (!mayLead || !sameReplicas(shard, desired) || settled || anew) {
     assert(desired.members.includes(desired.primary));
@@ -427,8 +426,8 @@ function nextStep(
 }
 
 /**
- * Older records are copied at once, unless a fresh candidate stands in for a brick that is expected
- * back. That brick has them already, so copying waits for `transferAfterMs`.
+ * Older records are copied at once, unless a new candidate substitutes for a brick that is expected
+ * back. That brick already has them, so copying waits for `transferAfterMs`.
  */
 function isTransferDue(
   planning: Planning,
@@ -447,9 +446,9 @@ function isTransferDue(
   if (returning) return true;
   const absent = chainBricks(shard).some((brick) => {
     const record = brickOf(state, brick);
-    // It is back, and joins as soon as it is heard.
+    // The brick is back, and will join as soon as its keepalive arrives.
     if (isReachable(record)) return !input.heard.has(brick);
-    // A brick that drains gives its replica up even if it returns.
+    // A draining brick is not waited for: it gives up its replica even if it returns.
     return record?.status === "down";
   });
   if (!absent) return true;
@@ -457,8 +456,8 @@ function isTransferDue(
 }
 
 /**
- * The member that should lead because it serves the shard's volumes: a small write then needs no
- * message to its primary and back. null when no member serves any.
+ * The member that is the gateway of the shard's volumes, or null. Making it the primary saves small
+ * writes a round trip.
  */
 function gatewayAmong(
   { gateways }: Planning,
@@ -496,7 +495,7 @@ function planHandovers(planning: Planning, changes: readonly PlannedChange[]): P
   return handovers;
 }
 
-/** Starts the replicas that spread backups more evenly, for one volume at a time. */
+/** Adds the candidates that rebalance backup replicas, for one volume at a time. */
 function planSpread(planning: Planning): PlannedChange[] {
   const { state, wantedOf, growthLeft } = planning;
   const spread = planning.spread();
@@ -504,7 +503,7 @@ function planSpread(planning: Planning): PlannedChange[] {
     if (!mayJoin(planning, to) || brickOf(state, to)!.full) return false;
     const { members } = state.shards[number]!;
     const holders = spread.ranked(number, [...members, to]);
-    const ideal = placesFor(planning, number, holders, false).slice(0, wantedOf(number));
+    const ideal = rankBricks(planning, number, holders, false).slice(0, wantedOf(number));
     return ideal.includes(to) && members.every((brick) => brick === from || ideal.includes(brick));
   });
   if (move === null) return [];
@@ -547,12 +546,12 @@ function primaryMayLead(state: ClusterState, shard: ShardRecord): boolean {
   return isLed(state, shard) && !isDamaged(shard, shard.primary);
 }
 
-/** As many complete members as wanted, and none catching up. */
+/** Whether the shard has as many complete members as wanted, and no candidate catching up. */
 function isFullyReplicated(shard: ShardRecord, wanted: number): boolean {
   return shard.candidates.length === 0 && shard.members.length >= wanted;
 }
 
-/** Whether the brick may join a view: it is reachable, and this leader has heard it. */
+/** Whether the brick may join a view: it is reachable and has sent this leader a keepalive. */
 function mayJoin({ state, input }: Planning, number: BrickNumber): boolean {
   return isReachable(brickOf(state, number)) && input.heard.has(number);
 }

@@ -12,7 +12,7 @@ function stateOf(machines: string, racks = ""): ClusterState {
   return withLayout(new TestCluster(machines.length, 1).state, machines, racks);
 }
 
-/** The voters once nothing is left to change, beginning with the first bricks. */
+/** The final voters after all planned changes, starting with the first `voterCount` bricks. */
 function settled(state: ClusterState, voterCount: number): readonly number[] {
   const bricks = Object.values(state.bricks).map(({ number }) => number);
   let members: Configuration = {
@@ -34,7 +34,7 @@ function hasHalf(layout: string, voters: readonly number[]): boolean {
   return [...groups.values()].some(({ length }) => 2 * length >= voters.length);
 }
 
-test("with three machines or racks, none keeps half of the votes", () => {
+test("with three or more machines or racks, none ends up with half of the votes", () => {
   const layouts = fc.array(fc.constantFrom(..."aaabbcde"), { minLength: 3, maxLength: 9 });
   const rackOfMachine = fc.array(fc.constantFrom(..."xyz"), { minLength: 5, maxLength: 5 });
   const property = fc.property(
@@ -43,7 +43,7 @@ test("with three machines or racks, none keeps half of the votes", () => {
     fc.constantFrom(1, 3, 5),
     (letters, rackOf, voterCount) => {
       const machines = letters.join("");
-      const racks = letters.map((one) => rackOf?.["abcde".indexOf(one)] ?? "").join("");
+      const racks = letters.map((letter) => rackOf?.["abcde".indexOf(letter)] ?? "").join("");
       const voters = settled(stateOf(machines, racks), voterCount);
       assert.ok([3, 5].includes(voters.length));
       for (const layout of [machines, racks]) {
@@ -54,13 +54,13 @@ test("with three machines or racks, none keeps half of the votes", () => {
   fc.assert(property, { numRuns: 150, seed: 44 });
 });
 
-test("five bricks vote where that is safe, or where nothing is", () => {
+test("five bricks vote unless only a smaller set would survive the loss of a machine", () => {
   for (const machines of ["aaabbcc", "aaaaa", "aaabb", "aaaabbbbc"]) {
     assert.equal(settled(stateOf(machines), 1).length, 5, machines);
   }
 });
 
-test("no vote moves while a voter is away", () => {
+test("voters are not rebalanced while a voter is down", () => {
   const cluster = new TestCluster(7, 1);
   cluster.down(4);
   cluster.down(5);

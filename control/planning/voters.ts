@@ -22,9 +22,9 @@ export interface VoteSpread {
 }
 
 /**
- * No failure domain should have half of the votes. That takes three domains, and may take fewer
- * voters: five cannot be divided between three machines with three, one and one brick. If racks are
- * too few, the votes are divided between machines at least.
+ * No failure domain should have half of the votes. That needs three domains, and may need fewer
+ * voters: five cannot be split safely over machines with three, one and one brick. With too few
+ * racks, the votes are at least spread over machines.
  */
 export function voteSpread(state: ClusterState, bricks: readonly BrickNumber[]): VoteSpread {
   const { levels } = domainsOf(state);
@@ -40,17 +40,16 @@ export function voteSpread(state: ClusterState, bricks: readonly BrickNumber[]):
   return { wanted: 1, domainOf: levels[0] };
 }
 
-/** The votes that a failure domain may have, so that the others are a majority. */
+/** The most votes that one failure domain may have, so that the others remain a majority. */
 function votesMax(wanted: number): number {
   return (wanted - 1) / 2;
 }
 
 /**
- * The next change that brings Raft's configuration in line with the bricks: all are members, the
- * right number votes, and none that was given up or removed. A voter that is only down keeps its
- * vote, because it returns with its log. A draining one keeps it until another brick has taken it,
- * or its data has moved: as long as two of three bricks hold everything between them, they must be
- * able to elect a leader without the third.
+ * The next change to Raft's configuration. The goal is that every brick is a member, the right
+ * number vote, and no failed or removed brick votes. A voter that is only down keeps its vote,
+ * because it returns with its log. A draining voter keeps it until it is replaced or its data have
+ * moved: while two of three bricks hold all data, they must be able to elect a leader alone.
  */
 export function planVoters(
   state: ClusterState,
@@ -75,8 +74,8 @@ export function planVoters(
   const votesBeside: Votes = (brick, of = domainOf) =>
     fit.filter((voter) => of(voter) === of(brick)).length;
   const next = nextVoter(state, members, votesBeside);
-  // Add a new voter before an old one goes, so that there are never too few. When there are as many
-  // as allowed, one that was given up or leaves makes space first.
+  // Promote before demoting, so that there are never too few voters. At the voter limit, a failed
+  // or draining voter is demoted first.
   const isShort = fit.length < wanted && next !== null;
   const hasSpace = members.voters.length < raftLimits.votersMax;
   if (isShort && hasSpace) return { type: "promote", brick: next };
@@ -85,8 +84,8 @@ export function planVoters(
     return { type: "demote", brick: surplusVoter(state, leaving, votesBeside) };
   }
   if (fit.length > wanted) return { type: "demote", brick: surplusVoter(state, fit, votesBeside) };
-  // A vote moves to another domain in two steps. In between the number of voters is even, and one
-  // that is away might be one too many.
+  // Moving a vote to another domain takes two steps. The number of voters is even in between, so
+  // all must be reachable.
   const mayMove = wanted > 1 && members.voters.every((voter) => isReachable(state.bricks[voter]));
   const isCrowded = fit.some((voter) => votesBeside(voter) > votesMax(wanted));
   if (mayMove && isCrowded && next !== null && votesBeside(next) < votesMax(wanted)) {
@@ -107,15 +106,15 @@ export function voterCommands(state: ClusterState, { voters }: Configuration): C
     .map(({ number, voter }) => ({ type: "setVoter", number, voter: !voter }));
 }
 
-/** A failed brick stays a learner: if it returns, it must learn that it was given up. */
+/** A failed brick stays a learner, so that it learns of its status if it returns. */
 function isMember(brick: BrickRecord): boolean {
   return brick.status !== "removed";
 }
 
-/** The voters in a brick's failure domain; by default at the level at which votes are divided. */
+/** Counts the voters in a brick's failure domain, by default at the level of `voteSpread`. */
 type Votes = (brick: BrickNumber, domainOf?: DomainOf) => number;
 
-/** The learner to promote: one that answers, from the domain with the fewest votes. */
+/** The learner to promote: one that is up, in the domain with the fewest votes. */
 function nextVoter(
   state: ClusterState,
   { voters, learners }: Configuration,
@@ -127,16 +126,14 @@ function nextVoter(
   return able.sort(byVotes(state, votesBeside))[0] ?? null;
 }
 
-/**
- * The voter to spare: one that is away, else the newest brick of the domain with the most votes.
- */
+/** The voter to demote: an unreachable one, else the newest in the domain with the most votes. */
 function surplusVoter(
   state: ClusterState,
   voters: readonly BrickNumber[],
   votesBeside: Votes,
 ): BrickNumber {
-  const away = voters.find((voter) => !isReachable(state.bricks[voter]));
-  return away ?? voters.toSorted(byVotes(state, votesBeside)).at(-1)!;
+  const unreachable = voters.find((voter) => !isReachable(state.bricks[voter]));
+  return unreachable ?? voters.toSorted(byVotes(state, votesBeside)).at(-1)!;
 }
 
 function byVotes(state: ClusterState, votesBeside: Votes) {

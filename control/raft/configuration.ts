@@ -53,7 +53,9 @@ export function forcedConfiguration(
   self: BrickNumber,
   { survivors, lost }: { survivors: readonly BrickNumber[]; lost: readonly BrickNumber[] },
 ): Configuration {
-  const all = new Set([...(before.expelled ?? []), ...lost].filter((brick) => brick <= brickNumberMax));
+  const all = new Set(
+    [...(before.expelled ?? []), ...lost].filter((brick) => brick <= brickNumberMax),
+  );
   // Beyond the limit, the bricks that were expelled longest ago are forgotten.
   const expelled = [...all].slice(-raftLimits.membersMax).sort((a, b) => a - b);
   return { voters: [self], learners: without(survivors, self).sort((a, b) => a - b), expelled };

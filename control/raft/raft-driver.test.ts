@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { SimWorld } from "../../test/sim/host/sim-host.ts";
 import { RaftNode } from "./raft-driver.ts";
 
-/** A machine whose state is the list of the commands applied. */
+/** A brick whose state machine is the list of applied commands. */
 class Brick {
   applied: string[] = [];
   indexes: number[] = [];

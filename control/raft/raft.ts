@@ -269,7 +269,12 @@ function applyCommitted(raft: Raft): void {
 function announceRole(raft: Raft): void {
   const { announcedRole: announced, term, leader } = raft;
   const leads = raft.role.name === "leader";
-  if (announced.leads === leads && announced.leader === leader && (!leads || announced.term === term)) return;
+  if (
+    announced.leads === leads &&
+    announced.leader === leader &&
+    (!leads || announced.term === term)
+  )
+    return;
   raft.announcedRole = { leads, term, leader };
   raft.effects.push({ type: "roleChanged", leads, term, leader });
 }

@@ -16,7 +16,7 @@ import { uuid } from "../state/testing/test-cluster.ts";
 
 const clusterId = uuid(1000);
 
-/** Stands in for Raft: a single log, and a leader that needs a majority of the voters. */
+/** A fake Raft: one shared log, and a leader that needs a majority of the voters. */
 class LogOracle {
   readonly world: SimWorld;
   readonly log: Buffer[] = [];
@@ -32,7 +32,7 @@ class LogOracle {
     this.#round();
   }
 
-  /** Alive and able to reach a majority of the voters. */
+  /** Whether the brick is running and can reach a majority of the voters. */
   hasQuorum(brick: BrickNumber): boolean {
     const { voters } = this.members;
     if (!this.nodes.has(brick)) return false;
@@ -52,7 +52,7 @@ class LogOracle {
     }
   }
 
-  /** Followers learn of commits late, each in its own time. */
+  /** Each follower learns of commits after its own random delay. */
   #follow(node: OracleNode): void {
     const { brick } = node;
     if (this.leader === 0 || this.nodes.get(brick) !== node) return;
@@ -78,7 +78,7 @@ class OracleNode implements RaftPort {
   readonly brick: BrickNumber;
   readonly #oracle: LogOracle;
   readonly #callbacks: RaftCallbacks;
-  /** What it believes; it may have been deposed. */
+  /** Whether this node believes that it leads. It may already have been deposed. */
   #leads = false;
   #applied = 0;
 
@@ -174,7 +174,7 @@ class OracleNode implements RaftPort {
   }
 }
 
-/** Replicas without content: a candidate is complete as soon as copying to it is allowed. */
+/** Fake map replicas without data: a candidate is complete as soon as its transfer is allowed. */
 class EmptyMap implements MapControl {
   state: ClusterState | null = null;
   readonly brick: BrickNumber;
@@ -236,18 +236,18 @@ export function addressesOf(number: BrickNumber) {
   return { peer: `${host}:1`, portal: `${host}:2`, api: `${host}:3` };
 }
 
-/** Bricks under real control, without data. */
+/** Simulated bricks with the real control plane, a fake Raft and no data. */
 export class ControlCluster {
   readonly world: SimWorld;
   readonly oracle: LogOracle;
   readonly bricks = new Map<BrickNumber, Brick>();
   readonly #boots = new Map<BrickNumber, number>();
-  /** What every brick reports. */
+  /** Whether every brick reports itself full. */
   full = false;
   readonly changed = new Set<string>();
-  /** Volumes that no snapshot can be taken of now. */
+  /** Volumes whose snapshots currently fail. */
   readonly stuck = new Set<string>();
-  /** By how much the bricks' wall clocks were set forward. */
+  /** How far the bricks' wall clocks have been set forward. */
   wallAheadMs = 0;
 
   constructor(seed: number) {
@@ -388,7 +388,7 @@ export class ControlCluster {
     await this.world.runUntil(() => this.oracle.members.voters.length === 3, 5000);
   }
 
-  /** Whether the brick may answer for the shard, by its own state and lease. */
+  /** Whether the brick may serve the shard as primary, according to its own state and lease. */
   mayAnswer(number: BrickNumber, shard: number): boolean {
     const { control, map } = this.bricks.get(number)!;
     const record = control.state().shards[shard];

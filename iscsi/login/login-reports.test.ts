@@ -63,7 +63,9 @@ test("a refused login is logged with its initiator name, control characters esca
 
 test("two hosts that share an initiator name are reported, a repeated login is not", () => {
   const reports: SharedName[] = [];
-  const portalGroup = testPortalGroup(directory(), null, { onNameShared: (shared) => reports.push(shared) });
+  const portalGroup = testPortalGroup(directory(), null, {
+    onNameShared: (shared) => reports.push(shared),
+  });
   const logInFrom = (address: string) =>
     assert.equal(statusOf(new TestInitiator(portalGroup, address).login({ target })), 0);
   logInFrom("192.0.2.8");

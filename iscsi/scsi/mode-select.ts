@@ -93,7 +93,8 @@ function decodeList(unit: LogicalUnit, list: Buffer, descriptors: Descriptors): 
     if (end > list.length) return wrong(sense.parameterListLength);
     const body = list.subarray(bodyStart, end);
     const position = findUnchangeableBit(page, unit, body);
-    if (position !== null) return wrong(invalidFieldInParameters(bodyStart + position.byte, position.bit));
+    if (position !== null)
+      return wrong(invalidFieldInParameters(bodyStart + position.byte, position.bit));
     mode = applyPage(mode, page, body);
     at = end;
   }

@@ -223,7 +223,11 @@ function sessionState({ portalGroup }: Scene): SessionState {
 function openScene(): Scene {
   const volume = new MemoryVolume("disk", 1 << 20);
   const portalGroup = testPortalGroup(memoryDirectory([volume]));
-  const scene: Scene = { portalGroup, initiator: new TestInitiator(portalGroup), completeWrite: () => {} };
+  const scene: Scene = {
+    portalGroup,
+    initiator: new TestInitiator(portalGroup),
+    completeWrite: () => {},
+  };
   volume.write = () =>
     new Promise((resolve) => {
       scene.completeWrite = () => resolve({ ok: true });

@@ -8,7 +8,7 @@ export const commandMutants: readonly Mutant[] = [
       file: "control/membership/proposals.ts",
       text: "    if (!readBack.ok) {\n",
       instead: "    if (!readBack.ok && envelope.leader === undefined) {\n",
-      scenario: "what a brick says of itself is checked before the leader commits it",
+      scenario: "a brick's announcement is validated before the leader commits it",
     },
   ]),
   ...inFile("control/state/any-command.test.ts", [

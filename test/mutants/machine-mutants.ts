@@ -94,7 +94,7 @@ export const machineMutants: readonly Mutant[] = [
       file: "control/planning/voters.ts",
       text: "wanted > 1 && members.voters.every(",
       instead: "wanted > 1 && members.voters.some(",
-      scenario: "no vote moves while a voter is away",
+      scenario: "voters are not rebalanced while a voter is down",
     },
   ]),
   ...inFile("brick/upkeep/gc/mark-page.test.ts", [

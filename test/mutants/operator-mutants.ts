@@ -102,7 +102,7 @@ export const operatorMutants: readonly Mutant[] = [
       file: "control/planning/schedule-planner.ts",
       text: "snapshot.scheduled).reverse();",
       instead: "snapshot.scheduled).sort((a, b) => b.takenMs - a.takenMs);",
-      scenario: "snapshots from a clock that was ahead do not push the newest ones out",
+      scenario: "snapshots dated in the future do not expire the newest ones",
     },
   ]),
   ...inFile("control/api/accounts/certificates.test.ts", [

@@ -56,7 +56,7 @@ export const pinMutants: readonly Mutant[] = [
       file: "control/planning/view-planner.ts",
       text: "if (pins.length === 0) return order;",
       instead: "if (pins.length < 9) return order;",
-      scenario: "the pinned brick gets a replica of the volume's shards, beside the gateway",
+      scenario: "the pinned brick and the gateway both hold a replica of the volume's shards",
     },
     {
       name: "the map forgets a pinned brick that is away",
@@ -64,7 +64,7 @@ export const pinMutants: readonly Mutant[] = [
       text: "return chain.length === 0 && holdsReplica(shard, brick) ? [{ brick, view: oldest.view }] : [];",
       instead: "return [];",
       scenario:
-        "a pinned brick that is away for long is awaited, and returns with the records that it has",
+        "a pinned brick that is down for long is replaced, and rejoins its shards on return",
     },
   ]),
   ...inFile("control/state/pin-commands.test.ts", [

@@ -74,7 +74,8 @@ export const raftMutants: readonly Mutant[] = [
       file: "control/raft/raft-state.ts",
       text: "  return raft.healing === null;\n",
       instead: "  return raft.self > 0;\n",
-      scenario: "Healing: a server that may have lost entries neither votes nor stands for election",
+      scenario:
+        "Healing: a server that may have lost entries neither votes nor stands for election",
     },
     {
       name: "a Raft learner votes before it has the log",
@@ -90,8 +91,7 @@ export const raftMutants: readonly Mutant[] = [
       file: "control/raft/raft.ts",
       text: "if (index <= raft.commitIndex || raft.log.termAt(index) !== raft.term) return;",
       instead: "if (index <= raft.commitIndex) return;",
-      scenario:
-        "Leaders: an entry of an earlier term commits only with one of this term (5.4.2)",
+      scenario: "Leaders: an entry of an earlier term commits only with one of this term (5.4.2)",
     },
   ]),
   ...inFile("control/raft/raft-store.test.ts", [

@@ -8,21 +8,22 @@ export const shardPlaceMutants: readonly Mutant[] = [
       file: "control/planning/shard-gateways.ts",
       text: "const settled = gateway.isStable || isEmpty || holders.includes(gateway.brick);",
       instead: "const settled = true;",
-      scenario: "written shards move to a new gateway only after it has served for long",
+      scenario: "non-empty shards move to a new gateway only once the attachment is stable",
     },
     {
       name: "small writes fill the two bricks of their shard",
       file: "control/planning/shard-gateways.ts",
       text: "return isCrowded(brick, this.#usedShare, isHolder ? crowdedHolder : crowdedOther);",
       instead: "return brick.full;",
-      scenario: "shards leave crowded bricks, even the gateway, and return once all are as full",
+      scenario: "shards leave much fuller bricks, even the gateway, and return once usage is even",
     },
     {
       name: "a replica that is being added to a whole shard is dropped again",
       file: "control/planning/view-planner.ts",
       text: "const more = shard.members.length >= wantedOf(number) ? shard.candidates : [];",
       instead: "const more: BrickNumber[] = [];",
-      scenario: "a new volume's gateway leads all its shards, which share one backup brick",
+      scenario:
+        "a new volume's gateway leads all its shards, with all backup replicas on one brick",
     },
   ]),
   ...inFile("control/planning/backup-spread.test.ts", [
@@ -31,35 +32,37 @@ export const shardPlaceMutants: readonly Mutant[] = [
       file: "control/planning/view-planner.ts",
       text: "const groups = [whole.members, shard.members, more];",
       instead: "const groups = [shard.members, more];",
-      scenario: "reboots move nothing, even when backups take over for good",
+      scenario: "reboots move no replicas, even when gateways fail over permanently",
     },
     {
       name: "backups move as soon as the cluster is quiescent",
       file: "control/planning/view-planner.ts",
       text: "return changes.length === 0 && input.quiescent ? planSpread(planning) : changes;",
       instead: "return changes.length === 0 ? planSpread(planning) : changes;",
-      scenario: "backups move after long quiescence, and any disturbance restarts the wait",
+      scenario:
+        "backup replicas move only after long quiescence, and a disturbance resets the wait",
     },
     {
       name: "a quick restart does not restart the wait",
       file: "control/membership/quiescence.ts",
       text: "return period?.bootSum === bootSum ? period : { sinceMs: nowMs, bootSum };",
       instead: "return period ?? { sinceMs: nowMs, bootSum };",
-      scenario: "backups move after long quiescence, and any disturbance restarts the wait",
+      scenario:
+        "backup replicas move only after long quiescence, and a disturbance resets the wait",
     },
     {
       name: "backups are spread without counting primaries",
       file: "control/planning/backup-spread.ts",
       text: "    for (const brick of members) {\n",
       instead: "    for (const brick of members.filter((member) => member !== primary)) {\n",
-      scenario: "reboots move nothing, even when backups take over for good",
+      scenario: "reboots move no replicas, even when gateways fail over permanently",
     },
     {
       name: "a backup moves to a brick with fewer, even without a gain",
       file: "control/planning/backup-spread.ts",
       text: "return this.#shareWith(family, to) <= without;",
       instead: "return without >= 0;",
-      scenario: "a backup does not move if that only swaps which brick has more",
+      scenario: "a backup replica does not move if that would only reverse the imbalance",
     },
     {
       name: "a replacement backup is dropped while it is being built",
@@ -67,21 +70,22 @@ export const shardPlaceMutants: readonly Mutant[] = [
       text: "if (more.length > 0 && gateway !== null && shard.members.includes(gateway.brick)) {",
       instead:
         "if (more.length < 0 && gateway !== null && shard.members.includes(gateway.brick)) {",
-      scenario: "a backup leaves when the other is complete, and writes are on both until then",
+      scenario: "a backup replica is dropped only once its replacement has caught up",
     },
     {
       name: "a volume keeps its backups divided after a reboot",
       file: "control/planning/backup-spread.ts",
       text: "      if (move !== null) return move;\n",
       instead: "      if (move !== null && move.shards.length === 0) return move;\n",
-      scenario: "a reboot during a move ends it and starts no other; it is completed later",
+      scenario:
+        "a reboot interrupts a replica move without starting another, and it completes later",
     },
     {
       name: "a backup moves into its gateway's failure domain",
       file: "control/planning/view-planner.ts",
       text: "return ideal.includes(to) && members.every((brick) => brick === from || ideal.includes(brick));",
       instead: "return ideal.length > 0;",
-      scenario: "a backup moves to another failure domain than the gateway's, or not at all",
+      scenario: "a backup replica never moves into the gateway's failure domain",
     },
   ]),
 ];

@@ -84,7 +84,7 @@ export const snapshotMutants: readonly Mutant[] = [
       file: "control/planning/schedule-planner.ts",
       text: "  for (const [uuid, newestFirst] of byVolume) {\n",
       instead: "  for (const [uuid, newestFirst] of [...byVolume].slice(0, 1)) {\n",
-      scenario: "a snapshot of several volumes stays while one of them needs it",
+      scenario: "a snapshot of several volumes is kept while any volume's retention needs it",
     },
   ]),
   ...inFile("control/planning/journal-planner.test.ts", [
@@ -93,7 +93,7 @@ export const snapshotMutants: readonly Mutant[] = [
       file: "control/state/journal-commands.ts",
       text: "  const nowMs = state.clusterTimeMs;\n  const clusterS = Math.floor(nowMs / 1000);\n",
       instead: "  const nowMs = state.wallTimeMs;\n  const clusterS = Math.floor(nowMs / 1000);\n",
-      scenario: "a wrong wall clock takes nothing from a journal",
+      scenario: "a jump of the wall clock deletes no recovery points",
     },
   ]),
 ];

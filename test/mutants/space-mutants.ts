@@ -220,7 +220,7 @@ export const spaceMutants: readonly Mutant[] = [
       file: "control/membership/membership.ts",
       text: "    isSpaceComing(state.spaceFreed, clusterTimeMs, true) ||\n",
       instead: "",
-      scenario: "the time is noted while writes may wait for the space of a destroyed volume",
+      scenario: "cluster time is committed while writes may wait for a destroyed volume's space",
     },
   ]),
 ];

@@ -3,7 +3,7 @@ import { emptyModel, type Model, transferAfterMs, writeAll } from "./planner-mod
 
 export const span = 4;
 
-/** A cluster of two bricks on which the volumes were made and written, then grown to `bricks`. */
+/** Creates and writes the volumes on two bricks, then grows the cluster to `bricks`. */
 export function grownModel(bricks: number, volumes: number): Model {
   const cluster = emptyModel(2, volumes * span, span);
   for (let at = 0; at < volumes; at += 1) cluster.attach(`v${at}`, (at % 2) + 1);
@@ -41,8 +41,8 @@ export function moved(cluster: Model, before: readonly (readonly number[])[]): n
 }
 
 /**
- * Carries out plans until there are none, which moves the replicas of at most one volume. Returns
- * how many shards' replicas moved.
+ * Runs the planner until it is idle, and checks that at most one volume's replicas moved. Returns
+ * the number of shards that moved.
  */
 function settle(cluster: Model): number {
   const before = membersOf(cluster);
@@ -53,7 +53,7 @@ function settle(cluster: Model): number {
   return shards.length;
 }
 
-/** Lets quiet time pass until nothing moves any more. Returns the number of moves. */
+/** Advances time without faults until no replica moves any more. Returns the number of moves. */
 export function rest(cluster: Model, limit: number): number {
   for (let moves = 0; moves <= limit; moves += 1) {
     if (settle(cluster) > 0) continue;

@@ -17,8 +17,8 @@ import {
 export const transferAfterMs = 60_000;
 
 /**
- * A cluster whose replicas are sets of ops, to check plans against: an op commits on every member
- * and candidate of the view at once, and only a cut log loses ops.
+ * A model for checking the planner, in which each replica is a set of ops. An op commits atomically
+ * on every member and candidate of the view, and only a truncated log loses ops.
  */
 export class Model extends TestCluster {
   nowMs = 1;
@@ -27,12 +27,12 @@ export class Model extends TestCluster {
   readonly held: Map<number, Set<number>>[];
   /** Per shard and brick: the newest view that the replica has begun, and the op it began at. */
   readonly begun: Map<number, { view: number; op: number }>[];
-  /** Per shard and brick: the view that the replica has promised to begin, or a later one. */
+  /** Per shard and brick: the newest view that the replica has promised. */
   readonly promised: Map<number, number>[];
   readonly released = new Set<number>();
   /** Per shard, the last view for which reports were made. */
   readonly #reported = new Map<number, number>();
-  /** Volumes that have been served by the same brick for long. */
+  /** Volumes whose gateway counts as stable. */
   readonly stableVolumes = new Set<string>();
   #quiescence: Quiescence | null = null;
 
@@ -95,7 +95,7 @@ export class Model extends TestCluster {
     return { nowMs, transferAfterMs, heard, reports, stableVolumes, quiescent };
   }
 
-  /** Lets primaries copy to candidates where they may. */
+  /** Copies older ops from primaries to candidates, in views that allow the transfer. */
   transfer(): void {
     for (const [number, shard] of this.state.shards.entries()) {
       const primary = this.state.bricks[shard.primary]!;
@@ -148,7 +148,7 @@ export class Model extends TestCluster {
     }
   }
 
-  /** The rule of docs/replication.md over what the reachable bricks of the chain hold. */
+  /** Applies the recovery rule of docs/replication.md to the reachable bricks of the chain. */
   recover(number: number): boolean {
     const shard = this.state.shards[number]!;
     const bricks = chainBricks(shard).filter((brick) => this.state.bricks[brick]!.reachable);
@@ -189,7 +189,7 @@ export class Model extends TestCluster {
     return true;
   }
 
-  /** The volume, made when it is not there, is served by that brick from now on. */
+  /** Attaches the volume to the brick, and creates it first if necessary. */
   attach(name: string, brick: number): void {
     const id = uuid(Number.parseInt(name, 36));
     if (this.state.volumes[name] === undefined) {
@@ -206,14 +206,14 @@ export class Model extends TestCluster {
     this.ok({ type: "attach", uuid: id, brick, boot, expectEpoch, by: asked });
   }
 
-  /** The brick's file system fills up, or has space again. */
+  /** Marks the brick's file system as full or not full. */
   setFull(number: number, full: boolean): void {
     const { capacityBytes, usedBytes } = this.state.bricks[number]!;
     const space = { capacityBytes, usedBytes, full, pressure: { ...noPressure, outOfSpace: full } };
     this.ok({ type: "brickSpace", number, ...space, health: noHealth });
   }
 
-  /** The brick reports this share of its capacity as used. */
+  /** Makes the brick report this share of its capacity as used. */
   fill(number: number, share: number): void {
     const { capacityBytes } = this.state.bricks[number]!;
     const space = { capacityBytes, usedBytes: Math.floor(capacityBytes * share), full: false };
@@ -275,7 +275,7 @@ export function ledBy(cluster: Model, number: number): number {
   return cluster.state.shards.filter((shard) => shard.primary === number).length;
 }
 
-/** What may happen to a cluster. */
+/** Random cluster events for property tests. */
 export const event = fc.oneof(
   { weight: 6, arbitrary: fc.record({ kind: fc.constant("write" as const), at: fc.nat(3) }) },
   { weight: 3, arbitrary: fc.record({ kind: fc.constant("down" as const), at: fc.nat(4) }) },
@@ -301,7 +301,7 @@ export function happen(cluster: Model, { kind, at }: { kind: string; at: number 
   if (kind === "restart") cluster.announce(brick.number, brick.boot + 1);
   if (kind === "attach" && brick.reachable) cluster.attach(`disk${at % 3}`, brick.number);
   if (kind === "pin") {
-    // It is refused if there is no such volume yet, or if that changes nothing.
+    // `run` tolerates the refusal if the volume does not exist yet or nothing changes.
     cluster.run({ type: "pinVolume", name: `disk${at % 3}`, brick: at < 3 ? null : brick.number });
   }
   if (kind === "stand")
@@ -314,7 +314,7 @@ export function happen(cluster: Model, { kind, at }: { kind: string; at: number 
   if (kind === "plan") cluster.plan();
 }
 
-/** The brick restarts without its newest ops, as far as other bricks of the chain hold them. */
+/** Restarts the brick without its newest ops, provided that other bricks of the chain hold them. */
 function cut(cluster: Model, number: number): void {
   for (const [at, bricks] of cluster.held.entries()) {
     const chain = chainBricks(cluster.state.shards[at]!);
