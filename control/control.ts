@@ -56,9 +56,7 @@ interface ControlOptions {
   readonly bootstrap?: Bootstrap;
   /** Addresses of other bricks, given at join time. Later starts use the saved addresses. */
   readonly seeds?: ReadonlyMap<BrickNumber, string>;
-  /**
-   * True if the store lost the tail of its log, so that its replicas may lack acknowledged writes.
-   */
+  /** True if the store lost its log's tail, so its replicas may lack acknowledged writes. */
   readonly cut: boolean;
   readonly map: MapControl;
   /** The feature levels that this brick supports; by default those of its build. */
@@ -74,9 +72,7 @@ interface ControlOptions {
   readonly takeSnapshot?: TakeSnapshot;
   /** Called after each change of the state, once the network's peers have been updated. */
   onState(state: ClusterState): void;
-  /**
-   * Called when the leader reports that this brick was removed. Its own state may never show that.
-   */
+  /** Called when the leader reports this brick removed. Its own state may never show that. */
   onRemoved?(): void;
   /** Called when the lease is extended. The brick may serve until `untilMs` on the host's clock. */
   onLease(untilMs: number): void;

@@ -82,16 +82,12 @@ interface PendingKeepalive {
   answer(answer: KeepaliveAnswer): void;
 }
 
-/**
- * One term as the Raft leader: grants leases, marks bricks up and down, and changes shard views.
- */
+/** One term as the Raft leader: grants leases, marks bricks up and down, and changes views. */
 export class Leadership {
   readonly #deps: LeaderDeps;
   readonly #tracker: BrickTracker;
   readonly #snapshots: SnapshotKeeper;
-  /**
-   * The cluster time was `atMs` when this brick's clock was `fromMs`. Null until `begin` is done.
-   */
+  /** The cluster time was `atMs` when this brick's clock was `fromMs`. Set by `begin`. */
   #clusterTime: { atMs: number; fromMs: number } | null = null;
   #pending: PendingKeepalive[] = [];
   #answering = false;

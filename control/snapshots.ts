@@ -52,9 +52,7 @@ const tidyEveryMs = 60_000;
 /** Journals scanned per review, so that thousands of recovery points do not stall the leader. */
 const journalsAtOnce = 8;
 
-/**
- * The Raft leader's automatic snapshots: schedules, backup runs, recovery points and their expiry.
- */
+/** The Raft leader's automatic snapshots: schedules, backups, recovery points and expiry. */
 export class SnapshotKeeper {
   readonly #deps: SnapshotKeeperDeps;
   /** Volumes in a snapshot that is being taken. */
@@ -96,10 +94,7 @@ export class SnapshotKeeper {
     if (ids.length > 0) decide({ type: "deleteSnapshots", ids, why: "expired" });
   }
 
-  /**
-   * Drops old recovery points and spare snapshots, unless uncounted garbage may explain the
-   * shortage.
-   */
+  /** Frees space by dropping recovery points and backup snapshots, once garbage is counted. */
   #makeSpace(state: ClusterState): void {
     const { decide, timeMs } = this.#deps;
     const nowMs = timeMs();
@@ -187,9 +182,7 @@ export class SnapshotKeeper {
     });
   }
 
-  /**
-   * Trims the journals of idle volumes. Other journals are trimmed with each new recovery point.
-   */
+  /** Trims the journals of idle volumes. Others are trimmed with each new recovery point. */
   #trimJournals(state: ClusterState): void {
     const all = Object.keys(state.journals);
     const from = all.indexOf(this.#lastScanned) + 1;

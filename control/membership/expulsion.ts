@@ -111,8 +111,7 @@ export class Expulsion {
   async #stop(sender: BrickNumber, body: Buffer): Promise<void> {
     const { host, calls, self, peers } = this.#deps;
     this.#isStopping = true;
-    // Forward the notice, so that other expelled bricks stop too and survivors learn that this one
-    // ran.
+    // Forward the notice, so that other expelled bricks stop and survivors learn that this one ran.
     for (const peer of new Set([sender, ...peers()])) {
       calls.tell(peer, messageType.expelled, [Buffer.from(body)]);
     }

@@ -27,9 +27,7 @@ const shardStatus = z.object({
   empty: z.boolean().optional(),
   /** Set by a replica that cannot trust its data and has stopped serving. */
   damaged: z.boolean().optional(),
-  /**
-   * Set by a primary: the GC epoch in which it has marked every chunk that its shard references.
-   */
+  /** Set by a primary: the GC epoch in which it has marked all chunks of its shard. */
   marked: counter.optional(),
 });
 export type ShardStatus = z.infer<typeof shardStatus>;
@@ -71,9 +69,7 @@ const keepalive = z.object({
       urgent: z.boolean(),
     })
     .optional(),
-  /**
-   * Uuids of volumes written since their newest recovery point, in the shards that the brick leads.
-   */
+  /** Uuids of volumes written since their last recovery point, in shards that the brick leads. */
   changed: z.array(text).max(journalsMax).optional(),
 });
 export type Keepalive = Omit<z.infer<typeof keepalive>, "version">;

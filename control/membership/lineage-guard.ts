@@ -237,8 +237,7 @@ export class LineageGuard implements Network {
     const { boot, lineage } = this.#store!.superblock;
     const { seenMs } = this.#peer(brick);
     let own: Sighting | null = null;
-    // Report ourselves only when checked and leased, so that a stale copy or clone replaces no
-    // sighting.
+    // Send our own state only when checked and leased, so that a copy never replaces a sighting.
     if (this.#isOpenTo(brick) && this.#hasLease()) {
       this.#beat += 1;
       const mark = { start: lineage.starts.at(-1)!.id, progress: this.#counted.progress };
@@ -282,9 +281,7 @@ export class LineageGuard implements Network {
 
   // Verdicts.
 
-  /**
-   * Tells a move from a clone: only a running original is seen again after this process started.
-   */
+  /** Detects a clone: unlike a moved brick, a running original is seen again after this start. */
   #noteElsewhere(witness: BrickNumber, { seen, seenAgoMs }: LineageReport): void {
     const { host, inquiries, address, refuse } = this.#deps;
     const nowMs = host.clock.nowMs();

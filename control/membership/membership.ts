@@ -243,9 +243,7 @@ export function membershipCommands(
   return commands;
 }
 
-/**
- * The command that a keepalive requires immediately: to announce a new boot, or mark a brick up.
- */
+/** The command that a keepalive requires at once: to announce a new boot, or mark a brick up. */
 export function arrivalCommand(
   tracker: BrickTracker,
   state: ClusterState,
@@ -433,9 +431,7 @@ export function drainedBricks(
   return drained;
 }
 
-/**
- * Volumes with an increased copy count that have appeared fully replicated for two lease periods.
- */
+/** Volumes that were given more copies and have appeared fully replicated for two leases. */
 export function completedVolumes(
   { completeSinceMs, timing }: BrickTracker,
   state: ClusterState,

@@ -17,9 +17,7 @@ interface ScheduledSnapshot {
   readonly uuids: readonly string[];
 }
 
-/**
- * A schedule takes one snapshot per its shortest period. One snapshot covers any missed periods.
- */
+/** A schedule takes a snapshot in each of its shortest periods, and one for all missed ones. */
 export function snapshotsDue(state: ClusterState, wallMs: number): ScheduledSnapshot[] {
   const busy = new Set(
     Object.values(state.cuts).flatMap(({ kind, volumes }) =>

@@ -43,9 +43,7 @@ export class ShardGateways {
     this.#usedShare = clusterUsedShare(state);
   }
 
-  /**
-   * The shard's main gateway. Ties go to a brick that holds a replica, then to the oldest brick.
-   */
+  /** The shard's main gateway. Ties go to a brick with a replica, then to the oldest brick. */
   of(shard: number, holders: readonly BrickNumber[]): ShardGateway | null {
     let best: ShardGateway | null = null;
     let bestRank = 0;

@@ -41,9 +41,7 @@ const growthShardsMax = 4;
 /** The most primary handovers, to a gateway or for balancing, in one planning round. */
 export const handoversMax = 4;
 
-/**
- * The Raft leader's soft state: what it knows beyond the cluster state, and may lose at any time.
- */
+/** What the Raft leader knows beyond the cluster state. It may be lost at any time. */
 export interface PlanInput {
   /** The leader's estimate of the cluster's time. */
   readonly nowMs: number;
@@ -205,9 +203,7 @@ function planShard(planning: Planning, number: number, shard: ShardRecord): Plan
   return nextStep(planning, number, shard, desired);
 }
 
-/**
- * The replicas that the shard should have next, given the bricks that are up. Keeps the primary.
- */
+/** The shard's next replicas, given the bricks that are up. The primary stays the same. */
 function desiredReplicas(
   planning: Planning,
   number: number,
@@ -353,8 +349,7 @@ function chooseCandidates(
   // commits until such a brick responds or is marked down.
   const heard = order.filter((brick) => mayJoin(planning, brick));
   const spacious = heard.filter((brick) => !isOutOfSpace(brickOf(state, brick)));
-  // This view's writes must survive the loss of a failure domain, even if that takes an extra
-  // replica.
+  // This view's writes must survive the loss of a failure domain, even with an extra replica.
   for (const brick of spacious) {
     const replicas = [...staying, ...chosen];
     if (!areTogether(state, replicas, wanted)) break;

@@ -167,10 +167,7 @@ export class RaftNode {
     this.#raft = createRaft({ self, loaded, timing: this.#timing, prng, nowMs });
   }
 
-  /**
-   * Resolves when the entry is committed and applied here, or with a fault if it failed or is in
-   * doubt.
-   */
+  /** Resolves when the entry is committed and applied here, has failed, or is in doubt. */
   propose(payload: Buffer): Promise<RaftDone> {
     return this.#begin(this.#waiting, this.#timing.proposalTimeoutMs, (id) => {
       if (this.#proposals.length === 0) {

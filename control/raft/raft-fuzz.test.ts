@@ -50,9 +50,7 @@ interface World {
   readonly loses: boolean;
 }
 
-/**
- * Runs one cluster through seconds of random faults, then a calm phase in which it must recover.
- */
+/** Runs one cluster through random faults, then a calm phase in which it must recover. */
 function runSeed(seed: number): Cluster {
   const chance = new Prng(seed * 7919);
   const all = [1, 2, 3, 4, 5].slice(0, chance.between(1, 5));

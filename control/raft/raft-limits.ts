@@ -71,9 +71,7 @@ export const raftLimits: RaftLimits = {
   membersMax: 1024,
   /** A learner may become a voter when it lacks at most this many committed entries. */
   promotionLagEntriesMax: 256,
-  /**
-   * Messages held until a flush. Beyond this the oldest are dropped, as if the network lost them.
-   */
+  /** Messages held until a flush. Beyond this the oldest are dropped, like lost packets. */
   heldMessagesMax: 4096,
   /** The size of one log file. */
   logFileBytesMax: 8 * MiB,

@@ -141,8 +141,7 @@ function scanFile({ number: file, bytes }: LogFile): Piece[] {
   const closeGap = (toBytes: number) => {
     if (toBytes > gapFrom) pieces.push({ type: "gap", file, fromBytes: gapFrom, toBytes });
   };
-  // Trailing zeros are preallocated space. Records that were zeroed there look like a truncated
-  // file.
+  // Trailing zeros are preallocated space. Records zeroed there look like a truncated file.
   const endBytes = bytes.length - zerosAtEnd(bytes);
   while (at < endBytes) {
     const record = decodeRecord(bytes, { file, offsetBytes: at });
@@ -230,8 +229,7 @@ class LogAssembly {
       const { kind, batch, whole } = record;
       const opens = kind === "begin" && whole;
       if (this.#batch === null ? !opens : batch > this.#batch + 1) this.#gap = true;
-      // The batch's list is damaged, but its record count is intact and shows that records are
-      // missing.
+      // The batch's list is damaged, but its intact record count shows that records are missing.
       if (kind === "begin" && !whole && recordCount(pieces, batch) <= record.index)
         this.#gap = true;
       // Nothing can be missing between two consecutive batches that both list their entries.
@@ -366,9 +364,7 @@ function isSame(a: Hole, b: Hole): boolean {
   return a.index === b.index && a.term === b.term;
 }
 
-/**
- * Whether a leader's snapshot replaced this log, and the server crashed before resetting the log.
- */
+/** Whether a leader's snapshot replaced this log, but a crash prevented the log's reset. */
 function isStale(log: readonly (Entry | Hole)[], { index, term }: Hole): boolean {
   const covered = log.find((entry) => entry.index === index);
   return covered !== undefined && covered.term !== term;

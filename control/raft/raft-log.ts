@@ -109,9 +109,7 @@ export class RaftLog {
     this.#bytes = 0;
   }
 
-  /**
-   * Entries from `fromIndex` up to the limits or the first hole. The first may exceed `bytesMax`.
-   */
+  /** Entries from `fromIndex` up to the limits or a hole. The first may exceed `bytesMax`. */
   slice(
     fromIndex: number,
     limits: { toIndex: number; bytesMax: number; countMax: number },
@@ -133,9 +131,7 @@ export class RaftLog {
   }
 }
 
-/**
- * Entries stay for hours, so they must not pin the buffer of the message or file they came from.
- */
+/** Entries stay for hours, so they must not pin the buffer of their message or file. */
 function kept(entry: Entry): Entry {
   return { ...entry, payload: copyIfPinning(entry.payload) };
 }

@@ -36,9 +36,7 @@ export interface Raft {
   commitIndex: number;
   /** Invariant: appliedIndex <= commitIndex. */
   appliedIndex: number;
-  /**
-   * Configurations with their entries' indexes. The last one is in effect (thesis, section 4.1).
-   */
+  /** Configurations by log index. The last one is in effect (thesis, section 4.1). */
   configurations: { index: number; configuration: Configuration }[];
 
   healing: Healing | null;

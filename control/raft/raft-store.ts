@@ -30,9 +30,7 @@ import {
 import type { HardState, Loaded, PersistEffect, Snapshot } from "./raft-types.ts";
 
 type StoreFault =
-  /**
-   * Both copies of term and vote are damaged, and the server may have voted: it must not rejoin.
-   */
+  /** Both copies of term and vote are damaged. The server may have voted, so it must stay out. */
   { readonly code: "hard_state_lost" };
 
 export interface StoreReport {

@@ -120,9 +120,7 @@ export interface AppendReply {
   readonly type: "appendReply";
   readonly term: number;
   readonly ok: boolean;
-  /**
-   * If ok, the log is durable and matches up to this index. Otherwise the refused previousIndex.
-   */
+  /** If ok, the log is durable and matches up to here. If not, the refused previousIndex. */
   readonly index: number;
   /** If not ok, the follower's last entry that may match the leader's log. */
   readonly hintIndex: number;

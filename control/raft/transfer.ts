@@ -4,9 +4,7 @@ import { startElection } from "./election.ts";
 import { send } from "./outbox.ts";
 import { configurationOf, type Leader, mayStand, type Raft } from "./raft-state.ts";
 
-/**
- * Thesis, section 3.10: the leader stops proposals, catches `to` up, then has it start an election.
- */
+/** Thesis, section 3.10: stops proposals, catches `to` up, then has it start an election. */
 export function takeTransfer(raft: Raft, to: BrickNumber): void {
   const { role } = raft;
   if (role.name !== "leader" || to === raft.self) return;

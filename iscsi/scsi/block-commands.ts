@@ -114,9 +114,7 @@ export function shortDataResult(command: ScsiCommand, wantedBytes: number): Scsi
   return command.dataOutBytes < wantedBytes ? refused(sense.invalidInformationUnit) : null;
 }
 
-/**
- * BYTCHK. 0: only read. 1: compare with the data sent. 3: compare each block with one sent block.
- */
+/** BYTCHK. 0: only read. 1: compare with the data sent. 3: compare each block with one sent. */
 function byteCheck(cdb: Buffer): number {
   return (cdb[1]! >>> 1) & 3;
 }
@@ -180,9 +178,7 @@ async function compareRange(
   return good;
 }
 
-/**
- * The first offset at which `buffers` differ from `data` (repeated, starting at `from`), or null.
- */
+/** The first offset where `buffers` differ from `data` (repeated, from `from` on), or null. */
 export function firstDifference(
   buffers: readonly Buffer[],
   data: Buffer,

@@ -47,9 +47,7 @@ export interface CommandRow {
   /** Determines which reservations of other initiators conflict with the command. */
   readonly kind: ReservationKind | ((cdb: Buffer) => ReservationKind);
   readonly run: (command: ScsiCommand) => ScsiResult | Promise<ScsiResult>;
-  /**
-   * Set for the few commands that also work at a LUN without a unit (SPC-5 §6.6.2, SAM-5 §4.7.4).
-   */
+  /** Set if the command also works at a LUN without a unit (SPC-5 §6.6.2, SAM-5 §4.7.4). */
   readonly runWithoutUnit?: (cdb: Buffer, luns: readonly number[]) => ScsiResult;
   /**
    * How much Data-Out to ask for; 0 for a command that will be refused. `run` must cope with less,

@@ -22,9 +22,7 @@ import {
 } from "./logical-unit.ts";
 import { invalidFieldInCdb, type Sense, scsiStatus, sense, senseKey } from "./sense.ts";
 
-/**
- * EXTENDED COPY (LID1) and RECEIVE COPY RESULTS (SPC-4 §6.4, §6.19). The volumes do the copying.
- */
+/** EXTENDED COPY (LID1) and RECEIVE COPY RESULTS (SPC-4 §6.4, §6.19). Volumes do the copying. */
 
 const copyHeadBytes = 16;
 

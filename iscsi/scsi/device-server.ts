@@ -12,10 +12,7 @@ import { invalidFieldInCdb, type Sense, sanitizeSense, scsiStatus, sense } from 
 
 /** The checks that every command must pass before its own function runs, in order. */
 
-/**
- * `row` comes from `findCommand`. `dataOutBytes` is what the row requested on the command's
- * arrival.
- */
+/** `row` comes from `findCommand`. `dataOutBytes` is what the row requested on arrival. */
 export function runCommand(
   command: ScsiCommand,
   row: CommandRow | undefined | null,

@@ -49,9 +49,7 @@ export interface Sense {
 export type Question = "portGroups" | "luns" | "modePages";
 
 const { illegalRequest, unitAttention, abortedCommand } = senseKey;
-/**
- * Raised for sessions that queried any topic: after a re-login, hosts rarely repeat all queries.
- */
+/** Raised for sessions that queried any topic: after a re-login, hosts rarely repeat them all. */
 const toHosts = { key: unitAttention, onlyAfter: "any" } as const;
 
 /** Conditions without parameters, named as in SPC-5 annex F. */

@@ -14,9 +14,7 @@ export function releaseHeld(session: Session): void {
   }
 }
 
-/**
- * Treats a missing request as received. If it arrives later, it is outside the window and ignored.
- */
+/** Treats a missing request as received, so that it is ignored if it arrives later. */
 export function countAsReceived(session: Session, cmdSn: number): void {
   if (session.held.has(cmdSn)) return;
   // The request's slot in the command window is freed as soon as its turn comes.

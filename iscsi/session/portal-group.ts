@@ -279,9 +279,7 @@ function forget(session: Session): void {
   for (const action of session.onSettled) action();
 }
 
-/**
- * TARGET COLD RESET ends every session of the target; the requester's once its response is sent.
- */
+/** TARGET COLD RESET ends every session of the target, the requester's after its response. */
 export function coldReset(asking: Session): void {
   const { targetName } = asking.identity;
   for (const session of [...asking.portalGroup.sessions.values()]) {

@@ -127,9 +127,7 @@ function holdsReserve6(unit: LogicalUnit, nexus: Nexus): boolean {
   return ![...unit.nexuses].some((other) => other !== nexus && sameNexus(other.id, nexus.id));
 }
 
-/**
- * SPC-2 §5.5.1: RESERVE(6) does not outlive its nexus. Retries while the cluster is unavailable.
- */
+/** SPC-2 §5.5.1: RESERVE(6) ends with its nexus. Retries while the cluster is unavailable. */
 function releaseReserve6(
   portalGroup: PortalGroup,
   unit: LogicalUnit,

@@ -225,9 +225,7 @@ export interface ScsiTask extends Omit<ScsiCommand, "unit" | "nexus" | "volumeTa
   aborted: boolean;
   /** Aborted by another initiator with TAS 0: gets a response only if it completes anyway. */
   cleared: boolean;
-  /**
-   * Aborted by another initiator with TAS 1 before it ran: gets TASK ABORTED after its Data-Out.
-   */
+  /** Aborted by another initiator (TAS 1) before it ran: gets TASK ABORTED after Data-Out. */
   answersAborted: boolean;
   /** Why the command must fail instead of running. */
   failure: Sense | null;

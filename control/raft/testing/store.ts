@@ -68,10 +68,7 @@ export async function filledStore(seed: number, count: number) {
   return { disk, script };
 }
 
-/**
- * Checks a store that was opened after damage to one file: losses are reported, and the rest is
- * intact.
- */
+/** Checks a store opened after damage to one file: losses are reported, the rest is intact. */
 export function checkHarmed(found: {
   loaded: Loaded;
   report: StoreReport;

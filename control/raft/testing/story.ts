@@ -14,9 +14,7 @@ import type { HardState, Loaded, PersistEffect, Snapshot } from "../raft-types.t
 import { Medium } from "./raft-cluster.ts";
 import { isAsAfter, Script, worksOf } from "./script.ts";
 
-/**
- * Runs Raft's store on a traced disk, recording what was submitted and what was reported durable.
- */
+/** Runs Raft's store on a traced disk, recording what was submitted and what was durable. */
 
 export type Mark = { type: "persist"; work: PersistEffect } | { type: "persisted"; ticket: number };
 
