@@ -349,7 +349,7 @@ function chooseCandidates(
   // commits until such a brick responds or is marked down.
   const heard = order.filter((brick) => mayJoin(planning, brick));
   const spacious = heard.filter((brick) => !isOutOfSpace(brickOf(state, brick)));
-  // This view's writes must survive the loss of a failure domain, even with an extra replica.
+  // Add an extra replica if needed, so that this view's writes survive a failure domain's loss.
   for (const brick of spacious) {
     const replicas = [...staying, ...chosen];
     if (!areTogether(state, replicas, wanted)) break;
