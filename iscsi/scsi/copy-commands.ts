@@ -22,9 +22,7 @@ import {
 } from "./logical-unit.ts";
 import { invalidFieldInCdb, type Sense, scsiStatus, sense, senseKey } from "./sense.ts";
 
-/**
- * EXTENDED COPY (LID1) and RECEIVE COPY RESULTS (SPC-4 §6.4, §6.19). The volumes do the copying.
- */
+/** EXTENDED COPY (LID1) and RECEIVE COPY RESULTS (SPC-4 §6.4, §6.19). Volumes do the copying. */
 
 const copyHeadBytes = 16;
 
@@ -100,9 +98,7 @@ function findUnit({ attachedUnits: peers }: ScsiCommand, naa: Buffer): AttachedU
   return peers.find(({ unit }) => unit.volume.info.wwn === naa.toString("hex"));
 }
 
-/**
- * Why a segment cannot be copied, or null. A range past the end has no sense code of its copyTask.
- */
+/** Why a segment cannot be copied, or null. A range past the end has no specific sense code. */
 function segmentSense(
   source: AttachedUnit,
   destination: AttachedUnit,
@@ -129,10 +125,7 @@ function copyAborted(condition: Sense, progress: CopyProgress): ScsiResult {
   return refused({ key: senseKey.copyAborted, asc, ascq, commandSpecific });
 }
 
-/**
- * A copy to another unit than the addressed one needs a task of its copyTask, since notices are per
- * unit.
- */
+/** A copy to a unit other than the addressed one needs its own task: notices are per unit. */
 function copySegment(
   { unit, volumeTask: task }: ScsiCommand,
   source: AttachedUnit,
