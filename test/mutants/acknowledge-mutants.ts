@@ -8,7 +8,7 @@ export const acknowledging = inFile("test/sim/rules/acknowledge.test.ts", [
     text: "  for (const peer of role.peers.values()) op = ",
     instead:
       "  for (const peer of role.peers.values())\n    if (replica.view!.members.includes(peer.brick)) op = ",
-    scenario: "a write is acknowledged only once the candidates have it as well",
+    scenario: "a write is acknowledged only once the candidate replicas have it too",
   },
   {
     name: "a primary does not wait for its own flush",
@@ -16,14 +16,14 @@ export const acknowledging = inFile("test/sim/rules/acknowledge.test.ts", [
     text: "  journalEntry(replica, entry, facts.commitOp, () => {\n",
     instead:
       "  role.durableOp = entry.op;\n  advanceCommit(replica, role);\n  journalEntry(replica, entry, facts.commitOp, () => {\n",
-    scenario: "a primary without backups acknowledges a write once its own log is flushed",
+    scenario: "a primary without backup replicas acknowledges a write once its log is flushed",
   },
   {
     name: "the lease is not checked again before an answer",
     file: "brick/map/replica/requests.ts",
     text: "if (replica.role !== role || leadingRole(replica) === null) return;",
     instead: "if (replica.role !== role) return;",
-    scenario: "a primary whose lease ends while it waits for backups does not answer",
+    scenario: "a primary whose lease expires while it waits for replicas does not acknowledge",
   },
   {
     name: "replicas accept messages of an older view",
@@ -37,14 +37,14 @@ export const acknowledging = inFile("test/sim/rules/acknowledge.test.ts", [
     file: "brick/map/replica/requests.ts",
     text: "    awaitCommit(role, entry, answerWhenCommitted(replica, role, answer));\n",
     instead: '    answerStatus(replica, answer, "ok");\n',
-    scenario: "a write taken over from an older view is answered once the new view has it",
+    scenario: "a write inherited from an older view is acknowledged once the new view has it",
   },
   {
     name: "an uncommitted inline chunk is reported on the bricks of the old view",
     file: "brick/map/replica/requests.ts",
     text: "entry.inlineBytes > 0 ? inlineHolders(replica.view!) : entry.holders;",
     instead: "entry.holders;",
-    scenario: "an inline chunk taken over by a smaller view is reported on that view's bricks",
+    scenario: "the reply for an inline chunk inherited by a smaller view names that view's bricks",
   },
   {
     name: "a committed inline chunk is reported on the bricks of the present view",
@@ -52,21 +52,21 @@ export const acknowledging = inFile("test/sim/rules/acknowledge.test.ts", [
     text: '      if (landed) answerStatus(replica, answer, "ok", holdersInForce(replica, request));\n',
     instead:
       '      if (landed) answerStatus(replica, answer, "ok", inlineHolders(replica.view!));\n',
-    scenario: "an inline chunk committed in an older view is reported on that view's bricks",
+    scenario: "the reply for an inline chunk committed in an older view names that view's bricks",
   },
   {
     name: "a log keeps entries that differ from the new primary's log",
     file: "brick/map/replica/replica-facts.ts",
     text: "if (start.view > common.view) op =",
     instead: "if (start.view < 0) op =",
-    scenario: "a write that only a dead primary had is reverted when that brick returns",
+    scenario: "a write that only a crashed primary had is reverted when that brick returns",
   },
   {
     name: "a sequence below the low-water mark counts as new",
     file: "brick/map/replica/requests.ts",
     text: '  else if (request.sequence < window.lowWater) answerStatus(replica, answer, "refused");\n',
     instead: "",
-    scenario: "a sequence below the low-water mark is refused and changes nothing",
+    scenario: "a sequence number below the low-water mark is refused and changes nothing",
   },
   {
     name: "the sequence of an UNMAP is not recorded",
@@ -81,21 +81,21 @@ export const acknowledging = inFile("test/sim/rules/acknowledge.test.ts", [
     file: "brick/map/replica/backup-replica.ts",
     text: "  facts.windows = payload.windows;\n",
     instead: "",
-    scenario: "a candidate that becomes primary knows which operations were applied before",
+    scenario: "a candidate that becomes primary does not reapply a retried operation",
   },
   {
     name: "the applied operations are not in the checkpoint",
     file: "brick/map/replica/replica-facts.ts",
     text: "encodeMetadata(shard, facts, 0, facts.windows, checkpoint)",
     instead: "encodeMetadata(shard, facts, 0, null, checkpoint)",
-    scenario: "applied operations are still known after all bricks lost power",
+    scenario: "retried operations are not reapplied after all bricks lost power",
   },
   {
     name: "a candidate does not log which operations were applied before",
     file: "brick/map/replica/backup-replica.ts",
     text: "  replica.newWindows = payload.windows;\n",
     instead: "",
-    scenario: "a candidate still knows earlier operations after a power cut",
+    scenario: "retried operations are not reapplied after recovery from a restarted candidate",
   },
   {
     name: "a fence is answered before it is logged",
@@ -118,7 +118,7 @@ export const acknowledging = inFile("test/sim/rules/acknowledge.test.ts", [
     file: "brick/map/replica/requests.ts",
     text: "window.lowWater + windowSpanMax",
     instead: "Number.POSITIVE_INFINITY",
-    scenario: "a sequence too far ahead of the low-water mark is refused",
+    scenario: "a sequence number too far ahead of the low-water mark is refused",
   },
   {
     name: "a new primary answers look-ups before it has committed the entries it took over",

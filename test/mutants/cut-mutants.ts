@@ -4,7 +4,7 @@ const taker = "snapshots of two volumes are recovery points, whatever happens to
 
 const held = "while answers are held, nothing tells of a write that has landed";
 
-const goneBack = "a volume that went back shows its past at every portal, and can go forth again";
+const goneBack = "a rollback is visible at every portal, and can be undone";
 
 /**
  * Bugs by which a snapshot would be no recovery point: it has a write, and lacks what led to it.
@@ -157,7 +157,7 @@ export const cutMutants: readonly Mutant[] = [
       text: "return this.#branches.copiesOf(state, branch, 0) ?? 0;",
       instead:
         "return Object.values(state.volumes).find((one) => one.branch === branch)?.copies ?? 0;",
-      scenario: "after a brick is lost, what only a snapshot still holds has its copies again",
+      scenario: "data that only a snapshot holds is rebuilt after a brick is lost",
     },
   ]),
   ...inFile("test/sim/rules/attachment.test.ts", [
@@ -166,7 +166,7 @@ export const cutMutants: readonly Mutant[] = [
       file: "brick/volume/gateway/shard-link.ts",
       text: 'if (this.#fence === "asked") this.#sendFence();',
       instead: "",
-      scenario: "a gateway that begins while a shard gets a new primary asks that one at once",
+      scenario: "a starting gateway turns to a shard's new primary without waiting for the old one",
     },
   ]),
 ];

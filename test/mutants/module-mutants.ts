@@ -404,7 +404,7 @@ export const moduleMutants: readonly Mutant[] = [
       file: "brick/upkeep/repair/repair.ts",
       text: "chunks.some(isShort)",
       instead: "chunks.slice(0, 0).some(isShort)",
-      scenario: "chunks written to a draining brick after its shard was checked are moved too",
+      scenario: "chunks written to a draining brick after its shard was scanned are moved too",
     },
   ]),
   ...inFile("test/sim/damage.test.ts", [

@@ -142,7 +142,7 @@ const reading = [
       file: "brick/volume/past/snapshot-reader.ts",
       text: "if (!(await this.#deps.refresh())) {",
       instead: "if (this.sizeBytes === 0) {",
-      scenario: "what was read of a snapshot that was deleted meanwhile does not count",
+      scenario: "reads of a snapshot are not confirmed if it was deleted meanwhile",
     },
   ]),
 ];

@@ -84,7 +84,7 @@ export const pinMutants: readonly Mutant[] = [
       text: "const pins = [...new Set(all.map(({ brick }) => brick))];",
       instead: "const pins = all.slice(0, 0).map(({ brick }) => brick);",
       scenario:
-        "grains stay as they are while the volume's pinned brick is away: it has only the old chunks",
+        "grains are not defragmented while the brick with the pinned copy is down",
     },
   ]),
   ...inFile("test/sim/rules/recovery.test.ts", [
@@ -94,7 +94,7 @@ export const pinMutants: readonly Mutant[] = [
       text: "if (isNews && !inChain && !isAwaited && (facts.lastOp > 0 || facts.baseOp > 0)) {",
       instead: "if (isNews && !inChain && (facts.lastOp > 0 || facts.baseOp > 0)) {",
       scenario:
-        "a pinned brick away for long keeps its records, except for what was unmapped meanwhile",
+        "a pinned brick that was down for long keeps its table and applies missed unmaps",
     },
   ]),
 ];

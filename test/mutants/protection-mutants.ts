@@ -8,14 +8,14 @@ export const protectionMutants: readonly Mutant[] = [
       file: "brick/upkeep/repair/repair-plan.ts",
       text: 'return [...leaving, ...widened].join(",");',
       instead: 'return leaving.join(",");',
-      scenario: "a volume gets its third copies, although the brick that makes them loses power",
+      scenario: "raising a volume to three copies completes although the copying brick crashes",
     },
     {
       name: "surplus copies wait for the next garbage",
       file: "brick/upkeep/gc/gc.ts",
       text: 'this.#reclaim(state.gcEpoch + (release === "surplus" ? 1 : 0));',
       instead: "this.#reclaim(state.gcEpoch);",
-      scenario: "a volume gives surplus copies back at once, and never too many",
+      scenario: "lowering a volume's copies frees the surplus promptly, and never more than that",
     },
   ]),
   ...inFile("control/state/protection.test.ts", [

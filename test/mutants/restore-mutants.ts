@@ -1,6 +1,6 @@
 import { inFile, type Mutant } from "./mutant.ts";
 
-const ownData = "what a host has written or unmapped needs no backup, and nothing of it comes back";
+const ownData = "writes and unmaps during a restore need no backup and are not overwritten by it";
 
 /** Each mutant shows zeros or old data in a volume that is being restored from a backup. */
 export const restoreMutants: readonly Mutant[] = [
@@ -31,7 +31,7 @@ export const restoreMutants: readonly Mutant[] = [
       file: "brick/volume/gateway/gateway-reads.ts",
       text: "part.isRestored = this.#attached.restoring?.isHere(grain) ?? true;",
       instead: "part.isRestored = true;",
-      scenario: "what hosts ask for comes first, and once for all of them",
+      scenario: "grains that hosts read are restored first, and fetched only once",
     },
     {
       name: "a gateway goes by what the map said before the backed up data came",

@@ -12,7 +12,7 @@ const recovering = inFile("test/sim/rules/recovery.test.ts", [
     file: "brick/map/replica/primary.ts",
     text: "  replica.effects.wakeAfter(replica.shard, resendAfterMs);\n",
     instead: "",
-    scenario: "a restarted backup in an idle shard is greeted again if the greeting is lost",
+    scenario: "an idle primary resends a lost start message to a restarted backup replica",
   },
   {
     name: "a brick that lost all records of a shard counts in its recovery",
@@ -54,28 +54,28 @@ const recovering = inFile("test/sim/rules/recovery.test.ts", [
     file: "brick/map/replica/merge-plan.ts",
     text: "a.accepted > b.accepted ||",
     instead: "a.accepted < b.accepted ||",
-    scenario: "a returning member gets the writes it missed from the candidate",
+    scenario: "a returning replica gets the writes it missed from the candidate",
   },
   {
     name: "a replica with a truncated log counts as complete",
     file: "brick/map/map-log.ts",
     text: "if (store.cut || store.damaged || this.#isUnreadable || replica.broken) {",
     instead: "if (store.damaged || this.#isUnreadable || replica.broken) {",
-    scenario: "a replica that truncated its log ranks behind one that did not",
+    scenario: "a replica with a torn log tail cannot recover its shard without the intact one",
   },
   {
     name: "a grain emptied while a member is away leaves no tombstone",
     file: "brick/map/replica/apply-entry.ts",
     text: "view === null || isReturnAwaited(view);",
     instead: "view === null;",
-    scenario: "data unmapped while a member was away stays unmapped when it returns",
+    scenario: "data unmapped while a replica was down stays unmapped when it returns",
   },
   {
     name: "a replica away for longer than tombstones are kept keeps its table",
     file: "brick/map/replica/primary.ts",
     text: "const fresh = hello.accepted < tombstonesSince(replica.view!, from);",
     instead: "const fresh = hello.accepted < 0;",
-    scenario: "a replica away for longer than tombstones last rebuilds from an empty table",
+    scenario: "a replica down for longer than tombstones last rebuilds from an empty table",
   },
   {
     name: "tombstones end before the pinned brick of a volume has returned",
@@ -83,7 +83,7 @@ const recovering = inFile("test/sim/rules/recovery.test.ts", [
     text: "return chain.length + awaited.length > 0;",
     instead: "return chain.length > 0 && awaited.length === 0;",
     scenario:
-      "a pinned brick away for long keeps its records, except for what was unmapped meanwhile",
+      "a pinned brick that was down for long keeps its table and applies missed unmaps",
   },
   {
     name: "a replica that lost acknowledged records gets only what it missed",
@@ -97,14 +97,14 @@ const recovering = inFile("test/sim/rules/recovery.test.ts", [
     file: "brick/map/replica/backup-replica.ts",
     text: "  if (replica.view!.members.includes(replica.self)) facts.damaged = true;\n",
     instead: "",
-    scenario: "a member that lost acknowledged records reports it until it is a candidate",
+    scenario: "a replica that lost acknowledged records reports damage until it is rebuilt",
   },
   {
     name: "records cut from the log are valid again after a restart",
     file: "brick/map/replica/replay.ts",
     text: "if (entry.op <= facts.commitOp || replica.cuts.some((cut) => entry.op > cut.keptTo)) return;",
     instead: "if (entry.op <= facts.commitOp) return;",
-    scenario: "records that a view cut from a log stay cut when only a checkpoint says so",
+    scenario: "entries truncated by a view change stay gone if only a checkpoint records that",
   },
 ]);
 
@@ -136,7 +136,7 @@ const leasing = inFile("test/sim/rules/lease.test.ts", [
     file: "control/membership/membership.ts",
     text: "return timing.leaseMs * (1 + timing.clockDriftPercent / 100);",
     instead: "return timing.leaseMs;",
-    scenario: "a brick with a slow clock is declared down only after its lease ended",
+    scenario: "a brick with a slow clock is declared down only after its lease has expired",
   },
   {
     name: "a gateway answers reads after its lease has ended",
@@ -212,14 +212,14 @@ const viewing = inFile("test/sim/rules/views.test.ts", [
     file: "control/planning/view-planner.ts",
     text: "if (staying.length + chosen.length >= wanted) break;",
     instead: "if (staying.length + chosen.length >= 1) break;",
-    scenario: "while a brick is away, new writes have all their copies at once",
+    scenario: "while a brick is down, new writes still get all their copies immediately",
   },
   {
     name: "a recovery does not wait for bricks that may come back",
     file: "control/membership/recovery.ts",
     text: "(brick) => reports.has(brick) || isGivenUp(state, brick),",
     instead: "(brick) => reports.has(brick) || isGivenUp(state, brick) || brick > 0,",
-    scenario: "a stale backup never leads; the shard is unavailable, not empty",
+    scenario: "a stale backup replica never leads; the shard is unavailable, not empty",
   },
   {
     name: "a view change restarts the transfer delay",
@@ -234,7 +234,7 @@ const viewing = inFile("test/sim/rules/views.test.ts", [
     text: "if (entry.value.op <= transfer.sinceOp) continue;",
     instead:
       "if (entry.value.op <= transfer.sinceOp || entry.value.extents.length === 0) continue;",
-    scenario: "a brick that returns after many epochs has all data and no deleted data",
+    scenario: "a brick that returns after many GC epochs serves current data and no unmapped data",
   },
   {
     name: "after a recovery a stand-in receives the map at once",
@@ -323,7 +323,7 @@ const indexing = inFile("test/sim/rules/index-rot.test.ts", [
     text: "      const bytes = this.#store().get(recordKey(bucket.table, key)) ?? null;\n",
     instead:
       "      let bytes: Buffer | null = null;\n      try {\n        bytes = this.#store().get(recordKey(bucket.table, key)) ?? null;\n      } catch {}\n",
-    scenario: "a map record that a start cannot read does not count as absent",
+    scenario: "a map record that is unreadable at start-up is not treated as absent",
   },
 ]);
 
@@ -333,14 +333,14 @@ const copying = inFile("test/sim/rules/copies.test.ts", [
     file: "brick/upkeep/repair/repair-plan.ts",
     text: ".filter((brick) => !stays(state, brick.number))",
     instead: ".filter((brick) => !stays(state, brick.number))\n    .slice(0, 1)",
-    scenario: "chunks of a lost brick are found even while another brick is being drained",
+    scenario: "chunks of a lost brick are rebuilt even while another brick is being drained",
   },
   {
     name: "copies on a brick that is down do not count",
     file: "brick/upkeep/repair/repair-plan.ts",
     text: 'status === "up" || status === "down" ||',
     instead: 'status === "up" ||',
-    scenario: "neither a reboot nor a long absence of a brick copies chunks",
+    scenario: "a brick that is down for 20 seconds and returns causes no chunk copies",
   },
 ]);
 
@@ -385,14 +385,14 @@ const defragmenting = inFile("test/sim/defrag.test.ts", [
     file: "brick/upkeep/rewrite/grain-rewriter.ts",
     text: "const wanted = { copies, degradedWrites: false };",
     instead: "const wanted = { copies: 1, degradedWrites: false };",
-    scenario: "defragmented chunks are on as many bricks as the volume wants",
+    scenario: "a defragmented chunk is mapped only once all its copies are stored",
   },
   {
     name: "a gateway reports a lost chunk without asking the map again",
     file: "brick/volume/gateway/gateway-reads.ts",
     text: 'if (fault === "lost" && part.lostKeys?.has(name)) {',
     instead: 'if (fault === "lost" && part.lostKeys?.has(name) !== true) {',
-    scenario: "a gateway whose cached chunks were swept asks the map again",
+    scenario: "a gateway rereads the map when its cached records name collected chunks",
   },
 ]);
 
@@ -495,7 +495,7 @@ const filling = inFile("test/sim/rules/space.test.ts", [
     file: "brick/store/fatal-kv.ts",
     text: "if (failure !== null && !isNoSpace(failure)) this",
     instead: "if (failure !== null) this",
-    scenario: "a brick keeps running on a full file system and takes data again once it can",
+    scenario: "a brick keeps running on a full file system and accepts data once space is freed",
   },
   {
     name: "a write without space anywhere is sent, and its refusal logged",
@@ -523,21 +523,21 @@ const filling = inFile("test/sim/rules/space.test.ts", [
     file: "brick/log/space-claims.ts",
     text: 'if (claim === "control") return preparedBytes;',
     instead: 'if (claim === "control") return preparedBytes - controlBytes(table);',
-    scenario: "a replica with a full log can still promise a view, and lead with what it has",
+    scenario: "a replica with a full log can still join a recovery and become primary",
   },
   {
     name: "a promise waits behind records without space",
     file: "brick/map/map-service.ts",
     text: "    abandonQueuedRecords(replica);\n",
     instead: "",
-    scenario: "a replica with a full log can still promise a view, and lead with what it has",
+    scenario: "a replica with a full log can still join a recovery and become primary",
   },
   {
     name: "a full brick stays in its views",
     file: "brick/cluster/full-bricks.ts",
     text: "return new Set(bricks.filter(isOut).map(({ number }) => number));",
     instead: "return new Set();",
-    scenario: "a full file system stops no volume, although one wants a copy on every brick",
+    scenario: "a full file system on one of three bricks does not stop a three-copy volume",
   },
   {
     name: "full bricks leave their views even if no brick can replace them",
@@ -551,7 +551,7 @@ const filling = inFile("test/sim/rules/space.test.ts", [
     file: "brick/map/replica/replica.ts",
     text: "  facts.accepted = Math.max(replica.acceptedDurable, ...acceptedInFlight);\n",
     instead: "",
-    scenario: "records that a full brick had no space for do not truncate another log",
+    scenario: "a replica that was too full to log a view does not truncate another's log",
   },
   {
     name: "the longest log is merged into, even on a full brick",

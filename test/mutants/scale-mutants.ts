@@ -27,7 +27,7 @@ export const scaleMutants: readonly Mutant[] = [
       file: "control/api/snapshots/snapshot-admin.ts",
       text: "      volumeByUuid(state, uuid)?.name ?? `",
       instead: "      Object.values(state.volumes).find((one) => one.uuid === uuid)?.name ?? `",
-      scenario: "the work of every listing grows only in step with volumes, snapshots and backups",
+      scenario: "the cost of every listing is linear in volumes, snapshots and backups",
     },
   ]),
   ...inFile("test/sim/scrub.test.ts", [
@@ -45,7 +45,7 @@ export const scaleMutants: readonly Mutant[] = [
       file: "brick/store/store.ts",
       text: "this.#log.queuedBytes === this.#log.backgroundBytes;",
       instead: "this.#log.queuedBytes === 0;",
-      scenario: "without hosts, repair's own writes do not hold it down to its floor",
+      scenario: "on an idle cluster, repair is not throttled by its own writes",
     },
     {
       name: "scale: a reboot of over a minute copies the map",

@@ -1,8 +1,8 @@
 import { inFile, type Mutant } from "./mutant.ts";
 
-const nearlyFull = "a nearly full cluster is overwritten in small blocks, without a long wait";
+const nearlyFull = "a nearly full cluster accepts small overwrites without long waits";
 const trimmed =
-  "a full cluster is trimmed under a snapshot, which status names as holding the space";
+  "a trim under a snapshot frees no space, and status names the snapshot";
 
 /** Each mutant refuses a write that fits, or closes a way out of a full cluster (docs/space.md). */
 export const spaceMutants: readonly Mutant[] = [
@@ -26,21 +26,21 @@ export const spaceMutants: readonly Mutant[] = [
       file: "brick/store/space/space-gauge.ts",
       text: "this.storedBytes() - releasedBytes - hiddenBytes",
       instead: "this.storedBytes() - releasedBytes",
-      scenario: "with plenty of space, hidden bytes are counted as reclaimable and left alone",
+      scenario: "with ample space, dead bytes in chunks count as reclaimable but are not split off",
     },
     {
       name: "space: what a rollback's volume has covered is kept",
       file: "brick/upkeep/rewrite/rewrite-records.ts",
       text: "entry.value.extents.filter(isCovered)",
       instead: "entry.value.extents.filter(isCovered).slice(0, 0)",
-      scenario: "so is a volume that was rolled back, once its snapshots are deleted",
+      scenario: "a nearly full cluster accepts overwrites after a rollback's snapshots are deleted",
     },
     {
       name: "space: shared chunks are split",
       file: "brick/store/upkeep/chunk-stamps.ts",
       text: "this.#shared.epochOf(chunk) !== null",
       instead: "this.#shared.epochOf(chunk) === -1",
-      scenario: "chunks that a copy shares are not split: that would cost space",
+      scenario: "chunks shared with a copy are not split, since that would use more space",
     },
   ]),
   ...inFile("test/sim/full-cluster.test.ts", [
@@ -56,21 +56,21 @@ export const spaceMutants: readonly Mutant[] = [
       file: "brick/store/space/space-gauge.ts",
       text: 'if (purpose === "new" ||',
       instead: 'if (purpose !== "upkeep" ||',
-      scenario: "a full cluster takes overwrites and COMPARE AND WRITE",
+      scenario: "a full cluster accepts overwrites and COMPARE AND WRITE",
     },
     {
       name: "space: writes are refused while data move to a new brick",
       file: "brick/cluster/full-bricks.ts",
       text: "return !isBalancing && !isDestroying",
       instead: "return !isDestroying",
-      scenario: "a full cluster takes new data once a brick is added",
+      scenario: "a full cluster accepts new data once a brick is added",
     },
     {
       name: "space: a brick that is down counts as full",
       file: "brick/cluster/full-bricks.ts",
       text: "return !brick.full || (isReachable(brick) &&",
       instead: "return (!brick.full && isReachable(brick)) || (isReachable(brick) &&",
-      scenario: "data that would fit on a brick that is down wait for it, and are not refused",
+      scenario: "writes that would fit on a brick that is down wait for it and are not refused",
     },
   ]),
   ...inFile("test/sim/rules/space.test.ts", [
@@ -80,21 +80,21 @@ export const spaceMutants: readonly Mutant[] = [
       text: "  if (!isPartial) return { ...terms, origins };",
       instead:
         "  if (preserved.length > 0 && !hasSpace(replica, answer)) return null;\n  if (!isPartial) return { ...terms, origins };",
-      scenario: "when all file systems are full, a volume is trimmed although it has a snapshot",
+      scenario: "when all file systems are full, a volume with a snapshot can still be trimmed",
     },
     {
       name: "space: a volume with three copies keeps a full file system in all views",
       file: "brick/cluster/full-bricks.ts",
       text: "(lasting.length > 2 ? 2 : 1)",
       instead: "Math.max(...Object.values(state.volumes).map(({ copies }) => copies))",
-      scenario: "a full file system stops no volume, although one wants a copy on every brick",
+      scenario: "a full file system on one of three bricks does not stop a three-copy volume",
     },
     {
       name: "space: a full file system refuses writes while another brick reboots",
       file: "brick/cluster/full-bricks.ts",
       text: "leavingForSpace(state, [], () => true)",
       instead: "leavingForSpace(state)",
-      scenario: "with one file system full and another brick down, writes wait and are not refused",
+      scenario: "with one file system full and another brick down, writes do not fail as no_space",
     },
   ]),
   ...inFile("test/sim/backups.test.ts", [
@@ -103,7 +103,7 @@ export const spaceMutants: readonly Mutant[] = [
       file: "control/planning/backup-planner.ts",
       text: "if (state.backedUp.length === 0 ||",
       instead: "if (state.backedUp.length >= 0 ||",
-      scenario: "the snapshot of a finished backup gives way to hosts, and the next one is whole",
+      scenario: "the last backup's snapshot is deleted when writes need space; a full backup follows",
     },
   ]),
   ...inFile("test/sim/overwrite.test.ts", [
@@ -112,7 +112,7 @@ export const spaceMutants: readonly Mutant[] = [
       file: "brick/store/chunk-store.ts",
       text: "if (throttle.admitNow(lengthBytes, isUpkeep)) this",
       instead: "if (lengthBytes > 0) this",
-      scenario: "a nearly full cluster is overwritten in small blocks, without a long wait",
+      scenario: "a nearly full cluster accepts small overwrites without long waits",
     },
   ]),
   ...inFile("brick/volume/attach/space.test.ts", [
@@ -148,7 +148,7 @@ export const spaceMutants: readonly Mutant[] = [
       file: "control/snapshots.ts",
       text: "if (!isCounted && !areBricksFull(state, replicasWanted(state))) return;",
       instead: "",
-      scenario: "garbage that bricks forget in a power cut costs no deleted volume and no journal",
+      scenario: "garbage left uncounted by a power cut does not evict deleted volumes or journals",
     },
   ]),
   ...inFile("test/sim/overwrite.test.ts", [
@@ -157,14 +157,14 @@ export const spaceMutants: readonly Mutant[] = [
       file: "brick/cluster/space-pressure.ts",
       text: "throttled ? sweepsAheadMax * lastSweptBytes : storedBytes;",
       instead: "storedBytes;",
-      scenario: "so is a volume beside a host whose copies seem to make garbage, and make none",
+      scenario: "overwrites stay fast while repeated copies release chunks that remain in use",
     },
     {
       name: "space: the same data written again count as garbage",
       file: "brick/map/replica/apply-entry.ts",
       text: " || haveSameExtents(made, old)) return;",
       instead: ") return;",
-      scenario: "the same data written again are not counted as garbage",
+      scenario: "rewriting identical data is not counted as garbage",
     },
   ]),
   ...inFile("test/sim/full-cluster.test.ts", [
@@ -173,14 +173,14 @@ export const spaceMutants: readonly Mutant[] = [
       file: "control/state/deletion-commands.ts",
       text: "doHostsWait ? Math.max(1, destroyedForSpace(state, nowMs)) : 1;",
       instead: "1;",
-      scenario: "a hundred empty deleted volumes do not hold a write up for long",
+      scenario: "a hundred empty deleted volumes do not delay a write for long",
     },
     {
       name: "space: writes are refused as the last deleted volume goes",
       file: "brick/cluster/full-bricks.ts",
       text: "isSpaceComing(state.spaceFreed, state.clusterTimeMs, true);",
       instead: "false;",
-      scenario: "a write is not refused in the moment in which the last deleted volume goes",
+      scenario: "writes are not refused just after the last deleted volume is destroyed",
     },
     {
       name: "space: what a snapshot keeps of a trim counts as free",
@@ -188,7 +188,7 @@ export const spaceMutants: readonly Mutant[] = [
       text: "if (old.generation >= generation ||",
       instead: "if (old.generation >= 0 ||",
       scenario:
-        "a full cluster is trimmed under a snapshot, which status names as holding the space",
+        "a trim under a snapshot frees no space, and status names the snapshot",
     },
     {
       name: "space: an origin is counted only once",

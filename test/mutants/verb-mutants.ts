@@ -34,7 +34,7 @@ export const verbMutants: readonly Mutant[] = [
       file: "control/api/volumes/volume-use.ts",
       text: "clusterTimeMs - brick.downSinceMs < hostsReturnMs",
       instead: "clusterTimeMs - brick.downSinceMs < 0",
-      scenario: "a host whose brick has died has time to log in elsewhere, and keeps its volume",
+      scenario: "deleting a volume waits for hosts of a dead brick to log in elsewhere, then fails",
     },
   ]),
   ...inFile("control/state/deletion-commands.test.ts", [
@@ -61,7 +61,7 @@ export const verbMutants: readonly Mutant[] = [
       file: "control/api/admin/admin-backend.ts",
       text: "return led === state.shards.length && stats.every((one) => one.repairPending === 0);",
       instead: "return led <= state.shards.length;",
-      scenario: "a drained brick that had to take data again is not removed before that has moved",
+      scenario: "a drained brick that received new data cannot be removed until that has moved",
     },
   ]),
   ...inFile("control/state/cluster-machine.test.ts", [

@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { type BrickNumber, MiB } from "../../brick/sizes.ts";
 import { SimCluster } from "./sim-cluster.ts";
 
-/** All bricks lose power and start at other addresses: the cluster state knows none of them. */
+/** All bricks lose power and restart at new addresses that the cluster state does not list. */
 
 for (const seed of [70, 71, 72]) {
   test(`bricks at new addresses need one known address each (seed ${seed})`, async () => {
@@ -18,7 +18,7 @@ for (const seed of [70, 71, 72]) {
     for (const brick of [1, 3]) cluster.nodes.get(brick)!.control.learnPeer(2, peerAddress);
     await cluster.world.runUntil(() => cluster.bricks.every((brick) => isKnown(cluster, brick)));
     await cluster.settled();
-    // They need not be told again.
+    // The new addresses are stored, so the next restart needs no hint.
     await restartAll(cluster, () => {});
     await cluster.settled();
   });

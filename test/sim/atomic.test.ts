@@ -9,9 +9,9 @@ import { SimCluster, volumeName } from "./sim-cluster.ts";
 
 const runBytes = grainsPerShardRun * grainBytes;
 const lengthBytes = 300 * KiB;
-const places = { "of one shard": 40 * KiB, "of two shards": runBytes - 100 * KiB };
+const offsets = { "of one shard": 40 * KiB, "of two shards": runBytes - 100 * KiB };
 const rounds = 20;
-/** An undisturbed write has mostly been applied by then. */
+/** Most writes are applied within this time if nothing crashes. */
 const writeMsMax = 9;
 
 class Scene {
@@ -35,16 +35,16 @@ class Scene {
     const gateway = cluster.volumeHolder(volumeName)!;
     const next = Buffer.alloc(lengthBytes, tag);
     const volume = cluster.volumeAt(gateway)!;
-    let told = false;
+    let isAcknowledged = false;
     const done =
       tag % 2 === 0
         ? volume.writeAtomic(this.#offsetBytes, [next])
         : volume.compareAndWrite(this.#offsetBytes, [this.#content], [next]);
     void done.then(({ ok }) => {
-      told = ok;
+      isAcknowledged = ok;
     });
     await world.runFor(prng.unit() * writeMsMax);
-    const wasTold = told;
+    const wasAcknowledged = isAcknowledged;
     const dead = prng.chance(0.5) ? [gateway] : cluster.bricks;
     for (const brick of dead) cluster.crash(brick);
     await world.runFor(prng.unit() * 100);
@@ -52,10 +52,10 @@ class Scene {
     await cluster.settled();
     const found = await this.#read();
     assert.ok(found.equals(next) || found.equals(this.#content), "half of a write");
-    if (wasTold) assert.ok(found.equals(next), "an acknowledged write is lost");
-    const landed = found.equals(next);
+    if (wasAcknowledged) assert.ok(found.equals(next), "an acknowledged write is lost");
+    const isApplied = found.equals(next);
     this.#content = found;
-    return landed ? "new" : "old";
+    return isApplied ? "new" : "old";
   }
 
   /** Reads through any portal, as soon as the volume is served again. */
@@ -72,15 +72,15 @@ class Scene {
   }
 }
 
-for (const [where, offsetBytes] of Object.entries(places)) {
+for (const [where, offsetBytes] of Object.entries(offsets)) {
   for (const seed of [1, 2]) {
-    test(`seed ${seed}: writes over several grains ${where} are one over every crash`, async () => {
+    test(`seed ${seed}: writes over several grains ${where} stay atomic in a crash`, async () => {
       const scene = new Scene(seed, offsetBytes);
       await scene.cluster.create();
-      const ends = new Set<string>();
-      for (let tag = 1; tag <= rounds; tag += 1) ends.add(await scene.round(tag));
-      // If every cut came too early or too late, nothing was tested.
-      assert.equal(ends.size, 2);
+      const outcomes = new Set<string>();
+      for (let tag = 1; tag <= rounds; tag += 1) outcomes.add(await scene.round(tag));
+      // If every crash came before the write or after it, nothing was tested.
+      assert.equal(outcomes.size, 2);
     });
   }
 }

@@ -16,21 +16,21 @@ import { grainBytes, MiB } from "../../brick/sizes.ts";
 import { SimClock } from "./host/sim-clock.ts";
 
 /**
- * Two clusters backup to one repository for weeks, and two machines prune it, with nothing but the
- * store between them. Each of them is killed at random steps and begins again. Every backup that
- * was published and not deleted must give back what its snapshot held.
+ * Two clusters back up to one repository for weeks, and two machines prune it. They share only the
+ * store. Each process is killed at random steps and restarts. Every backup that was published and
+ * not deleted must restore the content of its snapshot.
  */
 
 const hour = 3_600_000;
 const day = 24 * hour;
-/** Few different blocks, so that they are shared, and come back after they were deleted. */
+/** Few distinct blocks, so that backups share them and deleted blocks reappear. */
 const contents = 3;
 const places = 3;
-/** Enough for a run to save its progress on the way. */
+/** Large enough that a backup run saves its progress before it finishes. */
 const volumeBytes = 400 * MiB;
 
 export interface BackupHistoryResult {
-  /** What a backup did not give back; null: all is well. */
+  /** Describes the data that a backup failed to restore. Null if nothing was lost. */
   readonly loss: string | null;
   readonly backups: number;
   readonly kills: number;
@@ -42,7 +42,7 @@ class BackupHistory {
   readonly #prng: Prng;
   readonly #host: Clock;
   readonly #store: MemoryStore;
-  /** By snapshot id: what a backup of it must give back. */
+  /** The content that each backup must restore, by snapshot id. */
   readonly #snapshots = new Map<string, MemorySnapshot>();
   readonly #endMs: number;
   #loss: string | null = null;
@@ -88,7 +88,7 @@ class BackupHistory {
     };
   }
 
-  /** Backups its volume again and again, and deletes some old backups. */
+  /** Backs up one volume repeatedly, and deletes some old backups. */
   async #cluster(number: number): Promise<void> {
     const prng = this.#prng.fork();
     const clusterId = String(number).repeat(32);
@@ -146,7 +146,7 @@ class BackupHistory {
     }
   }
 
-  /** Does the work, and begins it again whenever it is killed. */
+  /** Runs `work`, and restarts it each time its process is killed. */
   async #untilDone(prng: Prng, work: (store: BackupStore) => Promise<void>): Promise<void> {
     for (;;) {
       const isKilled = prng.chance(0.4);
@@ -156,11 +156,11 @@ class BackupHistory {
         suspend: async () => {
           if (prng.chance(suspendChance)) await pause();
         },
-        // Some were only thought to be dead, and go on beside those that have taken over.
+        // Some processes only seemed dead, and later resume alongside their replacement.
         wake: prng.chance(0.4) ? pause : null,
       });
       const ended = work(killable).then(() => "done" as const);
-      // One that wakes late may meet what others have done meanwhile.
+      // A process that resumes late may fail on changes that others made meanwhile.
       if (isKilled) ended.catch(() => {});
       if ((await Promise.race([ended, killable.killed])) === "done") return;
       this.#kills += 1;
@@ -177,7 +177,7 @@ class BackupHistory {
   }
 }
 
-/** null: the backup gives back the snapshot, or was deleted meanwhile. */
+/** Returns null if the backup matches the snapshot or was deleted meanwhile. */
 async function faultOf(
   repository: Repository,
   name: string,
@@ -216,25 +216,25 @@ async function deleteSome(store: BackupStore, prng: Prng): Promise<void> {
   for (const { name } of backups) if (prng.chance(0.5)) await removeBackup(repository, name);
 }
 
-/** How often a process stands still for hours or days before a call. */
+/** Chance that a process is suspended for hours or days before a store call. */
 const suspendChance = 0.01;
 
-interface Life {
-  /** Before each call. */
+interface ProcessFaults {
+  /** Called before each store call. */
   suspend(): Promise<void>;
-  /** How long it is taken for dead; null: it is. */
+  /** Resolves when a process that seemed dead resumes. Null if it really is dead. */
   readonly wake: (() => Promise<void>) | null;
 }
 
-/** A store as a process sees it that dies at one of its calls. */
+/** Wraps a store and kills the calling process after a set number of calls. */
 class KillableStore implements BackupStore {
   readonly killed: Promise<"killed">;
   readonly #store: BackupStore;
-  readonly #life: Life;
+  readonly #life: ProcessFaults;
   #callsLeft: number;
   #kill: () => void = () => {};
 
-  constructor(store: BackupStore, callsLeft: number, life: Life) {
+  constructor(store: BackupStore, callsLeft: number, life: ProcessFaults) {
     this.#store = store;
     this.#life = life;
     this.#callsLeft = callsLeft;
@@ -268,7 +268,7 @@ class KillableStore implements BackupStore {
     return this.#alive(() => this.#store.lock(name, untilMs));
   }
 
-  /** The last call may still take effect, but nothing learns of it, and nothing follows. */
+  /** The last call may still take effect, but the killed process never sees its result. */
   async #alive<Result>(call: () => Promise<Result>): Promise<Result> {
     this.#callsLeft -= 1;
     const { suspend, wake } = this.#life;

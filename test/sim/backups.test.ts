@@ -25,7 +25,7 @@ const keep = { hourly: 48 };
 
 class BackupCluster extends SimCluster {
   readonly repositories: MemoryRepositories;
-  /** Longest pause between two steps of a run. */
+  /** Longest pause between two steps of a backup run. */
   stepMsMax = 20;
   readonly #prng: Prng;
 
@@ -79,7 +79,7 @@ class BackupCluster extends SimCluster {
     }
   }
 
-  /** An hour passes by every wall clock. */
+  /** Advances every brick's wall clock by an hour. */
   passHour(): void {
     for (const brick of this.bricks) this.world.machine(brick).clock.wallSkewMs += hour;
   }
@@ -111,7 +111,7 @@ test("a volume is backed up as it was when the command was answered", async () =
   assert.equal(cluster.state.snapshots.length, 1, "the next run compares with it");
 });
 
-test("a backup that was given up stays a problem until the next one succeeds", async () => {
+test("an abandoned backup is reported as a problem until the next one succeeds", async () => {
   const cluster = new BackupCluster(11);
   await cluster.create();
   await cluster.addRepository();
@@ -155,7 +155,7 @@ test("the next backup reads only what was written since", async () => {
   assert.deepEqual(bytes, [1, 1, 1, 2]);
 });
 
-test("the snapshot of a finished backup gives way to hosts, and the next one is whole", async () => {
+test("the last backup's snapshot is deleted when writes need space; a full backup follows", async () => {
   const cluster = new BackupCluster(2, false, { capacityBytes: 64 * MiB });
   const { world } = cluster;
   await cluster.create();
@@ -185,7 +185,7 @@ for (const seed of [3, 4, 5]) {
     cluster.stepMsMax = 4 * second;
     const periods = 5;
     for (let period = 1; period <= periods; period += 1) {
-      // The leader, the brick that backups, or another one, at any moment of the run.
+      // Crash the brick that runs the backup, or any brick, at a random time in the run.
       await cluster.world.runFor(6 * second * prng.unit());
       const brick = prng.chance(0.5) ? cluster.worker() : prng.pick([...cluster.bricks]);
       cluster.crash(brick);
@@ -210,7 +210,7 @@ for (const seed of [3, 4, 5]) {
   });
 }
 
-test("a volume is made of a backup, and has its data", async () => {
+test("a volume restored from a backup has the backup's data", async () => {
   const cluster = new BackupCluster(8, true);
   await cluster.create();
   await cluster.addRepository();
@@ -240,7 +240,7 @@ test("a volume is made of a backup, and has its data", async () => {
   assert.notEqual(cluster.state.volumes.old!.keyDomain, undefined, "as the original");
 });
 
-test("a store that refuses is told of once, and the run goes on when it allows", async () => {
+test("a store that denies access is reported once, and the backup resumes later", async () => {
   const cluster = new BackupCluster(6);
   await cluster.create();
   await cluster.addRepository();
@@ -265,7 +265,7 @@ test("a store that refuses is told of once, and the run goes on when it allows",
   assert.ok(kinds.includes("backup_done"));
 });
 
-test("a folder that is not there is told of with the brick that looked", async () => {
+test("the error for a missing repository folder names the brick that checked it", async () => {
   const cluster = new BackupCluster(12);
   await cluster.create();
   cluster.repositories.fault = "wrong";
@@ -304,7 +304,7 @@ test("a repository gets new credentials only with its recovery key", async () =>
   assert.equal(cluster.state.repositories.offsite!.rateBytes, 2 ** 20);
 });
 
-test("a repeated create does not answer with an unencrypted repository", async () => {
+test("repeating a create with encryption fails if the repository is unencrypted", async () => {
   const cluster = new BackupCluster(13);
   await cluster.create();
   const s3 = { endpoint: "", region: "", accessKeyId: "", secretAccessKey: "" };
@@ -316,7 +316,7 @@ test("a repeated create does not answer with an unencrypted repository", async (
   assert.match(told.ok ? "" : told.fault.message, /already, and it is not encrypted/);
 });
 
-test("long work is done whichever brick dies, and long answers arrive whole", async () => {
+test("a list of 8000 backups arrives whole, and a verify survives its worker's crash", async () => {
   const cluster = new BackupCluster(11);
   await cluster.create();
   await cluster.addRepository();
@@ -338,7 +338,7 @@ test("long work is done whichever brick dies, and long answers arrive whole", as
   assert.ok(told.ok && told.value.readBytes === 8000 * grainBytes, JSON.stringify(told));
 });
 
-test("operators list, lock and delete backups, and only the right key confirms", async () => {
+test("backups can be listed, locked and deleted; a wrong recovery key is rejected", async () => {
   const cluster = new BackupCluster(7);
   await cluster.create();
   await cluster.addRepository();

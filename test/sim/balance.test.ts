@@ -8,7 +8,7 @@ import { decodeChunkCopy } from "../../brick/upkeep/repair/copy-messages.ts";
 import type { SimClusterOptions } from "./sim-cluster.ts";
 import { RepairScene } from "./testing/repair-scene.ts";
 
-/** Three small bricks, filled beyond the share at which balancing starts, in the given mode. */
+/** Three small bricks in the given rebalance mode, filled past the rebalancing threshold. */
 async function filledScene(
   seed: number,
   mode: RebalanceMode,
@@ -32,7 +32,7 @@ function sharesOf(scene: RepairScene): Map<BrickNumber, number> {
   return bytes;
 }
 
-/** Runs until no brick's data grows any more. */
+/** Runs until no brick is still receiving its share of the data. */
 async function grown(scene: RepairScene): Promise<void> {
   const isOver = () => Object.values(scene.state.bricks).every((brick) => !brick.growing);
   await scene.cluster.world.runUntil(isOver, 3_600_000);
@@ -77,7 +77,7 @@ test("a new brick gets its share of chunks, and each chunk moves only once", asy
   await scene.readBack(added);
 });
 
-test("chunks move neither under load, unless allowed, nor when balancing is off", async () => {
+test("rebalancing runs under load in mode on, only when idle in mode idle, never in off", async () => {
   for (const mode of ["idle", "off", "on"] as const) {
     const scene = await filledScene(42, mode);
     const { cluster } = scene;
@@ -96,7 +96,7 @@ test("chunks move neither under load, unless allowed, nor when balancing is off"
   }
 });
 
-test("chunks that move stay within their failure domains", async () => {
+test("rebalancing keeps the copies of a chunk in different failure domains", async () => {
   const scene = await filledScene(43, "idle", { domains: ["a", "b", "c", "a"] });
   const added = await scene.cluster.join();
   await grown(scene);

@@ -5,8 +5,8 @@ import { patiently, pause } from "./scene.ts";
 import type { SimCluster } from "./sim-cluster.ts";
 
 /**
- * A volume that is large enough to fill a simulated cluster, and whose content is known. Each block
- * holds its own number and that of the write, so no two blocks are deduplicated.
+ * A volume with known content that is large enough to fill a simulated cluster. Each block holds
+ * its block number and its write's number, so no two blocks are deduplicated.
  */
 
 export const blockBytes = 4 * KiB;
@@ -26,13 +26,13 @@ export type Outcome = "good" | VolumeFault["code"];
 
 export class Ballast {
   readonly name: string;
-  /** How often each outcome has come, and the longest time that a command took. */
+  /** The number of commands per outcome. */
   readonly outcomes = new Map<Outcome, number>();
   slowestMs = 0;
   readonly #cluster: SimCluster;
-  /** For each block the last acknowledged write; 0: it is unmapped. */
+  /** The last acknowledged write of each block, or 0 if the block is unmapped. */
   #versions: Uint32Array;
-  /** Writes with unknown outcomes, by block. They may land at any time. */
+  /** Writes with unknown outcomes, by block. They may still be applied at any time. */
   readonly #unsure = new Map<number, number[]>();
   /** Blocks with a command in flight. */
   readonly #busy = new Set<number>();
@@ -66,7 +66,7 @@ export class Ballast {
     return count;
   }
 
-  /** A run of at most `countMax` blocks among the first `within`, with no command in flight. */
+  /** Picks up to `countMax` consecutive idle blocks among the first `within` blocks. */
   chooseRun(prng: Prng, within: number, countMax: number): BlockRun {
     for (;;) {
       const count = prng.between(1, countMax);
@@ -99,7 +99,7 @@ export class Ballast {
     return this.#change(run, 0, (volume) => volume.unmap(first * blockBytes, count * blockBytes));
   }
 
-  /** Repeats a command while it is told to try again, as an initiator does. */
+  /** Retries a command while the volume is unavailable, as an initiator does. */
   async insist(command: () => Promise<Outcome>): Promise<Outcome> {
     const { clock } = this.#cluster.world;
     for (const endMs = clock.nowMs + giveUpMs; ; await pause({ cluster: this.#cluster }, retryMs)) {
@@ -108,7 +108,7 @@ export class Ballast {
     }
   }
 
-  /** Reads all of this volume, or of a clone; says what is wrong, or null. */
+  /** Reads this whole volume or a clone. Describes the first wrong block, or returns null. */
   async check(name = this.name, content = this.#versions): Promise<string | null> {
     for (let first = 0; first < content.length; first += longCount) {
       const run = { first, count: Math.min(longCount, content.length - first) };

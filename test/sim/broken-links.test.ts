@@ -14,7 +14,7 @@ const shapes = [
 ];
 
 for (const { name, withLeader, isOneWay } of shapes) {
-  test(`a link is broken ${name}: all bricks say so, serve and collect garbage`, async () => {
+  test(`a link broken ${name} is reported; I/O and GC continue`, async () => {
     const scene = await ClusterScene.begin({ gcEveryMs: 500 });
     const { network } = scene.cluster.world;
     const gateway = scene.otherThan(scene.raftLeader);
@@ -25,8 +25,8 @@ for (const { name, withLeader, isOneWay } of shapes) {
     await scene.run(linkReportMsMax + 1000);
     const ends = `bricks ${Math.min(gateway, other)} and ${Math.max(gateway, other)}`;
     for (const brick of scene.cluster.bricks) {
-      const told = (await problemsAt(scene, brick)).map(({ what }) => what);
-      assert.deepEqual(told, [`${ends} cannot reach each other`], `at brick ${brick}`);
+      const reported = (await problemsAt(scene, brick)).map(({ what }) => what);
+      assert.deepEqual(reported, [`${ends} cannot reach each other`], `at brick ${brick}`);
     }
 
     const { marked } = scene.state.gc;
@@ -49,7 +49,7 @@ for (const { name, withLeader, isOneWay } of shapes) {
   });
 }
 
-test("a brick that is down, frozen or cut off from all is no broken link", async () => {
+test("a brick that is down, frozen or isolated is not reported as a broken link", async () => {
   const scene = await ClusterScene.begin();
   const brick = scene.otherThan(scene.raftLeader);
   scene.crash(brick);

@@ -10,12 +10,12 @@ import {
 import { type Histories, writeTags } from "./histories.ts";
 
 export interface ClientOptions {
-  /** The client works on this many sectors from 0. */
+  /** The client uses this many sectors, starting at sector 0. */
   readonly sectors: number;
   readonly pauseMsMax: number;
   /** Called with each acknowledged write, before anything else happens. */
   readonly onAcknowledged: (firstSector: number, data: Buffer | null) => void;
-  /** Called with a description of each broken promise. */
+  /** Called with a description of each consistency violation. */
   readonly onViolation: (what: string) => void;
 }
 
@@ -28,7 +28,7 @@ export interface ClientCounts {
 
 type Kind = "read" | "write" | "unmap";
 
-/** One operation of a virtual initiator. Its promise may never end when its brick dies. */
+/** A simulated initiator. An operation may never resolve if its brick dies. */
 export class Client {
   readonly counts: ClientCounts = { reads: 0, writes: 0, unmaps: 0, faults: {} };
   readonly #prng: Prng;
@@ -98,7 +98,7 @@ export class Client {
     const task = new VolumeTask();
     task.memory = new LentMemory();
     task.memory.add(() => giveBack(lent));
-    return volume.write(offsetBytes, this.#cut(lent), task);
+    return volume.write(offsetBytes, this.#split(lent), task);
   }
 
   #fault(fault: VolumeFault): boolean {
@@ -108,7 +108,7 @@ export class Client {
     return false;
   }
 
-  /** Mostly small, sometimes across grains, sometimes whole grains. */
+  /** Picks a range: mostly small, sometimes across grains, sometimes whole grains. */
   #range(): { firstSector: number; sectorCount: number } {
     const { sectors } = this.#options;
     const shape = this.#prng.unit();
@@ -124,8 +124,8 @@ export class Client {
     return { firstSector, sectorCount: Math.min(sectorCount, sectors - firstSector) };
   }
 
-  /** Cuts the data into pieces that ignore sector borders, as they arrive from the network. */
-  #cut(data: Buffer): Buffer[] {
+  /** Splits the data without regard to sector boundaries, as the network does. */
+  #split(data: Buffer): Buffer[] {
     if (this.#prng.chance(0.5)) return [data];
     const at = this.#prng.between(1, data.length - 1);
     return [data.subarray(0, at), data.subarray(at)];

@@ -1,20 +1,20 @@
 import type { SimCluster } from "./sim-cluster.ts";
 
-/** Time in which the cluster must be whole after a partition healed, if nothing else is wrong. */
+/** The cluster must be healthy this long after a partition heals, if there is no other fault. */
 export const convergeMsMax = 30_000;
-const lookEveryMs = 250;
+const checkEveryMs = 250;
 
 export interface ConvergenceCounts {
-  /** Partitions after which the cluster became whole again. */
+  /** Number of partitions from which the cluster recovered. */
   converged: number;
-  /** The longest time that this took. */
+  /** The longest recovery time. */
   convergeMsLongest: number;
 }
 
 /**
- * Checks that a cluster becomes whole after a partition. Time counts from the heal, or from the end
- * of the last other fault: a brick that was down, frozen or cut off, a failing or slow disk, a
- * brick that was declared lost, drained or new.
+ * Checks that a cluster becomes healthy after a partition. The time limit starts when the partition
+ * heals or when the last other fault ends: a brick that was down, frozen or isolated, a failing or
+ * slow disk, or a brick that was declared lost, drained or added.
  */
 export class Convergence {
   readonly counts: ConvergenceCounts = { converged: 0, convergeMsLongest: 0 };
@@ -22,7 +22,7 @@ export class Convergence {
   /** Whether there is a fault that this class cannot see. */
   readonly #isDisturbed: () => boolean;
   readonly #violation: (what: string) => void;
-  /** When the last fault ended; null while nothing is awaited. */
+  /** When the last fault ended. Null while no recovery is being timed. */
   #sinceMs: number | null = null;
   #calm = false;
   #over = false;
@@ -33,17 +33,19 @@ export class Convergence {
     this.#violation = violation;
   }
 
-  /** True while no new fault may start, until the cluster is whole. */
+  /** True while new faults are held off until the cluster is healthy. */
   get calm(): boolean {
     return this.#calm;
   }
 
-  /** Called when a partition has healed. `calm` forbids new faults until the cluster is whole. */
+  /**
+   * Called when a partition has healed. `calm` holds off new faults until the cluster is healthy.
+   */
   healed(calm: boolean): void {
     this.#calm ||= calm;
     const waits = this.#sinceMs !== null;
     this.#sinceMs = this.#cluster.world.clock.nowMs;
-    if (!waits) this.#look();
+    if (!waits) this.#check();
   }
 
   /** Stops waiting: the checks at the end of the run take over. */
@@ -51,10 +53,10 @@ export class Convergence {
     this.#over = true;
   }
 
-  #look(): void {
+  #check(): void {
     if (this.#over || this.#sinceMs === null) return;
     const { nowMs } = this.#cluster.world.clock;
-    if (this.#isWrong()) this.#sinceMs = nowMs;
+    if (this.#hasFault()) this.#sinceMs = nowMs;
     else if (this.#cluster.isWhole()) {
       this.counts.converged += 1;
       const tookMs = nowMs - this.#sinceMs;
@@ -68,10 +70,10 @@ export class Convergence {
       );
       return;
     }
-    this.#cluster.world.after(lookEveryMs, () => this.#look());
+    this.#cluster.world.after(checkEveryMs, () => this.#check());
   }
 
-  #isWrong(): boolean {
+  #hasFault(): boolean {
     const { bricks, starting, world } = this.#cluster;
     return (
       world.network.isParted() ||

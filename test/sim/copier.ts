@@ -25,7 +25,7 @@ export class Copier {
   readonly #histories: Histories;
   readonly #source: { readonly volumeName: string; readonly sectors: number };
   readonly #areas: readonly CopyArea[];
-  /** By area and sector: the known content, or the time until which it is uncertain. */
+  /** By area and sector: the known content, or the time until which a late copy may change it. */
   readonly #known = new Map<string, Buffer | number>();
 
   constructor(
@@ -45,7 +45,7 @@ export class Copier {
     const count = Math.min(prng.between(1, lengthMax), area.sectors, this.#source.sectors);
     const from = prng.between(0, this.#source.sectors - count);
     const to = area.firstSector + prng.between(0, area.sectors - count);
-    await this.#look(prng, area, to, count);
+    await this.#checkUnchanged(prng, area, to, count);
     const source = choosePlace(this.#scene, prng, this.#source.volumeName);
     const place = choosePlace(this.#scene, prng, area.volumeName);
     if (source === null || place === null) return;
@@ -77,7 +77,7 @@ export class Copier {
   }
 
   /** Checks that earlier copies are unchanged. */
-  async #look(prng: Prng, area: CopyArea, first: number, count: number): Promise<void> {
+  async #checkUnchanged(prng: Prng, area: CopyArea, first: number, count: number): Promise<void> {
     const bytes = await this.#read(prng, area, first, count);
     if (bytes === null) return;
     for (let at = 0; at < count; at += 1) {
@@ -90,7 +90,7 @@ export class Copier {
     }
   }
 
-  /** null if it cannot be read now, or part of it may still change. */
+  /** Returns null if the read fails or a late copy may still change the range. */
   async #read(prng: Prng, area: CopyArea, first: number, count: number): Promise<Buffer | null> {
     const place = choosePlace(this.#scene, prng, area.volumeName);
     if (place === null) return null;

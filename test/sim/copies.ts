@@ -8,14 +8,14 @@ import type { BrickNumber } from "../../brick/sizes.ts";
 import { BrickStopped } from "./host/sim-clock.ts";
 import type { SimCluster } from "./sim-cluster.ts";
 
-/** What lacks a primary or copies; null if nothing does. All bricks must be running. */
+/** Describes a missing primary or chunk copy, or returns null. All bricks must be running. */
 export function shortOfCopies(cluster: SimCluster): string | null {
   return lackOfCopies(cluster) ?? lackOfPrimaries(cluster);
 }
 
 /**
- * What lacks copies in the shards that have a primary: every extent must name, and be on, as many
- * bricks as its volume wants, on as many machines as it can.
+ * Describes the first under-replicated extent in the shards that have a primary. An extent's
+ * holders must store as many copies as its volume requires, on as many machines as possible.
  */
 export function lackOfCopies(cluster: SimCluster): string | null {
   try {
@@ -45,7 +45,7 @@ function firstShort(cluster: SimCluster): string | null {
       if (role.is !== "primary") continue;
       const { entries } = node.map.table.scan("base", shard, facts.incarnation, null, 100_000);
       for (const { branch, grain, value } of entries) {
-        // Also what only snapshots and clones still read.
+        // This includes records that only snapshots and clones still read.
         const wanted = Math.min(branches.copiesOf(state, branch) ?? 0, cluster.bricks.length);
         const apart = Math.min(wanted, machines.open(state));
         for (const extent of value.extents) {
@@ -62,7 +62,7 @@ function firstShort(cluster: SimCluster): string | null {
   return null;
 }
 
-/** What open pinned bricks of volumes lack, or are not named for; null if nothing. */
+/** Describes the first chunk or shard replica that a pinned copy lacks, or returns null. */
 export function missingOnPin(cluster: SimCluster): string | null {
   const state = cluster.anyNode()!.control.state();
   const branches = new Branches();
@@ -106,7 +106,7 @@ export function isNamed(cluster: SimCluster, key: Buffer): boolean {
   return false;
 }
 
-/** Complete replicas of a shard must agree when nothing is in flight; null if they do. */
+/** Describes two complete replicas of a shard that differ at the same op, or returns null. */
 export function replicasThatDiffer({ nodes }: SimCluster): string | null {
   const seen = new Map<string, { brick: BrickNumber; bytes: string }>();
   for (const node of nodes.values()) {

@@ -15,13 +15,13 @@ const runSectors = grainsPerShardRun * sectorsPerGrain;
 /** Offset of the bit sector from the first sector of the counters. */
 const bitsAt = 3;
 
-interface Place {
+interface ByteRange {
   readonly offsetBytes: number;
   readonly lengthBytes: number;
 }
 
 /** Two single sectors, a range over several grains of one shard, and one across two shards. */
-function placesOf(firstSector: number): readonly Place[] {
+function rangesOf(firstSector: number): readonly ByteRange[] {
   const place = (first: number, sectors: number) => {
     return { offsetBytes: first * sectorBytes, lengthBytes: sectors * sectorBytes };
   };
@@ -53,19 +53,19 @@ export class Counters {
   readonly counts: CounterCounts = { written: 0, miscompares: 0, bits: 0 };
   readonly #scene: Scene;
   readonly #volumeName: string;
-  readonly #places: readonly Place[];
+  readonly #ranges: readonly ByteRange[];
   readonly #bitsOffset: number;
   readonly #attempts = new Map<number, Attempt>();
-  /** Bits known to be set, and since when. */
+  /** Bits known to be set, each with the tick from which that is known. */
   readonly #bits = new Map<number, number>();
   #bitNext = 0;
   #tick = 0;
 
-  /** Uses 400 sectors from `firstSector`, and those around the end of the first run. */
+  /** Uses 400 sectors from `firstSector`, and the sectors around the first shard boundary. */
   constructor(scene: Scene, volumeName: string, firstSector: number) {
     this.#scene = scene;
     this.#volumeName = volumeName;
-    this.#places = placesOf(firstSector);
+    this.#ranges = rangesOf(firstSector);
     this.#bitsOffset = (firstSector + bitsAt) * sectorBytes;
   }
 
@@ -74,14 +74,14 @@ export class Counters {
       await this.#setBit(prng);
       return;
     }
-    // Several attempts at once, each through a portal of its own choice.
-    const counter = prng.between(0, this.#places.length - 1);
+    // Several concurrent attempts, each through a randomly chosen portal.
+    const counter = prng.between(0, this.#ranges.length - 1);
     const many = Array.from({ length: prng.between(1, 5) }, () => this.#countUp(prng, counter));
     await Promise.all(many);
   }
 
   async #countUp(prng: Prng, counter: number): Promise<void> {
-    const { offsetBytes, lengthBytes } = this.#places[counter]!;
+    const { offsetBytes, lengthBytes } = this.#ranges[counter]!;
     const place = choosePlace(this.#scene, prng, this.#volumeName);
     if (place === null) return;
     const read = place.volume.read(offsetBytes, lengthBytes);
@@ -129,10 +129,10 @@ export class Counters {
       this.counts.bits += 1;
       this.#bits.set(bit, (this.#tick += 1));
     } else if (result !== null) this.#scene.fault(result.fault);
-    await this.#lookAtBits(prng);
+    await this.#readAndCheckBits(prng);
   }
 
-  async #lookAtBits(prng: Prng): Promise<void> {
+  async #readAndCheckBits(prng: Prng): Promise<void> {
     const place = choosePlace(this.#scene, prng, this.#volumeName);
     if (place === null) return;
     const start = this.#tick;
@@ -141,7 +141,7 @@ export class Counters {
     if (found?.ok) this.#checkBits(Buffer.concat(found.buffers), start);
   }
 
-  /** Bits known to be set by `start` must be there, and no bit that was never set. */
+  /** Bits known to be set at tick `start` must be set, and bits never written must be clear. */
   #checkBits(bytes: Buffer, start: number): void {
     for (let bit = 0; bit < sectorBytes * 8; bit += 1) {
       const isSet = (bytes[bit >> 3]! & (1 << (bit & 7))) !== 0;
@@ -150,7 +150,7 @@ export class Counters {
       if (!isSet && sinceTick !== undefined && sinceTick <= start) {
         this.#scene.violation(`bit ${bit}: it was set, and is not`);
       }
-      // A bit that was seen once must stay.
+      // A bit that was read as set must stay set.
       if (isSet && sinceTick === undefined) this.#bits.set(bit, (this.#tick += 1));
     }
   }
@@ -159,7 +159,7 @@ export class Counters {
   async checkAll(volume: Volume): Promise<void> {
     const bits = await this.#readLast(volume, this.#bitsOffset, sectorBytes);
     if (bits !== null) this.#checkBits(bits, this.#tick);
-    for (const [counter, { offsetBytes, lengthBytes }] of this.#places.entries()) {
+    for (const [counter, { offsetBytes, lengthBytes }] of this.#ranges.entries()) {
       const content = await this.#readLast(volume, offsetBytes, lengthBytes);
       const wrong = content === null ? null : this.#checkCounter(counter, this.#idOf(content));
       if (wrong !== null) this.#scene.violation(`counter ${counter}: ${wrong}`);
@@ -183,15 +183,15 @@ export class Counters {
       successors.set(attempt.previous, attempt);
       id = attempt.previous;
     }
-    const landed = new Set([...successors.values()]);
+    const applied = new Set([...successors.values()]);
     for (const attempt of this.#attempts.values()) {
       if (attempt.counter !== counter) continue;
       const { id, previous, outcome, end } = attempt;
-      if (previous !== 0 && !landed.has(this.#attempts.get(previous)!)) {
+      if (previous !== 0 && !applied.has(this.#attempts.get(previous)!)) {
         return `${previous} was read, and is not in the history`;
       }
-      if (outcome === "written" && !landed.has(attempt)) return `the update ${id} was lost`;
-      if ((outcome === "miscompare" || outcome === "refused") && landed.has(attempt)) {
+      if (outcome === "written" && !applied.has(attempt)) return `the update ${id} was lost`;
+      if ((outcome === "miscompare" || outcome === "refused") && applied.has(attempt)) {
         return `${id} landed, although it was told "${outcome}"`;
       }
       if (outcome !== "miscompare") continue;

@@ -14,12 +14,12 @@ import {
 } from "./testing/damage-table.ts";
 
 /**
- * Runs every row of the table "What a damaged file does" in docs/failures.md: on the brick that
- * leads Raft and serves the volume, and on one that does neither. Both are primary of some shards
- * and backup of others.
+ * Runs every row of the table "What a damaged file does" in docs/failures.md, once on the brick
+ * that leads Raft and serves the volume, and once on a brick that does neither. Both bricks are the
+ * primary of some shards and a backup replica of others.
  */
 
-test("the table of docs/failures.md is the one that is tested here", () => {
+test("the damage table in docs/failures.md matches the rows tested here", () => {
   const docs = readFileSync(new URL("../../docs/failures.md", import.meta.url), "utf8");
   const lines = new Set(docs.split("\n").map((line) => line.replaceAll(/\s+/g, " ").trim()));
   for (const line of tableLines()) assert.ok(lines.has(line), `docs/failures.md lacks: ${line}`);
@@ -33,7 +33,7 @@ const isRest = (damage: string): damage is RestDamage =>
 const isCall = (damage: string): damage is CallDamage =>
   (callDamages as readonly string[]).includes(damage);
 
-/** Which files or folders a failing call concerns. */
+/** The paths on which system calls fail, for each kind of file in the table. */
 const callTargets: Readonly<Record<string, RegExp>> = {
   segment: /^log\//,
   superblock: /^superblock-/,
@@ -72,7 +72,7 @@ async function carryOut(
   row: DamageRow,
   damage: DamageRow["damages"][number],
 ): Promise<void> {
-  // Partial reads create the outboards and need them.
+  // Partial reads create and use the outboards (stored BLAKE3 hash trees).
   if (row.file === "outboards") await scene.readSlices(brick);
   if (row.when === "before a start") await beforeStart(scene, brick, row, damage);
   else if (row.outcome === "healed") await atRest(scene, brick, row, damage as RestDamage);
@@ -115,7 +115,7 @@ async function beforeStart(
   const failure = await scene.start(brick);
   if (row.outcome === "refuses") {
     assert.notEqual(failure, null, `${damage}: the brick has started`);
-    // The brick counts as lost, and the others serve the data.
+    // The brick is treated as lost, and the other bricks serve the data.
     await scene.cluster.world.runFor(20_000);
     await scene.readBack();
     // The brick has not damaged the rest of its own data.
@@ -132,7 +132,7 @@ async function beforeStart(
   }
 }
 
-/** Starts the brick without space for its index, then with space. */
+/** Starts the brick on a full disk, checks that it waits, then frees space. */
 async function withoutSpace(scene: DamageScene, brick: BrickNumber): Promise<void> {
   const { cluster, lines } = scene;
   const disk = scene.disk(brick);
@@ -234,7 +234,7 @@ test("a brick that lost a shard's records reports it, also after another restart
 });
 
 /** Uses Raft's files alone: a whole cluster would take long to need a snapshot. */
-test("Raft snapshot: the one before it and the log count, else the voter heals", async () => {
+test("a damaged Raft snapshot is replaced by the older one and the log, or by healing", async () => {
   const row = damageRows.find(({ file }) => file === "Raft snapshot")!;
   for (const damage of row.damages) {
     for (const which of ["newest", "both"] as const) {

@@ -23,7 +23,7 @@ const defragOptions = {
 /** A cluster whose volume was written in small pieces, so that its grains are fragmented. */
 class AgedScene {
   readonly cluster: SimCluster;
-  /** The expected content; null where it is unmapped. */
+  /** The expected content by offset. Null for unmapped pieces. */
   readonly #pieces = new Map<number, Buffer | null>();
   readonly #prng: Prng;
 
@@ -48,7 +48,7 @@ class AgedScene {
     this.#pieces.set(at, null);
   }
 
-  /** Grains 0 to `count`, each in as many chunks as it has pieces. */
+  /** Writes the first `count` grains in 4 KiB pieces, so that each piece is its own chunk. */
   async age(count: number): Promise<void> {
     for (let grain = 0; grain < count; grain += 1) {
       for (let piece = 0; piece < piecesPerGrain; piece += 1) await this.write(grain, piece);
@@ -103,7 +103,7 @@ class AgedScene {
     await this.cluster.world.runUntil(isOne, answerMsMax);
   }
 
-  /** Waits two epochs, after which unreferenced chunks are gone. */
+  /** Waits until garbage collection has removed the chunk from every brick. */
   async swept(key: Buffer): Promise<void> {
     const isGone = () =>
       [...this.cluster.nodes.values()].every(({ store }) => !store.chunks.has(key));
@@ -113,7 +113,7 @@ class AgedScene {
 
 for (const encrypt of [false, true]) {
   const what = encrypt ? "an encrypted grain" : "a grain";
-  test(`${what} in many chunks becomes one, on all bricks, and holds what it held`, async () => {
+  test(`${what} of many chunks is merged into one chunk with the same content`, async () => {
     const scene = new AgedScene(1, { encrypt });
     await scene.cluster.create();
     await scene.age(3);
@@ -134,7 +134,7 @@ for (const encrypt of [false, true]) {
   });
 }
 
-test("grains stay as they are while the volume's pinned brick is away: it has only the old chunks", async () => {
+test("grains are not defragmented while the brick with the pinned copy is down", async () => {
   const scene = new AgedScene(8, {
     bricks: 4,
     timing: { transferAfterMs: 2_000, stableAfterMs: 2_000 },
@@ -181,7 +181,7 @@ test("unmapped sectors of a defragmented grain stay unmapped", async () => {
   await scene.check(1);
 });
 
-test("a gateway whose cached chunks were swept asks the map again", async () => {
+test("a gateway rereads the map when its cached records name collected chunks", async () => {
   // Without a cache the gateway notices missing chunks.
   const scene = new AgedScene(3, { memory: { chunkCacheBytes: 0 } });
   const { world } = scene.cluster;
@@ -210,7 +210,7 @@ test("a grain is defragmented under a snapshot, and nothing is stored twice", as
   const { snapshots } = new NodeBackend(cluster.anyNode()!, random);
   const taken = snapshots.create("7".repeat(32), "before", [volumeName]);
   assert.ok((await cluster.world.complete(taken, answerMsMax)).ok);
-  // From here on, 15 of 16 chunks of grain 0 are in its past and in its present.
+  // Now the snapshot and the live volume share 15 of the 16 chunks of grain 0.
   await scene.write(0, 7);
   await scene.defragmented(0, 1);
   await scene.swept(old[0]!.key);
@@ -235,12 +235,12 @@ test("a grain is defragmented under a snapshot, and nothing is stored twice", as
 });
 
 test("a write to a grain that is being defragmented is kept", async () => {
-  // No epoch ends meanwhile, so the new chunk does not become too old.
+  // No GC epoch ends during the test, so the new chunk does not become stale.
   const scene = new AgedScene(4, { gcEveryMs: 600_000 });
   const { world } = scene.cluster;
   await scene.cluster.create();
   await scene.age(1);
-  // Holds the chunk back until the grain was written again.
+  // Drop the replies to the new chunk's puts until the grain has been written again.
   let isHeld = false;
   const isPut = (type: number) => type === messageType.chunkPut || type === messageType.chunkPuts;
   world.network.filter = (_from, _to, { type, reply }) => {
@@ -256,7 +256,7 @@ test("a write to a grain that is being defragmented is kept", async () => {
   await scene.check(1);
 });
 
-test("defragmented chunks are on as many bricks as the volume wants", async () => {
+test("a defragmented chunk is mapped only once all its copies are stored", async () => {
   const scene = new AgedScene(5, { bricks: 2 });
   const { world } = scene.cluster;
   await scene.cluster.create();
@@ -286,7 +286,7 @@ test("a defragmented chunk that took two epochs to store is stored again", async
   await world.runUntil(() => isHeld, answerMsMax);
   const epoch = () => scene.leader.control.state().gcEpoch;
   const last = epoch() + 3;
-  // New garbage keeps the epochs going.
+  // Destroying a volume triggers another GC epoch.
   for (let round = 1; epoch() < last; round += 1) {
     const name = `short-lived-${round}`;
     await scene.cluster.addVolume(name, String(round).padStart(32, "0"));
@@ -309,9 +309,9 @@ test("defragmentation never maps a chunk that was stored two epochs ago", async 
   await scene.cluster.world.runUntil(() => scene.leader.control.state().gcEpoch > 3, 600_000);
   const { branch, generation, grain, bytes: record } = scene.record(0);
   const rewrite = { branch, grain, records: [{ generation, record }] };
-  const say = (gcEpoch: number) => proposeRewrite(scene.replica, rewrite, gcEpoch, () => {});
+  const propose = (gcEpoch: number) => proposeRewrite(scene.replica, rewrite, gcEpoch, () => {});
   const { gcEpoch } = scene.leader.control.state();
-  assert.equal(say(gcEpoch - 2), "stale");
-  assert.equal(say(gcEpoch - 1), "proposed");
-  assert.equal(say(gcEpoch), "changed", "one is under way");
+  assert.equal(propose(gcEpoch - 2), "stale");
+  assert.equal(propose(gcEpoch - 1), "proposed");
+  assert.equal(propose(gcEpoch), "changed", "one is under way");
 });

@@ -7,7 +7,7 @@ import { hostsReturnMs } from "../../control/node/volume-users.ts";
 import { SimCluster, volumeName } from "./sim-cluster.ts";
 import { RepairScene } from "./testing/repair-scene.ts";
 
-/** Deleted volumes beside volumes in use: they keep their data and never block a write. */
+/** Deleted volumes keep their data, but never take space that a live volume's write needs. */
 
 const dayMs = 24 * 3_600_000;
 const gcEveryMs = 500;
@@ -18,7 +18,7 @@ async function remove(scene: RepairScene): Promise<string> {
   return uuid;
 }
 
-/** Waits until every brick has swept by the marks of an epoch that began after this call. */
+/** Waits until every brick has swept for a GC epoch that began after this call. */
 async function collect({ cluster, state }: RepairScene): Promise<void> {
   const from = state.gcEpoch;
   const isSwept = () => [...cluster.nodes.values()].every(({ gc }) => gc.sweptEpoch > from + 2);
@@ -68,7 +68,7 @@ test("deleted volumes are destroyed before a write is refused for lack of space"
   await write(scene, volumeName, 120);
   const uuid = await remove(scene);
   await cluster.addVolume("next", "9".repeat(32));
-  // Three bricks of 256 MiB keep two copies of everything: there is no space for both.
+  // Three bricks of 256 MiB cannot hold two copies of both volumes.
   await write(scene, "next", 240);
   assert.equal(scene.state.deleted![uuid], undefined);
   const events = cluster
@@ -78,7 +78,7 @@ test("deleted volumes are destroyed before a write is refused for lack of space"
   assert.ok(events.some((text) => text.includes("because the bricks are nearly full")));
 });
 
-/** A cluster whose brick 3 has just been killed, and a deletion of its volume that begins now. */
+/** Kills brick 3, then starts to delete the volume. */
 async function deleteAfterKill(isUsed: boolean) {
   const sizes = { bricks: 3, shardCount: 4, volumeBytes: 64 * MiB, copies: 2 };
   const cluster = new SimCluster({ seed: 5, ...sizes });
@@ -90,7 +90,7 @@ async function deleteAfterKill(isUsed: boolean) {
   return { cluster, world, deletion: deleteVolume(cluster.nodes.get(1)!, volumeName, wish) };
 }
 
-test("a host whose brick has died has time to log in elsewhere, and keeps its volume", async () => {
+test("deleting a volume waits for hosts of a dead brick to log in elsewhere, then fails", async () => {
   const { cluster, world, deletion } = await deleteAfterKill(true);
   await world.runFor(hostsReturnMs);
   cluster.nodes.get(2)!.usersOf = () => ["iqn.2026-11.example:host,i,0x00023d000001"];
@@ -98,7 +98,7 @@ test("a host whose brick has died has time to log in elsewhere, and keeps its vo
   assert.match("fault" in refusal ? refusal.fault.message : "", /it is used by iqn.*:host/);
 });
 
-test("a volume is not deleted while a running brick does not say who uses it", async () => {
+test("a volume is not deleted while a running brick fails to report its sessions", async () => {
   const { cluster, world, deletion } = await deleteAfterKill(true);
   cluster.nodes.get(2)!.usersOf = () => null;
   const refusal = await world.complete(deletion);
@@ -106,7 +106,7 @@ test("a volume is not deleted while a running brick does not say who uses it", a
   assert.match(refusal.fault.message, /: brick 2 did not say whether it is in use/);
 });
 
-test("the deletion of a volume that no host ever used waits for no host", async () => {
+test("deleting a volume that was never used does not wait for hosts to log in again", async () => {
   const { world, deletion } = await deleteAfterKill(false);
   assert.ok("uuid" in (await world.complete(deletion, hostsReturnMs / 2)));
 });

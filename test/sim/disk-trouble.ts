@@ -11,10 +11,10 @@ import type { SimFile } from "./host/sim-file.ts";
 import type { SimKvStore } from "./host/sim-kv.ts";
 import { pause, rest, type Scene, sitOutCalm } from "./scene.ts";
 
-/** How often a failing disk is checked, and when it is repaired if no call has failed. */
-const lookEveryMs = 50;
+/** How often the state of a brick with an injected disk fault is polled. */
+const pollEveryMs = 50;
 const failureMsMax = 20_000;
-/** After a failed flush the brick must have stopped within this. */
+/** A brick must stop within this time after a failed flush. */
 const stopWithinMs = 1_000;
 const slowMsMax = 15_000;
 const unreadableSectorsMax = 16;
@@ -28,9 +28,9 @@ const rottenStartsMax = 3;
 const rottenAtStartShare = 0.5;
 /** Time after a checkpoint in which the log receives newer versions of records in the index. */
 const rottenAfterMsMax = 2_000;
-/** How often the simulator checks that the cluster is whole before it damages something. */
+/** How often the simulator checks that the cluster is healthy before it damages something. */
 const orderMs = 1_000;
-/** Attempts to find a place to damage: most of a file may be zeros. */
+/** Attempts to find a written offset to damage, since most of a file may be zeros. */
 const aimsMax = 64;
 
 interface FailingFiles {
@@ -45,13 +45,13 @@ export interface DiskCounts {
   unreadable: number;
   /** Writes that the disk confirmed and lost. */
   lostWrites: number;
-  /** Writes that landed at another place of the file. */
+  /** Writes that went to the wrong offset of their file. */
   misdirected: number;
-  /** Damaged pairs of the key-value store. */
+  /** Damaged entries of the key-value index. */
   rotten: number;
 }
 
-/** Total number of damages to stored data. */
+/** Total number of times that stored data was damaged. */
 export function damageCount(counts: DiskCounts): number {
   const { flips, unreadable, lostWrites, misdirected, rotten } = counts;
   return flips + unreadable + lostWrites + misdirected + rotten;
@@ -89,7 +89,7 @@ export class DiskTrouble {
     this.#atlas = atlas;
   }
 
-  /** Whether a disk fails or is slow just now. */
+  /** True while a disk is failing or slow. */
   get isInFlight(): boolean {
     return this.#inFlight > 0;
   }
@@ -146,10 +146,10 @@ export class DiskTrouble {
     this.counts.failures += 1;
     const { syncFailures } = disk;
     let failedMs = never;
-    const untilMs = this.#nowMs + prng.between(lookEveryMs, failureMsMax);
+    const untilMs = this.#nowMs + prng.between(pollEveryMs, failureMsMax);
     const stopped = () => !machine.running || machine.bootCount !== bootCount;
     while (!stopped() && this.#nowMs < untilMs) {
-      await pause(this.#scene, lookEveryMs);
+      await pause(this.#scene, pollEveryMs);
       if (disk.syncFailures > syncFailures) failedMs = Math.min(failedMs, this.#nowMs);
       if (!stopped() && this.#nowMs - failedMs > stopWithinMs && !machine.isFrozen) {
         this.#scene.violation(`brick ${brick} goes on after a flush has failed`);
@@ -171,7 +171,7 @@ export class DiskTrouble {
     dials.slowness = 1;
   }
 
-  /** Stored data is silently changed or becomes unreadable. */
+  /** Silently corrupts stored data, or makes it unreadable. */
   async #damage(prng: Prng): Promise<void> {
     let brick = this.#atlas.mayDamage(prng);
     while (brick === null) {
@@ -195,9 +195,9 @@ export class DiskTrouble {
   }
 
   /**
-   * The disk confirms some of the next writes but loses them or puts them elsewhere. Only while the
-   * cluster is whole, when every write is on another disk too, and only once there is an index: a
-   * log without an index that lost its first page is not opened, and the brick would be lost.
+   * The disk acknowledges some of the next writes but loses or misdirects them. This happens only
+   * while the cluster is healthy, so that every write is on another disk too. It also requires an
+   * index: a log that has no index and lost its first page cannot be opened.
    */
   async #loseWrites(prng: Prng, brick: BrickNumber): Promise<void> {
     const { cluster } = this.#scene;
@@ -212,16 +212,16 @@ export class DiskTrouble {
       this.#harmed.add(brick);
       if (misdirected) this.counts.misdirected += 1;
       else this.counts.lostWrites += 1;
-      return { atBytes: misdirected ? anotherPlace(prng, file, lengthBytes) : null };
+      return { atBytes: misdirected ? wrongOffset(prng, file, lengthBytes) : null };
     };
     const untilMs = this.#nowMs + strayMsMax;
-    while (left > 0 && this.#nowMs < untilMs) await pause(this.#scene, lookEveryMs);
+    while (left > 0 && this.#nowMs < untilMs) await pause(this.#scene, pollEveryMs);
     disk.stray = null;
   }
 
   /**
-   * A pair of the index becomes unreadable, and the brick stops whenever it reads it. After a few
-   * restarts its supervisor deletes the index, which the brick rebuilds from the log.
+   * Makes an index entry unreadable, so that the brick stops whenever it reads the entry. After a
+   * few restarts its supervisor deletes the index, which the brick rebuilds from the log.
    */
   async #rotIndex(prng: Prng, brick: BrickNumber): Promise<void> {
     const { cluster } = this.#scene;
@@ -243,7 +243,7 @@ export class DiskTrouble {
       if (machine.running) continue;
       starts += 1;
       cluster.start(brick);
-      while (machine.running && !cluster.nodes.has(brick)) await pause(this.#scene, lookEveryMs);
+      while (machine.running && !cluster.nodes.has(brick)) await pause(this.#scene, pollEveryMs);
       // Keeps the records that the brick has rebuilt.
       this.#checkpoint(brick);
     }
@@ -273,12 +273,14 @@ export class DiskTrouble {
     try {
       this.#scene.cluster.nodes.get(brick)?.store.checkpoint();
     } catch (error) {
-      // The disk failed at this moment.
+      // An injected disk fault hit the checkpoint.
       if (!(error instanceof BrickStopped)) throw error;
     }
   }
 
-  /** Without a complete log the brick refuses to start and counts as lost. */
+  /**
+   * Deletes the index and restarts. If its log is incomplete, the brick cannot start and is lost.
+   */
   async #doWithoutIndex(prng: Prng, brick: BrickNumber): Promise<void> {
     const { cluster } = this.#scene;
     const machine = cluster.world.machine(brick);
@@ -293,7 +295,7 @@ export class DiskTrouble {
     machine.disk.loseKv(indexFolder);
     cluster.start(brick);
     while (!refused && !cluster.nodes.has(brick)) {
-      await pause(this.#scene, lookEveryMs);
+      await pause(this.#scene, pollEveryMs);
       cluster.start(brick);
     }
     cluster.onStartFailure = null;
@@ -315,7 +317,7 @@ export class DiskTrouble {
     file.makeUnreadable(atBytes - (atBytes % sectorBytes), sectors * sectorBytes);
   }
 
-  /** Mostly the log. Of files that exist twice, always the same copy. */
+  /** Picks a file to damage, usually of the log. Of duplicated files, only copy `a` is picked. */
   #pickFile(prng: Prng, brick: BrickNumber): SimFile | null {
     const { disk } = this.#scene.cluster.world.machine(brick);
     const paths = disk.paths();
@@ -330,13 +332,13 @@ export class DiskTrouble {
   }
 }
 
-/** Another place in the same file. */
-function anotherPlace(prng: Prng, file: SimFile, lengthBytes: number): number | null {
+/** Picks a random aligned offset in the file for a misdirected write. */
+function wrongOffset(prng: Prng, file: SimFile, lengthBytes: number): number | null {
   const places = Math.floor((file.sizeBytes - lengthBytes) / placeBytes);
   return places < 1 ? null : prng.between(0, places) * placeBytes;
 }
 
-/** A place that has been written. */
+/** Picks an offset whose data is not all zeros. */
 function aim(prng: Prng, file: SimFile): number | null {
   for (let attempt = 0; attempt < aimsMax; attempt += 1) {
     if (file.sizeBytes === 0) return null;

@@ -5,12 +5,12 @@ import { isNamed } from "./copies.ts";
 import { patienceMs } from "./scene.ts";
 import type { SimCluster } from "./sim-cluster.ts";
 
-/** An answer may arrive this long after a brick that took part in it was lost. */
+/** An acknowledgement may arrive this long after a brick that stored the write was lost. */
 const lateAnswerMs = 2 * patienceMs;
 
 /**
  * When a write is acknowledged, each of its chunks must be durable on `copies` bricks. It must also
- * outlive the loss of a machine, unless only one was up. Returns what is wrong, or null.
+ * survive the loss of a machine, unless only one was up. Returns the violation, or null.
  */
 export function notDurable(
   cluster: SimCluster,
@@ -37,7 +37,7 @@ export function notDurable(
     const key = chunkKey(cluster.storedOf(sector, written));
     const holders = bricks.filter((brick) => nodes.get(brick)?.store.chunks.has(key));
     const possible = new Set([...holders, ...unknown]);
-    // Fewer only when committed cluster state says that fewer bricks are up.
+    // Fewer copies are allowed only if the committed cluster state has fewer bricks up.
     const reachable = Object.values(state.bricks).filter((brick) => isReachable(brick)).length;
     const wanted = Math.min(options.copies, Math.max(1, reachable));
     // A late answer may concern data that was overwritten and collected since.

@@ -9,7 +9,7 @@ import type { BrickNumber } from "../../brick/sizes.ts";
 import { grainBytes, MiB } from "../../brick/sizes.ts";
 import { SimCluster, volumeName } from "./sim-cluster.ts";
 
-/** Keys of encrypted volumes while bricks crash, are away and lose files. */
+/** Keys of encrypted volumes while bricks crash, stay down and lose files. */
 
 const canary = Buffer.from("canary-of-an-encrypted-volume-".repeat(18)).subarray(0, 512);
 const minuteMs = 60_000;
@@ -128,7 +128,7 @@ test("a brick that joins late or lost its keyring gets the keys from its peers",
   assert.deepEqual(await read(cluster, 2, 0, 512), canary);
 });
 
-test("a brick reports a key that stays missing, and when it has arrived", async () => {
+test("a brick reports a key that stays missing, and reports its arrival", async () => {
   const cluster = await encrypted(7);
   const { keyDomain } = record(cluster);
   cluster.crash(2);
@@ -197,7 +197,7 @@ test("a removed brick destroys its keys, even if it dies meanwhile", async () =>
   }
 });
 
-test("a brick that was away around its removal destroys its keys when it comes back", async () => {
+test("a brick that was removed while down destroys its keys when it returns", async () => {
   for (const away of ["off", "cut off"]) {
     const cluster = await encrypted(9, 4);
     await write(cluster, 1, 0, canary);
@@ -222,7 +222,7 @@ test("a brick that was away around its removal destroys its keys when it comes b
   }
 });
 
-test("a cryptographic erase destroys the key on every brick, and the volume goes on", async () => {
+test("a cryptographic erase destroys the key on every brick; the volume stays usable", async () => {
   const cluster = await encrypted(3);
   await write(cluster, 1, 0, canary);
   const old = record(cluster).keyDomain!;
@@ -306,7 +306,7 @@ test("a crash while a key is created leaves no key or a usable volume", async ()
   }
 });
 
-test("a key other than the reserved one is not stored", async () => {
+test("a brick rejects a key that does not match the reserved key's check value", async () => {
   const cluster = await encrypted(6);
   const uuid = "0e".repeat(16);
   const check = "00".repeat(16);

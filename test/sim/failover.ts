@@ -12,9 +12,9 @@ import { choosePlace, patiently, pause, type Scene } from "./scene.ts";
  * portal. The old command, once delivered, must not overwrite the new one.
  */
 const downWithinMs = 10_000;
-/** By then a gateway knows the cluster state, or its lease has ended. */
+/** Within this time a gateway learns the new cluster state, or its lease expires. */
 const knownAfterMs = 2_500;
-/** The promised bound, by a clock that runs slow. */
+/** The guaranteed bound, plus 5% for a slow clock. */
 const resetHoldsAfterMs = 1.05 * unconfirmedMsMax;
 const hangShare = 0.15;
 
@@ -34,7 +34,7 @@ export class Failover {
   }
 
   async act(prng: Prng): Promise<void> {
-    await this.#look(prng);
+    await this.#checkSector(prng);
     const { cluster } = this.#scene;
     const allRun = cluster.nodes.size === cluster.bricks.length && cluster.bricks.length > 2;
     if (!prng.chance(hangShare) || !allRun) return;
@@ -58,7 +58,7 @@ export class Failover {
     }
     this.#clog(portal, receivers, false);
     await pause(this.#scene, 1000);
-    await this.#look(prng);
+    await this.#checkSector(prng);
   }
 
   async #writeElsewhere(prng: Prng, hanging: BrickNumber): Promise<void> {
@@ -72,7 +72,7 @@ export class Failover {
     this.#expected = tag;
   }
 
-  async #look(prng: Prng): Promise<void> {
+  async #checkSector(prng: Prng): Promise<void> {
     const place = choosePlace(this.#scene, prng, this.#volumeName);
     if (place === null) return;
     const found = await patiently(
@@ -102,10 +102,10 @@ export class Failover {
     return state !== undefined && !isReachable(brickOf(state, brick));
   }
 
-  /** Delays everything that the brick sends to these others. */
+  /** Starts or stops delaying all messages from the brick to `receivers`. */
   #clog(brick: BrickNumber, receivers: readonly BrickNumber[], clogged: boolean): void {
     const { network } = this.#scene.cluster.world;
-    for (const other of receivers) network.set(brick, other, { clogged });
+    for (const receiver of receivers) network.set(brick, receiver, { clogged });
   }
 
   get #offset(): number {

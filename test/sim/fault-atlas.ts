@@ -4,9 +4,9 @@ import { shortOfCopies } from "./copies.ts";
 import type { SimCluster } from "./sim-cluster.ts";
 
 /**
- * Decides which copies may be damaged or lost, so that a readable copy of all live data remains:
- * damage hits one brick at a time, and only while all other copies exist. The other holders may
- * still go away and come back.
+ * Decides which copies may be damaged or lost, so that a readable copy of all live data remains.
+ * Damage hits one brick at a time, and only while all other copies exist. The other holders may
+ * still go down and return.
  */
 export class FaultAtlas {
   readonly #cluster: SimCluster;
@@ -28,7 +28,7 @@ export class FaultAtlas {
     return this.#damaged;
   }
 
-  /** Picks a brick that may be lost for good now. */
+  /** Picks a brick that may be lost permanently now. */
   mayLose(prng: Prng): BrickNumber | null {
     if (this.#inDoubt !== null || !this.#isInOrder()) return null;
     this.#forgetGone();
@@ -38,7 +38,7 @@ export class FaultAtlas {
     return brick;
   }
 
-  /** Until this brick is released, no other one may be lost. It may never start again. */
+  /** Marks a brick that may never start again. No other brick may be lost until `release`. */
   doubt(brick: BrickNumber): void {
     this.#inDoubt = brick;
   }

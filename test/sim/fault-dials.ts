@@ -4,12 +4,12 @@ import type { Prng } from "../../brick/host/prng.ts";
 export const never = Number.POSITIVE_INFINITY;
 
 /**
- * The faults of a run. Each dial is drawn once per seed, so that runs differ in kind (swarm
+ * The fault parameters of a run. Each is drawn once per seed, so that runs differ in kind (swarm
  * testing).
  */
 export interface FaultDials extends CrashDials, MoreDials {}
 
-/** The oldest dials. They are drawn first, so that old seeds keep their meaning. */
+/** The original fault parameters. They are drawn first, so that old seeds keep their meaning. */
 export interface CrashDials {
   readonly crashEveryMs: number;
   readonly restartMsMax: number;
@@ -21,9 +21,7 @@ export interface CrashDials {
   readonly lossChance: number;
   readonly duplicateChance: number;
   readonly reorderChance: number;
-  /**
-   * Most machines on which bricks may be down at once, apart from power cuts of the whole cluster.
-   */
+  /** Maximum number of machines with bricks down at once, except in a cluster-wide power cut. */
   readonly awayMax: number;
 }
 
@@ -32,12 +30,12 @@ export interface MoreDials {
   readonly killShare: number;
   /** Interval of partitions in which two halves are connected by one brick only. */
   readonly bridgeEveryMs: number;
-  /** Interval of delayed links. */
+  /** Interval at which a link starts to delay its messages. */
   readonly clogEveryMs: number;
   readonly clogMsMax: number;
   /** Chance that a peer keeps sending into a dead connection after a power cut. */
   readonly halfOpenChance: number;
-  /** Largest clock drift, as a share. */
+  /** Largest clock drift, as a fraction of real time. */
   readonly driftShare: number;
   readonly wallJumpEveryMs: number;
   /** Interval of disk failures. The brick must stop itself, except on a full disk. */
@@ -49,9 +47,9 @@ export interface MoreDials {
   /** Interval at which bricks are lost, drained and removed, or added. */
   readonly turnoverEveryMs: number;
   readonly growEveryMs: number;
-  /** Interval at which a brick's disk is copied, to be started as a clone and to be put back. */
+  /** Interval at which a brick's disk is copied, to be booted as a duplicate or restored later. */
   readonly olderCopyEveryMs: number;
-  /** Chance that no other fault follows a partition until the cluster is whole. */
+  /** Chance that no other fault follows a partition until the cluster is healthy. */
   readonly calmChance: number;
 }
 
@@ -83,7 +81,7 @@ export function drawCrashDials(prng: Prng, bricks: number): CrashDials {
   };
 }
 
-/** Each group is drawn on its own, so that a run rarely has all of them. */
+/** Each kind of fault is enabled independently, so that a run rarely has all of them. */
 export function drawMoreDials(prng: Prng, groups: ReadonlySet<DialGroup>): MoreDials {
   const draw = (group: DialGroup, chance: number, from: number, to: number): number => {
     const value = prng.between(from, to);

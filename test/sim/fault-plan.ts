@@ -14,16 +14,16 @@ export interface FaultCounts {
   /** Partitions of all kinds. */
   partitions: number;
   clogs: number;
-  /** Connections whose other end was gone without notice. */
+  /** Power cuts that left peers with half-open connections. */
   halfOpen: number;
   freezes: number;
   wallJumps: number;
 }
 
 const superviseEveryMs = 1_000;
-/** By then both sides have noticed the dead connection and replaced it. */
+/** Within this time both sides notice a dead connection and replace it. */
 const halfOpenMsMax = 8_000;
-/** How often it is checked whether new faults are allowed. */
+/** How often a postponed fault checks whether it may start. */
 const calmMs = 500;
 /** Share of the faults of a brick that hit the other bricks of its machine as well. */
 const machineShare = 0.7;
@@ -84,13 +84,13 @@ export class Misfortune {
     network.heal();
     // Messages through a dead connection would still be lost for some seconds.
     network.setEvery({ lossChance: 0, duplicateChance: 0, reorderChance: 0, halfOpen: false });
-    this.#watchOver();
+    this.#supervise();
   }
 
   /** Restarts stopped bricks, as a supervisor does. */
-  #watchOver(): void {
+  #supervise(): void {
     for (const brick of this.#cluster.bricks) this.#cluster.start(brick);
-    this.#cluster.world.after(superviseEveryMs, () => this.#watchOver());
+    this.#cluster.world.after(superviseEveryMs, () => this.#supervise());
   }
 
   /** Sets the links of all present and future bricks. */
@@ -100,7 +100,7 @@ export class Misfortune {
     Object.assign(network.defaults, dials);
   }
 
-  /** Sets the clocks as far apart as `clockDriftPercent` allows. */
+  /** Gives each brick's clock a random drift of up to `driftShare`. */
   #driftClocks(): void {
     for (const brick of this.#cluster.bricks) {
       const rate = 1 + this.#dials.driftShare * (2 * this.#prng.unit() - 1);
@@ -111,13 +111,13 @@ export class Misfortune {
   #again(everyMs: number, action: () => void): void {
     if (everyMs === never) return;
     const delayMs = everyMs * (0.2 + 1.6 * this.#prng.unit());
-    this.#cluster.world.after(delayMs, () => this.#whenItMay(everyMs, action));
+    this.#cluster.world.after(delayMs, () => this.#whenAllowed(everyMs, action));
   }
 
-  #whenItMay(everyMs: number, action: () => void): void {
+  #whenAllowed(everyMs: number, action: () => void): void {
     if (this.#stopped) return;
     if (this.#convergence.calm) {
-      this.#cluster.world.after(calmMs, () => this.#whenItMay(everyMs, action));
+      this.#cluster.world.after(calmMs, () => this.#whenAllowed(everyMs, action));
       return;
     }
     action();
@@ -127,7 +127,7 @@ export class Misfortune {
   #crashOne(): void {
     const cluster = this.#cluster;
     const running = cluster.bricks.filter((brick) => cluster.starting.has(brick));
-    const away = cluster.machines.count(cluster.bricks.filter((one) => !running.includes(one)));
+    const away = cluster.machines.count(cluster.bricks.filter((brick) => !running.includes(brick)));
     if (running.length === 0 || away >= this.#dials.awayMax) return;
     const brick = this.#prng.pick(running);
     this.#counts.crashes += 1;
@@ -135,14 +135,14 @@ export class Misfortune {
     const isKill = killShare > 0 && this.#prng.chance(killShare);
     const hit = this.#hitWith(brick, running);
     if (hit.length > 1) this.#counts.machineCrashes += 1;
-    for (const one of hit) {
-      if (isKill) cluster.world.machine(one).kill();
-      else this.#crash(one);
-      this.#restartLater(one);
+    for (const victim of hit) {
+      if (isKill) cluster.world.machine(victim).kill();
+      else this.#crash(victim);
+      this.#restartLater(victim);
     }
   }
 
-  /** The brick alone, or all running bricks of its machine. */
+  /** Returns the bricks that a fault hits: this one, or all running bricks of its machine. */
   #hitWith(brick: BrickNumber, running: readonly BrickNumber[]): BrickNumber[] {
     const beside = this.#cluster.machines.beside(brick, running);
     return beside.length > 1 && this.#prng.chance(machineShare) ? beside : [brick];
@@ -185,7 +185,7 @@ export class Misfortune {
     this.#counts.freezes += 1;
     const brick = this.#prng.pick(running);
     const forMs = this.#prng.between(50, this.#dials.freezeMsMax);
-    for (const one of this.#hitWith(brick, running)) this.#cluster.world.machine(one).freeze(forMs);
+    for (const victim of this.#hitWith(brick, running)) this.#cluster.world.machine(victim).freeze(forMs);
   }
 
   #clog(): void {

@@ -8,7 +8,7 @@ import { Ballast, blockBytes } from "./ballast.ts";
 import { volumeName } from "./sim-cluster.ts";
 import { SpaceScene } from "./testing/space-scene.ts";
 
-/** A cluster whose data really do not fit, and the ways out of it. */
+/** A cluster that is full of live data, and the ways to free space in it. */
 
 async function fullCluster(): Promise<SpaceScene> {
   const space = await SpaceScene.begin();
@@ -34,7 +34,7 @@ async function trim(space: SpaceScene): Promise<number> {
   return pieceCount * count;
 }
 
-test("a full cluster is trimmed, and takes new data at once", async () => {
+test("a full cluster accepts new data immediately after a trim", async () => {
   const space = await fullCluster();
   assert.equal((await problemOf(space, "space_exhausted"))?.severity, "critical");
   await space.fill((await trim(space)) / 2);
@@ -42,7 +42,7 @@ test("a full cluster is trimmed, and takes new data at once", async () => {
   await space.check();
 });
 
-test("a full cluster is trimmed under a snapshot, which status names as holding the space", async () => {
+test("a trim under a snapshot frees no space, and status names the snapshot", async () => {
   const space = await fullCluster();
   await space.snapshot("nightly");
   const trimmedCount = await trim(space);
@@ -59,14 +59,14 @@ test("a full cluster is trimmed under a snapshot, which status names as holding 
   await space.check();
 });
 
-test("a full cluster takes overwrites and COMPARE AND WRITE", async () => {
+test("a full cluster accepts overwrites and COMPARE AND WRITE", async () => {
   const space = await fullCluster();
   assert.equal(await space.complete(space.volume.compareAndWrite(7)), "good");
   await space.overwrite(space.filledCount / 20, 16);
   await space.check();
 });
 
-test("under a snapshot they take space for good, and are refused in the end", async () => {
+test("a full cluster soon refuses overwrites of data that a snapshot retains", async () => {
   const space = await fullCluster();
   const { volume } = space;
   await space.snapshot("kept");
@@ -78,14 +78,14 @@ test("under a snapshot they take space for good, and are refused in the end", as
   await space.check();
 });
 
-test("a full cluster takes new data once a brick is added", async () => {
+test("a full cluster accepts new data once a brick is added", async () => {
   const space = await fullCluster();
   await space.scene.cluster.join();
   await space.fill(space.blocksFor(0.15));
   await space.check();
 });
 
-test("a full cluster takes new data once a volume is deleted", async () => {
+test("a full cluster accepts new data once a volume is deleted", async () => {
   const space = await fullCluster();
   const { cluster } = space.scene;
   const { uuid } = space.scene.state.volumes[volumeName]!;
@@ -95,7 +95,7 @@ test("a full cluster takes new data once a volume is deleted", async () => {
   await space.fill(space.blocksFor(0.5));
 });
 
-test("a write is not refused in the moment in which the last deleted volume goes", async () => {
+test("writes are not refused just after the last deleted volume is destroyed", async () => {
   const space = await SpaceScene.begin();
   const { scene } = space;
   await scene.cluster.addVolume("old", "2".repeat(32));
@@ -111,7 +111,7 @@ test("a write is not refused in the moment in which the last deleted volume goes
   await space.fill(space.blocksFor(0.1));
 });
 
-test("it is refused soon afterwards if that volume was too small", async () => {
+test("a full cluster refuses writes again if destroying a deleted volume freed too little", async () => {
   const space = await fullCluster();
   const { scene } = space;
   await scene.cluster.addVolume("old", "2".repeat(32));
@@ -142,7 +142,7 @@ test("after a rollback, a volume that is trimmed shows no used space", async () 
   assert.equal((await space.ask((backend) => backend.volumeShow(volumeName))).usedBytes, 0);
 });
 
-test("a hundred empty deleted volumes do not hold a write up for long", async () => {
+test("a hundred empty deleted volumes do not delay a write for long", async () => {
   const space = await SpaceScene.begin();
   for (let at = 100; at < 200; at += 1) {
     await space.scene.cluster.addVolume(`v${at}`, String(at).repeat(11).slice(0, 32));
@@ -155,7 +155,7 @@ test("a hundred empty deleted volumes do not hold a write up for long", async ()
   assert.ok(tookMs < 120_000, `${tookMs} ms`);
 });
 
-test("data that would fit on a brick that is down wait for it, and are not refused", async () => {
+test("writes that would fit on a brick that is down wait for it and are not refused", async () => {
   const space = await SpaceScene.begin();
   const { scene, volume } = space;
   await space.fill(space.blocksFor(0.6));
@@ -170,7 +170,7 @@ test("data that would fit on a brick that is down wait for it, and are not refus
   await space.check();
 });
 
-test("garbage that bricks forget in a power cut costs no deleted volume and no journal", async () => {
+test("garbage left uncounted by a power cut does not evict deleted volumes or journals", async () => {
   const space = await SpaceScene.begin();
   const { scene, volume } = space;
   await space.fill(space.blocksFor(0.63));
@@ -185,7 +185,7 @@ test("garbage that bricks forget in a power cut costs no deleted volume and no j
     await space.complete(logged.write({ first: 0, count: 1 }));
     await scene.run(2000);
   }
-  // Half of each grain is overwritten, and stays hidden in its chunk.
+  // Overwrite half of each grain. The old half remains as dead data inside its chunk.
   for (let first = 0; first < space.filledCount; first += 256) {
     const runs = Array.from({ length: 16 }, (_, at) => ({ first: first + 16 * at, count: 8 }));
     await space.complete(Promise.all(runs.map((run) => volume.write(run))));

@@ -7,7 +7,7 @@ test("no operation that races with garbage collection loses a chunk", () => {
   for (const seed of [1, 2, 3]) {
     const report = new GcRace(seed).run(150_000);
     assert.equal(report.violation, null, `seed ${seed}`);
-    // The races that this test is about have happened.
+    // Check that the races under test did occur.
     assert.ok(report.dropped > 1000, `only ${report.dropped} chunks dropped`);
     assert.ok(report.hits > 1000 && report.refusedAsStale > 10 && report.restarts > 10);
     assert.ok(report.epochs > 100, `only ${report.epochs} epochs`);
@@ -37,7 +37,7 @@ const wrong: Readonly<Record<string, Partial<RaceRules>>> = {
   "a mark is not repeated": { marksAgain: false },
 };
 for (const [what, rules] of Object.entries(wrong)) {
-  test(`caught: ${what}`, () => {
+  test(`the race test catches a wrong rule: ${what}`, () => {
     for (let seed = 1; seed <= 20; seed += 1) {
       const { violation } = new GcRace(seed, { ...rightRules, ...rules }).run(200_000);
       if (violation !== null) return;

@@ -97,10 +97,10 @@ interface RaceShard {
   readonly keys: Int16Array;
   readonly holders: (readonly BrickNumber[])[];
   readonly accepted: Set<Accepted>;
-  /** Nothing commits before this tick, because a backup does not answer. */
+  /** Nothing commits before this tick, because a backup replica does not answer. */
   stalledTo: number;
   walk: { epoch: number; view: number; next: number; waiting: number } | null;
-  /** The last epoch whose marking the leader knows of. */
+  /** The last epoch for which the leader knows that this shard has been marked. */
   marked: number;
 }
 
@@ -153,7 +153,7 @@ export class GcRace {
       const events = this.#wheel[slot]!;
       this.#wheel[slot] = [];
       for (const event of events) event();
-      this.#world();
+      this.#runBackground();
       this.#tick += 1;
     }
     const epochs = this.#truth.gcEpoch;
@@ -167,7 +167,7 @@ export class GcRace {
   }
 
   /** Background events of one tick. */
-  #world(): void {
+  #runBackground(): void {
     const prng = this.#prng;
     // Each brick learns of a new cluster state after some time, or much later.
     for (const brick of this.#bricks) {
@@ -178,7 +178,7 @@ export class GcRace {
     for (let at = 0; at < gatewayCount; at += 1) {
       if (prng.chance(0.05)) this.#gateways[at] = this.#truth;
     }
-    if (prng.chance(0.001)) this.#fall(prng.pick(this.#bricks));
+    if (prng.chance(0.001)) this.#crash(prng.pick(this.#bricks));
     if (prng.chance(0.002)) this.#partition(prng.pick(this.#bricks));
     if (prng.chance(0.2)) this.#lead();
     for (const shard of this.#shards) {
@@ -309,9 +309,9 @@ export class GcRace {
     );
   }
 
-  // Bricks come and go.
+  // Brick failures and restarts.
 
-  #fall(brick: RaceBrick): void {
+  #crash(brick: RaceBrick): void {
     if (!brick.running || this.#bricks.filter(({ running }) => running).length < brickCount) return;
     this.#counts.restarts += 1;
     brick.running = false;
@@ -342,7 +342,7 @@ export class GcRace {
     });
   }
 
-  /** The brick is declared down while it runs: it is cut off for a while and then continues. */
+  /** Declares a running brick down, as in a partition. It later rejoins without a restart. */
   #partition(brick: RaceBrick): void {
     const { number, boot } = brick;
     if (!brick.running || !isReachable(this.#truth.bricks[number])) return;
@@ -359,7 +359,7 @@ export class GcRace {
     }
   }
 
-  /** The new primary knows the state that named it. Pending entries commit now or never. */
+  /** Changes the primary, which learns the latest state. Pending entries may be dropped. */
   #newView(shard: RaceShard, primary: BrickNumber): void {
     shard.view += 1;
     shard.primary = primary;
@@ -411,7 +411,7 @@ export class GcRace {
     const { walk } = shard;
     if (walk.waiting > 0) return;
     if (walk.next >= grainsPerShard) {
-      // The report is delayed as well.
+      // The report to the leader is delayed like any other message.
       this.#later(() => {
         if (shard.walk === walk) shard.marked = Math.max(shard.marked, walk.epoch);
       });
@@ -431,11 +431,11 @@ export class GcRace {
     const primary = this.#bricks[shard.primary - 1]!;
     for (const [number, asked] of page.byHolder(primary.state)) {
       walk.waiting += 1;
-      this.#ask(primary, shard, walk, number, asked);
+      this.#sendMarks(primary, shard, walk, number, asked);
     }
   }
 
-  #ask(
+  #sendMarks(
     primary: RaceBrick,
     shard: RaceShard,
     walk: NonNullable<RaceShard["walk"]>,
@@ -450,7 +450,7 @@ export class GcRace {
         return;
       }
       if (!brick.running || this.#prng.chance(lossChance)) {
-        if (this.#rules.marksAgain) this.#ask(primary, shard, walk, number, asked);
+        if (this.#rules.marksAgain) this.#sendMarks(primary, shard, walk, number, asked);
         else walk.waiting -= 1;
         return;
       }

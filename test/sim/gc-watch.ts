@@ -8,11 +8,11 @@ import type { SimCluster } from "./sim-cluster.ts";
 
 const cellCount = 24;
 const operationPauseMsMax = 60;
-/** How often the promises are checked. */
-const lookEveryMs = 500;
+/** How often the invariants are checked. */
+const checkEveryMs = 500;
 const readLimitMs = 120_000;
 const keptMs = 3_600_000;
-/** Time in which deleted data must be gone, whatever happened before. */
+/** Deleted data must be collected within this time, regardless of earlier faults. */
 const leakLimitMs = 600_000;
 
 export interface GcReport {
@@ -25,14 +25,14 @@ export interface GcReport {
 }
 
 /**
- * Checks garbage collection: a client keeps turning chunks into garbage and reusing them, and the
- * promises must hold at every recovery point and at the end.
+ * Checks garbage collection. A client keeps turning chunks into garbage and reusing them. Mapped
+ * chunks must keep their copies throughout, and deleted data must be freed at the end.
  */
 export class GcWatch {
   readonly #cluster: SimCluster;
   readonly #prng: Prng;
   readonly #violated: (what: string) => void;
-  /** Whether a fault has taken data from the brick's disk. */
+  /** Whether an injected fault has destroyed data on the brick's disk. */
   readonly #isHarmed: (brick: number) => boolean;
   readonly #palette: PaletteClient;
   /** The last seen counters, by brick and boot. */
@@ -54,10 +54,10 @@ export class GcWatch {
 
   begin(): void {
     for (let at = 0; at < 3; at += 1) this.#operateLater();
-    this.#lookLater();
+    this.#checkLater();
   }
 
-  /** Faults have stopped, and everything has settled. */
+  /** Runs the final checks. Call it once faults have stopped and the cluster has settled. */
   async end(): Promise<void> {
     this.#working = false;
     const { world } = this.#cluster;
@@ -101,13 +101,13 @@ export class GcWatch {
     });
   }
 
-  #lookLater(): void {
-    this.#cluster.world.after(lookEveryMs, () => {
+  #checkLater(): void {
+    this.#cluster.world.after(checkEveryMs, () => {
       if (!this.#working) return;
       this.#count();
       const found = this.#checkHolders();
       if (found !== null) this.#violated(found);
-      this.#lookLater();
+      this.#checkLater();
     });
   }
 
@@ -151,7 +151,7 @@ export class GcWatch {
     return null;
   }
 
-  /** Deletes a volume or a snapshot, or destroys a deleted volume, in random order. */
+  /** Picks a random volume, deleted volume or snapshot, and returns the command to remove it. */
   #nextToDelete(): Command | null {
     const { volumes, deleted, snapshots } = this.#cluster.anyNode()!.control.state();
     const all: Command[] = [

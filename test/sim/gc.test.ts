@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { simulate } from "./simulate.ts";
 
-/** Seeds that found bugs: two recycles at a time; hints about a brick that never had the chunk. */
+/** Regression seeds: two concurrent recycles; hints about a brick that never had the chunk. */
 for (const [seed, gcEveryMs] of [
   [3, 700],
   [5, 1185],

@@ -4,9 +4,9 @@ import { grainBytes, KiB, MiB } from "../../brick/sizes.ts";
 import { SimCluster } from "./sim-cluster.ts";
 
 /**
- * Measures a read of 64 KiB by the number of chunks in its grain, before and after defragmentation:
- * `node test/sim/grain-reads.ts`. Three bricks run in one process on simulated disks and network;
- * the result is the real processor time of all three.
+ * Measures the cost of a 64 KiB read by the number of chunks in its grain, before and after
+ * defragmentation: `node test/sim/grain-reads.ts`. Three bricks run in one process on simulated
+ * disks and network. The result is the real CPU time of all three.
  */
 
 const grains = 64;
@@ -21,7 +21,7 @@ async function measure(chunks: number): Promise<string> {
     shardCount: 1,
     volumeBytes: 64 * MiB,
     copies: 2,
-    // Reads go to the holders; the map records are cached.
+    // Without a chunk cache, reads go to the holders. Map records are still cached.
     memory: { chunkCacheBytes: 0 },
     defragOptions: { chunksMin: 2, bytesPerSecond: 1024 * MiB, idleMs: 20_000 },
   });

@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { sectorBytes } from "../../brick/sizes.ts";
 import { Histories, writeTags } from "./histories.ts";
 
-test("a sector is one write's, or zeros, or foreign", () => {
+test("a sector that is neither one write's data nor zeros is reported as corrupt", () => {
   const histories = new Histories();
   const ticket = histories.startWrite(5, 3, false);
   const written = Buffer.alloc(3 * sectorBytes);

@@ -8,8 +8,8 @@ export interface WriteTicket {
 }
 
 /**
- * The histories of all sectors of one volume. Every written sector carries a tag of its own, so
- * that a read tells which write it saw; tags are dense from 1.
+ * The histories of all sectors of one volume. Every written sector carries a unique tag, so that a
+ * read shows which write it saw. Tags are consecutive from 1.
  */
 export class Histories {
   readonly #sectors = new Map<number, SectorHistory>();
@@ -59,13 +59,13 @@ export class Histories {
     return null;
   }
 
-  /** The write to the sector that was acknowledged last; undefined: none was. */
+  /** The last acknowledged write to the sector, if any. */
   lastWrite(sector: number): WriteEvent | undefined {
     const done = this.#sector(sector).writes.filter(({ end }) => end < Number.POSITIVE_INFINITY);
     return done.sort((a, b) => a.end - b.end).at(-1);
   }
 
-  /** Whether an unmap of the sector has got no answer, so that it may have taken effect. */
+  /** Whether an unmap of the sector was never answered and so may have taken effect. */
   mayBeUnmapped(sector: number): boolean {
     const { writes } = this.#sector(sector);
     return writes.some(({ tag, end }) => tag === 0 && end === Number.POSITIVE_INFINITY);
@@ -97,7 +97,7 @@ export class Histories {
   }
 }
 
-/** A sector's tag and number, written twice; the rest is zeros. */
+/** A sector starts with two copies of its tag and number, each this long. The rest is zeros. */
 const nameBytes = 12;
 const zeros = Buffer.alloc(sectorBytes);
 
@@ -111,7 +111,7 @@ export function writeTags(bytes: Buffer, firstSector: number, firstTag: number):
   }
 }
 
-/** The tag, 0 for zeros, or null when the sector is not wholly one write's. */
+/** Returns the tag, 0 for a zeroed sector, or null if the sector is torn or misplaced. */
 function readTag(bytes: Buffer, at: number, sector: number): number | null {
   const tag = bytes.readUIntBE(at, 6);
   const second = at + nameBytes;

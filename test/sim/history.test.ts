@@ -21,7 +21,7 @@ test("an acknowledged write is seen by every later read", () => {
   assert.equal(verdict({ writes, reads: [write(0, 5, 6)] }), "lost");
 });
 
-test("during a write a read may see old or new", () => {
+test("a read concurrent with a write may return the old or the new value", () => {
   const writes = [write(1, 1, 2), write(2, 3, 8)];
   assert.equal(verdict({ writes, reads: [write(1, 4, 5), write(2, 6, 7)] }), "ok");
 });
@@ -31,7 +31,7 @@ test("a value does not come back once a newer one was read", () => {
   assert.equal(verdict({ writes, reads: [write(2, 4, 5), write(1, 6, 7)] }), "order");
 });
 
-test("a write without an answer may land late, or never, but not twice", () => {
+test("an unanswered write may apply late or never, but is not undone once read", () => {
   const writes = [write(1, 1, 2), write(2, 3, never)];
   assert.equal(verdict({ writes, reads: [write(1, 4, 5), write(2, 8, 9)] }), "ok");
   assert.equal(verdict({ writes, reads: [write(1, 4, 5)] }), "ok");
@@ -42,7 +42,7 @@ test("a read cannot see a write that begins later", () => {
   assert.equal(verdict({ writes: [write(1, 5, 6)], reads: [write(1, 2, 3)] }), "invented");
 });
 
-test("zeros are seen only while a zeroing can be the last write", () => {
+test("a read may return zeros only if an unmap could be the last write", () => {
   const writes = [write(1, 1, 2), write(0, 3, 4), write(2, 5, 6)];
   assert.equal(verdict({ writes: writes.slice(0, 2), reads: [write(0, 7, 8)] }), "ok");
   assert.equal(verdict({ writes, reads: [write(0, 7, 8)] }), "lost");

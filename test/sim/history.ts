@@ -1,7 +1,7 @@
 /**
- * The history of one sector as clients saw it, and the question whether a single copy could have
- * given it (linearizability of a register, P. Gibbons and E. Korach, "Testing shared memories",
- * 1997: with unique writes the test takes O(n log n)).
+ * Checks that the history of one sector, as clients saw it, is linearizable as a register (P.
+ * Gibbons and E. Korach, "Testing shared memories", 1997: with unique writes the test takes O(n log
+ * n)).
  *
  * Times are positions in the simulator's event order, so no two are equal. A write that was never
  * answered may have happened at any time after its start, or never: its end is infinite.
@@ -10,7 +10,7 @@ export interface WriteEvent {
   /** Unique over the run; 0 stands for zeros (the initial value and what unmap writes). */
   readonly tag: number;
   readonly start: number;
-  /** Infinity while, or when, the outcome is not known. */
+  /** Infinity while the outcome is unknown. */
   end: number;
 }
 
@@ -26,9 +26,9 @@ export interface SectorHistory {
 }
 
 export type Anomaly =
-  /** A value that nobody wrote, or read before its write began. */
+  /** A read returned a value that was never written, or whose write had not yet begun. */
   | { kind: "invented"; tag: number; read: ReadEvent }
-  /** Zeros where a write had certainly replaced them. */
+  /** A read returned zeros after a write had certainly replaced them. */
   | { kind: "lost"; tag: number; read: ReadEvent }
   /** Two values that each must come before the other: a stale or reverted read. */
   | { kind: "order"; tag: number; other: number };
@@ -107,7 +107,7 @@ function checkZones(zones: Zone[]): Anomaly | null {
   return null;
 }
 
-/** The last forward zone that begins before the time: forward zones do not overlap here. */
+/** The last forward zone that begins before `time`. The zones must be sorted and disjoint. */
 function forwardZoneAt(forward: readonly Zone[], time: number): Zone | null {
   let low = 0;
   let high = forward.length;
@@ -120,8 +120,8 @@ function forwardZoneAt(forward: readonly Zone[], time: number): Zone | null {
 }
 
 /**
- * Zeros are not unique, so each read is judged alone: some zeroing must be possible as the last
- * write before it. This is weaker than the check of zones, but never reports a correct history.
+ * Zeros are not unique, so each read of zeros is checked alone: some zeroing must be possible as
+ * the last write before it. This is weaker than the zone check, but has no false positives.
  */
 function checkZeros(
   reads: readonly ReadEvent[],

@@ -6,7 +6,7 @@ import type { AdminReply, ClusterStatus } from "../../control/api/api.ts";
 import { slowCopies, volumeName } from "./sim-cluster.ts";
 import { RepairScene } from "./testing/repair-scene.ts";
 
-/** What an operator sees of long jobs, and does about them. */
+/** How an operator monitors and controls long-running jobs. */
 
 const grains = 200;
 
@@ -28,13 +28,13 @@ async function statusOf(scene: RepairScene): Promise<ClusterStatus> {
   return reply.value;
 }
 
-/** Runs until the brick's job has copied something, and then checks that the report grows. */
+/** Runs until the brick's job has copied something, then checks that its progress advances. */
 async function watchJob(scene: RepairScene, brick: BrickNumber, kind: string): Promise<void> {
   const { world } = scene.cluster;
   let status = await statusOf(scene);
-  // A new primary counts what is left before it copies, and has no rate until then.
-  for (let looks = 0; (status.jobs[0]?.progress.bytesPerSecond ?? 0) === 0; looks += 1) {
-    assert.ok(looks < 100, JSON.stringify(status.jobs));
+  // A new primary counts the remaining bytes before it copies, and has no rate until then.
+  for (let polls = 0; (status.jobs[0]?.progress.bytesPerSecond ?? 0) === 0; polls += 1) {
+    assert.ok(polls < 100, JSON.stringify(status.jobs));
     await world.runFor(500);
     status = await statusOf(scene);
   }
@@ -46,7 +46,7 @@ async function watchJob(scene: RepairScene, brick: BrickNumber, kind: string): P
   await world.runFor(2000);
   const next = (await statusOf(scene)).jobs[0]!.progress;
   assert.ok(next.doneBytes > doneBytes, `${next.doneBytes} after ${doneBytes}`);
-  // What was written meanwhile, and copies that are under way, may differ a little.
+  // New writes and copies in flight may change the total slightly.
   assert.ok(Math.abs(next.totalBytes - totalBytes) < totalBytes / 10);
 }
 
@@ -68,7 +68,7 @@ test("a drain shows its progress, and ends with the advice to remove the brick",
   assert.ok((await world.complete(operator(scene).brickRemove(leaving, false, false))).ok);
 });
 
-test("a removed brick stays in sight until the copies that it had are made again", async () => {
+test("a removed brick stays in the status until its copies have been rebuilt", async () => {
   const scene = await begin(22);
   const { cluster } = scene;
   const lost = scene.nonVoter();
@@ -93,7 +93,7 @@ test("a removed brick stays in sight until the copies that it had are made again
   assert.ok(!bricks.some(({ number }) => number === lost));
 });
 
-test("a drain that is cancelled half way loses nothing, and the brick is as good as others", async () => {
+test("cancelling a drain halfway loses no data and returns the brick to service", async () => {
   const scene = await begin(23);
   const { cluster } = scene;
   const { world } = cluster;
@@ -110,7 +110,7 @@ test("a drain that is cancelled half way loses nothing, and the brick is as good
   await scene.readBack(first);
 });
 
-test("a drained brick that had to take data again is not removed before that has moved", async () => {
+test("a drained brick that received new data cannot be removed until that has moved", async () => {
   const scene = new RepairScene(24, { bricks: 3, copyRates: slowCopies });
   await scene.begin();
   const { cluster } = scene;
@@ -130,7 +130,7 @@ test("a drained brick that had to take data again is not removed before that has
   assert.ok((await world.complete(operator(scene).brickRemove(3, false, false))).ok);
 });
 
-test("a request that is repeated is no error, and answers the present state", async () => {
+test("a repeated admin request succeeds and returns the current state", async () => {
   const scene = await begin(25);
   const { world } = scene.cluster;
   const sizeBytes = scene.state.volumes[volumeName]!.sizeBytes;

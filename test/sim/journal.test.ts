@@ -9,10 +9,10 @@ import { pastPointAt } from "../../control/state/past-points.ts";
 import { SimCluster, volumeName } from "./sim-cluster.ts";
 
 const everyMs = 1000;
-/** Times are kept in whole seconds, and a recovery point takes a little itself. */
+/** Times are stored in whole seconds, and creating a recovery point takes some time too. */
 const slackMs = 1500;
 
-/** A number that was written to the first sector, by the wall clock. */
+/** The wall-clock times of one write of a counter value to the first sector. */
 interface Written {
   readonly startedMs: number;
   readonly answeredMs: number;
@@ -27,7 +27,7 @@ class JournalScene {
     copies: 2,
   });
   readonly #prng = new Prng(1);
-  /** Number n is at n - 1. */
+  /** The write of value n is at index n - 1. */
   readonly written: Written[] = [];
 
   async ask<Value>(act: (api: SnapshotBackend) => Promise<AdminReply<Value>>): Promise<Value> {
@@ -71,7 +71,7 @@ class JournalScene {
     return Buffer.concat(read.buffers).readUInt32BE(0);
   }
 
-  /** Checks that a clone has what the volume held at that time of the wall clock. */
+  /** Checks that a clone at wall-clock time `atMs` has the volume's content from that time. */
   async checkAt(atMs: number, name: string): Promise<void> {
     const from = { snapshot: "", atMs };
     const { takenMs } = await this.ask((api) => api.clone(volumeName, name, from, true));
@@ -83,7 +83,7 @@ class JournalScene {
   }
 }
 
-test("a volume goes back to any recovery point, also after a rollback and the loss of the leader", async () => {
+test("point-in-time recovery works across a rollback and the loss of the leader", async () => {
   const scene = new JournalScene();
   const { cluster } = scene;
   await cluster.create();

@@ -12,33 +12,33 @@ const oldKey = new Prng(1).fill(Buffer.alloc(64));
 const newKey = new Prng(2).fill(Buffer.alloc(64));
 const never = new Promise<never>(() => {});
 
-/** Runs `cut` instead of the call with that number, and no call after it. */
+/** Wraps a disk so that call `callsMax` + 1 runs `cut` instead. No later call completes. */
 function cutting(
   disk: Disk,
   callsMax: number,
   cut: () => void,
 ): { disk: Disk; calls: () => number } {
   let calls = 0;
-  const meet = <T>(act: () => Promise<T>): Promise<T> => {
+  const intercept = <T>(act: () => Promise<T>): Promise<T> => {
     calls += 1;
     if (calls <= callsMax) return act();
     if (calls === callsMax + 1) cut();
     return never;
   };
   const fileOf = (file: DiskFile): DiskFile => ({
-    read: (...args) => meet(() => file.read(...args)),
-    write: (...args) => meet(() => file.write(...args)),
-    sync: () => meet(() => file.sync()),
-    sizeBytes: () => meet(() => file.sizeBytes()),
-    truncate: (...args) => meet(() => file.truncate(...args)),
-    close: () => meet(() => file.close()),
+    read: (...args) => intercept(() => file.read(...args)),
+    write: (...args) => intercept(() => file.write(...args)),
+    sync: () => intercept(() => file.sync()),
+    sizeBytes: () => intercept(() => file.sizeBytes()),
+    truncate: (...args) => intercept(() => file.truncate(...args)),
+    close: () => intercept(() => file.close()),
   });
   const wrapped: Disk = {
-    open: (...args) => meet(async () => fileOf(await disk.open(...args))),
-    list: (...args) => meet(() => disk.list(...args)),
-    remove: (...args) => meet(() => disk.remove(...args)),
-    rename: (...args) => meet(() => disk.rename(...args)),
-    syncFolder: (...args) => meet(() => disk.syncFolder(...args)),
+    open: (...args) => intercept(async () => fileOf(await disk.open(...args))),
+    list: (...args) => intercept(() => disk.list(...args)),
+    remove: (...args) => intercept(() => disk.remove(...args)),
+    rename: (...args) => intercept(() => disk.rename(...args)),
+    syncFolder: (...args) => intercept(() => disk.syncFolder(...args)),
     freeBytes: () => disk.freeBytes(),
     openKv: (folder) => disk.openKv(folder),
   };
@@ -99,7 +99,7 @@ test("a key whose destruction was interrupted is gone after the next attempt", a
   }
 });
 
-test("with another master key nothing is opened, and the file is named", async () => {
+test("a wrong master key fails to open the keyring, and the error names the file", async () => {
   const world = new SimWorld(4);
   const host = world.host(1);
   const keyring = await world.complete(open(host.disk), 1_000);

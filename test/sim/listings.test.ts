@@ -3,8 +3,8 @@ import { Session } from "node:inspector/promises";
 import { test } from "node:test";
 
 /**
- * A listing runs on the brick's only thread, so one that goes through all volumes for each snapshot
- * stops a large cluster. Work is counted in function calls, which V8 counts exactly.
+ * A listing runs on the brick's only thread, so a quadratic one would stall a large cluster. Cost
+ * is measured in function calls, which V8 counts exactly.
  */
 
 const session = new Session();
@@ -32,7 +32,7 @@ async function callsFor(volumeCount: number): Promise<Map<string, number>> {
   return calls;
 }
 
-test("the work of every listing grows only in step with volumes, snapshots and backups", async () => {
+test("the cost of every listing is linear in volumes, snapshots and backups", async () => {
   const [few, many] = [await callsFor(100), await callsFor(400)];
   assert.ok(few.size >= 20 && many.get("SnapshotList")! > 3 * few.get("SnapshotList")!);
   const steep = [...few].filter(([name, calls]) => many.get(name)! > 5 * calls);

@@ -16,7 +16,7 @@ import {
   untilProblems,
 } from "./testing/status-scene.ts";
 
-/** What the operator and the hosts are told when more is lost than END can make up for. */
+/** What operators and hosts see when more copies are lost than END can rebuild. */
 
 const healOptions = { scrubPeriodMs: 1000, scrubBytesPerSecondMin: 64 * MiB };
 const grainOne = `bytes ${grainBytes} to ${2 * grainBytes - 1}`;
@@ -75,7 +75,7 @@ async function untilSaid(scene: ClusterScene, what: string): Promise<void> {
   );
 }
 
-test("lost data are named at every brick and after restarts, until nobody reads them", async () => {
+test("data loss is reported by every brick, across restarts, while anything maps it", async () => {
   const scene = await ClusterScene.begin({ healOptions });
   await snapshot(scene, 1, "before");
   const holders = await writeGrain(scene, 1, "precious");
@@ -114,7 +114,7 @@ test("lost data are named at every brick and after restarts, until nobody reads 
 });
 
 for (const finder of ["a read", "garbage collection"]) {
-  test(`chunks that vanish without a trace are found missing by ${finder}`, async () => {
+  test(`chunks that disappear silently are found missing by ${finder}`, async () => {
     const scene = await ClusterScene.begin(finder === "a read" ? {} : { gcEveryMs: 500 });
     const holders = await writeGrain(scene, 1, "precious");
     await scene.run(5000);
@@ -125,7 +125,7 @@ for (const finder of ["a read", "garbage collection"]) {
   });
 }
 
-test("a clone lacks what its origin has lost, until it has data of its own there", async () => {
+test("a clone reports the loss of data shared with its origin until it overwrites it", async () => {
   const scene = await ClusterScene.begin({ healOptions });
   const holders = await writeGrain(scene, 1, "precious");
   const from = { snapshot: "", atMs: 0 };
@@ -145,7 +145,7 @@ test("a clone lacks what its origin has lost, until it has data of its own there
   await untilProblems(scene, 1, [], 10_000);
 });
 
-test("damage that is healed, or that hit garbage, ends as a note", async () => {
+test("damage that was healed or that hit only garbage leaves the status ok", async () => {
   const scene = await ClusterScene.begin({ healOptions });
   const [holder] = await writeGrain(scene, 1, "healable");
   const holders = await writeGrain(scene, 2, "garbage");
@@ -200,7 +200,7 @@ test("the brick with the only good copy is removed only with --accept-loss", asy
   await untilProblems(scene, kept!, []);
 });
 
-test("data with a single copy are unreachable with their brick, and lost without it", async () => {
+test("single-copy data is unavailable while its brick is down, and lost on removal", async () => {
   const scene = await ClusterScene.begin({ bricks: 4, copies: 1 });
   await scene.write(4, 1, "single", grainBytes);
   const [holder] = scene.copiesOf(1);
@@ -221,7 +221,7 @@ test("data with a single copy are unreachable with their brick, and lost without
     ["disk0 0", "whole 1"],
   );
   assert.equal(problem!.what, `volume disk0 has lost 64KiB for good, at ${grainOne}`);
-  // Then only the cluster state tells the primary that there is something to look at.
+  // After the restart, only the cluster state tells the primary to check the loss again.
   await restartAll(scene);
   await scene.unmap(other!, 1);
   await untilProblems(scene, other!, []);
@@ -241,14 +241,14 @@ async function withoutShard(timing = {}) {
   return { scene, members, other: scene.otherThan(...members) };
 }
 
-test("the bricks of an unavailable shard never count as lost by themselves", async () => {
+test("the bricks of an unavailable shard are never declared lost automatically", async () => {
   const { scene, members, other } = await withoutShard({ permanentAfterMs: 10_000 });
   await scene.run(30_000);
   await scene.start(...members);
   assert.equal(await scene.read(other, 1), "precious");
 });
 
-test("a lost shard names its volumes, and begins again only when they are destroyed", async () => {
+test("a lost shard is reported with its volumes, and is reset once they are destroyed", async () => {
   const { scene, members, other } = await withoutShard();
   for (const brick of members) {
     scene.cluster.gone.set(brick, 0);
@@ -259,7 +259,7 @@ test("a lost shard names its volumes, and begins again only when they are destro
   assert.match(problem!.what, /^volume disk0 and its snapshots have lost data for good/);
   assert.equal(await scene.read(other, 1), "fault: lost");
   assert.equal(eventTexts(scene, "data_lost").length, 1);
-  // Four new volumes in a row would meet every shard.
+  // Four consecutive new volumes would normally use every shard, including the lost one.
   for (const digit of "1234") {
     await scene.cluster.addVolume(`new${digit}`, digit.repeat(32));
     await scene.until(() => scene.cluster.volumeAt(other, `new${digit}`) !== undefined);
@@ -271,7 +271,7 @@ test("a lost shard names its volumes, and begins again only when they are destro
   await scene.cluster.settled();
 });
 
-test("a shard whose replicas have all lost the same record names its volumes", async () => {
+test("if all replicas of a shard lose the same record, status names the volumes affected", async () => {
   const scene = await ClusterScene.begin({ shardCount: 4, shardSpan: 1 });
   const texts = ["first", "precious", "second", "third"];
   for (const [grain, text] of texts.entries()) await scene.write(1, grain, text);
@@ -279,7 +279,7 @@ test("a shard whose replicas have all lost the same record names its volumes", a
   const { members } = scene.shard(shard);
   for (const brick of members) scene.kill(brick);
   for (const brick of members) flipBit(scene, "precious", brick);
-  // The second start reads a checkpoint, and no longer the records behind the hole.
+  // The second start loads a checkpoint and no longer reads the records after the hole.
   for (const brick of members) {
     await scene.start(brick);
     await scene.run(2000);

@@ -5,7 +5,7 @@ import { type BrickNumber, grainBytes, MiB } from "../../brick/sizes.ts";
 import { SimCluster, slowCopies } from "./sim-cluster.ts";
 import { RepairScene } from "./testing/repair-scene.ts";
 
-/** One of three bricks is lost for good, with its vote and its data. */
+/** One of three bricks is lost permanently, with its Raft vote and its data. */
 
 const offsets = Array.from({ length: 16 }, (_, index) => index * 200 * grainBytes);
 
@@ -19,7 +19,7 @@ async function readBack(cluster: SimCluster, through: BrickNumber): Promise<void
 }
 
 for (const lost of [1, 2, 3]) {
-  test(`brick ${lost} of three is given up while its vote still counts, and replaced`, async () => {
+  test(`brick ${lost} of three is lost while it is a voter, and can be replaced`, async () => {
     const cluster = new SimCluster({
       seed: 40 + lost,
       bricks: 3,
@@ -47,7 +47,7 @@ for (const lost of [1, 2, 3]) {
     const nodes = () => [...cluster.nodes.values()];
     const isInOrder = () => nodes().every((node) => node.repair.pendingShards().length === 0);
     await cluster.world.runUntil(isInOrder, 300_000);
-    // This brick is the second holder of the lost brick's data, and one of three voters.
+    // Take down one more voter, which also holds copies of the lost brick's data.
     cluster.crash(other);
     await readBack(cluster, through);
     await readBack(cluster, fresh);

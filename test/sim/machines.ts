@@ -6,10 +6,10 @@ import { Prng } from "../../brick/host/prng.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 import type { DialGroup } from "./fault-dials.ts";
 
-/** More than a run ever has, with all that join. */
+/** More bricks than any run has, including those that join later. */
 const bricksMax = 64;
 
-/** Share of runs in which machines have several bricks. Drawn apart from the run's other dials. */
+/** Share of runs with several bricks per machine. Drawn independently of the fault settings. */
 const machinesShare = 0.5;
 
 export function machinesOf(run: { seed: number; bricks: number; dials: readonly DialGroup[] }) {
@@ -18,13 +18,13 @@ export function machinesOf(run: { seed: number; bricks: number; dials: readonly 
   return isShared ? drawMachines(prng, run.bricks) : [];
 }
 
-/** The machines of a run's bricks, and of those that join later. Some machine has several. */
+/** Assigns a machine to each initial and future brick. At least one machine has several. */
 function drawMachines(prng: Prng, bricks: number): string[] {
   const count = bricks < 4 || prng.chance(0.2) ? 2 : prng.between(3, bricks - 1);
   const first = Array.from({ length: bricks }, (_, at) => {
     return at < count ? at + 1 : prng.between(1, count);
   });
-  // Machine by machine, as an operator sets them up, or mixed.
+  // Bricks are numbered machine by machine, as an operator would add them, or in mixed order.
   if (prng.chance(0.7)) first.sort((a, b) => a - b);
   const later = Array.from({ length: bricksMax - bricks }, () => prng.between(1, count + 1));
   return [...first, ...later].map((number) => `m${number}`);
@@ -35,9 +35,9 @@ function drawMachines(prng: Prng, bricks: number): string[] {
  * simulated disk and clock.
  */
 export class Machines {
-  /** The machines of the first bricks; the others have one each, and do not report it. */
+  /** Machine names by brick. A brick past the end has its own machine and reports no name. */
   readonly names: string[];
-  /** When a brick last knew of a state with fewer than two machines that take data. */
+  /** The last time that a brick's cluster state had fewer than two machines accepting data. */
   aloneMs = Number.NEGATIVE_INFINITY;
   readonly #knowAlone = new Set<BrickNumber>();
   readonly #boots = new Map<string, number>();
@@ -54,17 +54,17 @@ export class Machines {
     return new Set([...bricks].map((brick) => this.of(brick))).size;
   }
 
-  /** The bricks, machine by machine. */
+  /** Groups the bricks by machine. */
   groups(bricks: readonly BrickNumber[]): BrickNumber[][] {
     return [...Map.groupBy(bricks, (brick) => this.of(brick)).values()];
   }
 
-  /** Those of the bricks that are on the machine of this one. */
+  /** Those of `bricks` that share a machine with `brick`. */
   beside(brick: BrickNumber, bricks: Iterable<BrickNumber>): BrickNumber[] {
     return [...bricks].filter((other) => this.of(other) === this.of(brick));
   }
 
-  /** What a brick finds at its start. If no other one runs there, the machine has restarted. */
+  /** The machine identity that a starting brick reads. With no other brick up, it has rebooted. */
   factsAtStart(brick: BrickNumber, running: Iterable<BrickNumber>): MachineFacts | undefined {
     const name = this.names[brick - 1];
     if (name === undefined) return undefined;
@@ -74,9 +74,9 @@ export class Machines {
     return { name, kernel: createHash("md5").update(`${name} ${boot}`).digest("hex") };
   }
 
-  /** The machines that take data. */
+  /** The number of machines that accept new data. */
   open({ bricks }: ClusterState): number {
-    return this.count(Object.values(bricks).flatMap((one) => (takesNew(one) ? one.number : [])));
+    return this.count(Object.values(bricks).flatMap((brick) => (takesNew(brick) ? brick.number : [])));
   }
 
   noteState(brick: BrickNumber, state: ClusterState, nowMs: number): void {
@@ -84,18 +84,18 @@ export class Machines {
     if (this.open(state) < 2) this.#knowAlone.add(brick);
   }
 
-  /** Whether copies may rightly be made on one machine, by what these bricks knew since then. */
+  /** Whether, since `sinceMs`, one of the bricks may have seen only one machine accepting data. */
   wasAlone(bricks: readonly BrickNumber[], sinceMs: number): boolean {
     return this.aloneMs >= sinceMs || bricks.some((brick) => this.#knowAlone.has(brick));
   }
 
-  /** A shard whose new entries go to a single machine; null: there is none. */
+  /** Describes a shard whose new entries all go to one machine, or returns null. */
   shardOnOne({ shards }: ClusterState): string | null {
     const at = shards.findIndex((shard) => this.count(replicasOf(shard)) < 2);
     return at < 0 ? null : `shard ${at} is on one machine: ${JSON.stringify(shards[at])}`;
   }
 
-  /** What would not outlive the loss of a machine in a whole cluster, chunks aside; else null. */
+  /** Describes a shard or Raft quorum that would not survive a machine's loss, or returns null. */
   weakness(state: ClusterState, bricks: readonly BrickNumber[]): string | null {
     const count = this.count(bricks);
     if (count === bricks.length || count < 2) return null;

@@ -5,9 +5,9 @@ import { SpaceScene } from "./testing/space-scene.ts";
 import { statusAt } from "./testing/status-scene.ts";
 import { beginOperating } from "./verbs/operator.ts";
 
-/** What operators read when something goes wrong is in their words, and is true. */
+/** Error messages must be accurate and use the operator's terms. */
 
-test("a snapshot that cannot be taken says so once", async () => {
+test("the error for a failed snapshot says 'cannot take' only once", async () => {
   const { cluster, operator } = await beginOperating(1, "another brick");
   const { world } = cluster;
   const volume = await world.complete(operator.volume());
@@ -19,7 +19,7 @@ test("a snapshot that cannot be taken says so once", async () => {
   assert.match(reply.ok ? "" : reply.fault.message, /^cannot take snapshot s:1: (?!.*cannot take)/);
 });
 
-test("a change that loses its leader says that it may have been carried out", async () => {
+test("a command that loses its leader reports that it may have been applied", async () => {
   const { cluster, operator } = await beginOperating(1, "the leader");
   const name = await cluster.world.complete(operator.volume());
   const gateway = cluster.volumeHolder(name)!;
@@ -35,7 +35,7 @@ test("a change that loses its leader says that it may have been carried out", as
   assert.doesNotMatch(await message(), /may have been/, "now the brick knows, and does nothing");
 });
 
-test("a journal that is too short is refused in the words of the request", async () => {
+test("the error for a too short journal window uses the request's field name and unit", async () => {
   const { cluster, operator } = await beginOperating(1, "another brick");
   const fields = { name: "disk0", windowSeconds: 60 };
   const reply = await cluster.world.complete(
@@ -57,7 +57,7 @@ test("a brick that is down still counts towards capacity and used space", async 
   assert.ok(after.freeBytes < before.freeBytes);
 });
 
-test("a damaged Raft log is reported in a sentence", async () => {
+test("a damaged Raft log is reported as a sentence, not as JSON", async () => {
   const scene = new DamageScene(1);
   await scene.begin();
   scene.stop(3);

@@ -1,18 +1,18 @@
 import { sectorBytes } from "../../brick/sizes.ts";
 
-/** A place that only the chain writes. All its sectors hold the same number. */
+/** A range that only the chain of dependent writes uses. All its sectors hold the same number. */
 export interface Link {
   readonly volume: string;
   readonly sector: number;
   readonly sectors: number;
-  /** The link that is copied here from another volume; null: numbers are written here. */
+  /** The link in another volume that is copied here. Null if this link is written directly. */
   readonly copyOf: number | null;
 }
 
 interface ChainWrite {
   readonly link: number;
   readonly startedAt: number;
-  /** When somebody first knew that it had landed; Infinity: nobody does. */
+  /** The tick at which the write was first known to be applied. Infinity until then. */
   knownAt: number;
 }
 
@@ -23,15 +23,16 @@ export interface Span {
 }
 
 /**
- * What was written to the links, in order. A snapshot is a moment if it has every write that was
- * known to have landed before it was asked for, or before a write that it has was sent.
+ * Records the writes to the links, in order, to check that snapshots are crash-consistent. A
+ * snapshot must contain every write that was known to be applied before the snapshot was requested,
+ * or before any write that it contains was sent.
  */
 export class Moments {
   readonly links: readonly Link[];
-  /** The write of number n is at n - 1. */
+  /** The write of number n is at index n - 1. */
   readonly #writes: ChainWrite[] = [];
   readonly #nowMs: () => number;
-  /** When each tick was. */
+  /** The time of each tick. */
   readonly #ticksMs: number[] = [];
 
   constructor(links: readonly Link[], nowMs: () => number) {
@@ -43,7 +44,7 @@ export class Moments {
     return this.#ticksMs.push(this.#nowMs());
   }
 
-  /** The last tick until then; 0: there was none. */
+  /** The last tick at or before `ms`, or 0 if there is none. */
   tickAt(ms: number): number {
     return 1 + this.#ticksMs.findLastIndex((atMs) => atMs <= ms);
   }
@@ -53,13 +54,13 @@ export class Moments {
     return this.#writes.length;
   }
 
-  /** The write was answered, or a read has found it. */
+  /** Records that the write was acknowledged, or that a read returned it. */
   know(number: number): void {
     const write = this.#writes[number - 1];
     if (write !== undefined) write.knownAt = Math.min(write.knownAt, this.tick());
   }
 
-  /** What is wrong with a snapshot of some volumes; null: nothing. `found`: the number by link. */
+  /** Describes why a snapshot is inconsistent, or returns null. `found` has each link's number. */
   wrong(found: ReadonlyMap<number, number>, { askedAt, readyAt }: Span): string | null {
     let known = askedAt;
     for (const [link, number] of found) {
@@ -88,7 +89,7 @@ export function linkData({ sectors }: Link, number: number): Buffer {
   return data;
 }
 
-/** null: the sectors hold different numbers, so the write was torn. */
+/** Returns null if the sectors hold different numbers, which means a torn write. */
 export function numberIn(data: Buffer): number | null {
   const number = data.readUIntBE(0, 6);
   for (let at = sectorBytes; at < data.length; at += sectorBytes) {

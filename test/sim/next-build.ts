@@ -2,8 +2,8 @@ import { type FeatureLevels, ownLevels } from "../../brick/rpc/feature-level.ts"
 import { messageType } from "../../brick/rpc/message-types.ts";
 
 /**
- * A made-up build with one more feature level, to test upgrades: it pretends that a present message
- * and a present command came with that level.
+ * A fictional build with one more feature level, to test upgrades. It pretends that an existing
+ * message and an existing command were introduced at that level.
  */
 export const nextBuild: FeatureLevels = {
   oldest: ownLevels.oldest,
@@ -12,5 +12,5 @@ export const nextBuild: FeatureLevels = {
   commands: new Map([["setRebalance", ownLevels.newest + 1]]),
 };
 
-/** The previous build, which has neither. */
+/** The previous build, which knows neither that message nor that command. */
 export const previousBuild: FeatureLevels = { ...nextBuild, newest: ownLevels.newest };

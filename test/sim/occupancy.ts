@@ -11,18 +11,18 @@ import type { DialGroup } from "./fault-dials.ts";
 import { keepDoing, pause, rest, type Scene } from "./scene.ts";
 
 /**
- * Real clusters are full and old. So in many runs a volume of ballast fills the bricks to 70 to
- * 80 %, and is overwritten all the time. In every run, a write must not be refused for space while
- * the data that can be read take less than 80 % (docs/space.md).
+ * Real clusters are full and aged. So in many runs a ballast volume fills the bricks to 70 to 80 %
+ * and is overwritten continuously. In every run, no write may be refused for lack of space while
+ * readable data takes less than 80 % (docs/space.md).
  */
 
-/** Share of runs on full bricks. Drawn apart, so that old seeds keep their other traits. */
+/** Share of runs on full bricks. Drawn independently, so that old seeds keep their other traits. */
 const fullRunShare = 0.4;
 /** Small enough to fill quickly. The reserve of such a brick is 13 %. */
 export const fullBrickBytes = 96 * MiB;
 const refusalShareMin = 0.8;
-const lookEveryMs = 500;
-/** A refusal may be decided by an old cluster state, and its answer may be late. */
+const checkEveryMs = 500;
+/** A refusal may be based on a stale cluster state, and may arrive late. */
 const refusalLateMs = 30_000;
 /** The operator trims a cluster that has been above 80 % for this long. */
 const trimAfterMs = 15_000;
@@ -52,7 +52,7 @@ export class Occupancy {
   readonly #refusals: () => number;
   readonly #ballast: Ballast;
   readonly #prng: Prng;
-  /** So many blocks at the ballast's beginning have data. */
+  /** The number of blocks at the start of the ballast that hold data. */
   #filledCount = 0;
   #usualShare = 0;
   /** The bytes that each shard's records name, as last seen. */
@@ -67,7 +67,7 @@ export class Occupancy {
     this.#prng = new Prng(scene.cluster.options.seed + 0.5625 * 2 ** 32);
   }
 
-  /** Fills the bricks if they are small, and overwrites a part, before any fault. */
+  /** In a run on full bricks, fills them and overwrites part of the data before any fault. */
   async prepare(): Promise<void> {
     const { cluster } = this.#scene;
     this.#watch();
@@ -77,7 +77,7 @@ export class Occupancy {
     const size = { name: ballastName, sizeBytes: ballastBytes, shrink: false };
     await cluster.submit({ type: "resizeVolume", ...size });
     await cluster.world.runFor(1000);
-    // The other initiators' data come on top.
+    // The other initiators' data comes on top of this share.
     this.#usualShare = 0.68 + 0.07 * this.#prng.unit();
     await cluster.world.complete(this.#fillTo(this.#usualShare), limitMs);
     const age = async () => {
@@ -86,7 +86,7 @@ export class Occupancy {
     await cluster.world.complete(Promise.all(Array.from({ length: hostCount }, age)), limitMs);
   }
 
-  /** The promises settle once the faults have ended and the data fit. */
+  /** The returned promises settle once the faults have ended and the data fits. */
   run(runMs: number): Promise<void>[] {
     if (this.counts.full === 0) return [];
     const host = () =>
@@ -94,12 +94,12 @@ export class Occupancy {
     return [...Array.from({ length: hostCount }, host), this.#operate(runMs)];
   }
 
-  /** On a whole cluster: it fills up to the brim, can be trimmed, and takes new data again. */
+  /** Checks that a healthy cluster can be filled completely, trimmed, and written again. */
   async check(): Promise<string | null> {
     if (this.counts.full === 0) return null;
     const steps = async () => {
       await this.#fillTo(1);
-      this.#look();
+      this.#checkRefusals();
       await this.#trimTo(this.#usualShare - 0.05);
       const isFilled = await this.#fillTo(this.#usualShare);
       return isFilled ? this.#ballast.check() : "a trimmed cluster takes no new data";
@@ -112,12 +112,12 @@ export class Occupancy {
     await this.#ballast.write(run);
   }
 
-  /** Sometimes writes more than fits. Trims when that, or the loss of a brick, leaves no space. */
+  /** Sometimes overfills the cluster. Trims when that, or the loss of a brick, leaves no space. */
   async #operate(runMs: number): Promise<void> {
     const scene = this.#scene;
     let overfillMs = this.#nowMs + 2 * runMs * this.#prng.unit();
     while (scene.working()) {
-      await pause(scene, lookEveryMs);
+      await pause(scene, checkEveryMs);
       if (this.#nowMs >= overfillMs) {
         overfillMs = Number.POSITIVE_INFINITY;
         this.counts.overfilled += 1;
@@ -132,7 +132,7 @@ export class Occupancy {
     await this.#trimTo(this.#usualShare);
   }
 
-  /** false: a write was refused. */
+  /** Returns false if a write was refused for lack of space. */
   async #fillTo(share: number, goesOn = () => true): Promise<boolean> {
     const end = this.#blocksFor(share);
     while (this.#filledCount < end && goesOn()) {
@@ -140,7 +140,7 @@ export class Occupancy {
       const outcome = await this.#ballast.write(run);
       if (outcome === "no_space") return false;
       if (outcome === "good") this.#filledCount += run.count;
-      else await pause(this.#scene, lookEveryMs);
+      else await pause(this.#scene, checkEveryMs);
     }
     return true;
   }
@@ -158,7 +158,7 @@ export class Occupancy {
     }
   }
 
-  /** The ballast that takes this share of the bricks that stay. */
+  /** The number of ballast blocks that fill `share` of the bricks that are not draining. */
   #blocksFor(share: number): number {
     const { bricks, options } = this.#scene.cluster;
     const state = this.#scene.cluster.anyNode()?.control.state();
@@ -170,17 +170,17 @@ export class Occupancy {
     return Math.floor((share * bytes) / blockBytes);
   }
 
-  /** The data that fit on bricks of these sizes. A small machine may be full before the others. */
+  /** The data that fits on bricks of these sizes. A small machine may fill up before the others. */
   #capacityBytes(state: ClusterState, sizes: ReadonlyMap<BrickNumber, number>): number {
     return writableBytesOn(state, sizes, Math.min(this.#scene.cluster.options.copies, sizes.size));
   }
 
   #watch(): void {
-    this.#look();
-    this.#scene.cluster.world.after(lookEveryMs, () => this.#watch());
+    this.#checkRefusals();
+    this.#scene.cluster.world.after(checkEveryMs, () => this.#watch());
   }
 
-  #look(): void {
+  #checkRefusals(): void {
     const state = this.#scene.cluster.anyNode()?.control.state();
     if (state === undefined) return;
     const share = this.#readableShare(state);
@@ -194,8 +194,8 @@ export class Occupancy {
   }
 
   /**
-   * The share that readable data take of the bricks that can be written; 0 while none is full. One
-   * full file system takes only its own brick's capacity away.
+   * Readable data as a share of the writable bricks' capacity, or 0 while no brick is full. One
+   * full file system removes only its own brick's capacity.
    */
   #readableShare(state: ClusterState): number {
     const bricks = Object.values(state.bricks).filter(isLasting);

@@ -8,7 +8,7 @@ import type { SimDiskStore } from "./host/sim-disk.ts";
 import { pause, rest, type Scene, sitOutCalm } from "./scene.ts";
 import type { SimCluster } from "./sim-cluster.ts";
 
-const lookEveryMs = 250;
+const pollEveryMs = 250;
 /** Clones run on machines whose numbers no brick has. */
 const cloneMachine = 1000;
 
@@ -27,13 +27,13 @@ export function copyDisk(cluster: SimCluster, brick: BrickNumber): DiskCopy {
 /** Whether every other brick knows of a later state than the copy, even after a power cut. */
 export function isKnownToBeOld(cluster: SimCluster, { brick, progress }: DiskCopy): boolean {
   return cluster.bricks
-    .filter((other) => other !== brick)
-    .every((other) => (cluster.nodes.get(other)?.guard.saved.get(brick)?.progress ?? 0) > progress);
+    .filter((peer) => peer !== brick)
+    .every((peer) => (cluster.nodes.get(peer)?.guard.saved.get(brick)?.progress ?? 0) > progress);
 }
 
 /**
- * Starts the copy on another machine, up to where it would begin to act as the brick. Resolves to
- * why it was refused; null: it was not.
+ * Boots the disk copy on another machine, up to where it would begin to act as the brick. Resolves
+ * to the reason that it was refused, or to null if it was admitted.
  */
 export async function startClone(cluster: SimCluster, copy: DiskCopy): Promise<string | null> {
   const machine = cluster.world.machine(cloneMachine);
@@ -64,7 +64,7 @@ export class OlderCopies {
   readonly counts = { setBacks: 0, clones: 0 };
   /** Bricks that have forgotten data which they acknowledged. */
   readonly harmed = new Set<BrickNumber>();
-  /** True until the brick that was set back is whole again. */
+  /** True until the reverted brick has been repaired. */
   isInFlight = false;
   readonly #scene: Scene;
   readonly #dials: FaultDials;
@@ -82,17 +82,17 @@ export class OlderCopies {
     while (olderCopyEveryMs !== never && working()) {
       const brick = this.#atlas.mayDamage(prng);
       if (brick === null) {
-        await pause(this.#scene, lookEveryMs);
+        await pause(this.#scene, pollEveryMs);
         continue;
       }
       const copy = copyDisk(cluster, brick);
       if (prng.chance(0.5)) await this.#clone(copy);
-      await this.#setBack(prng, copy);
+      await this.#revert(prng, copy);
       await rest(this.#scene, olderCopyEveryMs * prng.unit());
     }
   }
 
-  /** The clone may get through only if other faults hide the original from it. */
+  /** The clone may be admitted only if other faults hide the original from it. */
   async #clone(copy: DiskCopy): Promise<void> {
     const { cluster } = this.#scene;
     const { world } = cluster;
@@ -120,11 +120,11 @@ export class OlderCopies {
       this.#scene.violation(`a clone of brick ${copy.brick} was let in`);
   }
 
-  async #setBack(prng: Prng, copy: DiskCopy): Promise<void> {
+  async #revert(prng: Prng, copy: DiskCopy): Promise<void> {
     const { cluster, working } = this.#scene;
     const { brick } = copy;
     do {
-      await pause(this.#scene, lookEveryMs);
+      await pause(this.#scene, pollEveryMs);
       await sitOutCalm(this.#scene);
       if (!working() || cluster.gone.has(brick)) return;
     } while (
@@ -142,9 +142,9 @@ export class OlderCopies {
     copy.putOn();
     await pause(this.#scene, prng.between(0, this.#dials.restartMsMax));
     cluster.start(brick);
-    // The run does not end unless the cluster notices, and repairs the brick.
+    // The run hangs, and so fails, unless the cluster detects the revert and repairs the brick.
     const isRepaired = () => record()?.setBack?.isRefilled && record()?.setBack?.boot !== before;
-    while (!cluster.gone.has(brick) && !isRepaired()) await pause(this.#scene, lookEveryMs);
+    while (!cluster.gone.has(brick) && !isRepaired()) await pause(this.#scene, pollEveryMs);
     this.#atlas.release();
     this.isInFlight = false;
   }

@@ -7,13 +7,14 @@ import { volumeName } from "./sim-cluster.ts";
 import { SpaceScene } from "./testing/space-scene.ts";
 
 /**
- * What fits is never refused, however long a nearly full cluster is overwritten. These bricks are
- * so small that their reserve is 16 %: at 76 % they have less space left than real ones at 85 %.
+ * Data that fits is never refused, however long a nearly full cluster is overwritten. These bricks
+ * are so small that their reserve is 16 %: at 76 % full they have less space left than real bricks
+ * at 85 %.
  */
 
 const commandMsMax = 5000;
 
-test("a nearly full cluster is overwritten in small blocks, without a long wait", async () => {
+test("a nearly full cluster accepts small overwrites without long waits", async () => {
   const space = await SpaceScene.begin();
   await space.fill(space.blocksFor(0.76));
   await space.overwrite(space.filledCount / 2);
@@ -21,7 +22,7 @@ test("a nearly full cluster is overwritten in small blocks, without a long wait"
   await space.check();
 });
 
-test("so is an encrypted volume, in blocks of mixed sizes", async () => {
+test("a nearly full cluster accepts mixed-size overwrites of an encrypted volume", async () => {
   const space = await SpaceScene.begin({ encrypt: true });
   await space.fill(space.blocksFor(0.76));
   await space.overwrite(space.filledCount, 12);
@@ -29,7 +30,7 @@ test("so is an encrypted volume, in blocks of mixed sizes", async () => {
   await space.check();
 });
 
-test("so is a volume of which a snapshot exists at all times", async () => {
+test("a nearly full cluster accepts overwrites of a volume that always has a snapshot", async () => {
   const space = await SpaceScene.begin();
   await space.fill(space.blocksFor(0.68));
   let content = space.volume.content();
@@ -47,7 +48,7 @@ test("so is a volume of which a snapshot exists at all times", async () => {
   await space.check();
 });
 
-test("so is a volume whose journal would need more space than there is", async () => {
+test("a nearly full cluster accepts overwrites although the journal would not fit", async () => {
   const space = await SpaceScene.begin();
   await space.fill(space.blocksFor(0.68));
   const rule = { windowMs: 3_600_000, everyMs: 1000 };
@@ -56,7 +57,7 @@ test("so is a volume whose journal would need more space than there is", async (
   await space.check();
 });
 
-test("so is a volume that was rolled back, once its snapshots are deleted", async () => {
+test("a nearly full cluster accepts overwrites after a rollback's snapshots are deleted", async () => {
   const space = await SpaceScene.begin();
   await space.fill(space.blocksFor(0.72));
   await space.snapshot("before");
@@ -69,7 +70,7 @@ test("so is a volume that was rolled back, once its snapshots are deleted", asyn
   await space.check();
 });
 
-test("so is a volume beside a host whose copies seem to make garbage, and make none", async () => {
+test("overwrites stay fast while repeated copies release chunks that remain in use", async () => {
   const space = await SpaceScene.begin();
   const { cluster } = space.scene;
   const uuid = "e1".repeat(16);
@@ -94,7 +95,7 @@ test("so is a volume beside a host whose copies seem to make garbage, and make n
   assert.ok(space.volume.slowestMs < commandMsMax, `${space.volume.slowestMs} ms`);
 });
 
-test("the same data written again are not counted as garbage", async () => {
+test("rewriting identical data is not counted as garbage", async () => {
   const space = await SpaceScene.begin();
   const volume = space.scene.cluster.volumeAt(1)!;
   const write = (byte: number) => space.complete(volume.write(0, [Buffer.alloc(grainBytes, byte)]));
@@ -107,7 +108,7 @@ test("the same data written again are not counted as garbage", async () => {
   assert.equal(releasedBytes(), 2 * grainBytes);
 });
 
-test("with plenty of space, hidden bytes are counted as reclaimable and left alone", async () => {
+test("with ample space, dead bytes in chunks count as reclaimable but are not split off", async () => {
   const never = { chunksMin: 1000, wasteSectorsMin: 1000 };
   const space = await SpaceScene.begin({ defragOptions: never });
   await space.fill(space.blocksFor(0.25));
@@ -127,7 +128,7 @@ test("with plenty of space, hidden bytes are counted as reclaimable and left alo
   );
 });
 
-test("chunks that a copy shares are not split: that would cost space", async () => {
+test("chunks shared with a copy are not split, since that would use more space", async () => {
   const space = await SpaceScene.begin();
   const { cluster } = space.scene;
   await space.fill(space.blocksFor(0.68));

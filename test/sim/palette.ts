@@ -5,7 +5,7 @@ import type { Volume } from "../../brick/volume/volume.ts";
 /** Number of contents that are written repeatedly, so that new writes reuse garbage chunks. */
 const contentsCount = 48;
 const pieceBytes = [4 * KiB, grainBytes] as const;
-/** The first grain, beyond those of the other clients. */
+/** The first grain that this client uses, past those of the other clients. */
 const firstGrain = 512;
 
 /** One grain and its possible contents: several while the outcome of a write is unknown. */
@@ -22,8 +22,8 @@ export interface PaletteCounts {
 }
 
 /**
- * A client that writes few contents to few places: most writes reuse an existing chunk, often one
- * that is garbage. A read must find the last write.
+ * A client that writes a few distinct contents to a few grains, so that most writes reuse an
+ * existing chunk, often one that is garbage. A read must return the last write.
  */
 export class PaletteClient {
   readonly counts: PaletteCounts = { reads: 0, writes: 0 };
@@ -45,14 +45,14 @@ export class PaletteClient {
     });
   }
 
-  /** Runs one operation and returns a broken promise or null. Its promise may never settle. */
+  /** Runs one operation and returns a violation or null. It may never resolve if its brick dies. */
   async operate(volume: Volume): Promise<string | null> {
     const cell = this.#prng.pick(this.#cells);
     if (cell.busy) return null;
     cell.busy = true;
     const isRead = this.#prng.chance(0.3);
     const violation = isRead ? await this.#read(volume, cell) : await this.#write(volume, cell);
-    // A cell whose write never ended is read only at the end.
+    // A cell whose write never completes stays busy and is read only at the end of the run.
     cell.busy = false;
     return violation;
   }

@@ -3,11 +3,14 @@ import type { BrickNumber } from "../../brick/sizes.ts";
 import { type SimCluster, volumeName } from "./sim-cluster.ts";
 
 /**
- * Kinds of partitions. `split`: a minority and the majority cannot reach each other. `oneWay`:
- * messages of some bricks do not reach the others. `pair`: two bricks cannot reach each other.
- * `gateway`: the brick that serves the volume reaches only its initiators. `flapping`: a split that
- * comes and goes. `bridge`: two halves share one brick. Most partitions run between machines: then
- * each of these bricks stands for all bricks of its machine.
+ * Kinds of partitions:
+ * - `split`: a minority and the majority cannot reach each other.
+ * - `oneWay`: messages from some bricks do not reach the others.
+ * - `pair`: two bricks cannot reach each other.
+ * - `gateway`: the brick that serves the volume reaches only its initiators.
+ * - `flapping`: a split that comes and goes.
+ * - `bridge`: two halves are connected only through one brick.
+ * Most partitions separate whole machines rather than single bricks.
  */
 export const partitionKinds = ["split", "oneWay", "pair", "gateway", "flapping", "bridge"] as const;
 export type PartitionKind = (typeof partitionKinds)[number];
@@ -28,7 +31,7 @@ export class Partitions {
     flapping: 0,
     bridge: 0,
   };
-  /** Each distinct partition, as text: who could not reach whom, and the number of bricks. */
+  /** Each distinct partition as text: its kind, the number of bricks and the broken links. */
   readonly shapes = new Set<string>();
   readonly #cluster: SimCluster;
   readonly #prng: Prng;
@@ -36,7 +39,7 @@ export class Partitions {
   /** Called when the network has healed. */
   readonly #onHealed: () => void;
   #over = false;
-  /** For the partition that is being drawn: the bricks that each one stands for. */
+  /** The groups of the partition being drawn, each keyed by the brick that represents it. */
   #sides = new Map<BrickNumber, readonly BrickNumber[]>();
 
   constructor(cluster: SimCluster, prng: Prng, msMax: number, onHealed: () => void) {
@@ -74,7 +77,7 @@ export class Partitions {
     this.#begin("bridge", bothWays(others.slice(0, half), others.slice(half)));
   }
 
-  /** All bricks, or the first one of each machine. */
+  /** Groups the bricks, usually by machine, and returns one representative of each group. */
   #drawSides(): BrickNumber[] {
     const { bricks, machines } = this.#cluster;
     let groups = machines.groups(bricks);
@@ -114,7 +117,7 @@ export class Partitions {
     world.after(this.#prng.between(...flapMs), () => this.#flap(cuts, endMs, !cut));
   }
 
-  /** Also heals the cuts that others have made. */
+  /** Heals all links, including those that other faults have broken. */
   #heal(): void {
     this.#cluster.world.network.heal();
     this.#onHealed();
@@ -138,8 +141,8 @@ export class Partitions {
   }
 
   #pair(bricks: readonly BrickNumber[]): [BrickNumber[], BrickNumber[]] {
-    const [one, other] = this.#shuffled(bricks);
-    return [[one!], [other!]];
+    const [first, second] = this.#shuffled(bricks);
+    return [[first!], [second!]];
   }
 
   #gateway(bricks: readonly BrickNumber[]): Cut[] {

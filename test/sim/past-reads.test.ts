@@ -13,14 +13,14 @@ import { SimCluster, volumeName } from "./sim-cluster.ts";
 
 const volumeUuid = "abcdef0123456789".repeat(2);
 const volumeBytes = 128 * MiB;
-/** Neighbours, both sides of the border between two shards, and one that is never written. */
+/** Adjacent grains, and grains on both sides of a shard boundary. */
 const grains = [0, 1, 2, 3, 40, 1022, 1023, 1024, 1500, 2047];
 const unwritten = 2000;
 const rounds = 4;
 const writesPerRound = 12;
 const troubleMs = 12_000;
 
-/** What a snapshot holds, by grain, and in which round that was written last. */
+/** A snapshot's content by grain, and the round in which each grain was last written. */
 interface Taken {
   readonly id: string;
   readonly round: number;
@@ -43,7 +43,7 @@ async function takeSnapshot(cluster: SimCluster, round: number): Promise<string>
   return id;
 }
 
-/** A write or an unmap of some sectors of one grain; what they hold then. */
+/** Picks a random write or unmap within one grain. `data` is the resulting content. */
 function anyChange(prng: Prng): { grain: number; at: number; data: Buffer; unmaps: boolean } {
   const lengthBytes = prng.pick([grainBytes, 16_384, 4096, sectorBytes]);
   const at = prng.between(0, grainBytes / lengthBytes - 1) * lengthBytes;
@@ -108,7 +108,7 @@ async function examine(reader: SnapshotReader, taken: Taken, older: Taken | null
 }
 
 for (const seed of [1, 2]) {
-  test(`seed ${seed}: a snapshot reads the same at every brick, whatever happens`, async () => {
+  test(`seed ${seed}: snapshots read correctly at every brick during writes and crashes`, async () => {
     const cluster = await create(seed);
     const { world, nodes } = cluster;
     const prng = new Prng(seed);
@@ -130,7 +130,7 @@ for (const seed of [1, 2]) {
       const reader = nodes.get(brick)?.volumes.openSnapshot(choice);
       if (!reader) return;
       const asked = examine(reader, taken, older).then(() => true);
-      // While two bricks are away, a read may end as unavailable.
+      // While two bricks are down, a read may fail as unavailable.
       const done = await patiently(
         scene,
         brick,
@@ -164,7 +164,7 @@ function unavailable(fault: { code?: string }): false {
   return false;
 }
 
-test("a backup program brings its copy up to date by the changes between two snapshots", async () => {
+test("a backup program can update its copy from the changes between two snapshots", async () => {
   const cluster = await create(4);
   const { world } = cluster;
   const all = await takeRounds(cluster, new Prng(4));
@@ -196,7 +196,7 @@ test("a backup program brings its copy up to date by the changes between two sna
   assert.ok(!beyond.ok && beyond.fault.code === "invalid");
 });
 
-test("a chunk that is not found is looked for again before it counts as lost", async (t) => {
+test("a snapshot read retries a missing chunk before it reports the data as lost", async (t) => {
   const cluster = await create(5);
   const [taken] = await takeRounds(cluster, new Prng(5));
   const holder = cluster.volumeHolder(volumeName);
@@ -222,14 +222,14 @@ test("a chunk that is not found is looked for again before it counts as lost", a
   await assert.rejects(cluster.world.complete(reader.read([grain])), { code: "lost", message });
 });
 
-test("what was read of a snapshot that was deleted meanwhile does not count", async () => {
+test("reads of a snapshot are not confirmed if it was deleted meanwhile", async () => {
   const cluster = await create(3);
   const { world } = cluster;
   const [taken] = await takeRounds(cluster, new Prng(3));
   const choice = { snapshot: taken!.id, volume: volumeUuid, older: "" };
   const reader = cluster.nodes.get(3)!.volumes.openSnapshot(choice)!;
   await world.complete(examine(reader, taken!, null));
-  // The third brick does not hear that it is deleted.
+  // Brick 3 is partitioned, so it does not learn of the deletion.
   world.network.partition([3], [1, 2]);
   const [first] = cluster.nodes.values();
   await world.runUntil(() => first!.control.state().bricks["3"]!.status === "down");

@@ -9,7 +9,7 @@ import { slowCopies, volumeName } from "./sim-cluster.ts";
 import { RepairScene } from "./testing/repair-scene.ts";
 import { RescueScene } from "./testing/rescue-scene.ts";
 
-/** A volume with a pinned brick: that brick's disk alone gives it back (brick/cluster/pins.ts). */
+/** A volume with a pinned copy can be rescued from that one disk (brick/cluster/pins.ts). */
 
 const timing = { transferAfterMs: 1_000, stableAfterMs: 1_000 };
 const completeMsMax = 300_000;
@@ -25,7 +25,7 @@ class PinScene extends RescueScene {
     return this.cluster.anyNode()!.control.state();
   }
 
-  /** What `endisk volume show` says of the pinned brick. */
+  /** The state of the pinned copy, as `endisk volume show` reports it. */
   get copy() {
     const { nodes } = this.cluster;
     const stats = new Map([...nodes].map(([number, node]) => [number, brickStats(node)]));
@@ -48,9 +48,7 @@ class PinScene extends RescueScene {
     }
   }
 
-  /**
-   * The pinned brick stops, and its shards become whole without it, as if it would never return.
-   */
+  /** Stops the pinned brick and waits until its shards are fully replicated without it. */
   async replacePin(): Promise<void> {
     await this.stop(this.pin);
     const isWhole = () => {
@@ -85,7 +83,7 @@ for (const seed of [1, 2, 3]) {
   });
 }
 
-test("a new pinned brick fetches what was written before, and surplus copies go elsewhere", async () => {
+test("a newly pinned brick fetches the existing data, and surplus copies are dropped", async () => {
   const scene = new RepairScene(41, { gcEveryMs: 500 });
   await scene.begin();
   await scene.fill(1, 60);
@@ -111,7 +109,7 @@ test("a new pinned brick fetches what was written before, and surplus copies go 
   await scene.readBack(pin);
 });
 
-test("a pinned brick that was away for long learns what was unmapped meanwhile", async () => {
+test("a pinned brick that was down for long learns what was unmapped meanwhile", async () => {
   const scene = new RepairScene(42, { timing });
   await scene.begin();
   const { cluster } = scene;
@@ -136,7 +134,7 @@ test("a pinned brick that was away for long learns what was unmapped meanwhile",
   assert.ok(mapped.every((record) => record.grain !== grain));
 });
 
-test("chunks that the new pinned brick has already count for the speed of the copying", async () => {
+test("chunks that a newly pinned brick already has count as progress, without a fetch", async () => {
   const scene = new RepairScene(42);
   await scene.begin();
   const { cluster } = scene;
@@ -157,7 +155,7 @@ test("chunks that the new pinned brick has already count for the speed of the co
   assert.equal(cluster.fetchedBytes, 0);
 });
 
-test("writes go on without the pinned brick, which then fetches what was written meanwhile", async () => {
+test("writes continue while the pinned brick is down, and it catches up afterwards", async () => {
   const scene = new PinScene(11);
   await scene.beginWithPin();
   const before = scene.cluster.fetchedBytes;
@@ -193,7 +191,7 @@ test("the reboot of another brick copies nothing to the pinned brick", async () 
   scene.check();
 });
 
-test("a pinned brick that returns late keeps what it had, even if the others are lost at once", async () => {
+test("a pinned brick keeps its old data even if the others are lost while it catches up", async () => {
   const scene = new PinScene(31, { copyRates: slowCopies });
   await scene.beginWithPin();
   const left = scene.histories.tick();
@@ -204,7 +202,7 @@ test("a pinned brick that returns late keeps what it had, even if the others are
   await scene.pass(200);
   assert.equal(scene.copy.complete, false);
   scene.end();
-  // What was written without it may be missing, but nothing else.
+  // Only data written while the pinned brick was down may be missing.
   const unchanged = (sector: number) => {
     const last = scene.histories.lastWrite(sector);
     return last === undefined || last.end < left ? left : null;
@@ -213,7 +211,7 @@ test("a pinned brick that returns late keeps what it had, even if the others are
   scene.check();
 });
 
-test("a pinned brick that was away for long, again and again, has everything in the end", async () => {
+test("a pinned brick has all data after several long outages", async () => {
   const scene = new PinScene(51);
   await scene.beginWithPin();
   for (let absences = 0; absences < 2; absences += 1) {

@@ -5,7 +5,7 @@ import { newUnit } from "../../brick/logical-unit/unit-record.ts";
 import { type BrickNumber, MiB } from "../../brick/sizes.ts";
 import { SimCluster } from "./sim-cluster.ts";
 
-/** A power loss of all bricks ends persistent reservations without APTPL; nothing else does. */
+/** Only a power loss of all bricks clears persistent reservations, and only without APTPL. */
 
 const nexus = { initiatorPort: "iqn.2026-11.example:host,i,0x00023d000001", targetPort: 2 };
 const key = "00000000000000aa";
@@ -25,7 +25,7 @@ class Scene {
     assert.equal(await this.out(1, "reserve", aptpl), "done");
   }
 
-  /** Retries until it is answered, as an initiator does on BUSY. */
+  /** Sends PERSISTENT RESERVE OUT, and retries as an initiator does on BUSY. */
   async out(
     through: BrickNumber,
     action: "register" | "reserve",
@@ -68,7 +68,7 @@ class Scene {
     await this.settled();
   }
 
-  /** Waits until the cluster is whole and knows every brick's present boot. */
+  /** Waits until the cluster is healthy and knows every brick's current boot. */
   async settled(): Promise<void> {
     const { cluster } = this;
     await cluster.world.runUntil(() => {
@@ -110,7 +110,7 @@ for (const bricks of [1, 3]) {
 }
 
 for (const seed of [21, 22, 23]) {
-  test(`restarts one by one, and two at once, end no reservation, seed ${seed}`, async () => {
+  test(`restarts of one or two bricks at a time keep reservations, seed ${seed}`, async () => {
     const scene = new Scene(seed, 3);
     await scene.begin(false);
     for (const brick of [1, 2, 3, 2, 1]) {
@@ -127,7 +127,7 @@ for (const seed of [21, 22, 23]) {
     }
   });
 
-  test(`one brick does not return from a power loss, seed ${seed}`, async () => {
+  test(`a power loss clears reservations once, even if a brick returns late, seed ${seed}`, async () => {
     const scene = new Scene(seed, 3);
     await scene.begin(false);
     for (const brick of scene.cluster.bricks) scene.cluster.crash(brick);

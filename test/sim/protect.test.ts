@@ -14,7 +14,7 @@ function copiesOf(scene: RepairScene): number[] {
 
 const protect = (copies: number) => ({ type: "protectVolume", name: volumeName, copies }) as const;
 
-test("a volume gets its third copies, although the brick that makes them loses power", async () => {
+test("raising a volume to three copies completes although the copying brick crashes", async () => {
   const scene = new RepairScene(91, { bricks: 5 });
   await scene.begin();
   await scene.fill(1, 200);
@@ -33,7 +33,7 @@ test("a volume gets its third copies, although the brick that makes them loses p
   await world.runFor(5_000);
   assert.equal(cluster.copiedBytes, 0);
   await cluster.submit(protect(3));
-  // The brick that leads the volume's shards, and does the work.
+  // This brick leads the volume's shards, so it makes the copies.
   const [primary] = scene.state.shards.map((shard) => shard.primary);
   await world.runUntil(() => cluster.copiedBytes > 0);
   cluster.crash(primary!);
@@ -43,13 +43,13 @@ test("a volume gets its third copies, although the brick that makes them loses p
   await world.runUntil(() => widenedVolumes(scene.state).length === 0, 600_000);
   await cluster.settled();
   for (const copies of copiesOf(scene)) assert.ok(copies >= 3, `${copies} copies`);
-  // Any two bricks may be away.
+  // With three copies, the data survives two bricks being down.
   cluster.crash(2);
   cluster.crash(3);
   await scene.readBack(5);
 });
 
-test("a volume gives surplus copies back at once, and never too many", async () => {
+test("lowering a volume's copies frees the surplus promptly, and never more than that", async () => {
   const scene = new RepairScene(92, { bricks: 4, copies: 3 });
   await scene.begin();
   const { cluster } = scene;
@@ -62,7 +62,7 @@ test("a volume gives surplus copies back at once, and never too many", async () 
     assert.ok(all.every((copies) => copies >= 2));
     return all.length > 0 && [...scene.extents()].every(({ key }) => there(key) === 2);
   };
-  // By itself, garbage collection would begin within an hour.
+  // Regular garbage collection could take up to an hour to start.
   await cluster.world.runUntil(isTrimmed, 60_000);
   assert.equal(cluster.copiedBytes, 0);
   await scene.readBack(4);

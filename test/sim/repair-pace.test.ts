@@ -24,7 +24,7 @@ function modelHardware({ cluster }: RepairScene): void {
   }
 }
 
-/** Latencies of writers that pause between writes for the given time. */
+/** Runs eight writers with short pauses until `until` holds, and returns their latencies. */
 async function writeLatencies(
   scene: RepairScene,
   through: BrickNumber,
@@ -43,7 +43,7 @@ async function writeLatencies(
       await new Promise<void>((resolve) => world.after(prng.unit() * 4, resolve));
     }
   };
-  // Grains that the scene never writes: the last one of each piece's stretch.
+  // The scene never writes the last grain of each range of 80, so the writers use those.
   const writers = Array.from({ length: 8 }, (_, at) => writer((at * 80 + 79) * grainBytes));
   await world.complete(Promise.all(writers), 600_000);
   return tookMs;
@@ -59,7 +59,7 @@ async function lose(scene: RepairScene, brick: BrickNumber): Promise<void> {
   await scene.cluster.submit({ type: "brickFailed", number: brick });
 }
 
-test("while a lost brick's data is copied, writes take at most twice as long", async () => {
+test("rebuilding a lost brick at most doubles the p99 write latency", async () => {
   const scene = new RepairScene(21, { bricks: 4 });
   await scene.begin();
   await scene.fill(1, 1600);
@@ -81,7 +81,7 @@ test("while a lost brick's data is copied, writes take at most twice as long", a
   assert.ok(p99During <= 2 * p99Before, `p99 ${p99Before} ms before, ${p99During} ms during`);
 });
 
-test("without hosts, repair's own writes do not hold it down to its floor", async () => {
+test("on an idle cluster, repair is not throttled by its own writes", async () => {
   const scene = new RepairScene(25, { bricks: 3, disk: brickModel.disk });
   const { cluster } = scene;
   const { world } = cluster;
@@ -90,7 +90,7 @@ test("without hosts, repair's own writes do not hold it down to its floor", asyn
   await scene.fill(1, 400);
   await scene.crashForGood(1);
   await world.runFor(90_000);
-  // The two others get the copies, and log the map entries that name them.
+  // The other two bricks receive the copies and log the map entries for them.
   await cluster.submit({ type: "brickFailed", number: 1 });
   await world.runUntil(() => cluster.copiedBytes > 2 * copyBurstBytes);
   const [fromMs, fromBytes] = [world.clock.nowMs, cluster.copiedBytes];
@@ -112,7 +112,7 @@ test("a reboot of five minutes does not copy the map to another brick", async ()
   }
 });
 
-test("no brick receives copies faster than its budget allows", async () => {
+test("no brick receives repair copies faster than the rate limit", async () => {
   const copyRates = { floorBytesPerSecond: 1 * MiB, ceilingBytesPerSecond: 2 * MiB };
   const scene = new RepairScene(22, { bricks: 4, copyRates });
   await scene.begin();
@@ -122,16 +122,16 @@ test("no brick receives copies faster than its budget allows", async () => {
   const seen = new Map<BrickNumber, { atMs: number; bytes: number }[]>();
   while (!scene.isEmptied()) {
     for (const { number, store } of cluster.nodes.values()) {
-      const looks = seen.get(number) ?? [];
-      looks.push({ atMs: cluster.world.clock.nowMs, bytes: store.counters.chunkBytesWritten });
-      seen.set(number, looks);
+      const samples = seen.get(number) ?? [];
+      samples.push({ atMs: cluster.world.clock.nowMs, bytes: store.counters.chunkBytesWritten });
+      seen.set(number, samples);
     }
     await cluster.world.runFor(20);
   }
   let most = 0;
-  for (const looks of seen.values()) {
-    for (const [from, first] of looks.entries()) {
-      for (const last of looks.slice(from + 1)) {
+  for (const samples of seen.values()) {
+    for (const [from, first] of samples.entries()) {
+      for (const last of samples.slice(from + 1)) {
         const seconds = (last.atMs - first.atMs) / 1000;
         const budget = copyBurstBytes + copyRates.ceilingBytesPerSecond * seconds;
         assert.ok(last.bytes - first.bytes <= budget + chunkBytesMax);
@@ -178,18 +178,18 @@ test("chunks with one copy left are copied before those with two", async () => {
     const lastWithOne = order.lastIndexOf(1);
     if (firstWithTwo < 0 || lastWithOne < 0) continue;
     both += 1;
-    // For a moment the cluster state named only one lost brick.
+    // The cluster state briefly listed only one of the lost bricks.
     assert.ok(
       firstWithTwo > lastWithOne ||
         order.slice(firstWithTwo).filter((n) => n === 1).length <= copiesInFlightMax,
       String(order),
     );
   }
-  // One brick leads all shards of the volume, and so asks for all copies.
+  // One brick leads all shards of the volume, so it requests all copies.
   assert.equal(both, 1, "no primary had both kinds");
 });
 
-test("nothing is copied twice, whichever brick dies during the repair", async () => {
+test("repair resumes without starting over when a primary or the leader crashes", async () => {
   const copyRates = { floorBytesPerSecond: 1 * MiB, ceilingBytesPerSecond: 2 * MiB };
   const scene = new RepairScene(24, { bricks: 6, copyRates });
   await scene.begin();

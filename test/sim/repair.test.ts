@@ -6,7 +6,7 @@ import { NodeBackend } from "../../control/api/admin/admin-backend.ts";
 import { volumeName } from "./sim-cluster.ts";
 import { RepairScene } from "./testing/repair-scene.ts";
 
-test("a reboot gives repair nothing to do", async () => {
+test("a reboot causes no repair copies", async () => {
   const scene = new RepairScene(1);
   await scene.begin();
   const { cluster } = scene;
@@ -23,7 +23,7 @@ test("a reboot gives repair nothing to do", async () => {
 });
 
 for (const command of ["removeBrick", "brickFailed"] as const) {
-  test(`after ${command} of a dead brick, everything has its copies again`, async () => {
+  test(`after ${command} of a dead brick, all data is fully replicated again`, async () => {
     const scene = new RepairScene(2);
     await scene.begin();
     const { cluster } = scene;
@@ -42,7 +42,7 @@ for (const command of ["removeBrick", "brickFailed"] as const) {
   });
 }
 
-test("after a brick is lost, what only a snapshot still holds has its copies again", async () => {
+test("data that only a snapshot holds is rebuilt after a brick is lost", async () => {
   const scene = new RepairScene(6);
   await scene.begin();
   const { cluster } = scene;
@@ -56,7 +56,7 @@ test("after a brick is lost, what only a snapshot still holds has its copies aga
   await cluster.world.runUntil(() => scene.isInOrder(), 120_000);
 });
 
-test("a drained brick loses its copies, is removed, and is not missed", async () => {
+test("a drained brick can be removed and stopped without losing data", async () => {
   const scene = new RepairScene(3);
   await scene.begin();
   const { cluster } = scene;
@@ -77,7 +77,7 @@ test("a drained brick loses its copies, is removed, and is not missed", async ()
   await scene.readBack([...cluster.nodes.keys()][0]!);
 });
 
-test("a drained brick also gives up a volume that nobody has used there yet", async () => {
+test("a drain moves a volume's attachment even if no I/O has used it on that brick", async () => {
   const scene = new RepairScene(7);
   await scene.begin();
   const { cluster } = scene;
@@ -122,7 +122,7 @@ test("data written while a brick drains is moved off it too", async () => {
   await scene.readBack([...cluster.nodes.keys()][0]!);
 });
 
-test("chunks written to a draining brick after its shard was checked are moved too", async () => {
+test("chunks written to a draining brick after its shard was scanned are moved too", async () => {
   const scene = new RepairScene(6);
   await scene.begin();
   const { cluster } = scene;
@@ -132,13 +132,12 @@ test("chunks written to a draining brick after its shard was checked are moved t
     if (holders.includes(leaving)) held.add(key.toString("hex"));
   }
   await cluster.submit({ type: "drainBrick", number: leaving, drain: true });
-  // No view change may follow: it would restart the walks, which would find the chunk by
-  // themselves.
+  // No view change may follow: it would restart the scans, which would find the chunk anyway.
   await cluster.world.runUntil(
     () => scene.isEmptied() && scene.isInOrder() && scene.hasLeftViews(leaving),
     300_000,
   );
-  // Names the leaving brick, like a gateway that does not know of the drain yet.
+  // Name the draining brick as a holder, as a gateway with a stale cluster state would.
   const late = [...scene.extents()].find(({ key }) => held.has(key.toString("hex")))!;
   const { branch, generation, grain, key, replica } = late;
   const { shard, view } = replica;

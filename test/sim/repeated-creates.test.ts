@@ -4,7 +4,7 @@ import { NodeBackend } from "../../control/api/admin/admin-backend.ts";
 import type { AdminReply } from "../../control/api/api.ts";
 import { ClusterScene } from "./rules/testing/cluster-scene.ts";
 
-/** Calls that create something under an id of the caller's choice. */
+/** Idempotence of calls that create something under an id that the caller chooses. */
 
 const sizeBytes = 2 ** 24;
 const id = (last: number) => last.toString(16).padStart(32, "0");
@@ -59,7 +59,7 @@ test("a repeated create succeeds only if it asks for the same volume", async () 
   assert.match(await other("a", sizeBytes, 2, false, id(2)), /it exists; choose another name/);
 });
 
-test("the uuid of a destroyed volume is refused while a host still looks for it", async () => {
+test("a destroyed volume's uuid cannot be reused while a host still tries to reach it", async () => {
   const { scene, api, done, refusal } = await begin();
   await done(api.volumeCreate("a", sizeBytes, 2, false, id(1)));
   const sessions = ["iqn.2026-11.test:host,i,0x800000000001"];

@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { volumeName } from "./sim-cluster.ts";
 import { RescueScene } from "./testing/rescue-scene.ts";
 
-/** What `endisk rescue` gives back when most of a cluster's bricks are gone for good. */
+/** What `endisk rescue` recovers when most of a cluster's bricks are lost. */
 
 for (const bricks of [2, 3]) {
   for (const seed of [1, 2]) {
@@ -21,7 +21,7 @@ for (const bricks of [2, 3]) {
 }
 
 for (const seed of [1, 2]) {
-  test(`one disk that was away has what came before and since, seed ${seed}`, async () => {
+  test(`a disk that was down has the data from before and after the outage, seed ${seed}`, async () => {
     const scene = new RescueScene(seed, { bricks: 3, copies: 3 });
     await scene.begin();
     await scene.pass(800);
@@ -38,7 +38,7 @@ for (const seed of [1, 2]) {
     scene.check();
   });
 
-  test(`one disk that stood in for another has all since then, seed ${seed}`, async () => {
+  test(`a stand-in replica's disk has all writes since it joined, seed ${seed}`, async () => {
     const scene = new RescueScene(seed, { bricks: 4, copies: 3 });
     await scene.begin();
     await scene.pass(800);
@@ -58,7 +58,7 @@ for (const seed of [1, 2]) {
   });
 }
 
-test("a pinned brick that had been away does not take old data for whole when its index is lost", async () => {
+test("a disk that missed writes and lost its index is reported as incomplete", async () => {
   const scene = new RescueScene(1, { bricks: 3, copies: 3 });
   await scene.begin();
   await scene.pass(800);
@@ -76,11 +76,11 @@ test("a pinned brick that had been away does not take old data for whole when it
   scene.check();
 });
 
-test("without reading the data, it notices that a part of the log is missing", async () => {
+test("a rescue detects a missing log segment without reading the data", async () => {
   const scene = new RescueScene(1, { bricks: 2, copies: 2 });
   await scene.begin();
   await scene.pass(800);
-  // The index knows where the chunks were, whatever happens to the log.
+  // After a checkpoint the index has the chunks' locations, even if the log is lost.
   const { store } = scene.cluster.nodes.get(1)!;
   store.checkpoint();
   await scene.cluster.world.complete(store.checkpointed());
@@ -99,7 +99,7 @@ test("without reading the data, it notices that a part of the log is missing", a
 });
 
 for (const bricks of [2, 3]) {
-  test(`one disk of ${bricks} has the data without any cluster state`, async () => {
+  test(`one disk of ${bricks} can be rescued without its Raft state`, async () => {
     const scene = new RescueScene(1, { bricks, copies: bricks });
     await scene.begin();
     await scene.pass(800);
@@ -115,7 +115,7 @@ for (const bricks of [2, 3]) {
 }
 
 for (const seed of [2, 3]) {
-  test(`no choice of disks passes old data off as new ones, seed ${seed}`, async () => {
+  test(`no combination of disks presents stale data as current, seed ${seed}`, async () => {
     const scene = new RescueScene(seed, { bricks: 4, copies: 2 });
     await scene.begin();
     await scene.pass(500);
@@ -127,10 +127,10 @@ for (const seed of [2, 3]) {
     }
     scene.end();
     const codes = new Set<string>();
-    for (const one of scene.cluster.bricks) {
-      for (const lost of [null, "index"]) codes.add((await scene.checkFreshness([one], lost)).code);
-      for (const other of scene.cluster.bricks) {
-        if (other > one) codes.add((await scene.checkFreshness([one, other])).code);
+    for (const first of scene.cluster.bricks) {
+      for (const lost of [null, "index"]) codes.add((await scene.checkFreshness([first], lost)).code);
+      for (const second of scene.cluster.bricks) {
+        if (second > first) codes.add((await scene.checkFreshness([first, second])).code);
       }
     }
     scene.check();

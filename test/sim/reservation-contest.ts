@@ -21,12 +21,12 @@ const unsureMs = 30_000;
 interface Contender {
   readonly number: number;
   readonly key: string;
-  /** Counts attempts to take the volume: after each, the former owner may have lost it. */
+  /** Counts this initiator's attempts to take the volume. Each may preempt the other one. */
   challenges: number;
-  /** True while the last attempt is not fully answered. */
+  /** True while its latest attempt is in flight. */
   challenging: boolean;
   unsureUntilMs: number;
-  /** Number of the preempt that removed it for certain; null while it may be registered. */
+  /** The number of the preempt that certainly fenced it. Null while it may be registered. */
   fenced: number | null;
 }
 
@@ -42,7 +42,7 @@ export class ReservationContest {
   readonly #volumeName: string;
   readonly #firstSector: number;
   readonly #contenders: readonly [Contender, Contender];
-  /** True once the volume was reserved: from then on one of the two always holds it. */
+  /** True once the volume has been reserved. From then on one of the two always holds it. */
   #reserved = false;
   /** The author of each write, by tag. */
   readonly #authors: number[] = [-1];
@@ -74,7 +74,7 @@ export class ReservationContest {
     if (outcome?.ok === false) this.#count(outcome.fault.code);
   }
 
-  /** Sends some writes at once, and does not always wait for the answers. */
+  /** Sends several concurrent writes, and only sometimes waits for their results. */
   async #write(prng: Prng, place: Place, me: Contender): Promise<void> {
     const { fenced } = me;
     const writes = Array.from({ length: prng.between(1, 4) }, async () => {
@@ -142,7 +142,7 @@ export class ReservationContest {
     return ask({ action: "reserve", reservation });
   }
 
-  /** Checks that no write of the other initiator is applied while the volume is ours. */
+  /** Checks that none of the other initiator's writes is applied while `me` holds the volume. */
   async #own(prng: Prng, me: Contender, other: Contender, challenges: number): Promise<void> {
     const isOurs = () => other.challenges === challenges && !this.#isUnsure(other);
     let before = await this.#readTags(prng);

@@ -59,15 +59,15 @@ export class Resets {
     hang?.end();
     if (result?.ok && result.outcome === "done") {
       this.resets += 1;
-      await this.#look(prng);
+      await this.#checkUnchanged(prng);
     } else if (result?.ok === false) scene.fault(result.fault);
     await Promise.all(writes);
   }
 
   /**
-   * The writes are delayed between their portal and the gateway, too briefly for any brick to be
-   * declared down, while the reset comes through a third brick. null if the running bricks do not
-   * allow this.
+   * Plans to delay the writes between their portal and the gateway, too briefly for any brick to be
+   * declared down, while the reset comes through a third brick. Returns null unless there are at
+   * least three bricks and all are running.
    */
   #planHang(prng: Prng): Hang | null {
     const { cluster } = this.#scene;
@@ -93,7 +93,7 @@ export class Resets {
   }
 
   /** Checks that the sectors no longer change. */
-  async #look(prng: Prng): Promise<void> {
+  async #checkUnchanged(prng: Prng): Promise<void> {
     const before = await this.#read(prng);
     await pause(this.#scene, prng.unit() * 3000);
     const after = await this.#read(prng);

@@ -17,7 +17,7 @@ import { backupRecord, TestBackup } from "./testing/test-backup.ts";
 const name = "restored";
 const volumeBytes = 128 * MiB;
 const slowMs = 100;
-/** Commands end after 20 s. */
+/** Commands time out after 20 s. */
 const commandMsMax = 25_000;
 
 class RestoreScene {
@@ -50,16 +50,16 @@ class RestoreScene {
     assert.deepEqual(await this.cluster.world.complete(command, commandMsMax), { ok: true });
   }
 
-  /** The data, or the code of the fault. */
+  /** Returns the data, or the fault's code. */
   async read(offsetBytes: number, lengthBytes: number, volume = name): Promise<Buffer | string> {
     const read = this.at(2, volume).read(offsetBytes, lengthBytes);
     return bytesOf(await this.cluster.world.complete(read, commandMsMax));
   }
 
-  /** The volume as it was in the snapshot, for a backup. */
+  /** Opens the snapshot for reading, as a backup does. */
   past(snapshot: string): SnapshotReader {
     const { control, volumes } = this.cluster.anyNode()!;
-    const { id } = control.state().snapshots.find((one) => one.name === snapshot)!;
+    const { id } = control.state().snapshots.find((record) => record.name === snapshot)!;
     return volumes.openSnapshot({ snapshot: id, volume: this.record.uuid, older: "" })!;
   }
 
@@ -77,7 +77,7 @@ function bytesOf(read: VolumeRead): Buffer | string {
   return read.ok ? Buffer.concat(read.buffers) : read.fault.code;
 }
 
-test("what hosts ask for comes first, and once for all of them", async () => {
+test("grains that hosts read are restored first, and fetched only once", async () => {
   const scene = new RestoreScene(1);
   const { backup, cluster } = scene;
   backup.grainMs = slowMs;
@@ -93,7 +93,7 @@ test("what hosts ask for comes first, and once for all of them", async () => {
   assert.equal(backup.timesAsked(1150), 1);
 });
 
-test("what a host has written or unmapped needs no backup, and nothing of it comes back", async () => {
+test("writes and unmaps during a restore need no backup and are not overwritten by it", async () => {
   const scene = new RestoreScene(2);
   const { backup, cluster } = scene;
   backup.isAway = true;
@@ -135,14 +135,14 @@ test("what a host has written or unmapped needs no backup, and nothing of it com
   assert.deepEqual(found.ok && found.runs[0], { lengthBytes: at(900), mapped: false });
   await expectOwn();
   expectSame(await scene.read(at(1021), grainBytes), mixed);
-  // Until now the gateway has seen only what a host wrote there.
+  // The gateway has so far cached only the part of this grain that the host wrote.
   const seen = backup.bytesAt(at(1053), grainBytes);
   data.copy(seen, 0, 0, 4096);
   expectSame(await scene.read(at(1053), grainBytes), seen);
   expectSame(await scene.read(at(1039), 4096), backup.bytesAt(at(1039), 4096).fill(0, 0, 512));
 });
 
-test("a rescue tells what only the backup has, and does not take it for zeros", async () => {
+test("a rescue reports unrestored data as missing, not as zeros", async () => {
   const scene = new RestoreScene(5);
   const { backup, cluster } = scene;
   backup.grainMs = slowMs;
@@ -169,7 +169,7 @@ test("a rescue tells what only the backup has, and does not take it for zeros", 
 
 for (const encrypt of [false, true]) {
   const what = encrypt ? "an encrypted volume" : "a volume";
-  test(`copies of ${what} that is being restored have its data; clones have to wait`, async () => {
+  test(`${what} under restore can be copied from, but not yet cloned`, async () => {
     const scene = new RestoreScene(4);
     const { backup, cluster } = scene;
     backup.grainMs = slowMs;
@@ -208,7 +208,7 @@ for (const encrypt of [false, true]) {
 const runMs = 60_000;
 
 for (const seed of [1, 2]) {
-  test(`seed ${seed}: whatever fails during a restore, hosts and snapshots see the right data`, async () => {
+  test(`seed ${seed}: hosts and snapshots see correct data despite faults in a restore`, async () => {
     const scene = new RestoreScene(seed);
     const { backup, cluster } = scene;
     const { world } = cluster;
@@ -216,7 +216,7 @@ for (const seed of [1, 2]) {
     await scene.begin();
     const violations: string[] = [];
     const endMs = world.clock.nowMs + runMs;
-    // The last commands can end then.
+    // Bring the backup back, so that the last commands can complete.
     world.after(runMs + 10_000, () => {
       backup.isAway = false;
     });
@@ -269,7 +269,7 @@ for (const seed of [1, 2]) {
   });
 }
 
-/** A brick restarts, or the volume goes to another one. */
+/** Restarts a random brick, or moves the volume to another gateway. */
 async function failSomething(scene: Scene, prng: Prng): Promise<void> {
   const { cluster } = scene;
   const brick = prng.pick(cluster.bricks);

@@ -8,7 +8,7 @@ import { SimCluster } from "./sim-cluster.ts";
 
 const pieceBytes = 4 * KiB;
 const answerMsMax = 120_000;
-/** Number of grains that are rewritten all the time, in small pieces. */
+/** Number of grains that are rewritten continuously, in small pieces. */
 const grains = 4;
 
 /** Three bricks of the previous build, and an initiator that never pauses. */
@@ -33,7 +33,7 @@ class UpgradeScene {
       copies: 2,
       gcEveryMs: 500,
       levelsOf: (brick) => this.buildOf(brick),
-      // Grains are defragmented all the time; gateways are told from the next level on.
+      // Defragmentation runs constantly. Only the next level notifies gateways of it.
       defragOptions: { chunksMin: 2, wasteSectorsMin: 8, idleMs: 0, walkEveryMs: 200 },
     });
     const { world } = this.cluster;
@@ -59,7 +59,7 @@ class UpgradeScene {
     return this.#writes;
   }
 
-  /** Writes through any running brick until it is stopped. `check` reads every write back. */
+  /** Starts writing through any running brick, until `check` stops it and reads the data back. */
   begin(): void {
     this.#next();
   }
@@ -74,24 +74,24 @@ class UpgradeScene {
       const piece = Math.floor(this.#prng.unit() * ((grains * grainBytes) / pieceBytes));
       const data = this.#prng.fill(Buffer.alloc(pieceBytes));
       let over = false;
-      const again = (landed: boolean) => {
+      const again = (isAcknowledged: boolean) => {
         if (over) return;
         over = true;
         // The outcome is unknown if the brick stopped meanwhile.
-        if (landed) this.#held.set(piece, data);
+        if (isAcknowledged) this.#held.set(piece, data);
         else this.#held.delete(piece);
-        if (landed) this.#writes += 1;
+        if (isAcknowledged) this.#writes += 1;
         this.#next();
       };
       volume.write(piece * pieceBytes, [data]).then(({ ok }) => again(ok));
       // The initiator loses its connection and continues at another portal.
       const node = nodes.get(brick!);
-      const look = () => {
+      const watchPortal = () => {
         if (over) return;
         if (nodes.get(brick!) !== node) again(false);
-        else world.after(500, look);
+        else world.after(500, watchPortal);
       };
-      look();
+      watchPortal();
     });
   }
 

@@ -30,7 +30,7 @@ import { codeFiles, readFolder } from "../testing/source-files.ts";
 import { SimCluster, volumeName } from "./sim-cluster.ts";
 import { Operator } from "./verbs/operator.ts";
 
-/** What END prints is valid input, and means the same again. */
+/** Whatever END prints must be accepted as input, with the same meaning. */
 
 const wallMs = fc.integer({ min: Date.UTC(2001, 0), max: Date.UTC(2200, 0) });
 
@@ -49,7 +49,7 @@ test("a time with milliseconds is read exactly, by the command line and by the A
   });
 });
 
-test("a time in whole seconds includes that second, and no later one", () => {
+test("a past time given in whole seconds extends to the end of that second", () => {
   holds(wallMs, (ms) => {
     const firstMs = ms - (ms % 1000);
     assert.equal(pastTimeSchema.parse(timeText(ms)), firstMs + 999);
@@ -58,7 +58,7 @@ test("a time in whole seconds includes that second, and no later one", () => {
   });
 });
 
-test("times of other programs are read, and what is no time is refused", () => {
+test("time formats of other programs are accepted, and invalid times are rejected", () => {
   const noon = Date.UTC(2026, 11, 25, 12);
   const same = ["2026-12-25T13:00:00+01:00", "2026-12-25 06:30-0530", "2026-12-25 12:00:00 UTC"];
   for (const text of [...same, "2026-12-25T12:00:00,000000000Z"]) {
@@ -72,7 +72,7 @@ test("times of other programs are read, and what is no time is refused", () => {
   assert.equal(timeField.safeParse("2026-12-25T12:00:00").success, false);
 });
 
-test("a duration that was set is read exactly, and any other to its printed precision", () => {
+test("printed durations parse back exactly, or to their printed precision if rounded", () => {
   holds(fc.integer({ min: 1, max: 4000 * 86_400 }), (seconds) => {
     const ms = 1000 * seconds;
     assert.equal(durationSchema.parse(exactDurationText(ms)), ms);
@@ -81,7 +81,7 @@ test("a duration that was set is read exactly, and any other to its printed prec
   });
 });
 
-test("a size that was set is read exactly, and any other to its printed precision", () => {
+test("printed sizes parse back exactly, or to their printed precision if rounded", () => {
   const some = fc.oneof(
     fc.integer({ min: 1, max: 20_000 }),
     fc.integer({ min: 1, max: volumeBytesMax / MiB }),
@@ -105,7 +105,7 @@ test("retention rules, and the names that END gives to snapshots, are valid inpu
   });
 });
 
-/** What is wrong with the words after `endisk`; null: nothing. Arguments are not checked. */
+/** Describes an unknown command or option in `words`, or returns null. Arguments are ignored. */
 function faultIn(endisk: Command, words: readonly string[]): string | null {
   let command = endisk;
   for (const word of words) {
@@ -117,7 +117,7 @@ function faultIn(endisk: Command, words: readonly string[]): string | null {
     if (isOption && command.commands.length > 0) return null;
     if (command.commands.length === 0) continue;
     if (!/^[a-z][a-z-]*$/.test(word)) return null;
-    const next = command.commands.find((one) => one.name() === word);
+    const next = command.commands.find((subcommand) => subcommand.name() === word);
     if (next === undefined) return `no command ${word}`;
     command = next;
   }
@@ -127,7 +127,7 @@ function faultIn(endisk: Command, words: readonly string[]): string | null {
 test("every command that a message or a document recommends exists, with its options", () => {
   const endisk = endiskCommands();
   const product = codeFiles.filter(({ path }) => !/\.test\.ts$|^test\//.test(path));
-  // A template that begins with the word is a line of output.
+  // Skip template strings that begin with "endisk": they are output, not advice.
   const quoted = /(?<![(?:=] ?)`endisk ([^`\\]+)\\?`/g;
   const named = [...product, ...readFolder("docs", /\.md$/)].flatMap(({ path, text }) =>
     [...text.matchAll(quoted)].map(([, words]) => ({ path, words: words! })),
@@ -135,7 +135,7 @@ test("every command that a message or a document recommends exists, with its opt
   assert.ok(named.length > 100);
   const wrong = named.flatMap(({ path, words }) => {
     const fault = faultIn(endisk, words.replaceAll(/[[\]]/g, "").split(/\s+/));
-    // These are a line of output, and the context of a key.
+    // `endisk ready` is a line of output, and `endisk chap` is a key derivation context.
     return fault === null || /^(?:ready|chap)\b/.test(words)
       ? []
       : [`${path}: endisk ${words}: ${fault}`];
@@ -143,7 +143,7 @@ test("every command that a message or a document recommends exists, with its opt
   assert.deepEqual(wrong, []);
 });
 
-test("the times and ids in a list of snapshots lead back to these snapshots", async () => {
+test("the times and ids in a snapshot list can be used to select those snapshots", async () => {
   const sizes = { seed: 1, bricks: 1, shardCount: 2, volumeBytes: 64 * MiB, copies: 1 };
   const cluster = new SimCluster(sizes);
   await cluster.create();

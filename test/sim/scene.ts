@@ -6,10 +6,10 @@ import type { SimCluster } from "./sim-cluster.ts";
 /** The initiator gives up an operation after this time; its outcome stays unknown. */
 export const patienceMs = 60_000;
 
-/** What the initiators of a run share. */
+/** The context that all initiators of a run share. */
 export interface Scene {
   readonly cluster: SimCluster;
-  /** False once no new work may begin. */
+  /** False once no new operation may start. */
   working(): boolean;
   /** True while no new fault may start. */
   calm(): boolean;
@@ -24,7 +24,7 @@ export interface Place {
   readonly volume: Volume;
 }
 
-/** Usually the same portal, as an initiator does; sometimes another one. */
+/** Picks a portal: usually the same one, as an initiator does, sometimes another. */
 export function choosePlace({ cluster }: Scene, prng: Prng, volumeName: string): Place | null {
   const running = [...cluster.nodes.keys()];
   if (running.length === 0) return null;
@@ -51,7 +51,7 @@ export async function sitOutCalm(scene: Scene): Promise<void> {
   while (scene.calm() && scene.working()) await pause(scene, restMs);
 }
 
-/** The outcome; null if the brick is gone or does not answer. */
+/** Resolves to the operation's result, or to null if the brick crashes or it times out. */
 export function patiently<T>(
   { cluster }: Pick<Scene, "cluster">,
   brick: BrickNumber,
@@ -77,7 +77,7 @@ export function patiently<T>(
   });
 }
 
-/** Repeats the action until the run ends, and completes the last one. */
+/** Repeats the action with random pauses until the run ends. The last call is awaited. */
 export async function keepDoing(
   scene: Scene,
   prng: Prng,

@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { KiB } from "../../brick/sizes.ts";
 import { DamageScene } from "./testing/damage-scene.ts";
 
-/** A day of this test. A pass of the scrub takes many of them. */
+/** The length of a day in this test. One scrub pass takes many such days. */
 const dayMs = 4000;
 const daysMax = 30;
 

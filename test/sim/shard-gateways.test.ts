@@ -22,7 +22,7 @@ function isLedBy(scene: ClusterScene, brick: BrickNumber): boolean {
   );
 }
 
-/** The bricks that keep the volume's shards. */
+/** The bricks that hold replicas of the volume's shards. */
 function keepers(scene: ClusterScene): BrickNumber[] {
   return [...new Set(shardsOf(scene).flatMap(({ members }) => members))];
 }
@@ -42,7 +42,7 @@ function texts(text: string): string[] {
   return [0, 1, 2, 3].map((run) => `${text} ${run}`);
 }
 
-test("a new volume's shards come to its gateway, and small writes stay on two bricks", async () => {
+test("a new volume's shards move to its gateway, and small writes stay on two bricks", async () => {
   const scene = await ClusterScene.begin({ bricks: 4, shardCount: 8, shardSpan: 2 });
   await scene.read(4, 0);
   await scene.until(() => isLedBy(scene, 4));
@@ -76,7 +76,7 @@ test("a gateway's reboot moves no map records and copies no chunks", async () =>
   assert.deepEqual(keepers(scene).sort(), [...kept].sort());
   assert.equal(scene.transferBytes, 0);
   assert.equal(scene.cluster.copiedBytes, 0);
-  // Once the brick has served the volume for long, the map moves there, but no chunk.
+  // Once the new gateway has served the volume for long, the map moves there. Chunks do not.
   await scene.until(() => isLedBy(scene, heir), 3 * transferMs);
   assert.deepEqual(await readAll(scene, heir), texts("before"));
   await writeAll(scene, heir, "after");

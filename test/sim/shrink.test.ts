@@ -41,7 +41,7 @@ test("a shrunk volume keeps its remaining data, and grows again with zeros", asy
   assert.deepEqual(bytes, [7, 0, 0]);
 });
 
-test("a volume in use shrinks only by force, and keeps all its data until then", async () => {
+test("a volume in use shrinks only with force, and a refused shrink loses no data", async () => {
   const cluster = new SimCluster({
     seed: 6,
     bricks: 3,

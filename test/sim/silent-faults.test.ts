@@ -14,14 +14,14 @@ import { readRecord, writeRecord } from "./soak-record-io.ts";
 
 /** Faults that the simulator injects without telling any brick. */
 
-test("a lost write leaves what was there, and the file as long as if it had landed", () => {
+test("a lost write keeps the old content but still extends the file", () => {
   const file = new SimFile();
   file.write(0, [Buffer.from("kept")]);
   file.loseWrite(2, 6);
   assert.equal(file.read(0, 100).toString("latin1"), "kept\0\0\0\0");
 });
 
-test("a rotten pair cannot be read, alone or among others, until it is written anew", () => {
+test("a damaged index entry fails gets and range reads until it is written again", () => {
   const store = new SimKvStore();
   const key = Buffer.from("key");
   store.apply([{ key, value: Buffer.from("value") }], true);
@@ -38,7 +38,7 @@ function newCluster(): SimCluster {
   return new SimCluster({ seed: 1, bricks: 5, shardCount: 2, volumeBytes: 2 ** 27, copies: 2 });
 }
 
-test("every kind of partition parts the cluster, and ends", async () => {
+test("every kind of partition breaks some links and later heals", async () => {
   const cluster = newCluster();
   await cluster.create();
   let healed = 0;
@@ -74,7 +74,7 @@ test("messages sent into a dead connection are lost; the other direction still w
   assert.ok(between.has("2>1"));
 });
 
-test("the record of a soak is what its parts came to together", () => {
+test("a soak record is read back as it was written", () => {
   const folder = mkdtempSync(join(tmpdir(), "endisk-soak-"));
   try {
     const path = join(folder, "record.json");

@@ -28,11 +28,11 @@ export interface SimClusterOptions {
   readonly seed: number;
   readonly bricks: number;
   readonly shardCount: number;
-  /** Shards of one volume; by default two, if there are so many. */
+  /** Number of shards per volume. Default: two, or one if the cluster has only one. */
   readonly shardSpan?: number;
   readonly volumeBytes: number;
   readonly copies: number;
-  /** Shortest length of an epoch; the bricks are small then. */
+  /** Minimum length of a GC epoch. Setting it also makes the bricks small. */
   readonly gcEveryMs?: number;
   readonly timing?: Partial<MembershipTiming>;
   readonly healOptions?: Partial<HealOptions>;
@@ -42,32 +42,32 @@ export interface SimClusterOptions {
   readonly defragOptions?: Partial<DefragOptions>;
   /** The volume is encrypted. */
   readonly encrypt?: boolean;
-  /** The capacity of each brick; its segments are small then. */
+  /** The capacity of each brick. Setting it also makes the log segments small. */
   readonly capacityBytes?: number;
   /** The capacities of the first bricks, if they differ. */
   readonly capacitiesBytes?: readonly number[];
-  /** The failure domains that are named for the first bricks. */
+  /** The failure domain names of the first bricks. */
   readonly domains?: readonly string[];
-  /** The machines of the first bricks; the others have one each. */
+  /** The machine names of the first bricks. Later bricks each get their own machine. */
   readonly machines?: readonly string[];
-  /** The dials of each brick's disk, if it is not healthy. */
+  /** Overrides the default latency and fault settings of every disk. */
   readonly disk?: Partial<DiskDials>;
   readonly memory?: Partial<MemoryParts>;
-  /** Where a brick reads backups. */
+  /** Creates the source from which a brick restores backups. */
   readonly backups?: (host: Host) => BackupSource;
-  /** What does the work on repositories, for each start of a brick. */
+  /** Creates the worker for repository operations. Called at each start of a brick. */
   readonly backupWorker?: () => BackupWorker;
 }
 
 const slowBytesPerSecond = 256 * KiB;
-/** So slow that a drain takes long. */
+/** Copy rates so slow that a test can observe a drain in progress. */
 export const slowCopies: CopyRates = {
   floorBytesPerSecond: slowBytesPerSecond,
   ceilingBytesPerSecond: slowBytesPerSecond,
   gentleBytesPerSecond: slowBytesPerSecond,
 };
 
-/** Sizes of such a brick: enough for its volume, and not much more. */
+/** The sizes of a small brick: enough for its volume, and not much more. */
 const smallBytes = { capacityBytes: 256 * MiB, segmentBytes: 1 * MiB };
 const largeBytes = { capacityBytes: 4 * GiB, segmentBytes: 4 * MiB };
 
@@ -80,21 +80,21 @@ export class SimCluster {
   readonly nodes = new Map<BrickNumber, BrickNode>();
   /** Running bricks, including those that are still starting. */
   readonly starting = new Set<BrickNumber>();
-  /** Chunk bytes that repair copied on bricks whose boot has ended. */
+  /** Chunk bytes that repair copied during earlier boots of the bricks. */
   #copiedBefore = 0;
-  /** The same for what pinned bricks of volumes fetched. */
+  /** Chunk bytes fetched for pinned copies during earlier boots of the bricks. */
   #fetchedBefore = 0;
-  /** Whether the cluster state ever had fewer machines up, or with space, than copies wanted. */
+  /** Whether fewer machines than copies were ever up, or had free space, in the cluster state. */
   everShort = false;
-  /** The version of the state in which all first bricks are up. */
+  /** The state version at which `create` finished. */
   #versionMade = Number.POSITIVE_INFINITY;
   readonly #numbers: BrickNumber[] = [];
   #moves = 0;
   /** The peers that each brick was given when it joined. */
-  readonly #told = new Map<BrickNumber, readonly BrickNumber[]>();
-  /** Bricks that were lost or removed for good, and when. */
+  readonly #seedPeers = new Map<BrickNumber, readonly BrickNumber[]>();
   /** The version of the newest state that any brick has known. */
   #versionSeen = 0;
+  /** Bricks that were lost or removed permanently, with the time at which that happened. */
   readonly gone = new Map<BrickNumber, number>();
   /** Called when a brick fails to start; by default that ends the run. */
   onStartFailure: ((brick: BrickNumber, error: unknown) => void) | null = null;
@@ -119,32 +119,32 @@ export class SimCluster {
     return bytes;
   }
 
-  /** Chunk bytes that pinned bricks of volumes have fetched, over all boots. */
+  /** Chunk bytes fetched for pinned copies, over all boots. */
   get fetchedBytes(): number {
     let bytes = this.#fetchedBefore;
     for (const { pins } of this.nodes.values()) bytes += pins.copiedBytes;
     return bytes;
   }
 
-  /** Called for every state that a brick learns of: it acts only by what it knows. */
-  #lookAtMembership(brick: BrickNumber, state: ClusterState): void {
+  /** Called for every state that a brick learns, since a brick acts on its own view of it. */
+  #noteMembership(brick: BrickNumber, state: ClusterState): void {
     // A starting brick replays the log from when the cluster had one brick.
     if (state.version < this.#versionMade) return;
-    const up = Object.values(state.bricks).flatMap((one) => (isReachable(one) ? one.number : []));
+    const up = Object.values(state.bricks).flatMap((record) => (isReachable(record) ? record.number : []));
     const { copies } = this.options;
-    // While a whole machine is full, the others take several copies, and part with them later.
+    // While a whole machine is full, the others hold several copies, which move away later.
     const open = up.filter((number) => !state.bricks[number]!.full);
     const isCrowded = open.length >= copies && this.machines.count(open) < copies;
     if (this.machines.count(up) < copies || isCrowded) this.everShort = true;
     this.machines.noteState(brick, state, this.world.clock.nowMs);
   }
 
-  /** All bricks that were not lost or removed for good. */
+  /** All bricks that were not lost or removed permanently. */
   get bricks(): readonly BrickNumber[] {
     return this.#numbers.filter((brick) => !this.gone.has(brick));
   }
 
-  /** Makes the cluster, one brick after the other, and a volume. */
+  /** Creates the cluster brick by brick, and one volume. */
   async create(): Promise<void> {
     await this.#add(1);
     for (let brick = 2; brick <= this.options.bricks; brick += 1) await this.join();
@@ -156,7 +156,7 @@ export class SimCluster {
     for (const brick of this.bricks) this.machines.noteState(brick, state, this.world.clock.nowMs);
   }
 
-  /** Whether the leader has no vote to move, and the state knows who votes. */
+  /** Whether no change of Raft voters is pending, and the cluster state lists the voters. */
   areVotesSettled(): boolean {
     const { control } = this.anyNode()!;
     const [state, members] = [control.state(), control.members()];
@@ -198,7 +198,7 @@ export class SimCluster {
     return { masterKey: Buffer.alloc(32, brick), clusterSecret: Buffer.alloc(32, 7), random };
   }
 
-  /** Another brick joins, as `endisk brick --join` does it. */
+  /** Adds a brick, as `endisk brick --join` does. */
   async join(as: { spare?: boolean } = {}): Promise<BrickNumber> {
     const { brick, token, join } = this.joining(as);
     await this.submit(token);
@@ -208,7 +208,7 @@ export class SimCluster {
     return brick;
   }
 
-  /** The commands that register another brick, which may then be admitted. */
+  /** Returns the commands that register the next brick. `admit` then starts it. */
   joining({ spare = false }: { spare?: boolean } = {}): {
     brick: BrickNumber;
     token: Command;
@@ -227,7 +227,7 @@ export class SimCluster {
     return { brick, token: { type: "addJoinToken", id, hash, lifeMs: 3_600_000 }, join };
   }
 
-  /** The facts that a joining brick reports about itself. */
+  /** The metadata that a joining brick reports about itself. */
   factsOf(brick: BrickNumber) {
     const { capacityBytes } = this.#bytesOf(brick);
     const domain = this.#domainOf(brick);
@@ -243,18 +243,18 @@ export class SimCluster {
     return { peerAddress, portalAddress, apiAddress };
   }
 
-  /** All bricks have other addresses from their next start on. */
+  /** Gives all bricks new addresses from their next start on. */
   moveAway(): void {
     this.#moves += 1;
   }
 
   admit(brick: BrickNumber): void {
-    this.#told.set(brick, this.bricks);
+    this.#seedPeers.set(brick, this.bricks);
     this.#numbers.push(brick);
     this.start(brick);
   }
 
-  /** Switches the machine off for good. */
+  /** Switches the brick off permanently. */
   dismiss(brick: BrickNumber): void {
     this.gone.set(brick, this.world.clock.nowMs);
     this.crash(brick);
@@ -287,7 +287,7 @@ export class SimCluster {
 
   #timing() {
     const { gcEveryMs } = this.options;
-    // Simulated runs last minutes, and should still see stand-ins get the older records.
+    // Runs last only minutes, so shorten the delay until stand-ins get a full map transfer.
     const timing = { transferAfterMs: 60_000, ...this.options.timing };
     if (gcEveryMs === undefined) return { timing };
     return {
@@ -296,14 +296,14 @@ export class SimCluster {
     };
   }
 
-  /** Begins a boot of the brick; `nodes` has it once it is open. */
+  /** Boots the brick. It appears in `nodes` once it has started. */
   start(brick: BrickNumber): void {
     if (this.starting.has(brick) || this.gone.has(brick)) return;
     this.starting.add(brick);
     Object.assign(this.world.machine(brick).disk.dials, this.options.disk ?? {});
     const host = this.world.host(brick);
     const addresses = this.addressesOf(brick);
-    const told = this.#told.get(brick) ?? [];
+    const told = this.#seedPeers.get(brick) ?? [];
     const { bootCount } = this.world.machine(brick);
     const seeds = new Map(told.map((peer) => [peer, this.addressesOf(peer).peerAddress]));
     const machine = this.machines.factsAtStart(brick, this.starting);
@@ -342,7 +342,7 @@ export class SimCluster {
         host.network.setBoot(boot);
         host.network.listen(addresses.peerAddress);
       },
-      onState: (state) => this.#lookAtMembership(brick, state),
+      onState: (state) => this.#noteMembership(brick, state),
       ...(brick === 1 && { bootstrap: this.#bootstrap() }),
     });
     const boot = this.world.machine(brick).bootCount;
@@ -389,7 +389,7 @@ export class SimCluster {
     return this.nodes.get(brick)?.volumes.open(name);
   }
 
-  /** The bytes stored for a piece written there, encrypted by a brick that has the key. */
+  /** The bytes that are stored for a write at this sector: the ciphertext, if encrypted. */
   storedOf(firstSector: number, written: Buffer): Buffer {
     const { keyDomain } = this.anyNode()!.control.state().volumes[volumeName]!;
     if (keyDomain === undefined) return written;
@@ -428,7 +428,7 @@ export class SimCluster {
     return this.notWhole() === null;
   }
 
-  /** Why the cluster is not whole; null if it is. */
+  /** Describes why `isWhole` is false, or returns null. */
   notWhole(): string | null {
     const state = this.anyNode()?.control.state();
     if (state === undefined) return "no brick runs";
@@ -448,7 +448,7 @@ export class SimCluster {
     return broken.length > 0 ? `shards not whole: ${JSON.stringify(broken)}` : null;
   }
 
-  /** Runs until the cluster is whole again. */
+  /** Runs until every brick is up and every shard is fully replicated. */
   async settled(limitMs = 300_000): Promise<void> {
     await this.world.runUntil(() => this.isWhole(), limitMs);
   }

@@ -4,7 +4,7 @@ import { dialGroups } from "./fault-dials.ts";
 import { simulate } from "./simulate.ts";
 
 for (const dials of [[], dialGroups]) {
-  test(`a seed repeats its events, another seed differs (${dials.length} groups)`, async () => {
+  test(`a run is determined by its seed (${dials.length} fault groups)`, async () => {
     const options = { seed: 4, bricks: 3, hours: 0.01, clients: 3, pauseMsMax: 400, dials };
     const first = await simulate(options);
     assert.equal(first.violation, null);

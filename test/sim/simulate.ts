@@ -48,14 +48,14 @@ export interface SimulationOptions {
   /** Longest pause between a client's operations. */
   readonly pauseMsMax: number;
   /**
-   * Shortest length of an epoch. Garbage collection then runs all the time and is checked, and at
-   * the end the volume is deleted and its space must come back.
+   * Minimum length of a GC epoch. If set, garbage collection runs constantly and is checked, and at
+   * the end the volumes are deleted and their space must be freed.
    */
   readonly gcEveryMs?: number;
-  /** Interval of damage to stored data; absent: as drawn. */
+  /** Interval of damage to stored data. By default it is drawn from the seed. */
   readonly damageEveryMs?: number;
   /**
-   * Groups of dials that may be drawn besides crashes, partitions and freezes. A seed repeats a run
+   * Fault groups that may be drawn besides crashes, partitions and freezes. A seed reproduces a run
    * only with the same groups.
    */
   readonly dials: readonly DialGroup[];
@@ -71,7 +71,7 @@ export interface SimulationReport {
   readonly copies: number;
   readonly resets: number;
   readonly failovers: number;
-  /** null: nobody took snapshots. */
+  /** Null if the run took no snapshots. */
   readonly snapshots: ChainCounts | null;
   readonly faults: FaultCounts &
     DiskCounts &
@@ -82,7 +82,7 @@ export interface SimulationReport {
   readonly partitionShapes: ReadonlySet<string>;
   readonly convergence: ConvergenceCounts;
   readonly status: StatusCounts;
-  /** Ends of a brick's process, whatever the cause. */
+  /** Number of times that a brick's process ended, for any reason. */
   readonly reboots: number;
   readonly dials: FaultDials;
   /** Chunk bytes copied because of reboots. */
@@ -96,12 +96,12 @@ export interface SimulationReport {
 }
 
 const workingSetSectors = 48 * sectorsPerGrain;
-/** Two runs of grains, of two shards. */
+/** Large enough to span two shards. */
 const volumeBytes = 128 * MiB;
 /** The volume of the reservation contest. */
 const contestedName = "disk1";
 const contestedUuid = "fedcba9876543210".repeat(2);
-/** First sectors beyond the clients' area, on both volumes. */
+/** The first sectors of the areas that the special initiators use. */
 const counterFirst = 8192;
 const contestedFirstSector = 0;
 const resetFirst = 1024;
@@ -113,14 +113,14 @@ const failoverSector = 9216;
 const statusSector = 12_288;
 const chainFirstSector = 24_000;
 const counting = 3;
-/** Time after the last fault in which everything must have its copies. */
+/** All data must be fully replicated within this time after the last fault. */
 const copiesMsMax = 900_000;
 /** Time in which a drain or the removal of a lost brick must complete. */
 const endedMsMax = 600_000;
 
 /**
- * One run: faults for a while, then none; at the end the cluster must be whole and hold all
- * acknowledged data.
+ * Runs a cluster under load and random faults, then without faults. At the end the cluster must be
+ * healthy and hold all acknowledged data.
  */
 export async function simulate(
   options: SimulationOptions,
@@ -130,7 +130,7 @@ export async function simulate(
   return run.report(await run.go());
 }
 
-/** Pause before a failed read at the end is repeated. */
+/** Pause before a failed final read is retried. */
 const retryMs = 500;
 
 class Run {
@@ -239,7 +239,7 @@ class Run {
     };
   }
 
-  /** Runs everything; returns the broken promise or null. */
+  /** Runs the simulation. Returns the first violation, or null. */
   async go(): Promise<string | null> {
     const { world } = this.#cluster;
     try {
@@ -259,7 +259,7 @@ class Run {
       const endMs = world.clock.nowMs + this.#options.hours * 3_600_000;
       await world.runUntil(() => this.#violation !== null || world.clock.nowMs >= endMs, 2 ** 40);
       if (this.#violation !== null) return this.#violation;
-      // The faults end: everything must settle and be there.
+      // The faults end. The cluster must now recover and hold all data.
       this.#misfortune.end();
       this.#working = false;
       await this.#cluster.settled();
@@ -476,7 +476,7 @@ class Run {
 
   /**
    * Reads a grain at the end of the run, with retries: the cluster may notice only now that a brick
-   * was away.
+   * was down.
    */
   async #readAtLast(reader: Client, brick: BrickNumber, sector: number): Promise<boolean> {
     const { world } = this.#cluster;
@@ -492,7 +492,7 @@ class Run {
     }
   }
 
-  /** Checks that everything gets its copies in time. */
+  /** Checks that all data becomes fully replicated in time. */
   async #copiesMade(): Promise<void> {
     const { world } = this.#cluster;
     const endMs = world.clock.nowMs + copiesMsMax;
@@ -511,15 +511,15 @@ class Run {
     }
   }
 
-  /** Checks that a brick's absence causes no copying. */
+  /** Checks that temporary outages caused no chunk copies. */
   #checkCopied(): string | null {
     const { copiedBytes, everShort } = this.#cluster;
     const { lost, drained, joined } = this.#turnover.counts;
-    // Full bricks give chunks to a new one at once.
+    // Full bricks rebalance to a new brick immediately.
     if (joined > 0 && this.#occupancy.counts.full > 0) return null;
     if (lost + drained + this.#olderCopies.counts.setBacks + damageCount(this.#disks.counts) > 0)
       return null;
-    // Writes made while too few bricks were up are rightly copied later.
+    // Writes made while too few bricks were up do have to be copied later.
     return copiedBytes > 0 && !everShort ? `${copiedBytes} chunk bytes were copied` : null;
   }
 

@@ -7,7 +7,7 @@ import { RaftNode } from "../../control/raft/raft-driver.ts";
 import { type Command, encodeEnvelope } from "../../control/state/commands.ts";
 import { SimCluster } from "./sim-cluster.ts";
 
-/** Invalid entries, which a leader today would refuse to propose. */
+/** Invalid commands, which a current leader would refuse to propose. */
 const volume = {
   type: "createVolume",
   uuid: "1".repeat(32),
@@ -25,7 +25,7 @@ async function commitUnchecked({ world, bricks }: SimCluster): Promise<void> {
   const nodes: RaftNode[] = [];
   for (const self of bricks) {
     const host = world.host(self);
-    // A later boot number than the others know; the next start uses a larger one still.
+    // Use a boot number newer than the peers have seen. The next start uses a higher one.
     host.network.setBoot(world.machine(self).bootCount);
     host.network.setPeers(new Map(bricks.map((brick) => [brick, `10.0.0.${brick}:3270`])));
     const opening = RaftNode.open({

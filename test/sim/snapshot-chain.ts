@@ -10,7 +10,7 @@ import { choosePlace, patiently, type Scene } from "./scene.ts";
 
 interface Taken extends Span {
   readonly name: string;
-  /** What its links held when they were first read. */
+  /** The number in each link when the snapshot was first read. */
   held: ReadonlyMap<number, number> | null;
 }
 
@@ -19,7 +19,7 @@ export interface ChainCounts {
   copies: number;
   snapshots: number;
   checks: number;
-  /** Snapshots that were also read as backups read them. */
+  /** Snapshots that were also read through the backup path, without a clone. */
   backupReads: number;
   clones: number;
   rollbacks: number;
@@ -30,20 +30,21 @@ export interface ChainCounts {
 const linksPerRun = 3;
 const runBytes = 64 * MiB;
 const linkSectors = 40;
-/** An atomic write lands in two shards. */
+/** The length of the atomic write that spans two shards. */
 const crossingSectors = 16;
 const snapshotsMax = 4;
 const triesMax = 40;
-/** A write whose answer was lost may still land for as long as the network delays messages. */
+/** An unanswered write may still be applied for as long as the network delays messages. */
 const unsureMs = 120_000;
 const journal = { windowMs: 3_600_000, everyMs: 1_000 };
-/** How far back the journal is asked for. */
+/** How far back in time a journal clone may go. */
 const travelMsMax = 60_000;
 
 /**
- * Writes numbers into places of two volumes and of all their shards, copies some from one volume to
- * the other, and takes snapshots of both meanwhile. Each number is written after others were
- * answered, or read, so each snapshot shows whether it is a recovery point (moments.ts).
+ * Checks that snapshots of two volumes are crash-consistent. It writes increasing numbers to
+ * sectors in every shard of both volumes, copies some between the volumes, and takes snapshots
+ * meanwhile. Each write follows the acknowledgement or read of earlier ones, so a snapshot that has
+ * it must have those too (moments.ts).
  */
 export class SnapshotChain {
   readonly counts: ChainCounts = {
@@ -57,17 +58,17 @@ export class SnapshotChain {
     recoveryPoints: 0,
   };
   readonly #scene: Scene;
-  readonly #recoveryPoints: Moments;
+  readonly #writeOrder: Moments;
   readonly #volumes: readonly string[];
-  /** Links that are being written, or may still be: until when. */
+  /** By link: the time until which a write to it is, or may still be, in flight. */
   readonly #busy = new Map<number, number>();
   readonly #taken: Taken[] = [];
   #named = 0;
-  /** When the first volume got its journal; null: it has none yet. */
+  /** When the first volume's journal was enabled. Null until then. */
   #journalFromMs: number | null = null;
   readonly #clockSlackMs: number;
 
-  /** `clockSlackMs`: how wrong the bricks' wall clocks may be. */
+  /** `clockSlackMs` is the maximum error of the bricks' wall clocks. */
   constructor(
     scene: Scene,
     volumes: readonly string[],
@@ -78,17 +79,17 @@ export class SnapshotChain {
     this.#clockSlackMs = clockSlackMs;
     this.#scene = scene;
     this.#volumes = volumes;
-    this.#recoveryPoints = new Moments(
+    this.#writeOrder = new Moments(
       linksOf(volumes, firstSector, volumeBytes),
       () => this.#nowMs,
     );
   }
 
-  /** Writes the next number. Some writes follow a read, as if what was read had led to them. */
+  /** Writes the next number. Some writes follow a read, to model a causal dependency on it. */
   async write(prng: Prng): Promise<void> {
     if (prng.chance(0.3)) await this.#read(prng);
-    const at = prng.between(0, this.#recoveryPoints.links.length - 1);
-    const link = this.#recoveryPoints.links[at]!;
+    const at = prng.between(0, this.#writeOrder.links.length - 1);
+    const link = this.#writeOrder.links[at]!;
     const place = choosePlace(this.#scene, prng, link.volume);
     if (place === null || (this.#busy.get(at) ?? 0) > this.#nowMs) return;
     this.#busy.set(at, Number.POSITIVE_INFINITY);
@@ -101,21 +102,21 @@ export class SnapshotChain {
   }
 
   async #writeNext(volume: Volume, at: number): Promise<boolean> {
-    const link = this.#recoveryPoints.links[at]!;
-    const number = this.#recoveryPoints.begin(at);
+    const link = this.#writeOrder.links[at]!;
+    const number = this.#writeOrder.begin(at);
     const offsetBytes = link.sector * sectorBytes;
     const data = [linkData(link, number)];
     const { ok } = await (link.sectors > 1
       ? volume.writeAtomic(offsetBytes, data)
       : volume.write(offsetBytes, data));
-    if (ok) this.#recoveryPoints.know(number);
+    if (ok) this.#writeOrder.know(number);
     if (ok) this.counts.writes += 1;
     return ok;
   }
 
   async #copy(volume: Volume, at: number): Promise<boolean> {
-    const { sector, copyOf } = this.#recoveryPoints.links[at]!;
-    const from = this.#recoveryPoints.links[copyOf!]!;
+    const { sector, copyOf } = this.#writeOrder.links[at]!;
+    const from = this.#writeOrder.links[copyOf!]!;
     const { uuid } = this.#scene.cluster.anyNode()!.control.state().volumes[from.volume]!;
     const source = { uuid, offsetBytes: from.sector * sectorBytes };
     const { ok } = await volume.copyFrom(source, sector * sectorBytes, sectorBytes);
@@ -123,15 +124,15 @@ export class SnapshotChain {
     return ok;
   }
 
-  /** Finds a number whose write may not have been answered. */
+  /** Reads a link. The number found counts as applied, even if its write is unanswered. */
   async #read(prng: Prng): Promise<void> {
-    const { volume, sector } = prng.pick(this.#recoveryPoints.links);
+    const { volume, sector } = prng.pick(this.#writeOrder.links);
     const place = choosePlace(this.#scene, prng, volume);
     if (place === null) return;
     const read = place.volume.read(sector * sectorBytes, sectorBytes);
     const found = await patiently(this.#scene, place.brick, read);
     if (found?.ok === true)
-      this.#recoveryPoints.know(Buffer.concat(found.buffers).readUIntBE(0, 6));
+      this.#writeOrder.know(Buffer.concat(found.buffers).readUIntBE(0, 6));
   }
 
   /** Takes, reads or deletes a snapshot, or reads a recovery point of the journal. */
@@ -150,11 +151,11 @@ export class SnapshotChain {
   }
 
   async #take(prng: Prng): Promise<void> {
-    const name = this.#newName("recoveryPoint");
-    const askedAt = this.#recoveryPoints.tick();
+    const name = this.#newName("moment");
+    const askedAt = this.#writeOrder.tick();
     if (!(await this.#create(prng, name, this.#volumes))) return;
     this.counts.snapshots += 1;
-    this.#taken.push({ name, askedAt, readyAt: this.#recoveryPoints.tick(), held: null });
+    this.#taken.push({ name, askedAt, readyAt: this.#writeOrder.tick(), held: null });
   }
 
   async #create(prng: Prng, name: string, volumes: readonly string[]): Promise<boolean> {
@@ -174,15 +175,15 @@ export class SnapshotChain {
       this.counts.clones += 1;
       const read = await this.#readAll(prng, clone, volume);
       if (read !== null && prng.chance(0.4)) await this.#goBack(prng, clone, volume, read);
-      // With its snapshots it can only be deleted so that it could be restored.
+      // A volume with snapshots cannot be destroyed immediately, only deleted.
       await this.#call(prng, (backend) => backend.volumeDelete(clone, true, false));
       if (read === null) return;
       for (const [link, number] of read) found.set(link, number);
     }
     this.counts.checks += 1;
-    const wrong = this.#recoveryPoints.wrong(found, taken);
+    const wrong = this.#writeOrder.wrong(found, taken);
     if (wrong !== null)
-      this.#scene.violation(`snapshot ${taken.name} is no recovery point: ${wrong}`);
+      this.#scene.violation(`snapshot ${taken.name} is not crash-consistent: ${wrong}`);
     if (taken.held !== null) this.#compare(`snapshot ${taken.name}`, found, taken.held);
     taken.held ??= found;
     const read = await this.#readForBackup(taken.name);
@@ -195,12 +196,12 @@ export class SnapshotChain {
   async #readForBackup(name: string): Promise<Map<number, number> | null> {
     const node = this.#scene.cluster.anyNode();
     const state = node?.control.state();
-    const snapshot = state?.snapshots.find((one) => one.name === name)?.id;
+    const snapshot = state?.snapshots.find((record) => record.name === name)?.id;
     if (node === undefined || snapshot === undefined) return null;
     const numbers = new Map<number, number>();
     for (const volumeName of this.#volumes) {
       const volume = state!.volumes[volumeName]!.uuid;
-      const all = [...this.#recoveryPoints.links.entries()];
+      const all = [...this.#writeOrder.links.entries()];
       const links = all.filter(([, link]) => link.volume === volumeName);
       const grains = new Set(links.flatMap(([, link]) => grainsOf(link)));
       const read = async () => {
@@ -208,7 +209,7 @@ export class SnapshotChain {
         const bytes = await reader.read([...grains]);
         return (await reader.confirm()) ? bytes : null;
       };
-      // Shards or data may be away for a long time.
+      // Shards or chunks may be unavailable for a long time.
       const found = await patiently(this.#scene, node.number, read().catch(nullIfUnreadable));
       if (found === null) return null;
       const held = new Map([...grains].map((grain, at) => [grain, found[at]!]));
@@ -223,12 +224,12 @@ export class SnapshotChain {
     return numbers;
   }
 
-  /** Reads the first volume as it was some time ago, and writes nothing there. */
+  /** Clones the first volume from a recent recovery point, and checks the clone. */
   async #travel(prng: Prng): Promise<void> {
     const [volume] = this.#volumes as [string];
     if (this.#journalFromMs === null) {
       const set = await this.#ask(prng, (api) => api.journal(volume, journal));
-      // Refused: it has one, and the answer was lost.
+      // A conflict means that an earlier request succeeded and its reply was lost.
       const isSet = set !== null && (set.ok || set.fault.code === "conflict");
       if (isSet) this.#journalFromMs = this.#nowMs;
       return;
@@ -245,15 +246,15 @@ export class SnapshotChain {
     await this.#call(prng, (backend) => backend.volumeDelete(clone, true, true));
     if (found === null) return;
     this.counts.recoveryPoints += 1;
-    const askedAt = this.#recoveryPoints.tickAt(takenAtMs - this.#clockSlackMs);
-    const readyAt = this.#recoveryPoints.tickAt(takenAtMs + this.#clockSlackMs);
-    const wrong = this.#recoveryPoints.wrong(found, { askedAt, readyAt });
+    const askedAt = this.#writeOrder.tickAt(takenAtMs - this.#clockSlackMs);
+    const readyAt = this.#writeOrder.tickAt(takenAtMs + this.#clockSlackMs);
+    const wrong = this.#writeOrder.wrong(found, { askedAt, readyAt });
     const age = `${Math.round(wallMs - made.value.takenMs)} ms ago`;
     if (wrong !== null)
-      this.#scene.violation(`${volume} as of ${age} is no recovery point: ${wrong}`);
+      this.#scene.violation(`${volume} as of ${age} is not crash-consistent: ${wrong}`);
   }
 
-  /** Changes the clone, takes it back to what it was, and forth again. */
+  /** Writes to the clone, rolls it back, then undoes the rollback, and checks both results. */
   async #goBack(
     prng: Prng,
     clone: string,
@@ -263,7 +264,7 @@ export class SnapshotChain {
     const name = this.#newName("before");
     if (!(await this.#create(prng, name, [clone]))) return;
     const changed = prng.pick([...before.keys()]);
-    const link = this.#recoveryPoints.links[changed]!;
+    const link = this.#writeOrder.links[changed]!;
     const data = linkData(link, 0xee);
     const written = await this.#withVolume(prng, clone, (copy) =>
       copy.write(link.sector * sectorBytes, [data]),
@@ -292,10 +293,10 @@ export class SnapshotChain {
     this.#scene.violation(`${what} was to hold ${texts[0]}, and holds ${texts[1]}`);
   }
 
-  /** The numbers of the source's links, as the clone has them. */
+  /** Reads the number in each of the source's links from the clone. */
   async #readAll(prng: Prng, clone: string, source: string): Promise<Map<number, number> | null> {
     const numbers = new Map<number, number>();
-    for (const [at, { volume, sector, sectors }] of this.#recoveryPoints.links.entries()) {
+    for (const [at, { volume, sector, sectors }] of this.#writeOrder.links.entries()) {
       if (volume !== source) continue;
       const read = await this.#withVolume(prng, clone, (copy) =>
         copy.read(sector * sectorBytes, sectors * sectorBytes),
@@ -308,7 +309,7 @@ export class SnapshotChain {
     return numbers;
   }
 
-  /** Tries again at other portals while the volume is not served. */
+  /** Retries at other portals while the volume is unavailable. */
   async #withVolume<Result extends { ok: boolean }>(
     prng: Prng,
     name: string,
@@ -351,7 +352,7 @@ export class SnapshotChain {
   }
 }
 
-/** The grains that a link lies in: one, or two neighbours. */
+/** The grains that a link covers: one, or two adjacent ones. */
 function grainsOf({ sector, sectors }: Link): number[] {
   const [first, last] = [sector, sector + sectors - 1].map((at) =>
     Math.floor(at / sectorsPerGrain),
@@ -365,8 +366,8 @@ function nullIfUnreadable(error: unknown): null {
 }
 
 /**
- * Some sectors in each run of each volume, a copy in the next volume of the first one of each, and
- * in the last volume a place across the end of the first run.
+ * Lays out the links: three sectors in every 64 MiB of each volume, one copy target per volume
+ * whose source is in the next volume, and in the last volume one range across a shard boundary.
  */
 function linksOf(volumes: readonly string[], firstSector: number, volumeBytes: number): Link[] {
   const runSectors = runBytes / sectorBytes;

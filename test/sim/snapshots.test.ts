@@ -12,13 +12,13 @@ import { SnapshotChain } from "./snapshot-chain.ts";
 const volumeBytes = 128 * MiB;
 const runMs = 10_000;
 const lateMsMax = 40;
-/** The journal counts in seconds. */
+/** The journal stores times in whole seconds. */
 const clockSlackMs = 2_000;
 /** Hosts wait no longer than this for a volume that was rolled back. */
 const promptMs = 1_000;
 
 for (const seed of [1, 2]) {
-  test(`seed ${seed}: a snapshot of two volumes is a moment, however late one is cut`, async (t) => {
+  test(`seed ${seed}: a snapshot of two volumes is consistent even if one is delayed`, async (t) => {
     const sizes = { shardCount: 8, shardSpan: 2, volumeBytes, copies: 2 };
     const cluster = new SimCluster({ seed, bricks: 3, ...sizes });
     await cluster.create();
@@ -53,7 +53,7 @@ for (const seed of [1, 2]) {
   });
 }
 
-test("a volume that went back shows its past at every portal, and can go forth again", async () => {
+test("a rollback is visible at every portal, and can be undone", async () => {
   const sizes = { shardCount: 8, shardSpan: 2, volumeBytes, copies: 2 };
   const cluster = new SimCluster({ seed: 3, bricks: 3, ...sizes });
   await cluster.create();
@@ -66,7 +66,7 @@ test("a volume that went back shows its past at every portal, and can go forth a
     assert.ok(told.ok, JSON.stringify(told));
     return told.value;
   };
-  // Served by a brick that is not asked first afterwards.
+  // Brick 2 serves the volume, and the reads below go to brick 1 first.
   const write = async (byte: number) => {
     const done = cluster.volumeAt(2)!.write(0, [Buffer.alloc(4096, byte)]);
     assert.deepEqual(await world.complete(done), { ok: true });

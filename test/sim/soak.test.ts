@@ -12,7 +12,7 @@ const twoYears = {
   operations: 40_000,
 };
 
-test("events make as many cluster-years as the scarcest kind is enough for", () => {
+test("the number of cluster-years is limited by the rarest kind of event", () => {
   assert.equal(clusterYears(noRuns()), 0);
   assert.equal(clusterYears(twoYears), 2);
   assert.equal(clusterYears({ ...twoYears, clogs: 1_000, freezes: 1_000, reboots: 10_400 }), 2);
@@ -22,7 +22,7 @@ test("events make as many cluster-years as the scarcest kind is enough for", () 
   assert.equal(clusterYears({ ...twoYears, operations: 20_000 }), 1);
 });
 
-test("a seed draws the same run, but for what is given", () => {
+test("a seed fixes all parameters of a run; explicit options override them", () => {
   const drawn = drawRun(7, {});
   assert.deepEqual(drawRun(7, {}), drawn);
   assert.deepEqual(drawRun(7, { hours: 0.01 }), { ...drawn, hours: 0.01 });

@@ -90,10 +90,7 @@ const yearly = {
   operations: 20_000,
 } as const satisfies Partial<Record<keyof SoakSum, number>>;
 
-/**
- * Cluster-years that the events amount to, limited by the scarcest kind. Quiet time is not
- * included.
- */
+/** The number of cluster-years that the events amount to, limited by the rarest kind of event. */
 export function clusterYears(sum: SoakSum): number {
   const ratios = Object.entries(yearly).map(
     ([kind, count]) => sum[kind as keyof typeof yearly] / count,

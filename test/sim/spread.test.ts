@@ -6,7 +6,7 @@ import { type BrickNumber, grainBytes, KiB, MiB } from "../../brick/sizes.ts";
 import { choosePlace, keepDoing, patiently, type Scene } from "./scene.ts";
 import { SimCluster, volumeName } from "./sim-cluster.ts";
 
-/** Backups are spread evenly (control/planning/backup-spread.ts) while volumes are in use. */
+/** Backup replicas spread evenly (control/planning/backup-spread.ts) while volumes are in use. */
 
 const span = 2;
 const volumeCount = 8;
@@ -17,11 +17,11 @@ const blockBytes = 4 * KiB;
 /** Shorter than in the product, but longer than a reboot. */
 const transferMs = 10_000;
 const rebootMs = 5_000;
-/** If no backup has moved for so long, none will. */
+/** If no backup replica has moved for this long, none will. */
 const restMs = 3 * transferMs;
 
-/** A place of a volume: its known content, or the values that may have been written since. */
-interface Place {
+/** One block's last acknowledged value, and the values of unanswered writes since. */
+interface Block {
   sure: number;
   readonly perhaps: Set<number>;
 }
@@ -33,7 +33,7 @@ class Load {
   readonly #name: string;
   readonly #scene: Scene;
   readonly #prng: Prng;
-  readonly #places: Place[] = Array.from({ length: grains }, () => {
+  readonly #blocks: Block[] = Array.from({ length: grains }, () => {
     return { sure: 0, perhaps: new Set<number>() };
   });
   #last = 0;
@@ -58,25 +58,25 @@ class Load {
   }
 
   async #write(at: number): Promise<void> {
-    const place = this.#places[at]!;
+    const block = this.#blocks[at]!;
     const portal = choosePlace(this.#scene, this.#prng, this.#name);
     if (portal === null) return;
     this.#last += 1;
     const number = this.#last;
-    place.perhaps.add(number);
+    block.perhaps.add(number);
     const bytes = Buffer.alloc(blockBytes);
     for (let sector = 0; sector < blockBytes; sector += 512) bytes.writeUInt32LE(number, sector);
     const done = portal.volume.write(at * grainStep * grainBytes, [bytes]);
     const result = await patiently(this.#scene, portal.brick, done);
     this.operations += 1;
     if (!result?.ok) return;
-    place.sure = number;
-    place.perhaps.clear();
+    block.sure = number;
+    block.perhaps.clear();
   }
 
-  /** Whether it was answered. */
+  /** Reads and checks one block. Returns whether the read succeeded. */
   async #read(at: number): Promise<boolean> {
-    const { sure, perhaps } = this.#places[at]!;
+    const { sure, perhaps } = this.#blocks[at]!;
     const portal = choosePlace(this.#scene, this.#prng, this.#name);
     if (portal === null) return false;
     const done = portal.volume.read(at * grainStep * grainBytes, blockBytes);
@@ -106,7 +106,7 @@ function movedFamilies(before: readonly string[], state: ClusterState): number[]
   return [...new Set(moved)];
 }
 
-/** Volumes that the brick backs up, and volumes whose shards it leads. */
+/** Counts the volumes for which the brick is a backup replica, and those that it leads. */
 function dutiesOf(state: ClusterState, brick: BrickNumber): { backs: number; leads: number } {
   let [backs, leads] = [0, 0];
   for (const { family } of Object.values(state.volumes)) {
@@ -117,7 +117,7 @@ function dutiesOf(state: ClusterState, brick: BrickNumber): { backs: number; lea
   return { backs, leads };
 }
 
-test("backups spread to six joining bricks under load, and reboots move nothing", async () => {
+test("backup replicas spread to six joining bricks under load; reboots move nothing", async () => {
   const seed = 71;
   const cluster = new SimCluster({
     seed,
@@ -209,7 +209,7 @@ test("backups spread to six joining bricks under load, and reboots move nothing"
     assert.ok((backs === 1 || backs === 2) && leads === 0, `brick ${brick} backs up ${backs}`);
   }
 
-  // When all is spread, a reboot moves nothing.
+  // Once the replicas are spread, a reboot moves nothing.
   const evened = membersOf(state());
   cluster.crash(5);
   await world.runFor(rebootMs);

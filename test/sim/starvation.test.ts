@@ -7,7 +7,7 @@ import { call, eventTexts, must, untilProblems } from "./testing/status-scene.ts
 
 /** Bricks that get too little processor time. */
 
-/** Lets the brick run for a moment every `everyMs`, until the returned function is called. */
+/** Lets the brick run for 1 ms in every `everyMs`, until the returned function is called. */
 function starve(
   { cluster: { world } }: ClusterScene,
   brick: BrickNumber,
@@ -25,7 +25,7 @@ function starve(
   };
 }
 
-test("a starved brick is named by every brick, until it runs well again", async () => {
+test("every brick reports a CPU-starved brick until it recovers", async () => {
   const scene = await ClusterScene.begin();
   const brick = scene.otherThan(scene.raftLeader);
   scene.cluster.world.machine(brick).freeze(20_000);
@@ -43,7 +43,7 @@ test("a starved brick is named by every brick, until it runs well again", async 
   assert.equal(eventTexts(scene, "brick_recovered").length, 1);
 });
 
-test("a starved brick that has no quorum names the cause", async () => {
+test("a CPU-starved brick without a quorum reports starvation as the cause", async () => {
   const scene = await ClusterScene.begin();
   starve(scene, 1);
   scene.crash(2, 3);
@@ -52,7 +52,7 @@ test("a starved brick that has no quorum names the cause", async () => {
   assert.match(reply.ok ? "" : reply.fault.message, /Brick 1 gets too little processor time/);
 });
 
-test("a snapshot on starved bricks takes longer, and succeeds", async () => {
+test("a snapshot succeeds although all bricks are starved of CPU", async () => {
   const scene = await ClusterScene.begin();
   const gateway = scene.otherThan(scene.raftLeader);
   await scene.write(gateway, 0, "data");

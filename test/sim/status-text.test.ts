@@ -14,7 +14,7 @@ test("status accounts for the whole capacity while a brick is down", async () =>
   assert.match(text, /\d\w+ unused on bricks that do not answer/);
 });
 
-test("of a thousand volumes, status shows those with the most data", async () => {
+test("with a thousand volumes, status lists only the 20 with the most data", async () => {
   const scene = await ClusterScene.begin({ copies: 2 });
   const status = await statusAt(scene, scene.raftLeader);
   const volumes = Array.from({ length: 1000 }, (_, at) => ({

@@ -8,9 +8,9 @@ import { volumeName } from "./sim-cluster.ts";
 import { StatusWatch } from "./status-watch.ts";
 import { problemsAt, untilProblems } from "./testing/status-scene.ts";
 
-/** Faults that last, and that random runs rarely keep up for so long. */
+/** Checks status under long-lasting faults, which random runs rarely produce. */
 
-/** Watches for a while, in which status must have had something to tell. */
+/** Checks status for 45 s. At least one reply must have been due to report a fault. */
 async function watch(scene: ClusterScene): Promise<void> {
   const violations: string[] = [];
   const violation = (what: string) => void violations.push(what);
@@ -23,7 +23,7 @@ async function watch(scene: ClusterScene): Promise<void> {
   assert.ok(status.counts.judged > 0);
 }
 
-/** Three bricks, of which one that does not lead serves the volume. */
+/** Three bricks. A Raft follower serves the volume. */
 async function begin(copies = 2) {
   const scene = await ClusterScene.begin({ copies });
   const leader = scene.raftLeader;
@@ -39,13 +39,13 @@ test("status is not OK while a link is broken", async () => {
   await watch(scene);
 });
 
-test("status calls no data safe whose only copy is away", async () => {
+test("status does not call data safe while its only copy is on a brick that is down", async () => {
   const { scene } = await begin(1);
   scene.crash(...scene.copiesOf(1));
   await watch(scene);
 });
 
-test("status is not OK while a brick is up, but gets no lease", async () => {
+test("status is not OK while a brick is up but cannot get a lease", async () => {
   const { scene, leader, gateway } = await begin();
   // Its keepalives arrive, but its state falls behind.
   scene.cluster.world.network.filter = (_from, to, { type }) =>

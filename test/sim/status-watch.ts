@@ -12,19 +12,20 @@ import { choosePlace, type Place, patiently, pause, type Scene } from "./scene.t
 import type { SimCluster } from "./sim-cluster.ts";
 
 /**
- * Checks that status tells the truth. The simulator can see what no brick can: which stores really
- * have a chunk, and which wires are cut. Twice a second it notes which promises are broken, and
- * meanwhile asks random bricks for the status, as `endisk status` does. If a promise was broken all
- * through the question, and for its detection delay before, the answer must not be OK. If data
- * could not be read, it must not call them safe either. And since the simulator never destroys a
- * last copy, status must never report lost data.
+ * Checks that status is accurate. The simulator sees what no brick can: which stores really have a
+ * chunk, and which links are broken. Twice a second it records which guarantees are breached, and
+ * meanwhile requests the status from random bricks, as `endisk status` does.
  *
- * Damage that no brick has met yet is not seen here: the store still counts such a chunk.
+ * If a breach lasted through the request and its detection delay before, the status must not be OK.
+ * If data was unreadable, the status must not call it safe either. And since the simulator never
+ * destroys a last copy, the status must never report lost data.
+ *
+ * Latent damage is not seen here: the store still counts a chunk that nothing has read yet.
  */
 
-/** How long status may take to notice each kind of broken promise. */
+/** How long status may take to report each kind of breach. */
 export const detectionMs = {
-  /** Some chunk is on fewer running bricks than its volume wants. */
+  /** Some chunk is on fewer running bricks than its volume requires. */
   copies: 3000,
   /** Some chunk is on no running brick, or no running brick has all of some shard. */
   unreadable: 3000,
@@ -37,12 +38,12 @@ export const detectionMs = {
 } as const;
 type Kind = keyof typeof detectionMs;
 
-const lookEveryMs = 500;
-/** The mean pause between two questions, and between two writes. */
+const checkEveryMs = 500;
+/** The mean pause between two status requests, and between two writes. */
 const pauseMs = 1000;
 
 export interface StatusCounts {
-  /** Questions that got a status, and those among them that had to show a broken promise. */
+  /** Status replies received. `judged` counts those that had to report a breach. */
   answers: number;
   judged: number;
 }
@@ -56,9 +57,11 @@ export class StatusWatch {
   readonly counts: StatusCounts = { answers: 0, judged: 0 };
   readonly #scene: Scene;
   readonly #prng: Prng;
-  /** What is broken now and since when, by a name that lasts as long as the breach. */
+  /**
+   * The current breaches and their start times, keyed by a name that is stable while each lasts.
+   */
   #open = new Map<string, Breach & { readonly sinceMs: number }>();
-  /** The portal that has failed to carry out the last write. */
+  /** The portal whose latest write is pending or has failed. */
   #refusing: Pick<Place, "brick"> | null = null;
   #isOver = false;
 
@@ -67,7 +70,7 @@ export class StatusWatch {
     this.#prng = prng;
   }
 
-  /** `sector` of the volume is written again and again; nobody else may use it. */
+  /** Starts checking. `sector` is overwritten repeatedly, so no other initiator may use it. */
   begin(volumeName: string, sector: number): void {
     const repeat = async (act: () => Promise<void>, afterMs: () => number) => {
       while (!this.#isOver) {
@@ -80,10 +83,10 @@ export class StatusWatch {
     const atRandom = () => 2 * pauseMs * this.#prng.unit();
     Promise.all([
       repeat(
-        async () => this.#look(),
-        () => lookEveryMs,
+        async () => this.#updateBreaches(),
+        () => checkEveryMs,
       ),
-      repeat(() => this.#ask(), atRandom),
+      repeat(() => this.#checkStatus(), atRandom),
       repeat(() => this.#write(volumeName, sector), atRandom),
     ]).catch((error) => this.#scene.violation(`status threw: ${error?.stack ?? error}`));
   }
@@ -92,7 +95,7 @@ export class StatusWatch {
     this.#isOver = true;
   }
 
-  #look(): void {
+  #updateBreaches(): void {
     const { cluster } = this.#scene;
     const { nowMs } = cluster.world.clock;
     const found = new Map([...mapBreaches(cluster), ...linkBreaches(cluster)]);
@@ -106,7 +109,7 @@ export class StatusWatch {
     this.#open = new Map(dated);
   }
 
-  async #ask(): Promise<void> {
+  async #checkStatus(): Promise<void> {
     const { nodes, world } = this.#scene.cluster;
     if (nodes.size === 0) return;
     const node = this.#prng.pick([...nodes.values()]);
@@ -116,7 +119,7 @@ export class StatusWatch {
     this.counts.answers += 1;
     const lost = reply.value.problems.find(({ code }) => code === "data_lost");
     if (lost !== undefined) this.#scene.violation(`nothing is lost, but status says: ${lost.what}`);
-    this.#look();
+    this.#updateBreaches();
     const known = [...this.#open.values()].filter(
       ({ kind, sinceMs }) => sinceMs + detectionMs[kind] <= askedMs,
     );
@@ -133,7 +136,7 @@ export class StatusWatch {
     }
   }
 
-  /** Stays with a portal until it has carried out a write. */
+  /** Writes the sector. Retries use the same portal until a write succeeds there. */
   async #write(volumeName: string, sector: number): Promise<void> {
     const { cluster } = this.#scene;
     const brick = this.#refusing?.brick ?? 0;
@@ -149,7 +152,7 @@ export class StatusWatch {
   }
 }
 
-/** What the running bricks lack of shards and chunks. */
+/** Finds shards and chunks that are under-replicated or unreadable on the running bricks. */
 function mapBreaches(cluster: SimCluster): Map<string, Breach> {
   const found = new Map<string, Breach>();
   const state = cluster.anyNode()?.control.state();
@@ -191,7 +194,7 @@ function mapBreaches(cluster: SimCluster): Map<string, Breach> {
   return found;
 }
 
-/** A link that has delivered something since the last look begins a new breach. */
+/** Finds broken links. A delivery since the last check starts a new breach. */
 function linkBreaches(cluster: SimCluster): Map<string, Breach> {
   const { network } = cluster.world;
   const found = new Map<string, Breach>();

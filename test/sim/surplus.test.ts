@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { brickOf, isReachable } from "../../brick/cluster/cluster-state.ts";
 import { RepairScene } from "./testing/repair-scene.ts";
 
-/** For every mapped chunk: the number of bricks that the map names, and that have it. */
+/** For every mapped chunk: how many holders the map names, and how many bricks store it. */
 function copiesOf(scene: RepairScene): { named: number; there: number }[] {
   const nodes = [...scene.cluster.nodes.values()];
   return [...scene.extents()].map(({ key, holders }) => {
@@ -12,7 +12,7 @@ function copiesOf(scene: RepairScene): { named: number; there: number }[] {
   });
 }
 
-/** Runs until everything has exactly that many copies, and never fewer meanwhile. */
+/** Runs until every chunk has exactly `copies` copies, and checks that none ever has fewer. */
 async function trimmedTo(scene: RepairScene, copies: number): Promise<void> {
   const isTrimmed = () => {
     const all = copiesOf(scene);
@@ -28,7 +28,7 @@ test("surplus copies are removed from the map, then swept", async () => {
   const scene = new RepairScene(31, { bricks: 4, gcEveryMs: 500 });
   const { cluster } = scene;
   await cluster.create();
-  // Another volume needs three replicas of every shard, so small writes lie on all three.
+  // Another volume needs three replicas of every shard, so small writes are stored on all three.
   await cluster.submit({
     type: "createVolume",
     name: "disk1",

@@ -8,7 +8,7 @@ import { type FaultDials, never } from "./fault-dials.ts";
 import { patiently, pause, rest, type Scene, sitOutCalm } from "./scene.ts";
 
 const askAgainMs = 500;
-/** How often the simulator checks that the cluster is whole before the next change. */
+/** How often the simulator checks that the cluster is healthy before the next change. */
 const orderMs = 1_000;
 const growBytesMax = 16;
 
@@ -22,9 +22,9 @@ export interface TurnoverCounts {
 }
 
 /**
- * An operator changes a running cluster: declares a brick or a machine lost, drains and removes
- * one, adds one, grows a volume. One change at a time, and only while everything has all its
- * copies: END does not promise to survive a second loss before that.
+ * An operator changes a running cluster: declares a brick or a machine lost, drains and removes a
+ * brick, adds one, or grows a volume. Bricks change one at a time, and only while all data is fully
+ * replicated, since END does not promise to survive a second loss before then.
  */
 export class Turnover {
   readonly counts: TurnoverCounts = { lost: 0, lostMachines: 0, drained: 0, joined: 0, grown: 0 };
@@ -109,11 +109,11 @@ export class Turnover {
       cluster.areVotesSettled();
     if (!mayLoseAll) return this.giveUp(prng, brick);
     this.counts.lostMachines += 1;
-    for (const one of beside) cluster.dismiss(one);
-    for (const one of beside) await this.giveUp(prng, one);
+    for (const victim of beside) cluster.dismiss(victim);
+    for (const victim of beside) await this.giveUp(prng, victim);
   }
 
-  /** Loses the brick for good. */
+  /** Loses the brick permanently: stops it, declares it failed and removes it. */
   async giveUp(prng: Prng, brick: BrickNumber): Promise<void> {
     const { cluster } = this.#scene;
     this.counts.lost += 1;

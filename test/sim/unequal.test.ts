@@ -24,7 +24,7 @@ async function fill(cluster: SimCluster, prng: Prng): Promise<void> {
   await cluster.world.complete(Promise.all(writers), 3_600_000);
 }
 
-test("bricks of 1:2:4:8 take at least 95 % of what is possible, and nothing moves", async () => {
+test("bricks sized 1:2:4:8 fill to 95 % of usable capacity without moving chunks", async () => {
   const cluster = new SimCluster({
     seed: 81,
     bricks: 4,

@@ -1,9 +1,9 @@
 import type { Clock, TimerHandle } from "../../../brick/host/host.ts";
 
 /**
- * Virtual time: a queue of events ordered by (time, sequence). Between two events every microtask
- * runs to its end, so that promises belong to the event that settled them. Nothing here looks at
- * the real clock; the real event loop only gets a turn now and then, and no order depends on it.
+ * Virtual time: a queue of events ordered by (time, sequence). The microtask queue is drained
+ * between events, so promise callbacks run as part of the event that settled them. Nothing here
+ * reads the real clock. The real event loop runs only occasionally and never affects the order.
  */
 
 /** Events between two turns of the real event loop (signals, unhandled rejections). */
@@ -11,10 +11,10 @@ const eventsPerRealTurn = 512;
 /** Cancelled events that may stay in the queue before it is swept. */
 const cancelledEventsMin = 1024;
 
-/** What an event is, for the trace hash. */
+/** Event kinds, as recorded in the trace hash. */
 export const eventKind = { control: 1, timer: 2, soon: 3, disk: 4, message: 5, crash: 6, boot: 7 };
 
-/** The owner of an event: events of a dead owner never run, those of a frozen one wait. */
+/** The process that owns an event. A dead owner's events never run, and a frozen owner's wait. */
 export interface EventOwner {
   readonly brick: number;
   readonly alive: boolean;
@@ -29,7 +29,7 @@ export class SimEvent {
   readonly owner: EventOwner | null;
   readonly kind: number;
   readonly type: number;
-  /** null once run or cancelled. */
+  /** Null once the event has run or was cancelled. */
   action: (() => void) | null;
 
   constructor(
@@ -49,7 +49,7 @@ export class SimEvent {
   }
 }
 
-/** A running 64-bit hash of all that happened: the same seed must give the same hash. */
+/** A running 64-bit hash of all events. The same seed must give the same hash. */
 export class TraceHash {
   #high = 0x243f6a88;
   #low = 0x85a308d3;
@@ -81,7 +81,7 @@ export class SimClock {
   nowMs = 0;
   eventCount = 0;
   readonly trace = new TraceHash();
-  /** Set to end the run, which rejects with it. */
+  /** Setting this aborts the run, which rejects with the error. */
   failure: { error: unknown } | null = null;
   #heap: SimEvent[] = [];
   #sequence = 0;
@@ -111,9 +111,9 @@ export class SimClock {
   }
 
   /**
-   * Runs events until `until` holds (looked at before every event), until `untilMs`, or until
-   * `eventsMax` events have run; "idle" when nothing is left to happen. Reaching `untilMs` sets
-   * the time to it.
+   * Runs events until `until` holds (checked before every event), until `untilMs`, or until
+   * `eventsMax` events have run. Returns "idle" if the queue is empty. Reaching `untilMs` advances
+   * the clock to it.
    */
   async run(limits: {
     until?: () => boolean;
@@ -138,8 +138,8 @@ export class SimClock {
     const { until, untilMs = Number.POSITIVE_INFINITY } = limits;
     const eventsLast = this.eventCount + (limits.eventsMax ?? Number.POSITIVE_INFINITY);
     return new Promise((resolve, reject) => {
-      // A tick runs only after the microtask queue is empty; asking for it from a microtask keeps
-      // it from running in the same pass as the tick before it.
+      // A nextTick callback runs only once the microtask queue is empty. Scheduling it from a
+      // microtask keeps it from running in the same pass as the previous one.
       const askForTurn = () => process.nextTick(turn);
       const turn = () => {
         try {
@@ -159,7 +159,7 @@ export class SimClock {
     });
   }
 
-  /** Runs one event, or says why not. */
+  /** Runs one event and returns null, or returns the reason to stop. */
   #next(until: (() => boolean) | undefined, untilMs: number, eventsLast: number): RunEnd | null {
     if (this.failure) throw this.failure.error;
     if (until?.()) return "until";
@@ -210,8 +210,8 @@ export class SimClock {
   }
 
   /**
-   * While a run lasts, unhandled rejections are ours: the unwinding of a crashed brick is no news,
-   * anything else ends the run.
+   * Takes over unhandled rejections during a run. `BrickStopped` from a crashed brick is ignored,
+   * and any other rejection fails the run.
    */
   #takeRejections(): () => void {
     const others = process.listeners("unhandledRejection");
@@ -222,7 +222,7 @@ export class SimClock {
     process.on("unhandledRejection", mine);
     return () => {
       process.removeListener("unhandledRejection", mine);
-      for (const other of others) process.on("unhandledRejection", other);
+      for (const listener of others) process.on("unhandledRejection", listener);
     };
   }
 
@@ -306,7 +306,7 @@ export class SimMachineClock {
     return this.#rate;
   }
 
-  /** 1.001 gains a millisecond a second. Timers already set keep their moment. */
+  /** At rate 1.001 the clock gains 1 ms a second. Timers that are already set are not moved. */
   setRate(rate: number): void {
     this.#sinceLocalMs = this.nowMs();
     this.#sinceWorldMs = this.#clock.nowMs;

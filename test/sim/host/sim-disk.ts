@@ -6,7 +6,7 @@ import { type EventOwner, eventKind, type Guard, type SimClock } from "./sim-clo
 import { SimFile } from "./sim-file.ts";
 import { openSimKv, SimKvStore } from "./sim-kv.ts";
 
-/** What a disk call is, for the trace hash. */
+/** Disk operation codes, as recorded in the trace hash. */
 const operation = {
   open: 1,
   list: 2,
@@ -25,15 +25,15 @@ const operation = {
   allocate: 15,
 };
 
-/** Chance that a read is not answered at once, so that both ways are tested. */
+/** Chance that `readNow` returns null, so that the asynchronous path is tested too. */
 const readsNotNowChance = 1 / 2;
 
-/** How one machine's disk behaves; every dial may be turned at any time. */
+/** The latency and fault settings of one machine's disk. They may be changed at any time. */
 export interface DiskDials {
   readMs: readonly [number, number];
   writeMs: readonly [number, number];
   syncMs: readonly [number, number];
-  /** Shared by reads, writes and flushes, besides their latency. */
+  /** Bandwidth limit. Transfer time is added to the latency of each call. */
   bytesPerSecond: number;
   /** Multiplies every latency. */
   slowness: number;
@@ -65,7 +65,7 @@ export function healthyDisk(): DiskDials {
   };
 }
 
-/** A change of names that is not durable until its folder is synced. */
+/** A create, rename or remove. It is not durable until its folder is synced. */
 interface NameChange {
   folder: string;
   apply: (names: Map<string, SimFile>) => void;
@@ -78,24 +78,24 @@ interface WriteInFlight {
   buffers: readonly Buffer[];
 }
 
-/** The real place of a write that the disk confirmed; null: it is lost. */
+/** Where a misdirected write really went. `atBytes` is null if the write was lost. */
 export type Straying = { atBytes: number | null };
 
 export type FileCall = "open" | "read" | "write" | "sync";
 
-/** One machine's medium; it outlives boots. */
+/** One machine's disk. Its content survives reboots. */
 export class SimDiskStore {
   /**
-   * For tests: a call fails with the code that this returns. Writes of the key-value store fail
-   * only for lack of space.
+   * Fault injection: a call fails with the error code that this returns. For writes to the
+   * key-value store, only ENOSPC has an effect.
    */
   fault:
     | ((call: FileCall, path: string, range: { from: number; to: number }) => string | null)
     | null = null;
   readonly dials: DiskDials = healthyDisk();
-  /** Whether files can be given space without being written. */
+  /** Whether the file system can preallocate space, like fallocate. */
   readonly #allocates: boolean;
-  /** Called for every successful write; null leaves it where it belongs. */
+  /** Called for every successful write, to lose or misdirect it. Null means a normal write. */
   stray: ((path: string, file: SimFile, lengthBytes: number) => Straying | null) | null = null;
   /** Flushes that have failed so far. */
   syncFailures = 0;
@@ -105,7 +105,7 @@ export class SimDiskStore {
   #nameChanges: NameChange[] = [];
   readonly #kvs = new Map<string, SimKvStore>();
   readonly #inFlight = new Set<WriteInFlight>();
-  /** When the medium has finished all requests so far. */
+  /** The time at which the disk will have transferred all queued bytes. */
   #mediumFreeMs = 0;
 
   constructor(prng: Prng, { allocates } = { allocates: true }) {
@@ -118,12 +118,12 @@ export class SimDiskStore {
     return this.#names.get(path);
   }
 
-  /** For tests that look at or lose a key-value store. */
+  /** For tests that inspect or damage a key-value store. */
   kv(folder: string): SimKvStore | undefined {
     return this.#kvs.get(folder);
   }
 
-  /** For tests: the key-value store is not there any more. */
+  /** For tests: deletes the key-value store. */
   loseKv(folder: string): void {
     this.#kvs.delete(folder);
   }
@@ -175,14 +175,14 @@ export class SimDiskStore {
     this.#inFlight.clear();
   }
 
-  /** A power cut: synced data remains, and a random part of the rest. */
+  /** Simulates a power cut: synced data survives, as does a random part of the rest. */
   crash(): void {
     const prng = this.#prng;
     for (const { file, offsetBytes, buffers } of this.#inFlight) file.write(offsetBytes, buffers);
     this.#inFlight.clear();
     const files = new Set([...this.#names.values(), ...this.#durableNames.values()]);
     for (const file of files) file.crash(prng);
-    // A folder's name changes reach the medium in order, so a random first part of them remains.
+    // A folder's name changes become durable in order, so a random prefix of them survives.
     const kept = new Map<string, number>();
     for (const { folder } of this.#nameChanges) kept.set(folder, (kept.get(folder) ?? 0) + 1);
     for (const [folder, count] of kept) kept.set(folder, prng.between(0, count));
@@ -351,7 +351,7 @@ export class SimDiskStore {
     };
   }
 
-  /** Time until the medium has transferred that many more bytes. */
+  /** Queues a transfer of `bytes` and returns the time until it completes. */
   #turnMs(nowMs: number, bytes: number): number {
     const freeMs = Math.max(nowMs, this.#mediumFreeMs);
     this.#mediumFreeMs = freeMs + (bytes / this.dials.bytesPerSecond) * 1000;
@@ -392,7 +392,7 @@ export class SimDiskStore {
     const prng = this.#prng;
     this.#inFlight.delete(write);
     if (prng.chance(this.dials.writeErrorChance)) {
-      // Any part of a failed write may have landed.
+      // Any prefix of a failed write may have reached the file.
       file.write(offsetBytes, buffers.slice(0, prng.between(0, buffers.length)));
       throw new DiskError("EIO", "simulated failure to write");
     }

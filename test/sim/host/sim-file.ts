@@ -5,21 +5,21 @@ import { KiB, sectorBytes } from "../../../brick/sizes.ts";
 /** Content is kept in pages; an absent page reads as zeros and takes no space. */
 export const pageBytes = 64 * KiB;
 
-/** A change that the medium may not have yet, with what it replaced. */
+/** A change that may not be on the disk yet, with the data needed to undo it. */
 interface Unsynced {
   sequence: number;
   offsetBytes: number;
-  /** What the range held before, from offsetBytes on; empty for a truncation. */
+  /** The previous content, starting at `offsetBytes`. Empty for a truncation. */
   before: Buffer;
   sizeBytesBefore: number;
   truncation: { pages: Map<number, Buffer> } | null;
   /** Synced, but kept because an older change can never be synced. */
   durable: boolean;
-  /** A sync failed on it: no later sync brings it to the medium (as with Linux's page cache). */
+  /** Its sync failed, so no later sync makes it durable (as with Linux's page cache). */
   doomed: boolean;
 }
 
-/** One file's bytes: what reads see, and how to take back what no sync has made durable. */
+/** One file's content as reads see it, plus an undo log of the changes not yet synced. */
 export class SimFile {
   sizeBytes = 0;
   #pages = new Map<number, Buffer>();
@@ -74,7 +74,7 @@ export class SimFile {
     this.write(offsetBytes, [this.#before(offsetBytes, lengthBytes)]);
   }
 
-  /** What the range holds; zeros behind the end. */
+  /** The current content of the range, padded with zeros past the end of the file. */
   #before(offsetBytes: number, lengthBytes: number): Buffer {
     const held = this.read(offsetBytes, lengthBytes);
     if (held.length === lengthBytes) return held;
@@ -152,8 +152,8 @@ export class SimFile {
   }
 
   /**
-   * A power cut. Each 512-byte unit that was written since the last sync holds, afterwards, any of
-   * the versions it had since: all old, all new, a prefix of the writes, or any mixture.
+   * Simulates a power cut. Each sector written since the last sync keeps any of the versions it has
+   * had since. The result may be all old, all new, a prefix of the writes, or any mixture.
    */
   crash(prng: Prng): void {
     const keepChance = prng.pick([0, 0, 1, 0.5, 0.9, 0.1]);
@@ -165,7 +165,7 @@ export class SimFile {
     for (let at = this.#unsynced.length - 1; at >= 0; at -= 1) {
       const change = this.#unsynced[at]!;
       if (change.truncation !== null) {
-        // Sizes change in order: with a truncation, all after it is taken back.
+        // Sizes change in order: a truncation is undone only if all later changes were undone.
         if (change.durable || settled.size > 0 || prng.chance(0.5)) break;
         this.sizeBytes = change.sizeBytesBefore;
         for (const [page, content] of change.truncation.pages) this.#pages.set(page, content);
@@ -180,13 +180,13 @@ export class SimFile {
               ? 0.5
               : 0
           : keepChance;
-      this.#takeBack(change, chance, settled, prng, keepLength);
+      this.#undo(change, chance, settled, prng, keepLength);
     }
     this.#unsynced = [];
   }
 
-  /** Takes back each sector of the write with 1 - keepChance, where nothing newer was kept. */
-  #takeBack(
+  /** Undoes each sector of the write, unless `keepChance` or a surviving newer write keeps it. */
+  #undo(
     change: Unsynced,
     keepChance: number,
     settled: Set<number>,

@@ -23,11 +23,11 @@ export interface CrashRecord {
 }
 
 export interface SimHost extends Host {
-  /** The boot number that its messages carry; a brick sets it once it has read its superblock. */
+  /** A brick sets the boot number of its messages here once it has read its superblock. */
   readonly network: SimPort;
 }
 
-/** One life of a brick's process. */
+/** One run of a brick's process, from start to crash. */
 class SimBoot implements EventOwner {
   readonly brick: BrickNumber;
   readonly number: number;
@@ -47,7 +47,7 @@ class SimBoot implements EventOwner {
   }
 }
 
-/** One machine: its disk and clocks stay while boots come and go. */
+/** One machine. Its disk and clocks persist across boots. */
 export class SimMachine {
   readonly brick: BrickNumber;
   readonly disk: SimDiskStore;
@@ -78,7 +78,7 @@ export class SimMachine {
     return this.#bootCount;
   }
 
-  /** The host of a new boot. The machine must not be running. */
+  /** Boots the machine, which must not be running, and returns the new process's host. */
   start(): SimHost {
     assert(this.#boot === null, `brick ${this.brick} is running already`);
     const boot = new SimBoot(this, (this.#bootCount += 1));
@@ -105,7 +105,7 @@ export class SimMachine {
     };
   }
 
-  /** Power cut: nothing of this boot happens any more, and the disk keeps what it must. */
+  /** Power cut: the boot's pending events never run, and unsynced data may be lost. */
   crash(): void {
     if (this.#boot !== null) this.end(this.#boot, "power", "power cut");
   }
@@ -115,7 +115,7 @@ export class SimMachine {
     if (this.#boot !== null) this.end(this.#boot, "power", "killed", { keepsCache: true });
   }
 
-  /** Nothing runs on this machine for a while; everything due then runs late. */
+  /** Pauses the process. Events that fall due meanwhile run when it resumes. */
   freeze(durationMs: number): void {
     if (this.#boot !== null) this.#boot.frozenUntilMs = this.#world.clock.nowMs + durationMs;
   }
@@ -137,21 +137,21 @@ export class SimMachine {
   }
 }
 
-/** A world of machines, one seed, one timeline. */
+/** A set of simulated machines that share one seed, one clock and one network. */
 export class SimWorld {
   readonly clock = new SimClock();
   readonly prng: Prng;
   readonly network: SimNetwork;
   readonly crashes: CrashRecord[] = [];
-  /** Where the bricks' log lines go; nowhere unless set. */
+  /** Receives the bricks' log lines. They are discarded if this is null. */
   onLog: ((brick: BrickNumber, line: string) => void) | null = null;
-  /** Called before a brick changes anything on its disk; it may end the boot. */
+  /** Called before a brick changes anything on its disk. The callback may crash the brick. */
   onChange: ((brick: BrickNumber, change: string) => void) | null = null;
-  /** Called at every end of a boot. */
+  /** Called whenever a brick's process ends. */
   onCrash: ((record: CrashRecord) => void) | null = null;
   /**
-   * Whether the end of a boot is a bug, which ends the run. By default every end that neither the
-   * simulator nor a failing disk has caused.
+   * Decides whether a crash is a bug, which fails the run. By default that is any crash that
+   * neither the simulator nor a failing disk caused.
    */
   isBug: (record: CrashRecord) => boolean = ({ cause, reason }) =>
     cause !== "power" && !(reason instanceof DiskError);
@@ -181,7 +181,7 @@ export class SimWorld {
     return machine;
   }
 
-  /** The host of a new boot of this brick. */
+  /** Boots the brick's machine and returns the new process's host. */
   host(brick: BrickNumber): SimHost {
     return this.machine(brick).start();
   }
@@ -212,7 +212,7 @@ export class SimWorld {
     return promise;
   }
 
-  /** The world's own events (faults, workloads); they survive every crash. */
+  /** Schedules a simulator event, such as a fault or workload step. Crashes do not cancel it. */
   after(delayMs: number, action: () => void): void {
     this.clock.schedule(delayMs, null, eventKind.control, 0, action);
   }

@@ -4,30 +4,28 @@ import { decodeBatch, encodeBatch } from "../../../brick/host/kv-batch.ts";
 import type { Prng } from "../../../brick/host/prng.ts";
 import type { Guard } from "./sim-clock.ts";
 
-/**
- * Batches that a crash may take back; an older one counts as written, as after a memtable flush.
- */
+/** Most batches that a crash may undo. Older ones are durable, as after a memtable flush. */
 const unsyncedBatchesMax = 4096;
 const leafKeysMax = 256;
 
-/** Chance that a batch fails to be written, or a read, settable at any time. */
+/** The chances that a batch write or a read fails. They may be changed at any time. */
 export interface KvDials {
   kvErrorChance: number;
   kvReadErrorChance?: number;
 }
 
 /**
- * What one key-value store holds, across boots. Keys are kept as strings of one character a byte:
- * they hash fast and compare as the bytes do.
+ * The content of one key-value store, which survives reboots. Keys are stored as latin1 strings,
+ * which hash quickly and compare like the bytes.
  */
 export class SimKvStore {
   readonly #values = new Map<string, Buffer>();
-  /** Sorted leaves of sorted keys; never an empty leaf. */
+  /** Sorted leaves of sorted keys. No leaf is empty. */
   #leaves: string[][] = [];
   /** The undo records of batches that are not durable yet, oldest first. */
   #undo: [string, Buffer | undefined][][] = [];
   readonly #rotten = new Set<string>();
-  /** A batch that ran out of space: the next open finds all of it or nothing. */
+  /** A batch that failed with ENOSPC. The next open finds all of it or none of it. */
   #doubtful: readonly KvChange[] | null = null;
 
   get(key: string): Buffer | undefined {
@@ -35,7 +33,7 @@ export class SimKvStore {
     return this.#values.get(key);
   }
 
-  /** Makes a random pair unreadable, with a wrong checksum, until it is written again. */
+  /** Makes a random entry unreadable, as with a bad checksum, until it is written again. */
   rot(prng: Prng): boolean {
     const leaf = this.#leaves.length === 0 ? undefined : prng.pick(this.#leaves);
     if (leaf === undefined) return false;
@@ -55,12 +53,12 @@ export class SimKvStore {
     if (this.#rotten.has(key)) throw new DiskError("EIO", "a block of the index has rotted");
   }
 
-  /** Called when a batch found no space, or only just enough. */
+  /** Records a batch that failed with ENOSPC and may still have been stored. */
   doubt(batch: readonly KvChange[]): void {
     this.#doubtful = [...decodeBatch(encodeBatch(batch))];
   }
 
-  /** Called at a start: what the boot finds is durable from now on. */
+  /** Called on open: decides at random whether the batch that hit ENOSPC was stored. */
   settle(prng: Prng): void {
     if (this.#doubtful !== null && prng.chance(0.5)) this.apply(this.#doubtful, true);
     this.#doubtful = null;
@@ -103,7 +101,7 @@ export class SimKvStore {
     return found;
   }
 
-  /** A power cut: some of the newest batches that were not synced are gone, whole. */
+  /** Simulates a power cut: a random number of the newest unsynced batches are lost entirely. */
   crash(prng: Prng): void {
     const kept = prng.chance(0.3) ? 0 : prng.between(0, this.#undo.length);
     for (const batch of this.#undo.splice(kept).reverse()) {
@@ -161,14 +159,14 @@ export class SimKvStore {
   }
 }
 
-/** The parts of a machine that a boot uses. */
+/** What the key-value store needs from its simulated machine. */
 export interface KvMachine {
   readonly dials: KvDials;
   readonly prng: Prng;
-  /** Throws when that boot is dead. */
+  /** Throws if the process that opened the store has crashed. */
   readonly guard: Guard;
   readonly hasSpace: () => boolean;
-  /** Runs the action after the time of a synced batch, unless the boot has ended by then. */
+  /** Runs the action after the latency of a synced write, unless the process crashes first. */
   readonly later: (action: () => void) => void;
 }
 
@@ -239,7 +237,7 @@ export function openSimKv(
       assert(!writing, "a batch is being written");
       writing = true;
       const changes = [...decodeBatch(batch)];
-      // The batch is stored some time before the caller knows.
+      // The batch is stored some time before the caller is notified.
       later(() => {
         let failure: Error | null = null;
         try {

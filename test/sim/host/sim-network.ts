@@ -7,21 +7,21 @@ import { frameBodyBytesMax, messageBodyBytes } from "../../../brick/rpc/frame.ts
 import { type BrickNumber, MiB } from "../../../brick/sizes.ts";
 import { type EventOwner, eventKind, type SimClock, type SimEvent } from "./sim-clock.ts";
 
-/** Bytes in flight from one brick to another; more is dropped, as the real network does. */
+/** Limit on bytes in flight from one brick to another. Excess is dropped, as in production. */
 const linkBytesMax = 64 * MiB;
 
-/** How one direction between two bricks behaves; every dial may be turned at any time. */
+/** The latency and fault settings of one direction of a link. They may be changed at any time. */
 export interface LinkDials {
   latencyMs: readonly [number, number];
   lossChance: number;
   duplicateChance: number;
   /** Chance that a message travels alone and may overtake others. */
   reorderChance: number;
-  /** Shared by all messages of this direction. */
+  /** Bandwidth limit, shared by all messages in this direction. */
   bytesPerSecond: number;
-  /** Most extra delay of such a message. */
+  /** Maximum extra delay of a reordered or duplicated message. */
   reorderMs: number;
-  /** A partition: what is sent is lost. */
+  /** A partition: all messages are lost. */
   cut: boolean;
   /** Messages wait until this is false again. */
   clogged: boolean;
@@ -54,9 +54,9 @@ interface Link {
   from: BrickNumber;
   to: BrickNumber;
   dials: LinkDials;
-  /** Sent in this tick by this boot, to leave together. */
+  /** Messages sent in the current tick, which leave as one batch. */
   corked: Packet[];
-  /** Waiting for the clog to go. */
+  /** Batches held back while the link is clogged. */
   held: Packet[][];
   wire: EventOwner;
   bytesInFlight: number;
@@ -70,29 +70,29 @@ interface Port {
   boot: number;
   receiver: ((from: BrickNumber, message: Message) => void) | null;
   answer: ((from: BrickNumber, question: Buffer) => Buffer) | null;
-  /** The brick that it claims to be in inquiries. Another one than its machine's, in a clone. */
+  /** The brick number that it claims in inquiries. For a clone this differs from its machine's. */
   self: BrickNumber;
   peers: ReadonlyMap<BrickNumber, string>;
   /** The address it listens on; null: reachable at any address. */
   address: string | null;
-  /** Boots that have called this one, by brick. They are answered even if they are no peers. */
+  /** Boots that have sent to this port, by brick. They can be answered even if not in `peers`. */
   callers: Map<BrickNumber, EventOwner>;
 }
 
 export interface SimPort extends Network, Inquiries {
   setBoot(boot: number): void;
-  /** From now on only bricks that know this address, or that it has called, can reach it. */
+  /** From now on it is reachable only by bricks that know this address or that it has sent to. */
   listen(address: string): void;
-  /** For a clone, on a machine of its own: it asks as that brick. */
+  /** Makes a clone on another machine send its inquiries as `brick`. */
   actAs(brick: BrickNumber): void;
 }
 
-/** All wires of the world. Messages of one tick between two bricks arrive in one event. */
+/** All simulated links. Messages sent between two bricks in one tick arrive in one event. */
 export class SimNetwork {
-  /** The dials of new pairs; existing pairs keep theirs. */
+  /** The settings of new links. Existing links keep theirs. */
   readonly defaults: LinkDials = healthyLink();
   readonly stats = { sent: 0, delivered: 0, dropped: 0, duplicated: 0 };
-  /** Processor time of each message, one at a time; 0 is unlimited. */
+  /** CPU time that a brick needs per message, handled one at a time. 0 disables the limit. */
   handlingMs = 0;
   /** By brick: when it will have handled all messages in flight to it. */
   readonly #busyUntilMs = new Map<BrickNumber, number>();
@@ -118,7 +118,7 @@ export class SimNetwork {
     return this.#link(from, to).deliveredCount;
   }
 
-  /** Turns dials in every direction between the bricks given. */
+  /** Changes the settings of all links between the given bricks, in both directions. */
   setAll(bricks: readonly BrickNumber[], dials: Partial<LinkDials>): void {
     for (const from of bricks) {
       for (const to of bricks) if (from !== to) this.set(from, to, dials);
@@ -141,9 +141,7 @@ export class SimNetwork {
     for (const packets of held) this.#travel(link, packets);
   }
 
-  /**
-   * For tests: takes the delayed messages between two bricks; the returned function delivers them.
-   */
+  /** For tests: removes a clogged link's messages. The returned function delivers them. */
   takeHeld(from: BrickNumber, to: BrickNumber): () => void {
     const link = this.#link(from, to);
     const held = link.held.splice(0);
@@ -170,7 +168,7 @@ export class SimNetwork {
     return false;
   }
 
-  /** Removes every cut and clog. Dead connections remain. */
+  /** Ends all partitions and clogs. Half-open connections remain. */
   heal(): void {
     for (const { from, to } of this.#links.values())
       this.set(from, to, { cut: false, clogged: false });
@@ -216,7 +214,7 @@ export class SimNetwork {
     };
   }
 
-  /** A connection of its own: it needs both directions, and a stopped brick refuses it at once. */
+  /** Sends an inquiry on its own connection. Both directions must work; a stopped brick refuses. */
   #ask(
     asker: Port,
     to: BrickNumber,
@@ -313,7 +311,7 @@ export class SimNetwork {
       }
     }
     if (together.length === 0) return;
-    // A brick's own messages come back on the next tick.
+    // A brick's messages to itself arrive on the next tick.
     const latencyMs = link.from === link.to ? 0 : this.#latencyMs(dials);
     const bytes = together.reduce((sum, packet) => sum + packet.bytes, 0);
     const onTheWireMs = link.from === link.to ? 0 : (bytes / dials.bytesPerSecond) * 1000;
@@ -335,7 +333,7 @@ export class SimNetwork {
     });
   }
 
-  /** Queues other work of a brick between its messages. */
+  /** Queues other work on the brick's CPU, at the cost of one message. */
   handle(brick: BrickNumber): Promise<void> {
     const delayMs = this.#handlingMs(brick, 0, 1);
     return new Promise((resolve) => {
@@ -343,7 +341,7 @@ export class SimNetwork {
     });
   }
 
-  /** Extra delay until messages that arrive then have been handled. */
+  /** The queueing and CPU time added to `count` messages that arrive after `delayMs`. */
   #handlingMs(brick: BrickNumber, delayMs: number, count: number): number {
     if (this.handlingMs === 0) return 0;
     const arrivalMs = this.#clock.nowMs + delayMs;
@@ -356,7 +354,7 @@ export class SimNetwork {
   #deliver(link: Link, packet: Packet): void {
     link.bytesInFlight -= packet.bytes;
     const port = this.#ports.get(link.to);
-    // A brick's message to itself dies with the process; others arrive at the next boot too.
+    // A brick's messages to itself are lost in a crash. Others may reach its next boot.
     const gone = link.from === link.to && port?.boot !== packet.message.boot;
     if (port?.receiver == null || !port.owner.alive || link.dials.cut || gone) {
       this.stats.dropped += 1;
@@ -399,8 +397,8 @@ export class SimNetwork {
 }
 
 /**
- * Received bodies are lent, as on a real network. Here short ones are lent as well, so that any
- * message reveals a body that is released too early.
+ * Received bodies are pooled buffers, as on the real network. Here even short ones are pooled, so
+ * that any message can expose a use after release.
  */
 function received({ release, ...message }: Message, body: Buffer): Message {
   release?.();
@@ -419,7 +417,9 @@ function isMadeOf(body: Buffer, parts: readonly Uint8Array[]): boolean {
   return at === body.length;
 }
 
-/** Messages in flight belong to no boot: any running boot that is not frozen receives them. */
+/**
+ * Owns the messages in flight to a brick, so that they survive its crashes but wait in a freeze.
+ */
 class Wire implements EventOwner {
   readonly alive = true;
   readonly brick: BrickNumber;

@@ -24,9 +24,9 @@ async function begin() {
 
 const cancelled = { ok: false, fault: { code: "cancelled" } };
 
-test("a write does not begin once its connection is reset, at any portal", async () => {
+test("a write does not start once its host has reset the connection, at any portal", async () => {
   const { scene, gateway, portal, connection, writeOld } = await begin();
-  // The gateway takes this portal's next write without a question.
+  // After this, the gateway accepts the portal's next write without asking for confirmation.
   await scene.write(portal, 0, "new");
   connection.isReset = true;
   for (const through of [portal, gateway]) {
@@ -49,7 +49,7 @@ test("a forwarded write that arrives late does not overwrite a later one", async
   assert.equal(await scene.read(gateway, 0), "new");
 });
 
-test("a write whose confirmation is late stays before the commands that follow it", async () => {
+test("a write with a delayed confirmation is still ordered before later commands", async () => {
   const { scene, gateway, portal, connection, writeOld } = await begin();
   const { network } = scene.cluster.world;
   network.filter = (_from, _to, { type, reply }) => {
@@ -67,7 +67,7 @@ test("a write whose confirmation is late stays before the commands that follow i
   assert.equal(await scene.read(gateway, 0), "new");
 });
 
-test("a portal that does not confirm a write holds other commands up only for seconds", async () => {
+test("a portal that fails to confirm a write delays other commands only for seconds", async () => {
   const { scene, gateway, portal, writeOld } = await begin();
   scene.lose(gateway, messageType.volumeConfirm);
   writeOld(portal);
@@ -75,7 +75,7 @@ test("a portal that does not confirm a write holds other commands up only for se
   assert.equal(await scene.answerTo(scene.askRead(gateway, 0)), "first");
 });
 
-test("of a busy portal's writes, few are confirmed", async () => {
+test("only a few of a busy portal's writes need a confirmation round trip", async () => {
   const { scene, portal } = await begin();
   let questions = 0;
   scene.cluster.world.network.filter = (_from, _to, { type, reply }) => {

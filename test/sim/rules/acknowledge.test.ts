@@ -6,9 +6,9 @@ import { gatewayBrick } from "../../../brick/map/testing/map-cluster.ts";
 import { messageType } from "../../../brick/rpc/message-types.ts";
 import { MapScene } from "./testing/map-scene.ts";
 
-/** When a shard may answer, and what its answer promises. */
+/** When a map shard may acknowledge an operation, and what that guarantees. */
 
-test("a write is acknowledged only once the candidates have it as well", async () => {
+test("a write is acknowledged only once the candidate replicas have it too", async () => {
   const scene = await MapScene.begin([1, 2]);
   scene.crash(2);
   scene.view({ primary: 1, members: [1], candidates: [3], chain: scene.chain });
@@ -22,7 +22,7 @@ test("a write is acknowledged only once the candidates have it as well", async (
   assert.deepEqual(write.statuses, ["ok"]);
 });
 
-test("a primary without backups acknowledges a write once its own log is flushed", async () => {
+test("a primary without backup replicas acknowledges a write once its log is flushed", async () => {
   const scene = await MapScene.begin([1]);
   scene.slowDisk(1, 100);
   const write = scene.post(1, "durable");
@@ -32,7 +32,7 @@ test("a primary without backups acknowledges a write once its own log is flushed
   assert.deepEqual(write.statuses, ["ok"]);
 });
 
-test("a primary whose lease ends while it waits for backups does not answer", async () => {
+test("a primary whose lease expires while it waits for replicas does not acknowledge", async () => {
   const scene = await MapScene.begin([1, 2], 3000);
   scene.hold(2, 1);
   const write = scene.post(1, "late");
@@ -62,7 +62,7 @@ test("acknowledgements from an older view are ignored", async () => {
   assert.deepEqual(write.statuses, ["ok"]);
 });
 
-test("a write taken over from an older view is answered once the new view has it", async () => {
+test("a write inherited from an older view is acknowledged once the new view has it", async () => {
   const scene = await MapScene.begin([1, 2]);
   scene.cut(1, 2);
   const first = scene.post(1, "taken over", { sequence: 1 });
@@ -78,7 +78,7 @@ test("a write taken over from an older view is answered once the new view has it
   assert.deepEqual(again.statuses, ["ok"]);
 });
 
-test("an inline chunk taken over by a smaller view is reported on that view's bricks", async () => {
+test("the reply for an inline chunk inherited by a smaller view names that view's bricks", async () => {
   const scene = await MapScene.begin([1, 2, 3]);
   scene.cut(1, 2);
   const first = scene.post(1, "taken over", { sequence: 1 });
@@ -91,7 +91,7 @@ test("an inline chunk taken over by a smaller view is reported on that view's br
   assert.deepEqual(again.holders, [1, 3]);
 });
 
-test("an inline chunk committed in an older view is reported on that view's bricks", async () => {
+test("the reply for an inline chunk committed in an older view names that view's bricks", async () => {
   const scene = await MapScene.begin([1, 2]);
   await scene.put(1, "landed", { sequence: 1 });
   scene.crash(2);
@@ -104,7 +104,7 @@ test("an inline chunk committed in an older view is reported on that view's bric
   assert.deepEqual([again.statuses, again.holders], [["ok"], [1, 2]]);
 });
 
-test("a write that only a dead primary had is reverted when that brick returns", async () => {
+test("a write that only a crashed primary had is reverted when that brick returns", async () => {
   const scene = await MapScene.begin([1, 2]);
   await scene.put(7, "old");
   scene.cut(1, 2);
@@ -123,7 +123,7 @@ test("a write that only a dead primary had is reverted when that brick returns",
   assert.deepEqual(lost.statuses, []);
 });
 
-test("a sequence below the low-water mark is refused and changes nothing", async () => {
+test("a sequence number below the low-water mark is refused and changes nothing", async () => {
   const scene = await MapScene.begin();
   await scene.put(7, "first", { sequence: 1 });
   await scene.put(7, "second", { sequence: 2, lowWater: 2 });
@@ -149,7 +149,7 @@ test("an UNMAP sent again after a view change is applied once", async () => {
   assert.equal(await scene.at(7), "second");
 });
 
-test("a candidate that becomes primary knows which operations were applied before", async () => {
+test("a candidate that becomes primary does not reapply a retried operation", async () => {
   const scene = await MapScene.begin();
   await scene.put(7, "first", { sequence: 1 });
   await scene.put(7, "second", { sequence: 2 });
@@ -162,7 +162,7 @@ test("a candidate that becomes primary knows which operations were applied befor
   assert.equal(await scene.at(7), "second");
 });
 
-test("applied operations are still known after all bricks lost power", async () => {
+test("retried operations are not reapplied after all bricks lost power", async () => {
   const scene = await MapScene.begin();
   await scene.put(7, "first", { sequence: 1 });
   await scene.put(7, "second", { sequence: 2 });
@@ -177,7 +177,7 @@ test("applied operations are still known after all bricks lost power", async () 
   assert.equal(await scene.at(7), "second");
 });
 
-test("a candidate still knows earlier operations after a power cut", async () => {
+test("retried operations are not reapplied after recovery from a restarted candidate", async () => {
   const scene = await MapScene.begin();
   await scene.put(7, "first", { sequence: 1 });
   await scene.put(7, "second", { sequence: 2 });
@@ -222,7 +222,7 @@ test("a cancel is answered once every replica has logged it", async () => {
   assert.deepEqual([cancel.statuses, late.statuses], [["cancelled"], ["cancelled"]]);
 });
 
-test("a sequence too far ahead of the low-water mark is refused", async () => {
+test("a sequence number too far ahead of the low-water mark is refused", async () => {
   const scene = await MapScene.begin();
   const last = scene.post(7, "just inside", { sequence: windowSpanMax });
   const beyond = scene.post(8, "beyond", { sequence: windowSpanMax + 1 });

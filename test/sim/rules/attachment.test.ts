@@ -57,7 +57,7 @@ test("a write of an older attachment is not applied after the takeover", async (
   assert.notEqual(late.outcome, "good");
 });
 
-/** A link to a shard whose primary, at first brick 1, is moved by `lead`. */
+/** A gateway's link to one shard. Brick 1 is the primary until `lead` changes it. */
 function linkScene() {
   const sent: { to: number; type: number; done: (reply: CallReply) => void }[] = [];
   const shard = (view: number, primary: number) => ({ view, primary }) as ShardRecord;
@@ -107,7 +107,7 @@ test("an operation answered from an older view is sent again", () => {
   assert.deepEqual(outcomes, ["done"]);
 });
 
-test("a gateway that begins while a shard gets a new primary asks that one at once", () => {
+test("a starting gateway turns to a shard's new primary without waiting for the old one", () => {
   const { outcomes, answer, asked, lead } = linkScene();
   lead(2, 2);
   assert.deepEqual(asked(), [1, 2]);

@@ -5,7 +5,7 @@ import { ClusterScene } from "./testing/cluster-scene.ts";
 
 /** When repair copies chunks, and when it must not. */
 
-test("chunks of a lost brick are found even while another brick is being drained", async () => {
+test("chunks of a lost brick are rebuilt even while another brick is being drained", async () => {
   const scene = await ClusterScene.begin({ bricks: 4 });
   // Neither brick has a replica of the shard, so no view changes.
   const { members, primary: portal } = scene.shard();
@@ -25,7 +25,7 @@ test("chunks of a lost brick are found even while another brick is being drained
   for (const grain of grains) assert.equal(await scene.read(portal, grain), `chunk ${grain}`);
 });
 
-test("neither a reboot nor a long absence of a brick copies chunks", async () => {
+test("a brick that is down for 20 seconds and returns causes no chunk copies", async () => {
   const scene = await ClusterScene.begin({ bricks: 4 });
   const away = scene.otherThan(scene.raftLeader);
   const portal = scene.raftLeader;

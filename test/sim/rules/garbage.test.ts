@@ -17,16 +17,16 @@ import { MapScene } from "./testing/map-scene.ts";
 
 const gcEveryMs = 200;
 
-/** Runs until an epoch is marked and every brick has swept by it. */
+/** Runs until every brick has swept for the given epoch. */
 async function swept(scene: ClusterScene, epoch: number): Promise<void> {
   const { nodes } = scene.cluster;
   await scene.until(() => [...nodes.values()].every(({ gc }) => gc.sweptEpoch >= epoch));
 }
 
-/** Gives every volume a new name and number. */
+/** A counter that gives every volume a unique name and uuid. */
 let volumesMade = 0;
 
-/** Creates and destroys volumes, so that epochs continue while nothing is written. */
+/** Creates and destroys volumes, so that GC epochs advance while nothing is written. */
 async function epochs(scene: ClusterScene, until: () => boolean): Promise<void> {
   for (let round = 1; !until(); round += 1) {
     assert.ok(round < 100, "no epoch ends");
@@ -54,14 +54,14 @@ test("a chunk whose map operation is delayed by two epochs is stored again", asy
 });
 
 test("an old garbage chunk that a PUT reuses is not swept", async () => {
-  // Bricks may sweep an epoch late. The repeated map operation must not be too old even then, or
-  // the gateway would store the chunk again.
+  // Bricks may sweep one epoch late. Long epochs keep the retried map operation from being stale
+  // even then, which would make the gateway store the chunk again.
   const scene = await ClusterScene.begin({ gcEveryMs: 4000 });
   const gateway = scene.shard().primary;
   await scene.write(gateway, 1, "twice", grainBytes);
   const holders = scene.copiesOf(1);
   await scene.unmap(gateway, 1);
-  // It would be swept once the second epoch after this one is marked.
+  // The chunk would be swept once the second epoch after this one is marked.
   const epoch = scene.state.gcEpoch + 2;
   await scene.until(() => scene.state.gcEpoch === epoch);
   scene.lose(gateway, messageType.mapWrite);
@@ -81,7 +81,7 @@ test("the chunks of logged but uncommitted entries are marked", async () => {
   const scene = await ClusterScene.begin({ bricks: 4, gcEveryMs });
   const { primary, members } = scene.shard();
   const backup = members.find((brick) => brick !== primary)!;
-  // A text whose chunk belongs on bricks without a replica of the shard.
+  // Find data whose chunk is placed only on bricks without a replica of the shard.
   const texts = Array.from({ length: 100 }, (_, at) => `pending ${at}`);
   const apart = (text: string) =>
     scene.holdersFor(text, grainBytes).every((brick) => !members.includes(brick));
@@ -113,22 +113,22 @@ test("chunks of an unfinished cross-shard write are kept for any number of epoch
   const data = Buffer.alloc(2 * grainBytes);
   for (let at = 0; at < data.length; at += 1) data[at] = at % 251;
   const fromBytes = (grain - 1) * grainBytes;
-  const told: boolean[] = [];
+  const results: boolean[] = [];
   const volume = scene.cluster.volumeAt(gateway)!;
-  void volume.writeAtomic(fromBytes, [data]).then(({ ok }) => told.push(ok));
+  void volume.writeAtomic(fromBytes, [data]).then(({ ok }) => results.push(ok));
   await scene.run(100);
   const { gcEpoch } = scene.state;
   await epochs(scene, () => scene.state.gcEpoch > gcEpoch + 4);
   await swept(scene, gcEpoch + 3);
-  assert.deepEqual(told, []);
-  // For several epochs only the map of the forwarding shard has named them.
+  assert.deepEqual(results, []);
+  // For several epochs, only the forwarding shard's map has referenced the chunks.
   const key = chunkKey(data.subarray(grainBytes));
   const having = () =>
     scene.cluster.bricks.filter((brick) => scene.node(brick).store.chunks.has(key));
   assert.equal(having().length, 2);
   network.filter = null;
-  await scene.until(() => told.length > 0);
-  assert.deepEqual(told, [true]);
+  await scene.until(() => results.length > 0);
+  assert.deepEqual(results, [true]);
   const after = scene.state.gcEpoch;
   await epochs(scene, () => scene.state.gcEpoch > after + 4);
   for (const brick of scene.cluster.bricks) {

@@ -10,23 +10,23 @@ import { ClusterScene } from "./testing/cluster-scene.ts";
 const grain = 3;
 const startsMax = 3;
 
-test("a map record that a start cannot read does not count as absent", async () => {
+test("a map record that is unreadable at start-up is not treated as absent", async () => {
   const scene = await ClusterScene.begin();
   const { world } = scene.cluster;
   const { members, primary } = scene.shard();
   const backup = members.find((brick) => brick !== primary)!;
   await scene.write(primary, grain, "before the checkpoint");
-  // A backup learns a little later that the write has committed.
+  // A backup replica learns a little later that the write has committed.
   await scene.run(1000);
   const { map, store } = scene.node(backup);
   store.checkpoint();
-  // A change of another part of the grain, which the backup replays when it starts.
+  // Change another part of the grain. The backup replica replays this when it starts.
   const volume = scene.cluster.volumeAt(primary, volumeName)!;
   const offsetBytes = grain * grainBytes + (sectorsPerGrain / 2) * sectorBytes;
   const later = volume.write(offsetBytes, [Buffer.alloc(sectorBytes, "after")]);
   assert.deepEqual(await world.complete(later), { ok: true });
   await scene.run(1000);
-  // This entry tells the backup's log that the change has committed.
+  // This entry records in the backup replica's log that the change has committed.
   await scene.write(primary, grain + 1, "another grain");
   const { facts, table } = [...map.replicas()][0]!;
   const name = { kind: "base", shard: 0, incarnation: facts.incarnation } as const;

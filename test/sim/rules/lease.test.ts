@@ -27,7 +27,7 @@ test("a lease starts when it was requested, not when it was granted", async () =
   const leader = scene.raftLeader;
   const cut = scene.otherThan(leader);
   scene.watchLeases();
-  // The leader receives its keepalives, but the answers are delayed; then it stops sending.
+  // The leader receives the brick's keepalives, but the replies are delayed. Then they stop.
   scene.hold(leader, cut);
   await scene.run(800);
   scene.cluster.world.network.set(cut, leader, { cut: true });
@@ -50,7 +50,7 @@ test("a new Raft leader waits one lease before it declares a brick down", async 
   assert.deepEqual(scene.staleLeases, []);
 });
 
-test("a brick with a slow clock is declared down only after its lease ended", async () => {
+test("a brick with a slow clock is declared down only after its lease has expired", async () => {
   const scene = await ClusterScene.begin();
   const slow = scene.otherThan(scene.raftLeader);
   scene.watchLeases();
@@ -66,10 +66,10 @@ test("a gateway that was frozen past its lease answers no read that was in fligh
   const scene = await ClusterScene.begin();
   const { primary } = scene.shard();
   const frozen = scene.otherThan(primary, scene.raftLeader);
-  // Equal data share a chunk: by reading grain 2, the gateway has that of grain 1 in its memory.
+  // Equal data shares a chunk, so reading grain 2 puts grain 1's chunk in the gateway's cache.
   for (const grain of [1, 2]) await scene.write(frozen, grain, "old");
   await scene.read(frozen, 2);
-  // The read lacks only the map's answer, which the gateway receives after the freeze.
+  // The read waits only for the map's reply, which the gateway receives after the freeze.
   for (const brick of scene.cluster.bricks) scene.hold(brick, frozen);
   const read = scene.askRead(frozen, 1);
   await scene.run(5);

@@ -6,7 +6,7 @@ import { Store } from "../../../brick/store/store.ts";
 import type { PutResult } from "../../../brick/store/store-options.ts";
 import { SimWorld } from "../host/sim-host.ts";
 
-/** What a brick may claim about its own log. */
+/** The durability guarantees of a brick's own log. */
 
 const identity = { clusterId: "00".repeat(16), brick: 1, uuid: "11".repeat(16) };
 const origin = { branch: 1, grain: 0, firstSector: 0, sequence: 0 };

@@ -15,7 +15,7 @@ import { ClusterScene } from "./testing/cluster-scene.ts";
 
 const grains = Array.from({ length: 12 }, (_, grain) => grain);
 
-/** The bricks after the space join later. */
+/** Bricks that follow a blank in the layout join later. */
 function begin(layout: string, more: Partial<SimClusterOptions> = {}): Promise<ClusterScene> {
   const bricks = layout.split(" ")[0]!.length;
   return ClusterScene.begin({ bricks, machines: [...layout.replace(" ", "")], ...more });
@@ -25,7 +25,7 @@ function on({ cluster }: ClusterScene, machine: string): BrickNumber[] {
   return cluster.bricks.filter((brick) => cluster.machines.of(brick) === machine);
 }
 
-/** Chunks of their own, and small ones that travel in map entries. */
+/** Writes both separate chunks and small inline chunks, which are stored in map entries. */
 async function fill(scene: ClusterScene, portal: BrickNumber): Promise<void> {
   for (const grain of grains) {
     await scene.write(portal, grain, `text ${grain}`, grain % 3 === 0 ? undefined : grainBytes);
@@ -57,7 +57,7 @@ function untilApart(scene: ClusterScene): Promise<void> {
   return scene.until(isApart);
 }
 
-test("machines that joined one after the other survive the loss of the first", async () => {
+test("a cluster that grew machine by machine survives the loss of the first machine", async () => {
   const scene = await begin("aaabb cc");
   await fill(scene, 1);
   await scene.cluster.join();
@@ -75,13 +75,13 @@ test("machines that joined one after the other survive the loss of the first", a
   assert.equal(dataIsSafe, true, told.join("\n"));
 });
 
-test("three voters are better than five of which one machine has three", async () => {
+test("five bricks survive the loss of the machine that has three of them", async () => {
   const scene = await begin("aaabc");
   await fill(scene, 1);
   await readAllWithout(scene, "a");
 });
 
-test("what was written before other machines joined is spread over them", async () => {
+test("data written on one machine is spread over machines that join later", async () => {
   const scene = await begin("aaa bc", { shardCount: 2 });
   await scene.cluster.submit({ type: "setRebalance", mode: "off" });
   await fill(scene, 1);
@@ -100,7 +100,7 @@ test("what was written before other machines joined is spread over them", async 
   await readAllWithout(scene, "a");
 });
 
-test("a write waits for a slow machine, and does not put both copies on its own", async () => {
+test("a write waits for a slow machine rather than put both copies on one machine", async () => {
   const scene = await begin("aabb");
   await scene.write(1, 0, "attached");
   const far = on(scene, "b");
@@ -113,11 +113,11 @@ test("a write waits for a slow machine, and does not put both copies on its own"
   assert.equal(scene.cluster.machines.count(scene.copiesOf(1)), 2);
 });
 
-test("the stand-in for a replica of the map is on another machine than the rest", async () => {
+test("a stand-in map replica is placed on another machine than the surviving one", async () => {
   const scene = await begin("aaabbbcc", { shardCount: 4 });
   const { machines } = scene.cluster;
   for (const machine of "abc") {
-    // The brick that is next in line may be down as well.
+    // Also stop the idle bricks, so that the preferred stand-in may be down too.
     const learners = scene.cluster.bricks.filter((brick) => !scene.state.bricks[brick]!.voter);
     const busy = new Set(scene.state.shards.flatMap(({ members }) => members));
     const idle = learners.filter((brick) => !busy.has(brick));
@@ -133,7 +133,7 @@ test("the stand-in for a replica of the map is on another machine than the rest"
   }
 });
 
-test("replicas on one machine do not wait for the machine where they belong", async () => {
+test("replicas on one machine spread to a new machine while the preferred one is down", async () => {
   const scene = await begin("aaab c", { shardCount: 8 });
   scene.crash(4);
   await scene.until(() => scene.state.shards.every((shard) => !replicasOf(shard).includes(4)));
@@ -142,7 +142,7 @@ test("replicas on one machine do not wait for the machine where they belong", as
   await scene.until(() => scene.state.shards.every(({ members }) => members.includes(5)), 20_000);
 });
 
-test("what was written while the other machine was down is spread when it is back", async () => {
+test("data written while the other machine was down is copied there when it returns", async () => {
   const scene = await begin("aaab");
   scene.crash(4);
   await scene.until(() => scene.isDown(4));
@@ -169,11 +169,11 @@ test("a machine that restarts stays one failure domain, and nothing is copied", 
   assert.equal(scene.cluster.copiedBytes, 0);
 });
 
-test("a disk that is moved to another machine parts from the copies that are there", async () => {
+test("if a disk moves to the machine with its other copies, the copies are spread again", async () => {
   const scene = await begin("abcde");
   await fill(scene, 1);
   await scene.run(5000);
-  // It has no replica of the map, so no view changes.
+  // Move a brick without a map replica, so that no view changes.
   const isFree = (brick: BrickNumber) => brick !== 1 && !scene.shard().members.includes(brick);
   const holders = grains.map((grain) => scene.copiesOf(grain)).find((some) => some.some(isFree))!;
   const moves = holders.find(isFree)!;

@@ -9,9 +9,9 @@ import { shortOfCopies } from "../copies.ts";
 import { copyDisk, type DiskCopy, isKnownToBeOld, startClone } from "../older-copies.ts";
 import { ClusterScene } from "./testing/cluster-scene.ts";
 
-/** Bricks that are started from a snapshot of their disk, in their own place or beside it. */
+/** Bricks started from an old image of their disk, instead of the original or beside it. */
 
-/** Takes a copy of the brick, writes "new" over "old", and waits until all bricks know. */
+/** Copies the brick's disk, overwrites "old" with "new", and waits until the copy is stale. */
 async function outdatedCopy(scene: ClusterScene, brick: BrickNumber): Promise<DiskCopy> {
   await scene.write(brick, 0, "old", grainBytes);
   const copy = copyDisk(scene.cluster, brick);
@@ -43,7 +43,7 @@ const eventKinds = (scene: ClusterScene) =>
     .control.events()
     .records.map(({ kind }) => kind);
 
-test("a copy from within the same boot is named, and gets back what it lacks", async () => {
+test("a disk reverted within one boot is reported, and its missing data is restored", async () => {
   const scene = await ClusterScene.begin({ healOptions: { queueKeysMax: 2 } });
   revert(scene, await outdatedCopy(scene, 3));
   await scene.start(3);
@@ -54,13 +54,13 @@ test("a copy from within the same boot is named, and gets back what it lacks", a
   assert.deepEqual(await problems(scene), []);
   const told = eventKinds(scene).filter((kind) => /set_back|refilled|log_damaged/.test(kind));
   assert.deepEqual(told, ["brick_set_back", "brick_refilled"]);
-  // It votes again.
+  // The brick votes again: without brick 1, the quorum needs it.
   scene.crash(1);
   await scene.write(3, 7, "later");
   assert.equal(await scene.read(3, 0), "new 0");
 });
 
-test("an older copy does not become the original by being restarted", async () => {
+test("a reverted disk is still detected after many restarts in isolation", async () => {
   const scene = await ClusterScene.begin();
   const copy = await outdatedCopy(scene, 3);
   const { progress } = scene.node(3).store.superblock.lineage;
@@ -75,7 +75,7 @@ test("an older copy does not become the original by being restarted", async () =
   await scene.until(() => setBackOf(scene, 3)?.isRefilled === true);
 });
 
-test("an older copy does not elect a leader that lacks what it had acknowledged", async () => {
+test("a reverted brick does not help elect a leader that lacks committed entries", async () => {
   const scene = await ClusterScene.begin();
   const leader = scene.raftLeader;
   const [older, late] = scene.cluster.bricks.filter((brick) => brick !== leader) as [
@@ -97,7 +97,7 @@ test("an older copy does not elect a leader that lacks what it had acknowledged"
   assert.equal(scene.state.rebalance, "off");
 });
 
-test("an older copy does not lead its shard while the other replica is down", async () => {
+test("a reverted brick does not lead its shard while the other replica is down", async () => {
   const scene = await ClusterScene.begin({ bricks: 5 });
   await scene.write(5, 0, "first");
   await scene.run(2000);
@@ -116,7 +116,7 @@ test("an older copy does not lead its shard while the other replica is down", as
   assert.equal(await scene.read(primary, 0), "new");
 });
 
-test("after a power cut of all bricks, only a reverted one is an older copy", async () => {
+test("after a power cut of all bricks, only the reverted one is flagged as an older copy", async () => {
   const scene = await ClusterScene.begin();
   const copy = await outdatedCopy(scene, 2);
   scene.ask(1, 9, "in flight");
@@ -129,7 +129,7 @@ test("after a power cut of all bricks, only a reverted one is an older copy", as
   assert.deepEqual(await scene.readEverywhere(0), new Set(["new 0"]));
 });
 
-test("the cluster state reveals an older copy when no brick remembers it", async () => {
+test("the cluster state reveals a reverted disk when the peers' sightings are damaged", async () => {
   const scene = await ClusterScene.begin();
   const copy = copyDisk(scene.cluster, 3);
   scene.crash(3);
@@ -143,20 +143,20 @@ test("the cluster state reveals an older copy when no brick remembers it", async
   await scene.until(() => setBackOf(scene, 3)?.isRefilled === true);
 });
 
-/** Memory cannot be copied here. So brick 1 tells of a report that brick 3 has not made yet. */
+/** Fakes a resume from a memory snapshot: brick 1 cites a report that brick 3 has not made yet. */
 function pretendResumed(scene: ClusterScene): void {
   const seen = { ...scene.node(1).guard.saved.get(3)!, beat: 1_000_000 };
   scene.node(1).guard.send(3, inquiryMessage(encodeReport({ own: null, seen, seenAgoMs: 60_000 })));
 }
 
-test("a brick that is resumed with its memory restarts as an older copy", async () => {
+test("a brick resumed from a memory snapshot restarts and is treated as an older copy", async () => {
   const scene = await ClusterScene.begin();
   await scene.run(2000);
   pretendResumed(scene);
   await scene.until(() => setBackOf(scene, 3)?.isRefilled === true);
 });
 
-test("an older copy keeps running until its slow disk has noted that it is one", async () => {
+test("a resumed brick restarts only after its slow disk has recorded the revert", async () => {
   const scene = await ClusterScene.begin();
   await scene.run(2000);
   const { dials } = scene.cluster.world.machine(3).disk;
@@ -167,7 +167,7 @@ test("an older copy keeps running until its slow disk has noted that it is one",
   await scene.until(() => setBackOf(scene, 3)?.isRefilled === true);
 });
 
-test("a clone is refused and named, and the original goes on", async () => {
+test("a clone of a running brick is refused and reported, and the original continues", async () => {
   const scene = await ClusterScene.begin();
   await scene.run(2000);
   const before = scene.state.bricks[2]!;
@@ -180,20 +180,20 @@ test("a clone is refused and named, and the original goes on", async () => {
   assert.deepEqual(scene.state.bricks[2], before);
 });
 
-test("another address takes a brick's number only after its lease has ended", async () => {
+test("a brick at a new address takes over its number only after the old lease expires", async () => {
   const scene = await ClusterScene.begin();
   const brick = scene.otherThan(scene.raftLeader);
   const { absences } = scene.state.bricks[brick]!;
   // Its peers have just restarted, so none of them has seen it alive.
   scene.crash(1, 2, 3);
-  await scene.start(...scene.cluster.bricks.filter((other) => other !== brick));
+  await scene.start(...scene.cluster.bricks.filter((peer) => peer !== brick));
   scene.cluster.moveAway();
   await scene.start(brick);
   await scene.until(() => scene.isLeased(brick));
   assert.equal(scene.state.bricks[brick]!.absences, absences + 1);
 });
 
-test("a brick at rest does not count progress on its disk", async () => {
+test("an idle brick rarely advances the progress counter on its disk", async () => {
   const scene = await ClusterScene.begin();
   await scene.run(20_000);
   const progress = () => scene.node(2).store.superblock.lineage.progress;
@@ -202,7 +202,7 @@ test("a brick at rest does not count progress on its disk", async () => {
   assert.ok(progress() - before < 10, `${progress() - before} steps in 20 s`);
 });
 
-test("a file of sightings that is JSON of another shape counts as empty", async () => {
+test("a sightings file with unexpected JSON does not prevent a start", async () => {
   const scene = await ClusterScene.begin();
   const { world } = scene.cluster;
   await scene.until(() => scene.node(3).guard.saved.size > 0);

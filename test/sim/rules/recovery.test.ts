@@ -25,7 +25,7 @@ test("a replica's log does not change after it was reported to a recovery", asyn
   assert.equal(scene.replica(2).facts.lastOp, lastOp);
 });
 
-/** Brick 2 is away; brick 3 is a candidate that logs new writes. */
+/** Brick 2 is down, and brick 3 is a candidate that logs new writes. */
 async function withCandidate(): Promise<MapScene> {
   const scene = await MapScene.begin();
   await scene.put(7, "old");
@@ -52,7 +52,7 @@ test("a shard is not recovered from a member of an older view alone", async () =
   assert.equal(await scene.mayRecover([2, 3]), true);
 });
 
-test("a returning member gets the writes it missed from the candidate", async () => {
+test("a returning replica gets the writes it missed from the candidate", async () => {
   const scene = await withCandidate();
   const last = scene.post(9, "answered a moment ago");
   await scene.world.runUntil(() => last.statuses.length === 1);
@@ -63,8 +63,8 @@ test("a returning member gets the writes it missed from the candidate", async ()
   assert.deepEqual(found, ["new", "only here before", "answered a moment ago"]);
 });
 
-/** A power cut left brick 1 only the start of its last batch; brick 2 has its whole log. */
-async function cutTail() {
+/** A power cut tore brick 1's last batch, while brick 2 has its whole log. */
+async function withTornTail() {
   for (let seed = 1; seed <= 20; seed += 1) {
     const scene = await MapScene.begin([1, 2], Number.POSITIVE_INFINITY, seed);
     await scene.put(7, "whole");
@@ -77,8 +77,8 @@ async function cutTail() {
   assert.fail("no power cut tore the batch");
 }
 
-test("a replica that truncated its log ranks behind one that did not", async () => {
-  const { scene, torn } = await cutTail();
+test("a replica with a torn log tail cannot recover its shard without the intact one", async () => {
+  const { scene, torn } = await withTornTail();
   assert.equal(await scene.mayRecover([1]), false);
   assert.equal(await scene.mayRecover([1, 2]), true);
   assert.deepEqual(torn.statuses, []);
@@ -93,7 +93,7 @@ test("a brick known to have lost records does not count as a complete replica", 
   assert.equal(await scene.mayRecover([1]), true);
 });
 
-test("data unmapped while a member was away stays unmapped when it returns", async () => {
+test("data unmapped while a replica was down stays unmapped when it returns", async () => {
   const scene = await withCandidate();
   await scene.put(8, null);
   await scene.start(2);
@@ -104,7 +104,7 @@ test("data unmapped while a member was away stays unmapped when it returns", asy
   assert.deepEqual([await scene.at(7), await scene.at(8)], ["new", null]);
 });
 
-test("a replica away for longer than tombstones last rebuilds from an empty table", async () => {
+test("a replica down for longer than tombstones last rebuilds from an empty table", async () => {
   const scene = await withCandidate();
   scene.shard = { ...scene.shard, transfer: true };
   scene.tell();
@@ -118,7 +118,7 @@ test("a replica away for longer than tombstones last rebuilds from an empty tabl
   assert.deepEqual([await scene.at(7), await scene.at(8)], ["new", null]);
 });
 
-test("a pinned brick away for long keeps its records, except for what was unmapped meanwhile", async () => {
+test("a pinned brick that was down for long keeps its table and applies missed unmaps", async () => {
   const scene = await withCandidate();
   const awaited = [{ brick: 2, view: scene.chain[0]!.view }];
   scene.shard = { ...scene.shard, transfer: true };
@@ -159,7 +159,7 @@ test("a replica that lost an acknowledged unmap rebuilds from an empty table", a
   assert.deepEqual([await scene.at(7), await scene.at(8)], ["new", null]);
 });
 
-test("a member that lost acknowledged records reports it until it is a candidate", async () => {
+test("a replica that lost acknowledged records reports damage until it is rebuilt", async () => {
   const scene = await MapScene.begin();
   await scene.put(7, "old");
   const { disk } = scene.world.machine(2);
@@ -181,10 +181,10 @@ test("a member that lost acknowledged records reports it until it is a candidate
   assert.deepEqual([await scene.at(7), await scene.at(8)], ["new", "lost here"]);
 });
 
-test("records that a view cut from a log stay cut when only a checkpoint says so", async () => {
+test("entries truncated by a view change stay gone if only a checkpoint records that", async () => {
   const scene = await MapScene.begin([1, 2, 3]);
   await scene.put(7, "old");
-  // Brick 2 logs a write that brick 3 never receives, and a view cuts it before it is flushed.
+  // Brick 2 logs a write that brick 3 never receives. A new view truncates it before the flush.
   scene.slowDisk(2, 100);
   scene.cut(1, 3);
   const lost = scene.post(7, "cut");
@@ -194,11 +194,11 @@ test("records that a view cut from a log stay cut when only a checkpoint says so
   await scene.world.runUntil(() => scene.replica(2).cuts.length === 1);
   scene.node(2).store.checkpoint();
   await scene.world.complete(scene.node(2).store.checkpointed());
-  // The flush in flight ends; the one that records the cut does not begin.
+  // The flush in flight completes, but the one that records the truncation does not begin.
   await scene.world.runUntil(() => scene.replica(2).undurable.size === 0);
   scene.crash(2);
   scene.slowDisk(2, 1);
-  // An UNMAP reuses the op number of the entry that was cut.
+  // An UNMAP reuses the op number of the truncated entry.
   const unmap = scene.post(7, null);
   await scene.run();
   scene.view({ primary: 3, members: [3], chain: scene.chain });
@@ -213,7 +213,7 @@ test("records that a view cut from a log stay cut when only a checkpoint says so
   assert.deepEqual([lost.statuses, unmap.statuses], [[], []]);
 });
 
-test("a restarted backup in an idle shard is greeted again if the greeting is lost", async () => {
+test("an idle primary resends a lost start message to a restarted backup replica", async () => {
   const scene = await MapScene.begin([1, 2]);
   await scene.put(1, "before");
   await scene.run(1000);

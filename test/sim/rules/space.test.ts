@@ -7,7 +7,7 @@ import { must } from "../testing/status-scene.ts";
 import { ClusterScene } from "./testing/cluster-scene.ts";
 import { MapScene } from "./testing/map-scene.ts";
 
-/** File systems filled by other programs. */
+/** Bricks whose file systems other programs have filled. */
 
 const longMs = 40_000;
 const smallBytes = 4096;
@@ -24,10 +24,10 @@ function fill(scene: ClusterScene, brick: BrickNumber): () => void {
 
 const isFull = (scene: ClusterScene, brick: BrickNumber) => scene.state.bricks[brick]!.full;
 
-/** By then a brick has allocated its startup reserve. */
+/** Within this time a brick has allocated its startup reserve. */
 const startupReserveMs = 10_000;
 
-/** Logs records of other shards until one waits for space. */
+/** Appends records of another shard until the log runs out of space. */
 async function useUpReserve(scene: MapScene, brick: BrickNumber): Promise<void> {
   const { store } = scene.node(brick);
   while (!store.journal.isWaitingForSpace) {
@@ -60,7 +60,7 @@ async function checkAll(scene: ClusterScene, portal: BrickNumber, texts: readonl
   for (const [grain, text] of texts.entries()) assert.equal(await scene.read(portal, grain), text);
 }
 
-test("a brick keeps running on a full file system and takes data again once it can", async () => {
+test("a brick keeps running on a full file system and accepts data once space is freed", async () => {
   const scene = await ClusterScene.begin({ shardCount: 8 });
   const texts = Array.from({ length: 24 }, () => "");
   const portal = scene.cluster.bricks[0]!;
@@ -69,7 +69,7 @@ test("a brick keeps running on a full file system and takes data again once it c
   assert.deepEqual(await writeFor(scene, portal, 3_000, texts), []);
   const before = boot();
   const makeSpace = fill(scene, victim);
-  // Before the free space has been checked.
+  // Checkpoint before the brick has noticed that its disk is full.
   scene.node(victim).store.checkpoint();
   // Commands wait while the shards move elsewhere; none is refused.
   assert.deepEqual(await writeFor(scene, portal, longMs, texts), []);
@@ -92,7 +92,7 @@ test("a brick keeps running on a full file system and takes data again once it c
   await checkAll(scene, portal, texts);
 });
 
-test("a full file system stops no volume, although one wants a copy on every brick", async () => {
+test("a full file system on one of three bricks does not stop a three-copy volume", async () => {
   const scene = await ClusterScene.begin({ shardCount: 8 });
   const { cluster } = scene;
   const triple = { name: "triple", uuid: "33".repeat(16), sizeBytes: 64 * MiB, copies: 3 };
@@ -114,14 +114,14 @@ test("a full file system stops no volume, although one wants a copy on every bri
   await checkAll(scene, victim, texts);
 });
 
-test("with one file system full and another brick down, writes wait and are not refused", async () => {
+test("with one file system full and another brick down, writes do not fail as no_space", async () => {
   const scene = await ClusterScene.begin({ shardCount: 4, copies: 3 });
   const texts = ["", ""];
   assert.deepEqual(await writeFor(scene, 1, 500, texts), []);
   fill(scene, 2);
   await scene.until(() => isFull(scene, 2));
   scene.crash(3);
-  // Bricks look for garbage for a minute before they give up.
+  // Bricks try to free space for a minute before they give up.
   await scene.run(70_000);
   assert.equal(await scene.answerTo(scene.ask(1, 2, "new"), 60_000), "fault: unavailable");
   await scene.start(3);
@@ -150,7 +150,7 @@ test("when all file systems are full, writes are refused and reads continue", as
   await checkAll(scene, portal, texts);
 });
 
-test("when all file systems are full, a volume is trimmed although it has a snapshot", async () => {
+test("when all file systems are full, a volume with a snapshot can still be trimmed", async () => {
   const scene = await ClusterScene.begin({ shardCount: 4 });
   const { bricks } = scene.cluster;
   await scene.write(1, 0, "old", grainBytes);
@@ -174,7 +174,7 @@ test("a brick can restart repeatedly on a full file system without losing data",
     scene.crash(victim);
     // Other programs take the space that the process has freed.
     fill(scene, victim);
-    // Cuts the power during starts.
+    // Cut the power at several points during start-up.
     for (const cutMs of [3, 10, 30]) {
       scene.cluster.start(victim);
       await scene.run(cutMs);
@@ -196,7 +196,7 @@ test("a brick can restart repeatedly on a full file system without losing data",
   await checkAll(scene, portal, texts);
 });
 
-test("a replica with a full log can still promise a view, and lead with what it has", async () => {
+test("a replica with a full log can still join a recovery and become primary", async () => {
   const scene = await MapScene.begin();
   await scene.put(7, "old");
   const { disk } = scene.world.machine(2);
@@ -216,10 +216,10 @@ test("a replica with a full log can still promise a view, and lead with what it 
   await scene.run(1_000);
   scene.crash(1);
   await scene.recover([2], false);
-  const told = posts.filter(({ post }) => post.statuses.includes("ok"));
-  assert.ok(told.length > 100);
+  const acknowledged = posts.filter(({ post }) => post.statuses.includes("ok"));
+  assert.ok(acknowledged.length > 100);
   const check = async () => {
-    for (const { grain } of told) assert.equal(await scene.at(grain), `of grain ${grain}`);
+    for (const { grain } of acknowledged) assert.equal(await scene.at(grain), `of grain ${grain}`);
     assert.equal(await scene.at(7), "old");
   };
   await check();
@@ -232,7 +232,7 @@ test("a replica with a full log can still promise a view, and lead with what it 
   await check();
 });
 
-test("records that a full brick had no space for do not truncate another log", async () => {
+test("a replica that was too full to log a view does not truncate another's log", async () => {
   const scene = await MapScene.begin([1, 3]);
   await scene.put(7, "old");
   await scene.put(8, "acknowledged");
@@ -264,7 +264,7 @@ test("the logs of a recovery are merged on a replica that has space for them", a
   scene.hold(2, 1);
   scene.post(8, "on one brick");
   await scene.run();
-  // Brick 1 could not store the merged log, though its own log is as long as any.
+  // Brick 1 has no space for the merged log, though its own log is as long as any.
   const { disk } = scene.world.machine(1);
   disk.dials.capacityBytes = disk.usedBytes();
   scene.node(1).store.checkpoint();

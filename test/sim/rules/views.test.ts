@@ -5,7 +5,7 @@ import { TestCluster } from "../../../control/state/testing/test-cluster.ts";
 import { shortOfCopies } from "../copies.ts";
 import { ClusterScene } from "./testing/cluster-scene.ts";
 
-/** Bricks that leave and return. */
+/** View changes when bricks go down and return. */
 
 test("rolling restarts shorter than the transfer delay copy nothing", async () => {
   const scene = await ClusterScene.begin({ bricks: 4, shardCount: 2 });
@@ -29,7 +29,7 @@ test("rolling restarts shorter than the transfer delay copy nothing", async () =
   }
 });
 
-test("while a brick is away, new writes have all their copies at once", async () => {
+test("while a brick is down, new writes still get all their copies immediately", async () => {
   const scene = await ClusterScene.begin();
   const { members, primary } = scene.shard();
   const away = members.find((brick) => brick !== primary)!;
@@ -44,7 +44,7 @@ test("while a brick is away, new writes have all their copies at once", async ()
   for (const grain of [2, 3]) assert.equal(scene.copiesOf(grain).length, 2);
 });
 
-test("a stale backup never leads; the shard is unavailable, not empty", async () => {
+test("a stale backup replica never leads; the shard is unavailable, not empty", async () => {
   const scene = await ClusterScene.begin({ bricks: 5 });
   const { members, primary } = scene.shard();
   const stale = members.find((brick) => brick !== primary)!;
@@ -76,7 +76,7 @@ test("a primary that has promised a newer view steps down", async () => {
   const { primary, view } = scene.shard();
   const portal = scene.otherThan(primary);
   await scene.write(portal, 1, "before");
-  // The same request as from a recovery that began while no complete member was there.
+  // Send the request that a recovery sends when it finds no complete replica.
   await scene.cluster.world.complete(scene.node(primary).map.report(0, view + 1));
   await scene.until(() => scene.shard().view > view);
   assert.equal(await scene.read(portal, 1), "before");
@@ -87,13 +87,13 @@ test("a recovery does not end the transfer delay early", async () => {
   const { primary, members } = scene.shard();
   const back = members.find((brick) => brick !== primary)!;
   const portal = scene.otherThan(...members);
-  // Through the primary: a brick that writes to an empty shard gets a replica of it.
+  // Write through the primary: any other gateway would be given a replica of the empty shard.
   for (let grain = 0; grain < 6; grain += 1) await scene.write(primary, grain, `before ${grain}`);
   scene.crash(back);
   await scene.until(() => scene.shard().candidates.length === 1);
   await scene.write(primary, 1, "on the stand-in");
-  // The only complete member stops as the other one returns. That one and the stand-in together
-  // have everything.
+  // The only complete replica stops just as the other one returns. The returning replica and the
+  // stand-in together have all writes.
   await scene.start(back);
   await scene.until(() => !scene.isDown(back));
   assert.deepEqual(scene.shard().members, [primary]);
@@ -159,7 +159,7 @@ test("a view change does not restart the transfer delay", () => {
   assert.equal(cluster.state.shards[0]!.shortSinceMs, since);
 });
 
-test("a brick that returns after many epochs has all data and no deleted data", async () => {
+test("a brick that returns after many GC epochs serves current data and no unmapped data", async () => {
   const scene = await ClusterScene.begin({ bricks: 4, gcEveryMs: 200 });
   const { primary: portal, members } = scene.shard();
   const away = members.find((brick) => brick !== portal)!;

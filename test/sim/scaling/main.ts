@@ -4,8 +4,8 @@ import { table } from "../../../tools/endisk/command-line/table.ts";
 import { linearityOf, measureScaling, type ScalingResult, scalingJobs } from "./scaling-run.ts";
 
 /**
- * `npm run scaling`: what modelled bricks carry together, with load in proportion to them. The same
- * options give the same figures: time is simulated.
+ * `npm run scaling`: the total throughput of modelled bricks under a load proportional to their
+ * number. Time is simulated, so the same options give the same figures.
  */
 
 await new Command("scaling")
@@ -16,7 +16,7 @@ await new Command("scaling")
   .option("--span <N>", "shards of each volume", "4")
   .option("--volumes <N>", "for each brick, each served by one gateway", "2")
   .option("--made-on <N>", "bricks that there were when the volumes were made; none given: all")
-  .option("--evened", "measure once backups have been evened out")
+  .option("--evened", "measure once backup replicas have been spread evenly")
   .option("--depth <N>", "of each volume", "16")
   .option("--measure <MS>", "of simulated time for each job", "100")
   .action(

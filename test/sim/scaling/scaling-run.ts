@@ -39,9 +39,9 @@ export interface ScalingPlan {
   readonly shardCount: number;
   readonly shardSpan: number;
   readonly volumesPerBrick: number;
-  /** Number of bricks when the volumes were made and written; absent: all of them. */
+  /** Number of bricks when the volumes were created and first written. Default: all of them. */
   readonly madeOn?: number;
-  /** Measure only after backups have been evened out. */
+  /** Measure only after the backup replicas have been spread evenly. */
   readonly evened?: boolean;
   readonly depth: number;
   readonly warmUpMs: number;
@@ -55,13 +55,13 @@ export interface ScalingResult {
   readonly operationsPerSecond: number;
 }
 
-/** The part of a volume that jobs of one kind use: reads find what earlier writes left. */
+/** The size of the range that the jobs write to. Reads use the offsets of earlier writes. */
 const spanBytes = 64 * GiB;
 
 const growMs = 5_000;
-/** Time in which leads spread over the bricks and map records move to their gateways. */
+/** Time for primaries to spread over the bricks and for shards to move to their gateways. */
 const spreadMs = 90_000;
-/** If no backup has moved for so long, none will. */
+/** If no backup replica has moved for this long, none will. */
 const restMs = 180_000;
 const restsMax = 100;
 
@@ -87,7 +87,7 @@ export async function measureScaling(plan: ScalingPlan): Promise<ScalingResult[]
   for (let brick = madeOn + 1; brick <= bricks; brick += 1) await cluster.join();
   await cluster.settled();
   await serveEvenly(cluster, names, bricks);
-  // Waits until every shard has its replicas and the leads are evenly spread.
+  // Wait until every shard has its replicas and the primaries are evenly spread.
   await cluster.settled();
   await cluster.world.runFor(spreadMs);
   if (plan.evened) await untilEvened(cluster);
@@ -124,7 +124,7 @@ async function serveEvenly(cluster: SimCluster, names: string[], bricks: number)
   if (moved.some(({ ok }) => !ok)) throw new Error("a volume is not served where it should be");
 }
 
-/** Waits until views have not changed for so long that no more will. */
+/** Waits until no view has changed for `restMs`. */
 async function untilEvened(cluster: SimCluster): Promise<void> {
   const views = () =>
     cluster
@@ -136,14 +136,14 @@ async function untilEvened(cluster: SimCluster): Promise<void> {
     await cluster.world.runFor(restMs);
     if (views().join() === before) return;
   }
-  throw new Error("backups never come to rest");
+  throw new Error("backup replicas never stop moving");
 }
 
 interface Client {
   readonly name: string;
   readonly brick: number;
   readonly prng: Prng;
-  /** The places of the last writes of this size. */
+  /** The offsets written by the last write job. */
   written: number[];
 }
 

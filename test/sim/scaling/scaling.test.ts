@@ -15,17 +15,17 @@ const plan = (bricks: number, more: Partial<ScalingPlan> = {}): ScalingPlan => (
   ...more,
 });
 
-test("the same seed gives the same figures, another seed others", async () => {
+test("scaling figures are the same for one seed and differ between seeds", async () => {
   const first = await measureScaling(plan(2));
   assert.deepEqual(await measureScaling(plan(2)), first);
-  // Counts of so short a time may well agree once.
+  // In so short a run, one other seed may give the same counts by chance.
   const others = [8, 9, 10].map((seed) => measureScaling(plan(2, { seed })));
-  const figures = (await Promise.all(others)).map((other) => JSON.stringify(other));
-  assert.ok(figures.some((other) => other !== JSON.stringify(first)));
+  const figures = (await Promise.all(others)).map((result) => JSON.stringify(result));
+  assert.ok(figures.some((figure) => figure !== JSON.stringify(first)));
   assert.ok(first.every(({ operationsPerSecond }) => operationsPerSecond > 0));
 });
 
-test("four bricks write more than two, in simulated time", async () => {
+test("write throughput grows about linearly from two to four bricks", async () => {
   const jobs = scalingJobs.slice(0, 1);
   const [two] = await measureScaling(plan(2, { jobs }));
   const [four] = await measureScaling(plan(4, { jobs }));
@@ -35,7 +35,7 @@ test("four bricks write more than two, in simulated time", async () => {
   assert.equal(linearityOf(four!, [four!]), null);
 });
 
-test("volumes made on two bricks are faster once their backups use all four", async () => {
+test("volumes created on two bricks are faster once backup replicas use all four", async () => {
   const jobs = scalingJobs.slice(0, 1);
   const shape = { jobs, shardCount: 64, volumesPerBrick: 2, depth: 16, madeOn: 2 };
   const [before] = await measureScaling(plan(4, shape));

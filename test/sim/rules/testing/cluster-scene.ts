@@ -13,7 +13,7 @@ import { SimCluster, type SimClusterOptions, volumeName } from "../../sim-cluste
 const smallBytes = 4 * KiB;
 const tryAgainMs = 100;
 const answerMsMax = 3_000;
-const lookEveryMs = 5;
+const checkEveryMs = 5;
 /** If a view is going to change again, it does so within this time. */
 const calmMs = 1_000;
 
@@ -23,15 +23,15 @@ export interface Asked {
 }
 
 /**
- * A whole cluster without random faults: the scenario causes each one. A grain's content is a text,
- * and each step runs the simulated time that it needs.
+ * A whole cluster without random faults: the test injects each one. A grain's content is a short
+ * text. Each helper advances simulated time as far as it needs.
  */
 export class ClusterScene {
   readonly cluster: SimCluster;
-  /** Moments at which a brick still held a lease that the cluster considered ended. */
+  /** The times at which a brick still held a lease although the cluster had declared it down. */
   readonly staleLeases: string[] = [];
   #watching = false;
-  /** Transferred bytes of boots that have ended. */
+  /** Map bytes transferred by earlier boots of the bricks. */
   #transferredBefore = 0;
 
   private constructor(options: SimClusterOptions) {
@@ -47,7 +47,7 @@ export class ClusterScene {
     return scene;
   }
 
-  /** Writes the text to the start of a grain, by default as 4 KiB. */
+  /** Starts a write of the text to the beginning of a grain, by default as 4 KiB. */
   ask(through: BrickNumber, grain: number, text: string, lengthBytes = smallBytes): Asked {
     const bytes = bytesOf(text, lengthBytes);
     return this.#asked(this.#volume(through).write(grain * grainBytes, [bytes]));
@@ -57,7 +57,7 @@ export class ClusterScene {
     return this.#asked(this.#volume(through).unmap(grain * grainBytes, grainBytes));
   }
 
-  /** The text that a read finds; "" for zeros. */
+  /** Starts a read. Its outcome is the grain's text, or "" for zeros. */
   askRead(through: BrickNumber, grain: number): Asked {
     const asked: Asked = { outcome: null };
     this.#volume(through)
@@ -72,7 +72,7 @@ export class ClusterScene {
     return asked;
   }
 
-  /** Writes until the answer is GOOD. */
+  /** Retries the write until its status is GOOD. */
   async write(through: BrickNumber, grain: number, text: string, lengthBytes = smallBytes) {
     await this.#good(through, () => this.ask(through, grain, text, lengthBytes));
   }
@@ -125,7 +125,7 @@ export class ClusterScene {
     return this.cluster.nodes.get(brick)!;
   }
 
-  /** The Raft leader, by its own view. */
+  /** The first brick that believes it is the Raft leader. */
   get raftLeader(): BrickNumber {
     for (const [brick, { control }] of this.cluster.nodes) {
       if (control.leader() === brick) return brick;
@@ -151,7 +151,7 @@ export class ClusterScene {
     await this.until(() => this.node(to).control.leader() === to);
   }
 
-  /** Whether the brick's lease lasts that much longer. */
+  /** Whether the brick's lease is valid for at least another `forMs`. */
   isLeased(brick: BrickNumber, forMs = 0): boolean {
     const { control, host } = this.node(brick);
     return control.leaseValid(host.clock.nowMs() + forMs);
@@ -184,7 +184,7 @@ export class ClusterScene {
     await this.until(() => bricks.every((brick) => this.cluster.nodes.has(brick)));
   }
 
-  /** Waits until the cluster knows the brick's present boot and every shard is whole. */
+  /** Waits until the cluster knows the brick's current boot and all shards are replicated. */
   async back(brick: BrickNumber): Promise<void> {
     const { boot } = this.node(brick).store.superblock;
     await this.until(() => this.state.bricks[brick]!.boot === boot && !this.isDown(brick));
@@ -211,7 +211,7 @@ export class ClusterScene {
       from === null ? null : (sender, _to, message) => sender !== from || message.type !== type;
   }
 
-  /** Bricks that have the grain's chunks, as named by the shard's primary. */
+  /** The running bricks that store the grain's first chunk, according to their own stores. */
   copiesOf(grain: number): BrickNumber[] {
     const { nodes } = this.cluster;
     for (const { map } of nodes.values()) {
@@ -242,20 +242,20 @@ export class ClusterScene {
     return bytes;
   }
 
-  /** Checks at every event that a brick which the cluster declares down has no lease. */
+  /** Checks every 5 ms that no brick that the cluster has declared down holds a lease. */
   watchLeases(): void {
     if (this.#watching) return;
     this.#watching = true;
-    const look = () => {
+    const check = () => {
       for (const [brick, { control, host, store }] of this.cluster.nodes) {
         const known = this.state.bricks[brick];
         if (known?.boot !== store.superblock.boot || isReachable(known)) continue;
         const nowMs = host.clock.nowMs();
         if (control.leaseValid(nowMs)) this.staleLeases.push(`brick ${brick} at ${nowMs}`);
       }
-      this.cluster.world.after(lookEveryMs, look);
+      this.cluster.world.after(checkEveryMs, check);
     };
-    look();
+    check();
   }
 
   /** Waits until the shards have settled after the bricks joined one by one. */

@@ -26,7 +26,7 @@ export interface Post {
   holders: readonly BrickNumber[];
 }
 
-/** The numbers that identify a gateway's request; by default the scene's next ones. */
+/** The numbers that identify a gateway's request. The scene supplies any that are omitted. */
 interface Numbers {
   epoch?: number;
   sequence?: number;
@@ -34,8 +34,8 @@ interface Numbers {
 }
 
 /**
- * One shard on bricks 1 to 3. The scenario sets its views by hand and plays the gateway: each
- * message is sent only once.
+ * One shard on bricks 1 to 3. The test sets the views by hand and acts as the gateway, which sends
+ * each message only once.
  */
 export class MapScene extends MapCluster {
   readonly #texts = new Map<string, string>();
@@ -53,7 +53,7 @@ export class MapScene extends MapCluster {
     return scene;
   }
 
-  /** Sends one write of a grain and does not wait; null unmaps what `put` writes. */
+  /** Sends one write of a grain without waiting for the reply. A null text unmaps the range. */
   post(grain: number, text: string | null, numbers: Numbers = {}): Post {
     const bytes = text === null ? null : Buffer.alloc(sectorCount * sectorBytes, text);
     const key = bytes === null ? null : chunkKey(bytes);
@@ -101,7 +101,7 @@ export class MapScene extends MapCluster {
     return extent === undefined ? null : (this.#texts.get(extent.key.toString("hex")) ?? "?");
   }
 
-  /** The status of one look-up; null if it returned extents. */
+  /** Sends one lookup and returns its status, or null if the reply carried none. */
   async peek(grain: number): Promise<MapStatus | null> {
     const { view } = this.shard;
     const place = { firstGrain: grain, grainCount: 1, isHandoff: false };
@@ -142,7 +142,7 @@ export class MapScene extends MapCluster {
     for (const brick of bricks) await this.start(brick);
   }
 
-  /** The present view and its predecessors, as the cluster state keeps them. */
+  /** The current view and its predecessors, as the cluster state keeps them. */
   get chain() {
     return [...this.shard.chain, this.shard];
   }
