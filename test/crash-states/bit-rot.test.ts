@@ -14,7 +14,7 @@ test("damaged pages are repaired, and their data is never served", async () => {
   assert.ok(report.healedChunks > 20, `only ${report.healedChunks} chunks were healed`);
 });
 
-test("an index with a damaged file is complete or refused", async () => {
+test("a store with a damaged index file has all its data or refuses to open", async () => {
   const folder = mkdtempSync(path.join(tmpdir(), "endisk-rot-"));
   try {
     const report = await indexRot({ seed: 1, damagesMin: 60, folder });
@@ -24,7 +24,7 @@ test("an index with a damaged file is complete or refused", async () => {
   }
 });
 
-test("an index that has lost tables between older and newer ones is refused", async () => {
+test("a store whose RocksDB manifest was truncated refuses to open", async () => {
   const folder = mkdtempSync(path.join(tmpdir(), "endisk-rot-"));
   try {
     const { damages, whole, refused } = await manifestRot({ seed: 2, folder });
@@ -34,13 +34,13 @@ test("an index that has lost tables between older and newer ones is refused", as
   }
 });
 
-test("damage to Raft's files is always noticed and never yields wrong entries", async () => {
+test("damage to Raft's files is always detected and never yields wrong entries", async () => {
   const { damages, whole, holes, lost } = await raftRot(7, 1500);
   assert.equal(whole + holes + lost, damages, "one damage takes no vote");
   assert.ok(whole > 0 && holes > 0 && lost > 0);
 });
 
-test("a rescue from damaged files loses no more than what was hit", async () => {
+test("a rescue from a damaged file loses at most one segment's worth of data", async () => {
   const folder = mkdtempSync(path.join(tmpdir(), "endisk-rot-"));
   try {
     const report = await rescueRot({ seed: 3, damagesMin: 12, folder });

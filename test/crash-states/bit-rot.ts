@@ -25,7 +25,7 @@ export async function bitRot(seed: number, damagesMin: number): Promise<BitRotRe
   const prng = new Prng(seed);
   const scene = new DamageScene(seed);
   await scene.begin();
-  // Without a checkpoint, a brick whose first page is zeros refuses to start.
+  // Without a checkpoint, a brick whose first log page is zeroed refuses to start.
   for (const brick of scene.cluster.bricks) await scene.checkpoint(brick);
   const report = { damages: 0, rounds: 0, healedChunks: 0, healedBytes: 0 };
   while (report.damages < damagesMin) {
@@ -45,8 +45,8 @@ export async function bitRot(seed: number, damagesMin: number): Promise<BitRotRe
 async function round(scene: DamageScene, brick: BrickNumber, prng: Prng): Promise<void> {
   const isDown = prng.chance(downShare);
   if (isDown) scene.stop(brick);
-  // Only data in the index can be repaired in place: at a start, damage to the rest counts as
-  // damage in the middle of the log.
+  // Only checkpointed data can be repaired in place. At start-up, damage to later records would
+  // count as corruption in the middle of the log.
   else await scene.checkpoint(brick);
   const used = scene.usedLog(brick);
   for (let left = damagesPerRound; left > 0; left -= 1) {

@@ -12,17 +12,19 @@ import {
 } from "../../brick/store/testing/store-recordings.ts";
 import { recordRaft } from "../../control/raft/testing/story.ts";
 
-/** Writes in each of the two long runs. */
+/** Number of writes in the long store run, and in the long Raft run. */
 const storeWrites = 2000;
 const raftWrites = 800;
-/** States opened at each cut of a long run; a random choice if there are more. */
+/** Crash states checked per power cut point in a long run. If there are more, they are sampled. */
 const statesPerCut = 16;
-/** The same for the short sequences, which differ in their cuts. */
+/** Crash states checked per power cut point in a short sequence of operations. */
 const statesPerSequenceCut = 3;
 const sequenceLengthMax = 3;
 const workShare = 0.2;
 
-/** Runs everything once, then more long runs until there are enough states. */
+/**
+ * Runs the long runs and short sequences once, then more long runs until `statesMin` is reached.
+ */
 export async function crashStates(
   { seed, statesMin }: { seed: number; statesMin: number },
   print: (line: string) => void,

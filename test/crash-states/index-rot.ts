@@ -21,12 +21,12 @@ import {
 } from "../../brick/store/testing/store-story.ts";
 import { damageBytes, pageDamages } from "./page-damage.ts";
 
-/** Starts of a store before its files are damaged: each adds a table file to the index. */
+/** Maximum starts of a store before its files are damaged. Each adds a table file to the index. */
 const livesMax = 4;
 const burstsPerLife = 12;
 const damagesPerStore = 100;
 const manifestStepBytes = 64;
-/** The files of the index, and the superblock. */
+/** Matches the index files and the superblocks. */
 const damagedFiles = /^index\/(\d+\.(sst|log)|MANIFEST-\d+|CURRENT|OPTIONS-\d+)$|^superblock-[ab]$/;
 
 export interface IndexRotReport {
@@ -35,17 +35,17 @@ export interface IndexRotReport {
   whole: number;
   /** Starts that reported a loss. */
   known: number;
-  /** Refused starts, with a reason. */
+  /** Starts that were refused with an error. */
   refused: number;
-  /** Stores that stopped when they read the damage. */
+  /** Stores that stopped when they read the damaged data. */
   stopped: number;
-  /** Missing chunks that the store did not know to be missing; garbage collection reports them. */
+  /** Missing chunks that the store did not know to be missing. Garbage collection reports them. */
   absent: number;
 }
 
 class Stopped extends Error {}
 
-/** A real disk and a real RocksDB; closes everything that a test opens. */
+/** A host with a real disk and a real RocksDB. `close` closes every store that a test opened. */
 class RotHost {
   readonly host: StoryHost;
   readonly #kvs: Kv[];
@@ -75,8 +75,8 @@ class RotHost {
 }
 
 /**
- * Damages one index file or a superblock of a store on the real machine, and opens it. Acknowledged
- * data may be refused or reported lost, never wrong or forgotten.
+ * Damages one index file or superblock of a store on a real disk, and opens it. The store may
+ * refuse to start or report a loss, but must never return wrong data or silently lose records.
  */
 export async function indexRot({
   seed,
@@ -112,8 +112,8 @@ export async function indexRot({
 }
 
 /**
- * Cuts off the end of RocksDB's manifest, which lists the tables, at many places. RocksDB then
- * opens without the tables listed there, and removes them. The whole file is examined, too.
+ * Truncates RocksDB's manifest, which lists the tables, at many offsets. RocksDB then opens without
+ * the tables in the lost part, and deletes them. The intact file is checked too.
  */
 export async function manifestRot({
   seed,

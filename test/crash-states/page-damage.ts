@@ -1,12 +1,12 @@
 import type { Prng } from "../../brick/host/prng.ts";
 
-/** Damage to a small file: in sectors, not in pages. */
+/** Kinds of damage to a small file. Each affects sectors rather than whole pages. */
 export const pageDamages = ["bit flip", "zeros", "junk", "truncated", "swapped"] as const;
 export type PageDamage = (typeof pageDamages)[number];
 
 const sectorBytes = 512;
 
-/** Returns the file's bytes with damage at a random place. */
+/** Returns a copy of the file's bytes with damage at a random offset. */
 export function damageBytes(bytes: Buffer, how: PageDamage, prng: Prng): Buffer {
   const damaged = Buffer.from(bytes);
   if (bytes.length === 0) return damaged;

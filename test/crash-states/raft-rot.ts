@@ -5,26 +5,26 @@ import type { FakeDisk } from "../../control/raft/testing/disk.ts";
 import { checkHarmed, filledStore, openStore } from "../../control/raft/testing/store.ts";
 import { damageBytes, pageDamages } from "./page-damage.ts";
 
-/** Operations before the damage, and how often each resulting state is damaged. */
+/** Maximum number of operations on a store before it is damaged. */
 const worksMax = 60;
 const damagesPerStore = 40;
 
 export interface RaftRotReport {
   damages: number;
-  /** Everything acknowledged is there. */
+  /** Stores that had all acknowledged entries. */
   whole: number;
-  /** Some entries have only index and term; other servers supply the content. */
+  /** Stores in which some entries kept only index and term. Other servers supply the content. */
   holes: number;
   /**
-   * The server knows up to which index it may have lost entries, so it does not lead without them.
+   * Stores that reported up to which index entries may be lost. Such a server must not lead yet.
    */
   lost: number;
 }
 
 /**
- * Damages one Raft file (log, tail, vote, snapshot) and opens the store again. It has everything
- * acknowledged, or reports what is missing; it never has other content for an index and term, an
- * older vote, or an entry that was never written. Opening it once more gives the same.
+ * Damages one Raft file (log, tail, vote or snapshot) and reopens the store. The store must have
+ * all acknowledged entries or report what is missing. It must never return different content for an
+ * index and term, an older vote, or an invented entry. A second open must give the same result.
  */
 export async function raftRot(seed: number, damagesMin: number): Promise<RaftRotReport> {
   const prng = new Prng(seed);

@@ -12,13 +12,13 @@ import { RealStoppedFiles } from "../../tools/endisk/rescue/stopped-files-io.ts"
 import { goldenVolume, makeVolume, openGolden, volumeName } from "../formats/golden-brick.ts";
 import { damageBytes, pageDamages } from "./page-damage.ts";
 
-/** Grains that are written; the volume has two shards. */
+/** Number of grains that are written. The volume has two shards. */
 const grainCount = 256;
 const livesMax = 4;
 const burstsPerLife = 80;
 const burstChanges = 16;
 const damagesPerStore = 50;
-/** Segments are recycled while the brick is used, so its log alone does not tell everything. */
+/** Small enough that segments are recycled, so the log alone cannot rebuild the index. */
 const options = {
   capacityBytes: 32 * MiB,
   segmentBytes: 256 * KiB,
@@ -26,27 +26,27 @@ const options = {
   gcOptions: { releasedShare: 0, idleMs: 0 },
 };
 
-/** One damage takes no more than the data of a segment. */
+/** One damage may destroy at most one segment's worth of data. */
 const lostSectorsMax = options.segmentBytes / sectorBytes;
 
 export interface RescueRotReport {
   damages: number;
-  /** Rescues that gave everything back. */
+  /** Rescues that recovered all data. */
   whole: number;
-  /** Refused, because the only copy of the cluster state was hit. */
+  /** Rescues that failed because the only copy of the cluster state was damaged. */
   refused: number;
-  /** Sectors whose data were missing, and reported as missing. */
+  /** Sectors that were missing, and reported as missing. */
   lostSectors: number;
-  /** Sectors with an older version of their data, and a warning. */
+  /** Sectors that came back stale, with a warning. */
   oldSectors: number;
 }
 
-/** What was written to each sector, the newest last. A version is never used twice. */
+/** The versions written to each sector, newest last. A version is never used twice. */
 class Versions {
   readonly #bySector = new Map<number, number[]>();
   #next = 1;
 
-  /** Bytes for the sectors, each of which names itself and its version. */
+  /** Returns new data for the sectors. Each sector contains its own number and version. */
   write(firstSector: number, count: number): Buffer {
     const bytes = Buffer.alloc(count * sectorBytes);
     for (let at = 0; at < count; at += 1) {
@@ -75,7 +75,7 @@ class Versions {
     return this.#bySector.keys();
   }
 
-  /** Whether the bytes are the sector's newest; throws if they never were there. */
+  /** Whether the bytes are the sector's newest version. Throws if they were never written there. */
   isNewest(sector: number, bytes: Buffer): boolean {
     const version = bytes.readUInt32BE(0);
     const versions = this.#bySector.get(sector) ?? [0];
@@ -89,8 +89,8 @@ class Versions {
 }
 
 /**
- * Damages one file of the only brick at a time, and rescues its volume. No byte may be wrong, what
- * is missing or old must be said, and it must not be much.
+ * Damages one file of a single-brick cluster at a time, and rescues its volume. No byte may be
+ * wrong. Missing or stale data must be reported, and must not exceed one segment.
  */
 export async function rescueRot({
   seed,
@@ -138,7 +138,7 @@ async function usedBrick(prng: Prng, folder: string, image: string): Promise<Ver
     if (life === 1) await makeVolume(node);
     const volume = await goldenVolume(node);
     for (let left = burstsPerLife; left > 0; left -= 1) {
-      // Neighbouring grains, so that no two changes of a burst meet.
+      // Every second grain, so that no two changes of a burst overlap.
       const first = prng.between(0, grainCount - 2 * burstChanges);
       const grains = Array.from({ length: burstChanges }, (_, at) => first + 2 * at);
       await Promise.all(grains.map((grain) => change(volume, versions, prng, grain)));
@@ -175,13 +175,13 @@ async function change(
       ? volume.unmap(offsetBytes, count * sectorBytes)
       : volume.write(offsetBytes, [data]));
     if (changed.ok) return;
-    // Garbage collection makes space.
+    // On no_space, wait for garbage collection and retry.
     if (changed.fault.code !== "no_space") throw new Error(`a change: ${changed.fault.code}`);
     await sleep(100);
   }
 }
 
-/** Files of the index are hit most often: they have the only copy of the map's older records. */
+/** Index files are damaged most often, since they hold the only copy of older map records. */
 const ofIndex = /^index\/(MANIFEST|\d)/;
 const damagedKinds = [/^log\//, ofIndex, ofIndex, /^raft\//, /^superblock-/];
 
@@ -190,7 +190,7 @@ function filesOf(folder: string, kind: RegExp): string[] {
   return names.filter((name) => kind.test(name));
 }
 
-/** null: nothing says what volumes there were. */
+/** Returns null if no cluster state that lists the volume could be read. */
 async function rescue(folder: string, work: string, versions: Versions) {
   const files = new RealStoppedFiles(folder, work);
   try {
@@ -233,7 +233,7 @@ async function compare(volume: StoppedVolume, versions: Versions) {
     }
     return [];
   });
-  // Whatever it did not mention is said to be zeros.
+  // A sector that the rescue did not return reads as zeros.
   for (const sector of versions.sectors()) {
     if (!seen.has(sector) && !versions.isNewest(sector, zeros)) counts.oldSectors += 1;
   }

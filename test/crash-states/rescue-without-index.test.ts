@@ -10,7 +10,7 @@ import { StoppedBricks } from "../../tools/endisk/rescue/stopped-bricks.ts";
 import { RealStoppedFiles } from "../../tools/endisk/rescue/stopped-files-io.ts";
 import { goldenVolume, makeVolume, openGolden, volumeName } from "../formats/golden-brick.ts";
 
-/** Both volumes use a shard each, and the log is recycled all the time. */
+/** Each of the two volumes uses one shard, and log segments are recycled constantly. */
 const options = {
   capacityBytes: 32 * MiB,
   segmentBytes: 256 * KiB,
@@ -35,7 +35,7 @@ async function freshness(folder: string): Promise<string> {
   return code;
 }
 
-test("without its index, a brick whose log was recycled does not pass for complete", async () => {
+test("a rescue is reported as incomplete if the index is lost and the log was recycled", async () => {
   const folder = mkdtempSync(path.join(tmpdir(), "endisk-rescue-"));
   const [used, copy] = [path.join(folder, "used"), path.join(folder, "copy")];
   try {

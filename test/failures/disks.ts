@@ -5,15 +5,15 @@ import { LoopDisk } from "./loop-disk-io.ts";
 import { type Scenario, type Setting, unharmed } from "./scenarios.ts";
 import type { Stage } from "./stage-io.ts";
 
-/** File systems that are full or turn read-only, under a brick that does not serve the volume. */
+/** A file system fills up or turns read-only under a brick that does not serve the volume. */
 
 const victim = 3;
 /** The brick that joins the three others. */
 const newcomer = 4;
-/** The complete output of a new brick without space. */
+/** The complete output of a new brick that fails for lack of space. */
 const noSpacePattern = /^endisk: cannot make a new brick in \S+: [^\n]+ needs 104MiB;[^\n]+\n$/;
 const diskBytes = 700 * 1024 * 1024;
-/** By then a brick has written its first checkpoints and allocated its startup reserve. */
+/** Within this time a brick has written its first checkpoints and allocated its startup reserve. */
 const startupReserveMs = 10_000;
 const settleMs = 3_000;
 /** Time in which a brick reports that its file system is full, or has space again. */
@@ -21,10 +21,7 @@ const noticeMsMax = 20_000;
 
 type DiskRound = (stage: Stage, disk: LoopDisk) => Promise<void>;
 
-/**
- * Puts brick 3, or another one, on its own file system, which is smaller than the capacity that the
- * brick offers.
- */
+/** Puts brick `owner` (default 3) on its own file system, smaller than the brick's capacity. */
 function onItsOwnDisk(act: DiskRound, { owner } = { owner: victim }): Scenario["begin"] {
   return async (): Promise<Setting> => {
     let disk: LoopDisk | null = null;
@@ -51,7 +48,7 @@ function saysItIsFull(cluster: Stage["cluster"]): Promise<void> {
   return cluster.waitFor("the brick says that it is full", noticeMsMax, () => isFull(cluster));
 }
 
-/** Once there is space, the brick uses it without a restart. */
+/** Checks that the brick uses freed space without a restart. */
 async function goesOnWithSpace(stage: Stage, pid: number): Promise<void> {
   const { cluster } = stage;
   await cluster.waitFor("space again", noticeMsMax, async () => !(await isFull(cluster)));
@@ -141,7 +138,7 @@ export const diskScenarios: readonly Scenario[] = [
       await stage.aboutToFail();
       await disk.turnReadOnly();
       await stage.progress(2_000);
-      // A brick that cannot write stops by itself.
+      // A brick that cannot write stops itself.
       await stage.cluster.waitGone(victim);
       await disk.mend();
       await stage.startAgain(victim);

@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { runTool } from "../../tools/harness/run-tool-io.ts";
 import { CannotRun } from "./scenarios.ts";
 
-/** A file system in a file, which can be filled or turned read-only. */
+/** An ext4 file system on a loop device, which can be filled or turned read-only. */
 
 const programs = [
   "/usr/sbin/mkfs.ext4",
@@ -18,7 +18,7 @@ export class LoopDisk {
   readonly #folder: string;
   #mounted = false;
 
-  /** Creates and mounts it; `folder` need not exist. */
+  /** Creates and mounts the file system. `folder` need not exist. */
   static async make(image: string, folder: string, bytes: number): Promise<LoopDisk> {
     requireRoot("a file system of a brick's own is mounted");
     const missing = programs.filter((path) => !existsSync(path));
@@ -61,7 +61,7 @@ export class LoopDisk {
     rmSync(this.#ballast, { force: true });
   }
 
-  /** As after an error of the medium: ext4 stops writing, files that are open included. */
+  /** Simulates a media error: ext4 refuses all writes, even to open files. */
   async turnReadOnly(): Promise<void> {
     await run("mount", "-o", "remount,abort", this.#folder);
   }

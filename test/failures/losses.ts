@@ -21,8 +21,8 @@ export const lossScenarios: readonly Scenario[] = [
         await lose(stage, lost!);
         await stage.replaceBrick(lost!, gateway);
         await stage.waitRepaired();
-        // The other holder of the lost data; every acknowledged write is on two other bricks by
-        // now.
+        // Kill the other holder of the lost data. Every acknowledged write must now be on two other
+        // bricks.
         await stage.kill(other!);
         await stage.progress(1_000);
         await stage.verifyNow();
@@ -53,7 +53,7 @@ export const lossScenarios: readonly Scenario[] = [
   },
 ];
 
-/** Loses the brick with all its data, and declares it lost. */
+/** Kills the brick, deletes its data, and removes it from the cluster as lost. */
 async function lose(stage: Stage, brick: number): Promise<void> {
   await stage.kill(brick);
   await stage.cluster.waitGone(brick);

@@ -6,8 +6,8 @@ import { roundsRow, roundsTable } from "./rounds.ts";
 import { runScenario, stopRunning } from "./run-io.ts";
 
 /**
- * `npm run failures`: real failures of real processes under verified load, compared with what END
- * promises.
+ * `npm run failures`: injects real failures into real brick processes under a verified load, and
+ * checks the results against END's guarantees.
  */
 
 const countSchema = z
@@ -15,7 +15,7 @@ const countSchema = z
   .regex(/^[1-9]\d{0,5}$/, "is not a whole number")
   .transform(Number);
 
-// The bricks end with this process, however it ends.
+// Stop the bricks if this process is interrupted.
 for (const signal of ["SIGINT", "SIGTERM"] as const) {
   process.on(signal, async () => {
     await stopRunning();

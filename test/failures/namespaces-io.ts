@@ -10,7 +10,7 @@ const programs: readonly (readonly [string, string])[] = [
   ["/usr/sbin/ip", "iproute2"],
   ["/usr/sbin/nft", "nftables"],
 ];
-/** TEST-NET-2 (RFC 5737) and an interface name of at most 15 characters. */
+/** The addresses are from TEST-NET-2 (RFC 5737). */
 const network = "198.51.100";
 const bridge = "endiskfail0";
 
@@ -22,7 +22,7 @@ export class Namespaces implements Machines {
     const missing = programs.filter(([path]) => !existsSync(path)).map(([, name]) => name);
     if (missing.length > 0) throw new CannotRun(`apt-get install ${missing.join(" ")}`);
     const made = new Namespaces(Array.from({ length: count }, (_, at) => at + 1));
-    // Removes what a killed run has left.
+    // Remove the leftovers of a killed run.
     await made.dispose();
     await ip("link", "add", bridge, "type", "bridge");
     await ip("addr", "add", `${network}.254/24`, "dev", bridge);
@@ -74,10 +74,10 @@ export class Namespaces implements Machines {
     await run([...this.command(number), "/usr/sbin/nft", "delete", "table", "inet", "cut"]);
   }
 
-  /** Removes everything that exists. */
+  /** Removes whichever links and namespaces exist, and the bridge. */
   async dispose(): Promise<void> {
     for (const number of this.#numbers) {
-      // The links go first: deleting a namespace removes its links only later.
+      // Delete the link first: deleting a namespace removes its links only asynchronously.
       await runTool("ip", ["link", "del", `${nameOf(number)}o`]);
       await runTool("ip", ["netns", "del", nameOf(number)]);
     }

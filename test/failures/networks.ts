@@ -4,11 +4,11 @@ import type { Promised } from "./rounds.ts";
 import { inTurn, killPauseMsMax, type Scenario, silent, silentPortal } from "./scenarios.ts";
 import type { Stage } from "./stage-io.ts";
 
-/** Bricks whose packets are dropped without notice, while their processes run on. */
+/** A brick's packets are silently dropped while its process keeps running. */
 
 const bricks = 3;
 const cutMs = 8_000;
-/** Longer than the pause allowed, so that only a detour keeps the promise. */
+/** Longer than the allowed pause, so the scenario passes only if traffic is relayed. */
 const brokenLinkMs = 20_000;
 const silentMsMax = 3_000;
 
@@ -16,9 +16,9 @@ interface Cut {
   victim: number;
   /** The brick whose portal the initiator uses. */
   portal: number;
-  /** The portal that it uses when the first is silent. */
+  /** The bricks whose portals the initiator uses when the first one is silent. */
   elsewhere: readonly number[];
-  /** The bricks that become unreachable; absent: all. */
+  /** The bricks that the victim cannot reach. By default all its packets are dropped. */
   from?: readonly number[];
 }
 
@@ -44,7 +44,7 @@ function cutting(
   };
 }
 
-/** An initiator at a portal that may not serve has to wait until the partition ends. */
+/** An initiator whose portal is cut off from the quorum must wait until the partition heals. */
 const aside: Promised = { ...silentPortal, pauseMsMax: cutMs + killPauseMsMax };
 
 export const networkScenarios: readonly Scenario[] = [

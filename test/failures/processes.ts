@@ -187,7 +187,7 @@ export const processScenarios: readonly Scenario[] = [
       return stage.round(inTurn(stage, round, [victim]), async () => {
         if (round % 2 === 0) await stage.stopBrick(victim);
         else await stage.kill(victim);
-        // Writes while the brick is away, also to its shards.
+        // Write while the brick is down, also to its shards.
         await stage.progress();
         await stage.startAgain(victim);
       });

@@ -26,7 +26,7 @@ function round(different: Partial<Round> = {}): Round {
   };
 }
 
-test("each broken promise of a scenario is reported", () => {
+test("each violated guarantee of a scenario is reported", () => {
   assert.deepEqual(broken(strict, round()), []);
   const breaks: Partial<Round>[] = [
     { pauseMs: 5001 },
@@ -54,7 +54,7 @@ test("without a quorum, commands may wait and be retried but never fail", () => 
   assert.equal(broken(lenient, round({ violations: ["sector 1 holds zeros"] })).length, 1);
 });
 
-test("a row sums up its rounds", () => {
+test("a table row summarizes the rounds of a scenario", () => {
   const rounds = [1, 2, 3, 4].map((n) =>
     round({ pauseMs: n * 10, refusals: { "status 8": n, "sense 3/11/00": 1 } }),
   );
@@ -64,7 +64,7 @@ test("a row sums up its rounds", () => {
   assert.equal(percentile([5, 1, 3], 50), 3);
 });
 
-test("a round in which the measuring process stalled counts only if data was wrong", () => {
+test("a round in which the measuring process stalled is void, unless data was wrong", () => {
   assert.equal(isDisturbed(round({ stalledMs: 100 })), false);
   assert.equal(isDisturbed(round({ stalledMs: 900 })), true);
   assert.equal(isDisturbed(round({ stalledMs: 900, violations: ["sector 1"] })), false);

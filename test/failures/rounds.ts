@@ -1,25 +1,25 @@
 import { table } from "../../tools/endisk/command-line/table.ts";
 
-/** What a failure looked like to initiators, and whether END kept its promises. */
+/** The measurements of one injected failure, as the initiator saw it. */
 export interface Round {
   /** The longest time that the measuring process itself was stalled. */
   stalledMs: number;
-  /** The longest time without a successful command, or that one command took. */
+  /** The longest gap between successful commands, or the longest command. */
   pauseMs: number;
-  /** The longest pause that ended after a brick had returned; null if none did. */
+  /** The longest pause that ended after a brick had returned. Null if no brick returned. */
   returnPauseMs: number | null;
   /**
-   * Time from a brick's start, or the end of its trouble, until it serves; null if none returned.
+   * Time from a brick's restart, or the end of its fault, until it serves. Null if none returned.
    */
   rejoinMs: number | null;
-  /** Time from then until every shard has all its replicas up; null as above. */
+  /** Time from the same start until all shards are fully replicated. Null if no brick returned. */
   wholeMs: number | null;
-  /** Answers other than GOOD, by status and sense data. */
+  /** Counts of responses other than GOOD, by status and sense data. */
   refusals: Record<string, number>;
   /** Broken connections and failed logins. */
   disconnects: number;
   checkedBytes: number;
-  /** Data that was read and cannot be right. */
+  /** Descriptions of reads that returned wrong data. */
   violations: string[];
   copied: CopiedBytes;
 }
@@ -32,12 +32,9 @@ export interface CopiedBytes {
 }
 
 export interface Promised {
-  /**
-   * The longest allowed pause; null if the failure takes away the quorum or all copies of some
-   * data.
-   */
+  /** The longest allowed pause. Null if the failure takes the quorum or all copies of some data. */
   pauseMsMax: number | null;
-  /** Allowed answers besides GOOD. */
+  /** The responses that are allowed besides GOOD. */
   refusals: "none" | "retryable";
   /** Whether connections may break, because the portal itself fails. */
   disconnects: boolean;
@@ -55,7 +52,7 @@ export function isDisturbed(round: Round): boolean {
   return round.stalledMs > stalledMsMax && round.violations.length === 0;
 }
 
-/** The promises that the round has broken. */
+/** Describes each guarantee that the round violated. */
 export function broken(promised: Promised, round: Round): string[] {
   const { pauseMsMax, refusals, disconnects, repair } = promised;
   const found = round.violations.map((violation) => `wrong data: ${violation}`);
@@ -124,13 +121,12 @@ export function roundsTable(rows: readonly (string | number)[][]): string {
   return table(roundHeads, rows);
 }
 
-/** The given percentile. */
 export function percentile(values: readonly number[], percent: number): number {
   const sorted = [...values].sort((a, b) => a - b);
   return sorted[Math.max(0, Math.ceil((sorted.length * percent) / 100) - 1)] ?? 0;
 }
 
-/** "half of them / the longest". */
+/** Formats the values as "median / maximum". */
 function spread(values: readonly (number | null)[]): string {
   const known = values.filter((value) => value !== null).map(Math.round);
   return known.length === 0 ? "-" : `${percentile(known, 50)} / ${percentile(known, 100)}`;

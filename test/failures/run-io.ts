@@ -14,7 +14,7 @@ export interface RunOptions {
 
 export interface Ran {
   rounds: readonly Round[];
-  /** The broken promises; empty if all were kept. */
+  /** Descriptions of the violated guarantees. Empty if all held. */
   broken: readonly string[];
 }
 
@@ -41,7 +41,7 @@ export async function runScenario(scenario: Scenario, options: RunOptions): Prom
   for (const [at, round] of rounds.entries()) {
     for (const what of broken(scenario.promised, round)) found.push(`round ${at + 1}: ${what}`);
   }
-  // Lets ports and processors become free.
+  // Give the system time to release ports and CPU.
   await sleep(restMs);
   return { rounds, broken: found };
 }

@@ -1,17 +1,17 @@
 import type { Promised, Round } from "./rounds.ts";
 import type { Stage, StageOptions } from "./stage-io.ts";
 
-/** A failure of a cluster, and what its initiators are promised. */
+/** A failure to inject into a cluster, and the guarantees that hold for its initiators. */
 export interface Scenario {
   name: string;
-  /** Description for people. */
+  /** A one-line description for `--list` and the progress output. */
   about: string;
   /** Default number of rounds. */
   rounds: number;
-  /** True if a cluster can go through it only once. */
+  /** True if the scenario can run only once per cluster. */
   once?: true;
   promised: Promised;
-  /** Prepares disks or networks for the cluster; throws if this machine lacks something. */
+  /** Prepares disks or networks for the cluster. Throws if this machine lacks a prerequisite. */
   begin(): Promise<Setting>;
 }
 
@@ -26,7 +26,7 @@ export interface Setting {
 
 export type OneRound = (stage: Stage, round: number) => Promise<Round>;
 
-/** Longest pauses when a brick is killed, and when it is silent. */
+/** The longest allowed pause after a brick is killed. A silent brick takes longer to detect. */
 export const killPauseMsMax = 5_000;
 const silentPauseMsMax = 10_000;
 
@@ -36,13 +36,11 @@ export const unharmed: Promised = {
   disconnects: false,
   repair: false,
 };
-/**
- * Another portal's requests to a gateway that is dead, or not yet known to be dead, are repeated.
- */
+/** The portal's brick fails: connections break, and commands may be answered with BUSY. */
 export const portalHit: Promised = { ...unharmed, refusals: "retryable", disconnects: true };
 export const forwarderHit: Promised = { ...unharmed, refusals: "retryable" };
 export const silent: Promised = { ...unharmed, pauseMsMax: silentPauseMsMax };
-/** Commands that it had begun are repeated: another brick may have taken over. */
+/** The gateway is silent. Its commands in flight are retried, as another brick may take over. */
 export const silentGateway: Promised = { ...silent, refusals: "retryable" };
 export const silentPortal: Promised = { ...silentGateway, disconnects: true };
 export const nobodyLeft: Promised = {
@@ -52,7 +50,7 @@ export const nobodyLeft: Promised = {
   repair: false,
 };
 
-/** Uses loopback and the present file system. */
+/** A scenario that needs no special disks or networks: it uses loopback and a temporary folder. */
 export function plainly(options: Partial<StageOptions>, round: OneRound): Scenario["begin"] {
   return async () => ({
     options: { bricks: 3, copies: 2, ...options },
@@ -67,7 +65,7 @@ export function inTurn(stage: Stage, round: number, without: readonly number[]):
   return others.map((_, at) => others[(at + round) % others.length]!);
 }
 
-/** Thrown if this machine cannot run the scenario; the message is one sentence. */
+/** Thrown if this machine cannot run the scenario. The message is one sentence. */
 export class CannotRun extends Error {
   override readonly name = "CannotRun";
 }

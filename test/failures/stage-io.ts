@@ -13,28 +13,28 @@ export interface StageOptions {
   /** Copies that the volume keeps. */
   copies: number;
   capacity?: string;
-  /** Runs before the bricks start, to prepare their folders or addresses. */
+  /** Gives each brick its own address and network namespace. */
   machines?: Machines;
-  /** Silence after which the load leaves a portal; absent: it waits. */
+  /** The load fails over after a portal has been silent this long. By default it keeps waiting. */
   silentMsMax?: number;
   areaBytes?: number;
 }
 
 const areaBytesDefault = 32 * 1024 * 1024;
-/** Large enough for data in every shard. */
+/** The load's ranges are this far apart, so that every shard has data. */
 const strideBytes = grainsPerShardRun * grainBytes;
 const depth = 16;
-/** About 15 MB/s: this measures the failure, not the processors. */
+/** About 15 MB/s: low enough that the failure is measured, not the CPU. */
 const commandsPerSecond = 400;
-/** Load before, during and after the failure. */
+/** Number of commands to run before, during and after the failure. */
 const commandsEachTime = 300;
 const pulseMs = 50;
-/** Ends a scenario that hangs; not a measurement. */
+/** Timeout for a scenario that hangs. It is not one of the guarantees. */
 const hangMsMax = 120_000;
 
 export class Stage {
   readonly cluster: RealCluster;
-  /** The present bricks; a replacement has a new number. */
+  /** The current bricks. A replacement has a new number. */
   bricks: readonly number[];
   readonly #load: VerifiedLoad;
   readonly #copied: CopiedBytes = { repair: 0, rebalance: 0, settle: 0 };
@@ -46,7 +46,7 @@ export class Stage {
   #stalledMs = 0;
   #startedMs: number | null = null;
   #rejoinMs: number | null = null;
-  /** The longest pause before a brick returned; null if none has. */
+  /** The longest pause before a brick returned. Null if none has returned. */
   #awayPauseMs: number | null = null;
 
   constructor(options: StageOptions, seed: number, log: (line: string) => void) {
@@ -73,25 +73,25 @@ export class Stage {
     this.#pulse = setInterval(() => this.#beat(), pulseMs);
   }
 
-  /** A signal to this process has usually stopped the bricks as well. */
+  /** Measures stalls of this process. A signal that stops it has usually stopped the bricks too. */
   #beat(): void {
     const nowMs = performance.now();
     this.#stalledMs = Math.max(this.#stalledMs, nowMs - this.#beatMs - pulseMs);
     this.#beatMs = nowMs;
   }
 
-  /** The brick that serves the volume; the first one if none does. */
+  /** The brick that serves the volume, or brick 1 if none does. */
   async gateway(): Promise<number> {
     const volume = await this.cluster.callApi((client) => client.volumeShow("disk0"));
     return volume.attachedBrick || 1;
   }
 
-  /** Takes effect at the next login. */
+  /** Sets the portals that the load uses from its next login on. */
   usePortals(bricks: readonly number[]): void {
     this.#load.usePortals(bricks.map((number) => this.cluster.portal(number)));
   }
 
-  /** Waits until the load has made progress. */
+  /** Waits until the load has completed that many more commands. */
   async progress(commands = commandsEachTime): Promise<void> {
     if (await this.#load.progress(commands, hangMsMax)) return;
     throw new Error(`the load hangs: ${JSON.stringify(this.#load.report)}`);
@@ -125,9 +125,7 @@ export class Stage {
     this.bricks = [...this.bricks, added];
   }
 
-  /**
-   * Waits until there are as many voters as possible, and no primary has anything left to restore.
-   */
+  /** Waits until the cluster has all the voters it can have, and no repair is pending. */
   async waitRepaired(): Promise<void> {
     await this.cluster.waitFullyReplicated(hangMsMax);
     await this.cluster.waitFor("repair done", hangMsMax, async () => {
@@ -142,7 +140,7 @@ export class Stage {
     });
   }
 
-  /** Reads back everything that was acknowledged, between two stretches of load. */
+  /** Pauses the load and reads back all acknowledged data. */
   async verifyNow(): Promise<void> {
     await this.#load.stop();
     await this.#verify();
@@ -163,7 +161,7 @@ export class Stage {
     });
   }
 
-  /** Ends the trouble and waits until the bricks serve. */
+  /** Calls `end` to end the fault, and waits until the bricks serve again. */
   async rejoin(bricks: readonly number[], end: () => void): Promise<void> {
     this.#awayPauseMs = Math.max(this.#awayPauseMs ?? 0, this.#load.takePauseMs());
     this.#startedMs = performance.now();
@@ -172,7 +170,7 @@ export class Stage {
     this.#rejoinMs = performance.now() - this.#startedMs;
   }
 
-  /** Runs one failure and its end, under load through the portals of those bricks. */
+  /** Runs one failure and its recovery, under load through the portals of the given bricks. */
   async round(portals: readonly number[], act: () => Promise<void>): Promise<Round> {
     this.usePortals(portals);
     this.#startedMs = null;

@@ -6,8 +6,8 @@ import type { LogicalUnit } from "../../iscsi/scsi/logical-unit.ts";
 import { parameterList } from "./parameter-lists.ts";
 
 /**
- * SCSI commands of every row of the target's own table, so that a new command is fuzzed as soon
- * as it exists: the CDB usage data says which bits a command looks at.
+ * Generates SCSI commands from the target's own command table, so that a new command is fuzzed as
+ * soon as it exists. The CDB usage data tells which bits a command evaluates.
  */
 
 export interface SourcedCommand {
@@ -15,18 +15,18 @@ export interface SourcedCommand {
   readonly cdb: Buffer;
   readonly reads: boolean;
   readonly expectedBytes: number;
-  /** null for a command that sends none. */
+  /** Null for a command without Data-Out. */
   readonly dataOut: Buffer | null;
 }
 
-/** Most commands move little, so that a million of them fit in a minute; a few move a lot. */
+/** Most transfers are small, so that a million commands fit in a minute. A few are large. */
 function someBlocks(prng: Prng, blocksMax: number): number {
   if (prng.chance(0.95)) return prng.between(0, 16);
   const many = prng.chance(0.95) ? prng.between(16, 256) : prng.between(256, 20_000);
   return Math.min(many, blocksMax);
 }
 
-/** PREEMPT AND ABORT ends others' commands, which nobody answers then (SAM-5 §5.6, TAS is 0). */
+/** Excludes PREEMPT AND ABORT: commands that it aborts get no response (SAM-5 §5.6, TAS is 0). */
 const peacefulRows = commandRows.filter((row) => !(row.opcode === 0x5f && row.serviceAction === 5));
 
 export function someCommand(
@@ -38,14 +38,14 @@ export function someCommand(
   const row = prng.pick(peaceful ? peacefulRows : commandRows);
   const cdb = Buffer.alloc(16);
   const usage = Buffer.from(row.usage, "hex");
-  // Bits that the command looks at, sparsely set: most flags are refused.
+  // Set only a few of the bits that the command evaluates, since most flags are rejected.
   for (let at = 1; at < usage.length; at += 1) {
     if (prng.chance(0.25)) cdb[at] = prng.between(0, 255) & usage[at]!;
   }
   cdb[0] = row.opcode;
   if (row.serviceAction !== undefined) cdb[1] = (cdb[1]! & 0xe0) | row.serviceAction;
   if (prng.chance(0.9)) {
-    // CONTROL: NACA is refused.
+    // Clear the CONTROL byte, since NACA is rejected.
     cdb[usage.length - 1] = 0;
     placeRange(row, cdb, unit, prng, someBlocks(prng, blocksMax));
   }
@@ -67,11 +67,11 @@ export function someCommand(
   };
 }
 
-/** Commands whose range or length is not where the size of the opcode says. */
+/** Commands without an LBA and length at the usual offsets for their CDB size. */
 const withoutRange =
   /UNMAP|MODE|SENSE|INQUIRY|REPORT|RECEIVE|RESERVE|LOG|CAPACITY|COPY|SANITIZE|TARGET|TOKEN|DIAGNOSTIC/;
 
-/** Puts a range within the unit where the opcode's group keeps it (SPC-5 §4.2.5). */
+/** Writes a valid LBA and length at the offsets for the opcode's group (SPC-5 §4.2.5). */
 function placeRange(
   row: CommandRow,
   cdb: Buffer,
@@ -118,7 +118,7 @@ function expectedOf(row: CommandRow, cdb: Buffer, prng: Prng): number {
   return prng.pick([0, 1, 4, 8, 36, 96, 252, 512, 4096, 65_536]);
 }
 
-/** An opcode that may not exist, with anything behind it. */
+/** A CDB of random bytes, whose opcode may not exist. */
 export function strangeCommand(prng: Prng): SourcedCommand {
   const cdb = prng.fill(Buffer.alloc(16));
   if (prng.chance(0.5)) cdb[0] = prng.pick(commandRows).opcode;

@@ -2,7 +2,7 @@ import { createHash } from "node:crypto";
 import type { Prng } from "../../brick/host/prng.ts";
 import type { TextPair } from "../../iscsi/wire/text-keys.ts";
 
-/** An initiator's half of CHAP (RFC 1994, RFC 7143 §12.1.3), with arithmetic of its own. */
+/** The initiator's side of CHAP (RFC 1994, RFC 7143 §12.1.3), independent of the target's code. */
 
 export interface ChapProof {
   readonly user: string;
@@ -16,7 +16,7 @@ const hashNames: Readonly<Record<string, string>> = {
   "8": "sha3-256",
 };
 
-/** The answer to a challenge, and now and then a challenge in return. */
+/** The response to a challenge, sometimes with a challenge for the target (mutual CHAP). */
 export function chapPairs(
   { user, secret }: ChapProof,
   asked: ReadonlyMap<string, string>,

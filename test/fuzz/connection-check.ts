@@ -18,11 +18,11 @@ import {
 } from "./wire.ts";
 
 /**
- * Checks one connection strictly: it sees the bytes of both directions, and throws a Violation at
- * the first answer that RFC 7143 does not allow, whatever the initiator has sent.
+ * Checks one connection strictly. It sees the bytes of both directions, and throws a Violation at
+ * the first response that RFC 7143 does not allow, whatever the initiator has sent.
  */
 
-/** RFC 7143 §13: in force while a key is not negotiated. */
+/** RFC 7143 §13: the defaults for keys that were not negotiated. */
 const defaultBurstBytes = 262_144;
 const defaultDataSegmentBytes = 8192;
 /** RFC 7143 §11.13.5. */
@@ -38,7 +38,7 @@ export class ConnectionCheck {
   phase: "login" | "full" | "loggedOut" = "login";
   discovery = false;
   digests: Digests = noDigests;
-  /** The values in the last answer. */
+  /** ExpCmdSN and MaxCmdSN of the latest response. */
   expCmdSn = 0;
   maxCmdSn = 0;
   answers = 0;
@@ -49,18 +49,18 @@ export class ConnectionCheck {
   });
   readonly #output = new WireReader({ dataBytesMax: 0xff_ffff, ahsBytesMax: 0, zeroPadding: true });
   #inputEnded = false;
-  /** After a Login Request, what follows can be read only once it is answered: digests. */
+  /** Input after a Login Request is parsed only after the response, which may enable digests. */
   #inputWaits = false;
   #lastLogin: WirePdu | null = null;
   #loginText: Buffer[] = [];
-  /** What the initiator has offered, and the target has agreed to. */
+  /** The keys that the initiator offered. `#agreed` has the target's answers. */
   readonly #offered = new Map<string, string>();
   readonly #agreed = new Map<string, string>();
   #firstCmdSn = 0;
   #statSn: number | null = null;
   #text: Buffer[] = [];
 
-  /** Bytes that the target is given. */
+  /** Takes bytes that the initiator sends to the target. */
   hearInitiator(bytes: Buffer): void {
     if (this.#inputEnded) return;
     this.#input.push(bytes);
@@ -72,7 +72,7 @@ export class ConnectionCheck {
       const event = this.#input.next();
       if (event.type === "more") return;
       if (event.type === "fault") {
-        // The PDU may be rejected, as if it had arrived; from here on the input cannot be followed.
+        // The target may still reject this PDU. Parsing can continue only after a bad data digest.
         if (event.what === "data digest") {
           this.sent.addDamaged(event.bhs);
           continue;
@@ -100,7 +100,7 @@ export class ConnectionCheck {
     this.#loginText = [];
   }
 
-  /** A declaration may be renewed in the full feature phase (§13.12). */
+  /** MaxRecvDataSegmentLength may be declared again in the full feature phase (§13.12). */
   #heardText(pdu: WirePdu): void {
     if (pdu.bhs.readUInt32BE(20) === noTag) this.#text = [];
     this.#text.push(pdu.data);
@@ -112,8 +112,8 @@ export class ConnectionCheck {
   }
 
   /**
-   * `atLeast`: when the new value comes into force depends on the command window; until the
-   * fuzzer knows, the larger one is the limit.
+   * Sets MaxRecvDataSegmentLength. With `atLeast` the larger of the old and new value is the limit,
+   * because the checker cannot tell when the new one takes effect.
    */
   #declare(value: string, how: "exactly" | "atLeast"): void {
     const bytes = parseNumber(value);
@@ -138,7 +138,7 @@ export class ConnectionCheck {
     }
   }
 
-  /** The target has closed the connection. */
+  /** Called when the target has closed the connection. */
   ended(): void {
     demand(this.#output.leftBytes === 0, "the connection ends within a PDU");
   }
@@ -161,7 +161,9 @@ export class ConnectionCheck {
     check!(this, pdu);
   }
 
-  /** ExpCmdSN and MaxCmdSN never move back, and never further than there is cause (§4.2.2.1). */
+  /**
+   * ExpCmdSN and MaxCmdSN never decrease, nor advance further than the requests allow (§4.2.2.1).
+   */
   #window(bhs: Buffer): void {
     const expCmdSn = bhs.readUInt32BE(28);
     const maxCmdSn = bhs.readUInt32BE(32);
@@ -181,7 +183,7 @@ export class ConnectionCheck {
     this.#statSn = serialAdd(statSn, 1);
   }
 
-  /** §11.8.1, §11.19.2: R2T and the ping tell the next StatSN without using it up. */
+  /** §11.8.1, §11.19.2: an R2T or a target's ping carries the next StatSN without advancing it. */
   peekStatSn(bhs: Buffer): void {
     demand(bhs.readUInt32BE(24) === this.#statSn, "StatSN is not the next one");
   }
@@ -248,7 +250,7 @@ export class ConnectionCheck {
 
 type Check = (connection: ConnectionCheck, pdu: WirePdu) => void;
 
-/** The answers of the full feature phase. */
+/** The check for each target opcode of the full feature phase. */
 const checks: ReadonlyMap<number, Check> = new Map<number, Check>([
   [answerOpcode.nopIn, nopIn],
   [answerOpcode.scsiResponse, scsiResponse],
@@ -270,7 +272,7 @@ function nopIn(connection: ConnectionCheck, { bhs, data }: WirePdu): void {
   connection.takeStatSn(bhs);
   demand(bhs.readUInt32BE(20) === noTag, "an echo that asks for one");
   const pings = connection.sent.answered("ping", tagOf(bhs));
-  // §11.19: whole, or cut to the initiator's MaxRecvDataSegmentLength, 512 at least (§13.12).
+  // §11.19: the echo is complete, or truncated to MaxRecvDataSegmentLength (≥ 512, §13.12).
   const echoes = pings.some((ping) => {
     const whole = data.length === ping.data.length;
     const cut = data.length < ping.data.length && data.length >= 512;

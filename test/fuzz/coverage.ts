@@ -3,7 +3,7 @@ import { commandRows } from "../../iscsi/scsi/command-table.ts";
 import type { TargetMetrics } from "../../iscsi/session/session-state.ts";
 import { opcodeOf } from "./wire.ts";
 
-/** What a run has covered: a fuzzer that reaches nothing proves nothing. */
+/** Counts what a run has exercised, since a fuzzer that reaches nothing proves nothing. */
 export class Coverage implements TargetMetrics {
   pdus = 0;
   mutated = 0;
@@ -13,14 +13,14 @@ export class Coverage implements TargetMetrics {
   closes = 0;
   innocentReads = 0;
   innocentWrites = 0;
-  /** A checksum over all headers of both directions, in order: equal for equal runs. */
+  /** A checksum of all headers in both directions, in order. Identical runs have the same one. */
   fingerprint = 0;
-  /** Mutated or not, by the opcode that went out. */
+  /** Counts of all PDUs sent, by their opcode after mutation. */
   readonly sentOpcodes = new Map<number, number>();
   readonly answerOpcodes = new Map<number, number>();
   /** SCSI operation code -> statuses it was answered with. */
   readonly scsi = new Map<number, Map<number, number>>();
-  /** What the target says about protocol errors: Rejects by reason, closes by cause. */
+  /** Protocol errors that the target reported: Rejects by reason, closed connections by cause. */
   readonly protocolErrors = new Map<string, number>();
   readonly loginsRefused = new Map<number, number>();
 
@@ -37,7 +37,7 @@ export class Coverage implements TargetMetrics {
   }
 
   protocolError(reason: string): void {
-    // Lengths vary; their kind is what counts.
+    // Group messages that differ only in a length.
     count(this.protocolErrors, reason.startsWith("reject") ? reason : reason.replace(/\d+/g, "N"));
   }
 

@@ -14,7 +14,7 @@ import type { Initiator } from "./initiator.ts";
 import { strangeOffers } from "./text-source.ts";
 import { noTag } from "./wire.ts";
 
-/** What an initiator may do next, in the full feature phase. */
+/** The exchanges that an initiator may start in the full feature phase. */
 
 export interface ExchangeChoice {
   readonly weight: number;
@@ -56,7 +56,7 @@ export function beginExchange(initiator: Initiator, unit: LogicalUnit, hostile: 
 
 function sendSomeCommand(initiator: Initiator, unit: LogicalUnit, hostile: boolean): void {
   const { prng, burstBytes } = initiator;
-  // Short, because with bursts of 512 B a long write would be thousands of R2Ts.
+  // Limit the length: with bursts of 512 B, a long write would take thousands of R2Ts.
   const blocksMax = Math.floor((burstsMax * burstBytes) / blockBytes);
   const command = someCommand(prng, unit, blocksMax, !hostile);
   sendCommand(initiator, command, prng.chance(0.05));
@@ -66,7 +66,7 @@ function sendStrangeCommand(initiator: Initiator): void {
   sendCommand(initiator, strangeCommand(initiator.prng), initiator.prng.chance(0.3));
 }
 
-/** Sends a command with its data in one of the ways that were agreed on (RFC 7143 §4.2.5.2). */
+/** Sends a command, and its data in one of the negotiated ways (RFC 7143 §4.2.5.2). */
 export function sendCommand(
   initiator: Initiator,
   command: SourcedCommand,
@@ -137,7 +137,7 @@ function sendPairs(initiator: Initiator, text: Buffer): void {
     prng.chance(0.2) && initiator.textRest.length === 0 ? prng.between(1, text.length - 1) : 0;
   const fixed = { initiatorTaskTag, targetTransferTag: noTag };
   if (torn > 0) {
-    // §11.10.2: in parts, each answered before the next; the rest is asked for with its tag.
+    // §11.10.2: send the first part now. The rest follows the target's response, with its tag.
     const part = { ...fixed, continue: true, ...initiator.numbers(true) };
     initiator.send(textRequest, part, text.subarray(0, torn));
     initiator.textRest = text.subarray(torn);
@@ -186,14 +186,14 @@ function sendSnack(initiator: Initiator): void {
   });
 }
 
-/** Many of the same at once, immediate, so that no window holds them back. */
+/** Sends many requests of one kind at once, without regard to the command window. */
 function flood(initiator: Initiator): void {
   const { prng } = initiator;
   const begin = prng.pick([sendTaskManagement, sendPing, sendStrangeCommand, sendStrangeText]);
   for (let count = prng.between(20, 200); count > 0; count -= 1) begin(initiator);
 }
 
-/** Leaves a gap, so that what follows is held until the window is lost or the gap is filled. */
+/** Rewinds CmdSN to ExpCmdSN, or skips one number so that the target holds later requests. */
 function skipNumber(initiator: Initiator): void {
   if (initiator.prng.chance(0.5)) initiator.cmdSn = initiator.expCmdSn;
   else initiator.numbers(false);

@@ -1,7 +1,7 @@
 import type { Coverage } from "./coverage.ts";
 import { type FuzzLoop, Round } from "./round.ts";
 
-/** Runs rounds on the real event loop, and watches the length of its turns and the memory. */
+/** Runs fuzz rounds on the real event loop, and measures its longest turn. */
 
 export interface FuzzReport {
   readonly seed: number;
@@ -9,13 +9,13 @@ export interface FuzzReport {
   /** The longest turn of the event loop. */
   readonly turnMsMax: number;
   readonly elapsedMs: number;
-  /** null: every check held. */
+  /** Null if every check passed. */
   readonly violation: { readonly message: string; readonly transcript: string } | null;
 }
 
 /**
- * Catches unhandled errors, and measures turns in processor time of this thread, which does not
- * depend on the machine's other load.
+ * Catches unhandled rejections, and measures turns in this thread's CPU time, which does not depend
+ * on other load on the machine.
  */
 class RealLoop implements FuzzLoop {
   turnMsMax = 0;
@@ -36,7 +36,7 @@ class RealLoop implements FuzzLoop {
   timed(act: () => void): void {
     const startedMs = threadMs();
     act();
-    // Each chunk is a turn of its own; `turn` adds the time of its promises.
+    // Each chunk counts as its own turn. `turn` adds the time that its promises take.
     this.#turnMs = Math.max(this.#turnMs, threadMs() - startedMs);
   }
 
@@ -54,7 +54,7 @@ function threadMs(): number {
   return (user + system) / 1000;
 }
 
-/** One round; the same seed and goal make the same round. */
+/** Runs one round. The same seed and goal reproduce it. */
 export async function runRound(seed: number, mutatedGoal: number): Promise<FuzzReport> {
   const loop = new RealLoop();
   const timed = (act: () => void) => loop.timed(act);

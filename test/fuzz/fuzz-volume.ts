@@ -12,7 +12,7 @@ import { MemoryVolume } from "../../iscsi/testing/memory-volume.ts";
 
 /**
  * A volume in memory whose operations take time, complete in any order, sometimes fail, and can be
- * cancelled: what a target must handle above a real cluster.
+ * cancelled, as those of a real cluster do.
  */
 
 interface Waiting {
@@ -22,7 +22,7 @@ interface Waiting {
 
 const administrator = { initiatorPort: "iqn.2026-11.test:admin,i,0x800000000000", targetPort: 7 };
 
-/** Faults with which an operation may end. */
+/** The faults with which an operation may fail. */
 const faults: readonly VolumeFault[] = [
   { code: "unavailable", reason: "fuzz" },
   { code: "no_space" },
@@ -33,7 +33,7 @@ export class FuzzVolume extends MemoryVolume {
   readonly #prng: Prng;
   readonly #faultChance: number;
   readonly #waiting: Waiting[] = [];
-  /** Operations that have been asked for. */
+  /** Number of operations started. */
   operations = 0;
 
   constructor(options: {
@@ -52,7 +52,7 @@ export class FuzzVolume extends MemoryVolume {
     ];
   }
 
-  /** Completes some of the waiting operations; all of them with chance 1. */
+  /** Completes each waiting operation with the given probability. */
   release(chance: number): void {
     for (const waiting of this.#waiting.splice(0)) {
       if (chance < 1 && !this.#prng.chance(chance)) this.#waiting.push(waiting);
@@ -65,7 +65,7 @@ export class FuzzVolume extends MemoryVolume {
   }
 
   #faultFor(task: VolumeTask | undefined): VolumeFault | null {
-    // A cancelled operation may have landed already.
+    // A cancelled operation may have been applied already.
     if (task?.cancelled && this.#prng.chance(0.5)) return { code: "cancelled" };
     return this.#prng.chance(this.#faultChance) ? this.#prng.pick(faults) : null;
   }
@@ -129,7 +129,7 @@ export class FuzzVolume extends MemoryVolume {
   }
 
   override async changeUnit(change: UnitChange): Promise<UnitChanged> {
-    // Changes of the cluster itself are repeated until they are committed.
+    // The cluster's own changes never fail, since it retries them until they commit.
     const own = change.type === "sanitizeProgress" || change.type === "sanitizeEnd";
     const fault = own ? null : await this.#turn(undefined);
     return fault === null ? super.changeUnit(change) : { ok: false, fault };

@@ -24,22 +24,22 @@ export interface InitiatorOptions {
   readonly prng: Prng;
   readonly initiatorName: string;
   readonly isid: Buffer;
-  /** Empty: a discovery session. */
+  /** Empty for a discovery session. */
   readonly targetName: string;
-  /** Offers of the operational stage. */
+  /** The keys to offer in the operational stage. */
   readonly offers: readonly TextPair[];
   readonly tsih: number;
-  /** null: it offers no authentication. */
+  /** Null if the initiator offers no authentication. */
   readonly chap: ChapProof | null;
 }
 
-/** How the login goes, one Login Request an entry. */
+/** One Login Request of a planned login. */
 interface LoginPart {
   readonly currentStage: number;
-  /** null: no transit. */
+  /** Null if the request does not set the transit bit. */
   readonly nextStage: number | null;
   readonly continues: boolean;
-  /** "response": to the challenge in the last answer. */
+  /** "response" stands for the CHAP response to the target's latest challenge. */
   readonly text: Buffer | "response";
 }
 
@@ -50,7 +50,7 @@ export interface CommandEnd {
   readonly sense: Buffer;
 }
 
-/** Sent in one PDU while the target has not said what it takes (RFC 7143 §13.12). */
+/** The data segment limit until the target declares its own (RFC 7143 §13.12). */
 const defaultSegmentBytes = 8192;
 const defaultFirstBurstBytes = 65_536;
 const defaultBurstBytes = 262_144;
@@ -70,7 +70,7 @@ export class Initiator {
   firstBurstBytes = defaultFirstBurstBytes;
   burstBytes = defaultBurstBytes;
   segmentBytesMax = defaultSegmentBytes;
-  /** Task tags of commands without an answer, and the data that they write. */
+  /** The Data-Out of writes in flight, by task tag. */
   readonly writes = new Map<number, Buffer>();
   readonly commands = new Map<number, Buffer[]>();
   /** The rest of a text that is sent in parts. */
@@ -78,7 +78,7 @@ export class Initiator {
   onCommandEnd: (end: CommandEnd) => void = () => {};
   readonly #login: LoginPart[];
   #tag: number;
-  /** From the last Login Response. */
+  /** The keys of the latest Login Response. */
   #lastText: ReadonlyMap<string, string> = new Map();
 
   constructor(options: InitiatorOptions) {
@@ -108,7 +108,7 @@ export class Initiator {
     this.queue.push(pdu);
   }
 
-  /** The numbers of the next request; an immediate one does not use a CmdSN up. */
+  /** The sequence numbers of the next request. An immediate one does not advance CmdSN. */
   numbers(immediate: boolean): { immediate: boolean; cmdSn: number; expStatSn: number } {
     const { cmdSn, expStatSn } = this;
     if (!immediate) this.cmdSn = serialAdd(cmdSn, 1);
@@ -144,7 +144,7 @@ export class Initiator {
     this.send(loginRequest, values, text);
   }
 
-  /** A PDU of the target, in order. */
+  /** Handles the next PDU from the target. */
   hear(pdu: WirePdu): void {
     const { bhs } = pdu;
     const opcode = opcodeOf(bhs);

@@ -5,13 +5,13 @@ import { type CommandEnd, Initiator } from "./initiator.ts";
 import { demand } from "./violation.ts";
 
 /**
- * A well-behaved session on a volume of its own: it writes and reads back, and every byte must be
- * right and every command answered soon, whatever the other sessions do to the target.
+ * A well-behaved session on its own volume, which writes and reads back. Every byte must be correct
+ * and every command answered promptly, whatever the other sessions do to the target.
  */
 
-interface Asked {
+interface InFlight {
   readonly cdb: Buffer;
-  /** null: a write. */
+  /** The data that a read must return. Null for other commands. */
   readonly expected: Buffer | null;
   readonly askedTurn: number;
 }
@@ -25,11 +25,11 @@ export class Innocent {
   readonly initiator: Initiator;
   readonly #prng: Prng;
   readonly #content: Buffer;
-  readonly #asked = new Map<number, Asked>();
+  readonly #asked = new Map<number, InFlight>();
   readonly #busy: Uint8Array;
   #turn = 0;
   #attentionTaken = false;
-  /** Sends no more commands. */
+  /** When true, no more commands are sent. */
   finishing = false;
   reads = 0;
   writes = 0;
@@ -72,12 +72,12 @@ export class Innocent {
     if (this.#prng.chance(0.05)) sendPing(initiator);
   }
 
-  /** Whether every command was answered correctly. */
+  /** True if no command is in flight. */
   get idle(): boolean {
     return this.#asked.size === 0;
   }
 
-  /** Takes the unit attention of a new nexus, power on, before anything counts. */
+  /** Clears the power-on unit attention of the new nexus before the checked commands start. */
   #takeAttention(): void {
     if (this.#asked.size > 0) return;
     const cdb = Buffer.alloc(16);

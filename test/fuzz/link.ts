@@ -10,8 +10,8 @@ import { StreamFuzz } from "./stream-fuzz.ts";
 import { answerOpcode, opcodeOf, type WirePdu } from "./wire.ts";
 
 /**
- * A connection between an initiator and the target, in place of a socket: chunks are cut anywhere,
- * answers may be read late, and both directions are checked.
+ * Connects an initiator to the target in place of a socket. The stream is split at any byte,
+ * responses may be read late, and both directions are checked.
  */
 
 const transcriptLines = 40;
@@ -59,10 +59,7 @@ export class Link {
     }
   }
 
-  /**
-   * Does what a socket's driver does after each turn: sends answers and closes the connection if
-   * requested.
-   */
+  /** Acts as the socket driver after each turn: sends responses, and closes if requested. */
   flush(): void {
     const { connection } = this;
     if (this.over) return;

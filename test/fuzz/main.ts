@@ -4,7 +4,7 @@ import { runRound } from "./fuzz-io.ts";
 import { fuzzPortal } from "./portal-fuzz-io.ts";
 import { summaryLines } from "./summary.ts";
 
-/** Mutated PDUs of one round: enough to meet everything, few enough to be repeated in seconds. */
+/** Mutated PDUs per round: enough for full coverage, few enough to reproduce in seconds. */
 const roundPdus = 20_000;
 
 const help = `npm run fuzz -- [--seed N] [--pdus N] [--connections N]
@@ -19,7 +19,7 @@ is printed, with the command that repeats it), 2 when the options are wrong.
   --connections N   connections over loopback (default 20000)
 `;
 
-/** Allowed growth of resident memory, after a first fifth for warming up. */
+/** Allowed growth of resident memory. The first fifth of the run is warm-up and is not counted. */
 const growthMiBMax = 64;
 const usedGrowthMiBMax = 8;
 const warmShare = 0.2;
@@ -46,7 +46,7 @@ function wholeNumber(name: string, text: string): number {
 /** Memory after a garbage collection, in MiB; needs --expose-gc. */
 interface Memory {
   readonly resident: number;
-  /** Referenced memory: it shows a leak, whatever the allocator keeps. */
+  /** Memory that is still referenced. It shows a leak regardless of what the allocator retains. */
   readonly used: number;
 }
 

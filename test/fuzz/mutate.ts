@@ -1,12 +1,14 @@
 import type { Prng } from "../../brick/host/prng.ts";
 import { headerBytes, type WirePdu } from "./wire.ts";
 
-/** Makes one PDU wrong in one or a few places. The PDU given is not changed. */
+/** Corrupts a copy of a PDU in one or a few places. */
 
 type Mutation = (pdu: WirePdu, prng: Prng, other: WirePdu) => void;
 
-/** [offset, bytes] of what most headers keep there (RFC 7143 §11.2.1): opcode and flags, lengths,
- *  LUN, task tag, then transfer tag or length, CmdSN, ExpStatSN, and three words by opcode. */
+/**
+ * The [offset, length] of common header fields (RFC 7143 §11.2.1): opcode, flags, lengths, LUN,
+ * task tag, transfer tag or length, CmdSN, ExpStatSN, and three opcode-specific words.
+ */
 const headerFields: readonly (readonly [number, number])[] = [
   [0, 1],
   [1, 1],
@@ -28,9 +30,7 @@ const headerFields: readonly (readonly [number, number])[] = [
 
 const requestOpcodes = [0x00, 0x01, 0x02, 0x03, 0x04, 0x05, 0x06, 0x10];
 
-/**
- * Mutations by weight: those that desynchronise the stream end the connection, so they are rarer.
- */
+/** Weighted mutations. Those that desynchronize the stream end the connection, so they are rare. */
 const mutations: readonly (readonly [number, string, Mutation])[] = [
   [6, "field", mutateField],
   [3, "bit", (pdu, prng) => flipBit(pdu.bhs, prng)],
@@ -52,7 +52,7 @@ const mutations: readonly (readonly [number, string, Mutation])[] = [
 ];
 const weightSum = mutations.reduce((sum, [weight]) => sum + weight, 0);
 
-/** `other` is a PDU of this or another connection, to take parts from. */
+/** `other` is another PDU, from which parts may be spliced in. */
 export function mutate(original: WirePdu, prng: Prng, other: WirePdu): WirePdu {
   const pdu: WirePdu = {
     bhs: Buffer.from(original.bhs),
@@ -80,7 +80,7 @@ function flipBit(bytes: Buffer, prng: Prng): void {
   if (bytes.length > 0) bytes[at(bytes, prng)]! ^= 1 << prng.between(0, 7);
 }
 
-/** The values at which comparisons and sums go wrong. */
+/** Sets a header field to a boundary value, where comparisons and sums tend to go wrong. */
 function mutateField(pdu: WirePdu, prng: Prng): void {
   const [offset, width] = prng.pick(headerFields);
   const max = 2 ** (8 * width) - 1;
@@ -114,7 +114,7 @@ function mutateDataLength(pdu: WirePdu, prng: Prng): void {
   pdu.bhs.writeUIntBE(length, 5, 3);
 }
 
-/** Replaces the data segment, with the length that belongs to it. */
+/** Replaces the data segment and updates DataSegmentLength. */
 export function setData(pdu: WirePdu, data: Buffer): void {
   pdu.data = data;
   pdu.bhs.writeUIntBE(data.length, 5, 3);
@@ -132,7 +132,7 @@ function resizeData(pdu: WirePdu, prng: Prng): void {
   setData(pdu, data);
 }
 
-/** Text keys: pairs doubled, torn, without "=", with other bytes, very long. */
+/** Mutates one key=value pair: duplicated, dropped, truncated, malformed or very long. */
 function mutateText(pdu: WirePdu, prng: Prng): void {
   const pairs = pdu.data.toString("latin1").split("\0");
   const index = prng.between(0, pairs.length - 1);
@@ -151,7 +151,7 @@ function mutateText(pdu: WirePdu, prng: Prng): void {
   setData(pdu, Buffer.from(pairs.join("\0"), "latin1"));
 }
 
-/** Additional header segments: an extended CDB, a read length, or nothing of the kind. */
+/** Adds additional header segments: an extended CDB, a read length, or garbage. */
 function addSegments(pdu: WirePdu, prng: Prng): void {
   const ahs = prng.fill(Buffer.alloc(4 * prng.between(1, prng.chance(0.9) ? 20 : 140)));
   if (prng.chance(0.7)) {

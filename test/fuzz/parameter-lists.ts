@@ -3,7 +3,7 @@ import { blockBytes } from "../../iscsi/scsi/cdb.ts";
 import type { LogicalUnit } from "../../iscsi/scsi/logical-unit.ts";
 import { encodeTransportId } from "../../iscsi/scsi/transport-id.ts";
 
-/** Parameter lists of commands that send one; each sets the length in its CDB. */
+/** Generators of SCSI parameter lists. Each also sets the list's length in the CDB. */
 
 type Source = (cdb: Buffer, prng: Prng, unit: LogicalUnit) => Buffer;
 
@@ -47,7 +47,7 @@ const sources: Readonly<Record<string, Source>> = {
   },
 };
 
-/** undefined: the command's data are blocks, or it has none. */
+/** Returns undefined for commands without a parameter list, and sometimes at random. */
 export function parameterList(
   name: string,
   cdb: Buffer,
@@ -74,8 +74,8 @@ function unmapList(prng: Prng, unit: LogicalUnit): Buffer {
 }
 
 /**
- * SPC-4 §6.16.3: key[8] action-key[8] obsolete[4] flags[1] zero[3]; few keys, so that they meet.
- * With SPEC_I_PT (flag 8) length[4] and TransportIDs follow.
+ * SPC-4 §6.16.3: key[8] action-key[8] obsolete[4] flags[1] zero[3]. With SPEC_I_PT (flag 8),
+ * length[4] and TransportIDs follow. Few distinct keys are used, so that they often match.
  */
 function reserveList(prng: Prng): Buffer {
   const list = Buffer.alloc(24);
@@ -101,7 +101,7 @@ function moveList(prng: Prng): Buffer {
   return Buffer.concat([list, id]);
 }
 
-/** Names as long as they may be, longer, and such as grow when they are folded to lower case. */
+/** A TransportID whose name may be at the length limit, over it, or grow when lowercased. */
 function transportId(prng: Prng): Buffer {
   const ends = [
     "other",
@@ -117,9 +117,7 @@ function transportId(prng: Prng): Buffer {
   );
 }
 
-/**
- * SPC-4 §6.4.3: a head of 16 bytes, one target descriptor (E4), one block-to-block segment (02).
- */
+/** SPC-4 §6.4.3: a 16-byte header, a target descriptor (E4) and a block-to-block segment (02). */
 function copyList(prng: Prng, unit: LogicalUnit): Buffer {
   const list = Buffer.alloc(16 + 32 + 28);
   list[0] = prng.between(0, 3);

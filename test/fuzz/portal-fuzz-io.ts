@@ -21,7 +21,7 @@ import { demand } from "./violation.ts";
 
 export interface PortalFuzzReport {
   readonly coverage: Coverage;
-  /** The longest delay of the event loop, clients included; it depends on the machine. */
+  /** The longest event loop delay, including the clients' work. It depends on the machine. */
   readonly lateMsMax: number;
   readonly violation: string | null;
 }
@@ -31,7 +31,7 @@ const wildBytes = 4 << 20;
 const concurrentMax = 24;
 const idleMsMax = 1_000;
 const halfOpenIdleMsMax = 200;
-/** Time limit for expected answers, even on a busy machine. */
+/** Timeout for expected responses, generous enough for a busy machine. */
 const patienceMs = 60_000;
 
 export async function fuzzPortal(seed: number, connections: number): Promise<PortalFuzzReport> {

@@ -19,15 +19,15 @@ import { legalOffers, strangeOffers } from "./text-source.ts";
 import { demand } from "./violation.ts";
 
 /**
- * One round: its own target, a well-behaved session, and many others that misbehave until that many
- * mutated PDUs were sent. The seed decides everything.
+ * One fuzz round: a fresh target, one well-behaved session, and many others that misbehave until
+ * the goal of mutated PDUs is reached. The seed determines everything.
  */
 
-/** The functions of the real event loop. */
+/** The round's interface to the real event loop. */
 export interface FuzzLoop {
   /** Resolves when everything that is ready has run. */
   turn(): Promise<void>;
-  /** Runs one piece of the target's work, and takes its time. */
+  /** Runs one piece of the target's work and measures its time. */
   timed(act: () => void): void;
 }
 
@@ -57,7 +57,7 @@ export class Round {
   readonly #innocent: Innocent;
   #turn = 0;
   #made = 0;
-  /** The log of the connection whose answer or state was wrong. */
+  /** The latest PDU headers of the connection on which a check failed. */
   transcript = "";
 
   constructor(seed: number, loop: FuzzLoop) {
@@ -128,7 +128,7 @@ export class Round {
     }
   }
 
-  /** One initiator does something. */
+  /** Lets one initiator take its next step. */
   #act(actor: Actor): void {
     const { link, behaviour, role } = actor;
     const { initiator, check } = link;
@@ -149,7 +149,9 @@ export class Round {
     this.#blame(actor, () => link.deliver(this.#loop.timed));
   }
 
-  /** Well-behaved initiators log out once everything was answered, and check that it was. */
+  /**
+   * Logs a well-behaved initiator out once all its requests are answered, which must be in time.
+   */
   #finish(actor: Actor): void {
     const { link } = actor;
     if (link.initiator.queue.length > 0) return;
@@ -197,7 +199,7 @@ export class Round {
     const wrong = { ...guardedAccount, secret: Buffer.from("guessed") };
     const initiator = new Initiator({
       prng: prng.fork(),
-      // Few names: second sessions of a nexus reinstate the first ones.
+      // Use few names, so that new sessions often reinstate old ones.
       initiatorName: guarded
         ? "iqn.2026-11.test:guarded"
         : `iqn.2026-11.test:hostile-${prng.between(0, 3)}`,
@@ -228,25 +230,25 @@ export class Round {
     this.coverage.connections += 1;
   }
 
-  /** Hostile initiators share a few addresses: guessing passwords slows down only those. */
+  /** Hostile initiators share a few addresses, so that login throttling affects only them. */
   #address(behaviour: Behaviour): { address: string; port: number } {
     const host = behaviour === "hostile" ? this.#prng.between(1, 8) : 200;
     return { address: `192.0.2.${host}`, port: 1024 + (this.#made % 60_000) };
   }
 
-  /** Minutes of silence: slow logins are closed, and silent sessions are pinged. */
+  /** Skips ahead in time, so that slow logins are closed and idle sessions are pinged. */
   #passTime(): void {
     const { clock } = this.#target;
     const most = Math.max(loginTimeoutMs, pingAfterIdleMs);
     clock.advance(this.#prng.between(1, most + 1000));
     for (const actor of this.#actors) {
-      // Connections that must survive have sent something in time.
+      // Well-behaved connections must survive, so they count as recently active.
       if (actor.behaviour !== "hostile") actor.link.connection.lastReceivedMs = clock.ms;
       else checkIdle(actor.link.connection, clock.ms);
     }
   }
 
-  /** All initiators leave, and the target must forget them. */
+  /** Disconnects all initiators, and checks that the target keeps no state for them. */
   async #end(): Promise<void> {
     for (let turns = 0; this.#actors.length > 0; turns += 1) {
       const [first] = this.#actors;
@@ -270,7 +272,7 @@ export class Round {
     }
   }
 
-  /** Ends the connection; after a while the socket simply disappears. */
+  /** Logs out or drops the connection. After 20 turns it is always dropped. */
   #endHostile({ link }: Actor, turns: number): void {
     const how = this.#prng.between(0, 3);
     link.readsSlowly = false;

@@ -2,16 +2,16 @@ import { TaskCheck } from "./task-check.ts";
 import { demand } from "./violation.ts";
 import { isImmediate, noTag, opcodeOf, requestOpcode, tagOf, type WirePdu } from "./wire.ts";
 
-/** The requests of a connection, read from its bytes: what may still be answered. */
+/** Tracks a connection's outstanding requests, parsed from its bytes, to validate responses. */
 
-/** Requests that carry a CmdSN unless they are immediate. */
+/** Requests that never consume a CmdSN. */
 const unnumbered: ReadonlySet<number> = new Set([
   requestOpcode.login,
   requestOpcode.dataOut,
   requestOpcode.snack,
 ]);
 
-/** Kinds that are answered once each, by task tag alone. */
+/** Kinds of request that get exactly one response, matched by task tag alone. */
 const simpleKinds = ["ping", "text", "management", "logout", "login"] as const;
 export type SimpleKind = (typeof simpleKinds)[number];
 
@@ -23,11 +23,11 @@ const kindOf: ReadonlyMap<number, SimpleKind> = new Map([
   [requestOpcode.login, "login"],
 ]);
 
-/** Requests of one kind and tag. Which of several an answer is meant for cannot be told. */
-interface Asked {
+/** Outstanding requests of one kind and tag. A response could belong to any of them. */
+interface Outstanding {
   readonly pdus: WirePdu[];
   answersLeft: number;
-  /** The command that an ABORT TASK is meant for, if that can be told. */
+  /** The command that an ABORT TASK refers to, if that is unambiguous. */
   aborts: TaskCheck | null;
 }
 
@@ -38,15 +38,15 @@ const dataDigestReason = 0x02;
 
 export class SentRequests {
   readonly tasks = new Map<number, TaskCheck>();
-  /** Requests that carry a CmdSN: ExpCmdSN can have moved no further than this. */
+  /** Number of requests that consume a CmdSN. ExpCmdSN cannot have advanced further. */
   numbered = 0;
-  readonly #open = new Map<SimpleKind, Map<number, Asked>>(
+  readonly #open = new Map<SimpleKind, Map<number, Outstanding>>(
     simpleKinds.map((kind) => [kind, new Map()]),
   );
-  /** Headers that may come back in a Reject, and how often. */
+  /** Headers that a Reject may echo, with the number of times each was sent. */
   readonly #headers = new Map<string, number>();
 
-  /** A PDU whose data came damaged: it is rejected, and discarded but for its place (§7.8). */
+  /** Records a PDU with a bad data digest, which the target rejects and discards (§7.8). */
   addDamaged(bhs: Buffer): void {
     this.#mayComeBack(bhs);
     if (opcodeOf(bhs) === requestOpcode.dataOut) this.#addDataOut(bhs);
@@ -62,7 +62,7 @@ export class SentRequests {
     this.#mayComeBack(bhs);
     const opcode = opcodeOf(bhs);
     if (!unnumbered.has(opcode) && !isImmediate(bhs)) this.numbered += 1;
-    // §11.6.1: what ABORT TASK names may count as received, though it never came.
+    // §11.6.1: ABORT TASK may make the target count a command as received that never arrived.
     if (opcode === requestOpcode.taskManagement) this.numbered += 1;
     if (opcode === requestOpcode.scsiCommand) this.#addCommand(bhs);
     else if (opcode === requestOpcode.dataOut) this.#addDataOut(bhs);
@@ -89,7 +89,7 @@ export class SentRequests {
     return only?.bhs.subarray(8, 16).equals(bhs.subarray(8, 16)) ? task! : null;
   }
 
-  /** §11.6.1: "function complete"; an aborted command is not answered any more. */
+  /** Handles a task management response. An aborted command gets no response (§11.6.1). */
   managed(tag: number, complete: boolean): void {
     const aborts = this.#open.get("management")!.get(tag)?.aborts ?? null;
     this.answered("management", tag);
@@ -126,7 +126,7 @@ export class SentRequests {
     return asked!.pdus;
   }
 
-  /** A command's answer is complete. */
+  /** Called when a command's response is complete. */
   taskAnswered(tag: number): void {
     if (this.tasks.get(tag)!.answersLeft === 0) this.tasks.delete(tag);
   }
@@ -151,7 +151,7 @@ export class SentRequests {
     }
   }
 
-  /** Commands and other requests that nothing has answered. */
+  /** Number of commands and other requests that are still unanswered. */
   get openCount(): number {
     let count = this.tasks.size;
     for (const byTag of this.#open.values()) count += byTag.size;

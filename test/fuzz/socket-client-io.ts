@@ -7,9 +7,9 @@ import { StreamFuzz } from "./stream-fuzz.ts";
 
 /** A fuzzing initiator on a real socket: it mutates what it sends and ends connections abruptly. */
 
-/** How often well-behaved clients look for more to do. */
+/** How often a well-behaved client checks for more requests to send. */
 const pauseMs = 5;
-/** How long the target may take to end its half of a connection. */
+/** How long the target may take to close its half of a connection. */
 const lingerMs = 1000;
 
 export interface SocketClientOptions {
@@ -21,7 +21,7 @@ export interface SocketClientOptions {
   readonly temper: number;
   /** Sends only the start of a login and keeps the connection open. */
   readonly halfOpen: boolean;
-  /** Called before each sending, to start the next exchange; false if there is none left. */
+  /** Called before each send to start the next exchange. Returns false if none is left. */
   readonly next: () => boolean;
   readonly violated: (error: unknown) => void;
   /** The socket is closed after this time without traffic. */
@@ -50,7 +50,7 @@ export class SocketClient {
         resolve();
       });
     });
-    // A reset is an ordinary end here: "close" follows.
+    // A reset is expected here, and is followed by "close".
     this.#socket.on("error", () => {});
     this.#socket.on("connect", () => this.#send());
     this.#socket.on("data", (chunk) => this.#receive(chunk));
@@ -74,7 +74,7 @@ export class SocketClient {
     this.wake();
   }
 
-  /** Continues to send in the next turn. */
+  /** Schedules more sending for the next turn of the event loop. */
   wake(): void {
     if (this.#isDue || this.#isOver) return;
     this.#isDue = true;
@@ -116,7 +116,7 @@ export class SocketClient {
     }, pauseMs);
   }
 
-  /** One of the ways in which connections end. */
+  /** Closes the connection: gracefully or, for a hostile client, also abruptly or with a reset. */
   end(): void {
     const { prng, temper } = this.#options;
     const how = temper === 0 ? 0 : prng.between(0, 2);

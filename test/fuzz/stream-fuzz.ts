@@ -7,7 +7,7 @@ import { type Digests, type WirePdu, wireBytes } from "./wire.ts";
 export interface Sent {
   readonly chunks: Buffer[];
   readonly headers: Buffer[];
-  /** PDUs that were changed, doubled, left out, moved or cut. */
+  /** Number of PDUs that were changed, duplicated, dropped, reordered or truncated. */
   readonly mutated: number;
 }
 
@@ -20,7 +20,7 @@ export class StreamFuzz {
   readonly #prng: Prng;
   /** The chance that a PDU is mutated. */
   readonly #temper: number;
-  /** Earlier PDUs, to repeat and to take parts from. */
+  /** Earlier PDUs, for replaying and splicing. */
   readonly #kept: WirePdu[] = [];
 
   constructor(prng: Prng, temper: number) {
@@ -28,7 +28,7 @@ export class StreamFuzz {
     this.#temper = temper;
   }
 
-  /** Takes some PDUs off the queue. */
+  /** Takes some PDUs off the queue and returns them as bytes, possibly mutated. */
   next(queue: WirePdu[], digests: Digests, login: boolean): Sent {
     const prng = this.#prng;
     const taken = queue.splice(0, login ? 1 : prng.pick([1, 1, 2, 4, 16]));
@@ -73,7 +73,7 @@ export class StreamFuzz {
     return { bhs: changed.bhs, bytes };
   }
 
-  /** Doubles, swaps, drops and repeats whole PDUs; returns how many. */
+  /** Sometimes duplicates, drops, reorders or replays one PDU. Returns the number of mutations. */
   #reorder(taken: WirePdu[], temper: number): number {
     const prng = this.#prng;
     if (taken.length === 0 || !prng.chance(temper * 0.4)) return 0;
@@ -95,7 +95,7 @@ export class StreamFuzz {
     }
   }
 
-  /** Cuts the stream anywhere; each chunk is a buffer of its own, as from a socket. */
+  /** Splits the stream at random offsets. Each chunk is a separate buffer, as from a socket. */
   #split(bytes: Buffer): Buffer[] {
     if (bytes.length === 0) return [];
     const prng = this.#prng;

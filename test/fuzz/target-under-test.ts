@@ -19,8 +19,8 @@ import { FuzzVolume } from "./fuzz-volume.ts";
 import { demand } from "./violation.ts";
 
 /**
- * The fuzzed target and its volumes: all initiators use `wild`, well-behaved ones use `calm`, and
- * only the innocent session uses `innocent`.
+ * The fuzzed target and its volumes. Hostile initiators use `wild`, well-behaved ones use `calm`,
+ * and only the session that verifies its data (innocent.ts) uses `innocent`.
  */
 
 const volumeBytes = { wild: 64 << 20, calm: 64 << 20, innocent: 1 << 20 } as const;
@@ -32,7 +32,7 @@ export interface TargetUnderTest {
   readonly clock: ManualClock;
   readonly authority: TestAuthority;
   readonly volumes: ReadonlyMap<VolumeRole, FuzzVolume>;
-  /** The logical units that initiators assume, so that their commands fit. */
+  /** The initiators' model of each logical unit, used to generate valid commands. */
   readonly imagined: ReadonlyMap<VolumeRole, LogicalUnit>;
 }
 
@@ -106,7 +106,7 @@ export function checkBounds({ portalGroup }: TargetUnderTest): void {
   }
 }
 
-/** Checks that nothing is left of closed connections. */
+/** Whether the target has released all state of closed connections. */
 export function isAtRest({ portalGroup, volumes }: TargetUnderTest): boolean {
   const { sessions, nexuses, units, pendingChallenges: challenges } = portalGroup;
   const tables = sessions.size + nexuses.size + units.size + challenges.size;

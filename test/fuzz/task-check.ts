@@ -23,9 +23,8 @@ const statusCheckCondition = 0x02;
 const statuses = new Set([statusGood, statusCheckCondition, 0x08, 0x18, 0x28]);
 
 /**
- * The commands sent under one task tag that may still be answered. More than one when an
- * initiator used a tag again: which of them an answer belongs to cannot be told then, and only
- * what holds for any of them is demanded.
+ * The outstanding commands with one task tag. There are several if an initiator reused the tag. A
+ * response could then belong to any of them, so only the checks that hold for all are made.
  */
 export class TaskCheck {
   readonly candidates: CommandRecord[] = [];
@@ -42,7 +41,7 @@ export class TaskCheck {
     this.answersLeft += 1;
   }
 
-  /** A Reject has answered one of them. */
+  /** Called when a Reject has answered one of the commands. */
   reject(bhs: Buffer): void {
     const at = this.candidates.findLastIndex((task) => task.bhs.equals(bhs));
     demand(at >= 0, "Reject of a command that was not sent");
@@ -50,7 +49,7 @@ export class TaskCheck {
     this.answersLeft -= 1;
   }
 
-  /** The initiator has ended a sequence that an R2T asked for. */
+  /** Called when the initiator has sent the last Data-Out for an R2T. */
   sequenceSent(transferTag: number): void {
     this.#r2ts.delete(transferTag);
   }
@@ -140,7 +139,7 @@ export class TaskCheck {
     this.#restart();
   }
 
-  /** §11.4.5: what came and what did not come are what was expected. */
+  /** §11.4.5: the bytes transferred plus the residual must equal the expected length. */
   #residual(
     command: CommandRecord,
     said: { overflow: boolean; underflow: boolean; residual: number },
@@ -176,7 +175,7 @@ function checkSense(data: Buffer): void {
   demand(key !== 0 || code === 0x72 || sense[12] !== undefined, "sense without a key");
 }
 
-/** The check of an answer's task, which must be known. */
+/** Returns the check for a response's task, which must be outstanding. */
 export function taskOf(tasks: ReadonlyMap<number, TaskCheck>, pdu: WirePdu): TaskCheck {
   const task = tasks.get(tagOf(pdu.bhs));
   demand(task !== undefined, "an answer to a task that was not asked for, or answered twice");

@@ -1,8 +1,8 @@
 import { crc32c } from "../../iscsi/wire/crc32c.ts";
 
 /**
- * PDUs as the fuzzer sees them, with offsets of its own: what the target's codec gets wrong must
- * not be invisible here. Only the CRC is shared; it has test vectors of its own (RFC 7143 §13.1).
+ * The fuzzer's own PDU codec, so that it cannot share a bug with the target's. Only the CRC is
+ * shared, and that has its own test vectors (RFC 7143 §13.1).
  */
 
 export const headerBytes = 48;
@@ -11,9 +11,9 @@ export const noTag = 0xffff_ffff;
 
 export interface WirePdu {
   bhs: Buffer;
-  /** The additional header segments; TotalAHSLength may say something else after a mutation. */
+  /** The additional header segments. After a mutation, TotalAHSLength may disagree. */
   ahs: Buffer;
-  /** The data segment without padding; DataSegmentLength may say something else. */
+  /** The data segment without padding. After a mutation, DataSegmentLength may disagree. */
   data: Buffer;
 }
 
@@ -24,7 +24,7 @@ export interface Digests {
 
 export const noDigests: Digests = { header: false, data: false };
 
-/** The bytes that go out. `wrong` spoils one digest, if it is in use. */
+/** Encodes the PDU. `wrong` corrupts that digest, if it is in use. */
 export function wireBytes(pdu: WirePdu, digests: Digests, wrong: "header" | "data" | null): Buffer {
   const header = Buffer.concat([pdu.bhs, pdu.ahs]);
   const parts: Buffer[] = [header];
@@ -43,7 +43,7 @@ function digestOf(bytes: Buffer, wrong: boolean): Buffer {
   return digest;
 }
 
-/** What a header is called in the protocol's fields that nearly every PDU has. */
+/** Accessors for the header fields that nearly every PDU has. */
 export const opcodeOf = (bhs: Buffer): number => bhs[0]! & 0x3f;
 export const isImmediate = (bhs: Buffer): boolean => (bhs[0]! & 0x40) !== 0;
 export const tagOf = (bhs: Buffer): number => bhs.readUInt32BE(16);
@@ -78,18 +78,15 @@ export const answerOpcode = {
 export type WireEvent =
   | { type: "pdu"; pdu: WirePdu }
   | { type: "more" }
-  /**
-   * After any error but a wrong data digest, the stream cannot be read further; `bhs` is its last
-   * header.
-   */
+  /** Only after a bad data digest can the stream be read further. `bhs` is the last header. */
   | { type: "fault"; what: "header digest" | "data digest" | "too long" | "padding"; bhs: Buffer };
 
-/** Cuts a stream into PDUs, as simply as possible. */
+/** Splits a stream into PDUs, as simply as possible. */
 export class WireReader {
   digests: Digests = noDigests;
   dataBytesMax: number;
   readonly #ahsBytesMax: number;
-  /** Whether padding must be zero: what a target sends is held to it, what it gets is not. */
+  /** Whether padding must be zero. This is required of the target but not of initiators. */
   readonly #zeroPadding: boolean;
   #bytes: Buffer = Buffer.alloc(0);
 
@@ -128,7 +125,7 @@ export class WireReader {
     const end = paddedEnd + (digested ? digestBytes : 0);
     if (bytes.length < end) return { type: "more" };
     if (digested && !digestFits(bytes, dataStart, paddedEnd)) {
-      // The start of the next PDU is known all the same (RFC 7143 §7.8).
+      // The start of the next PDU is still known (RFC 7143 §7.8).
       this.#bytes = bytes.subarray(end);
       return { type: "fault", what: "data digest", bhs };
     }

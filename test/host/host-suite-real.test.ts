@@ -72,7 +72,7 @@ test("real: host.crash ends the process at once, and what it wrote is still ther
   await rm(folder, { recursive: true });
 });
 
-test("real: batches that another thread writes leave nothing in a brick's memory", async (t) => {
+test("real: batches written by the worker thread do not leak memory", async (t) => {
   const folder = await mkdtemp(path.join(tmpdir(), "endisk-kv-"));
   t.after(() => rm(folder, { recursive: true }));
   const from = (file: string) => JSON.stringify(new URL(file, import.meta.url));
@@ -146,8 +146,8 @@ const openPair = async (encrypt: boolean) => {
 examineNetwork("real, encrypted", () => openPair(true));
 examineNetwork("real, not encrypted", () => openPair(false));
 
-describe("real: network among strangers", () => {
-  /** Two bricks and the messages they received; the second may belong to another cluster. */
+describe("real: network with untrusted peers", () => {
+  /** Opens two bricks and collects their messages. The second may belong to another cluster. */
   async function meet(options: Parameters<typeof openBrick>[1]) {
     const a = await openBrick(1);
     const b = await openBrick(2, options);
@@ -193,7 +193,7 @@ describe("real: network among strangers", () => {
     });
   }
 
-  test("junk gets a refusal and a closed socket, and harms nobody", async () => {
+  test("random bytes get a refusal and a closed socket, and the brick keeps working", async () => {
     const { a, b, arrivals, close } = await meet({});
     const prng = new Prng(5);
     for (const length of [96, 97, 5000, 200_000]) {
@@ -209,7 +209,7 @@ describe("real: network among strangers", () => {
     await close();
   });
 
-  test("silent connections are closed at the deadline, and too many are refused", async () => {
+  test("connections that send nothing time out, and those over the limit are refused", async () => {
     const a = await openBrick(1);
     const silent = Array.from({ length: strangersMax + 10 }, () => provoke(a, Buffer.alloc(0)));
     const answers = await Promise.all(silent);

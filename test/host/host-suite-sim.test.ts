@@ -47,7 +47,7 @@ describe("simulated: a power cut", () => {
     return { world, disk: world.host(1).disk };
   }
 
-  test("keeps what was synced, and of the rest each sector old or new", async () => {
+  test("keeps synced data, and leaves each unsynced sector either old or new", async () => {
     const seen = new Set<string>();
     for (let seed = 1; seed <= 40; seed += 1) {
       const sectors = 16;
@@ -76,7 +76,7 @@ describe("simulated: a power cut", () => {
     assert.ok(seen.has("1".repeat(16)) && seen.size > 10, "power cuts must differ");
   });
 
-  test("never touches a synced file, whatever happened after to others", async () => {
+  test("never changes a synced file, despite later writes to other files", async () => {
     for (let seed = 1; seed <= 20; seed += 1) {
       const content = new Prng(seed).fill(Buffer.alloc(70 * KiB));
       const { world, disk } = await cut(seed, async (disk) => {
@@ -95,7 +95,7 @@ describe("simulated: a power cut", () => {
     }
   });
 
-  test("may lose names that no syncFolder made durable, and only those", async () => {
+  test("may undo creates and renames only if their folder was not synced", async () => {
     const found = new Set<string>();
     for (let seed = 1; seed <= 40; seed += 1) {
       const { world, disk } = await cut(seed, async (disk) => {
@@ -109,7 +109,7 @@ describe("simulated: a power cut", () => {
     assert.deepEqual([...found].sort(), ["late new", "new", "old"]);
   });
 
-  test("keeps key-value batches whole and in order, the synced ones always", async () => {
+  test("loses only whole key-value batches, newest first, and never a synced one", async () => {
     const found = new Set<number>();
     for (let seed = 1; seed <= 40; seed += 1) {
       const key = (number: number) => Buffer.from([number]);
@@ -133,7 +133,7 @@ describe("simulated: a power cut", () => {
     assert.ok(found.size >= 5 && found.has(4));
   });
 
-  test("a crash ends all work of that boot and none of other bricks", async () => {
+  test("cancels the crashed brick's timers, I/O and messages, but no other brick's", async () => {
     const world = new SimWorld(3);
     const host = world.host(1);
     const other = world.host(2);
@@ -155,7 +155,7 @@ describe("simulated: a power cut", () => {
   });
 });
 
-describe("simulated: faults by dials", () => {
+describe("simulated: injected faults", () => {
   test("failing reads, writes, syncs and a full disk are DiskErrors", async () => {
     const world = new SimWorld(4);
     const { disk } = world.host(1);
@@ -181,7 +181,7 @@ describe("simulated: faults by dials", () => {
     assert.equal(bytes.filter((byte) => byte !== 0).length, 1);
   });
 
-  test("after a sync that failed, no later sync saves what it should have", async () => {
+  test("data whose sync failed is not made durable by a later sync", async () => {
     let lost = 0;
     for (let seed = 1; seed <= 30; seed += 1) {
       const world = new SimWorld(seed);
@@ -203,7 +203,7 @@ describe("simulated: faults by dials", () => {
     assert.ok(lost > 0);
   });
 
-  test("partitions, clogs, loss, duplicates and reordering", async () => {
+  test("links can be partitioned or clogged, and lose, duplicate or reorder messages", async () => {
     const world = new SimWorld(5);
     const [a, b] = [world.host(1), world.host(2)];
     const got: number[] = [];
@@ -234,7 +234,7 @@ describe("simulated: faults by dials", () => {
     );
   });
 
-  test("a frozen brick catches up late, and clocks may drift", async () => {
+  test("a frozen brick runs its timers late, and clocks can drift", async () => {
     const world = new SimWorld(6);
     const host = world.host(1);
     const ran: number[] = [];
@@ -249,7 +249,7 @@ describe("simulated: faults by dials", () => {
     assert.equal(host.clock.nowMs() - before, 200);
   });
 
-  test("host.crash stops that brick alone, and a bug ends the run", async () => {
+  test("host.crash stops only that brick, but an uncaught error fails the run", async () => {
     const world = new SimWorld(7);
     const host = world.host(1);
     const other = world.host(2);
@@ -308,14 +308,14 @@ describe("simulated: determinism", () => {
     return { hash: world.traceHash, events: world.clock.eventCount };
   }
 
-  test("the same seed gives the same history, another seed another", async () => {
+  test("the trace hash is the same for one seed and differs between seeds", async () => {
     const first = await story(1);
     assert.equal(first.events, 5000);
     assert.deepEqual(await story(1), first);
     assert.notEqual((await story(2)).hash, first.hash);
   });
 
-  test("speed, printed only", async (context) => {
+  test("prints the simulator's speed in events per second", async (context) => {
     const world = new SimWorld(1);
     const { clock, prng } = world.host(1);
     const tick = async () => {

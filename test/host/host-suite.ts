@@ -13,7 +13,7 @@ import { Prng } from "../../brick/host/prng.ts";
 import { giveBack } from "../../brick/memory/lent-memory.ts";
 import { KiB, MiB } from "../../brick/sizes.ts";
 
-/** One test suite for the real and the simulated machine: what the code above may rely on. */
+/** One test suite for both the real and the simulated host: the contract that bricks rely on. */
 
 export interface DiskRig {
   disk: Disk;
@@ -26,7 +26,7 @@ export interface NetworkRig {
   /** Bricks 1 and 2, which know each other. */
   a: Network;
   b: Network;
-  /** Lets time pass until it holds, or fails. */
+  /** Lets time pass until the condition holds. Fails after a timeout. */
   until(holds: () => boolean): Promise<void>;
   /** Ends brick 2's process and starts it again, under the next boot number. */
   restartB(): Promise<Network>;
@@ -127,7 +127,7 @@ export function examineDisk(
       await file.close();
     });
 
-    examine("names: list, rename over, remove", async (disk) => {
+    examine("files can be listed, renamed over others and removed", async (disk) => {
       assert.deepEqual(await disk.list("nowhere"), []);
       for (const path of ["d/b", "d/a", "d/e/c"]) {
         const file = await disk.open(path, { create: true });
@@ -168,7 +168,7 @@ export function examineDisk(
       value: Buffer.from(value),
     });
 
-    examine("get, getMany, remove, empty values", async (disk) => {
+    examine("get and getMany see puts, removals and empty values", async (disk) => {
       const kv = await disk.openKv("index");
       kv.write([put("a", "1"), put("b", ""), put("c", "3")], { sync: false });
       kv.write([{ key: Buffer.from("a"), value: null }, put("d", "4"), put("d", "5")], {
@@ -204,7 +204,7 @@ export function examineDisk(
       await kv.close();
     });
 
-    examine("a slow read returns the state of a single moment", async (disk) => {
+    examine("asynchronous reads see a consistent snapshot", async (disk) => {
       const kv = await disk.openKv("index");
       const names = Array.from({ length: 3000 }, (_, at) => `k${String(at).padStart(5, "0")}`);
       kv.write(
@@ -461,7 +461,7 @@ export function examineNetwork(name: string, open: () => Promise<NetworkRig>): v
       await until(() => atB.length === bodies.length);
       for (const [at, { message }] of atB.entries()) {
         assert.ok(message.body[0]!.equals(sent[at]!));
-        // Long bodies are lent: once released they are empty, and no other body is.
+        // Long bodies are pooled: releasing one empties its buffer and leaves the others intact.
         message.release!();
         assert.equal(message.body[0]!.length, 0);
       }
@@ -510,7 +510,7 @@ export function examineNetwork(name: string, open: () => Promise<NetworkRig>): v
       rig.a.send(2, messageOf(1, 2));
       await rig.until(() => atB.length === 1);
       assert.equal(atB[0]!.message.request, 2);
-      // After a start it is unknown until it has called again.
+      // After a restart, the brick is unknown until it has sent a message again.
       const arrivedAtA = atA.length;
       const b = await rig.restartB();
       const next = collect(b);

@@ -17,13 +17,13 @@ import {
 } from "../exchanges/two-portals.ts";
 
 /**
- * CHAP over real connections, with an initiator of our own: what newer versions of libiscsi's suite
- * test (its algorithms, offers that make no sense), and what RFC 7143 §9.2.1 forbids.
+ * CHAP over real connections, with our own initiator. Covers what newer versions of libiscsi's
+ * suite test (algorithms and invalid offers), and what RFC 7143 §9.2.1 forbids.
  */
 
 const secret = "a secret of 22 letters";
 
-/** The numbers as an account lists them, strongest first. */
+/** CHAP_A algorithm numbers, strongest first, as an account lists them. */
 const strongestFirst: readonly ChapNumber[] = [8, 7, 6, 5];
 
 function chap(options: Partial<{ algorithms: readonly number[]; mutual: boolean }> = {}): Proof {
@@ -92,13 +92,13 @@ test("CHAP refuses algorithms that are unknown or not allowed", async (context) 
 test("CHAP cannot be bypassed", async (context) => {
   const { authority, initiator } = await openTwoPortals(context);
   authority.proofs.set(host, chap());
-  // Straight to the operational stage.
+  // Skip the security stage.
   assert.equal(await logIn(initiator(), normal), status.authenticationFailed);
-  // No method but None.
+  // Offer no method but None.
   const security = { currentStage: 0, nextStage: 1 };
   const none = await initiator().login({ ...security, keys: [...normal, ["AuthMethod", "None"]] });
   assert.equal(none.status, status.authenticationFailed);
-  // Leaving the security stage before the proof.
+  // Leave the security stage before authenticating.
   const early = initiator();
   const first = await early.login({ ...security, keys: [...normal, ["AuthMethod", "None,CHAP"]] });
   assert.deepEqual([first.status, first.transits], [status.success, false]);
@@ -119,16 +119,16 @@ test("CHAP does not reveal which initiators have accounts", async (context) => {
   authority.proofOfOthers = { method: "chap", account: null };
   const names = [["InitiatorName", "iqn.2026-11.test:nobody"], ...normal.slice(1)] as const;
   const stranger = await loginWithChap(initiator(), { ...proper, names, algorithms: "8,7,6,5" });
-  const friend = await loginWithChap(initiator(), {
+  const known = await loginWithChap(initiator(), {
     ...proper,
     secret: "wrong",
     algorithms: "8,7,6,5",
   });
   assert.equal(stranger.status, status.authenticationFailed);
-  assert.equal(friend.status, stranger.status);
-  assert.equal(friend.algorithm, stranger.algorithm);
-  assert.equal(friend.challenge.length, stranger.challenge.length);
-  assert.notEqual(friend.challenge, stranger.challenge);
+  assert.equal(known.status, stranger.status);
+  assert.equal(known.algorithm, stranger.algorithm);
+  assert.equal(known.challenge.length, stranger.challenge.length);
+  assert.notEqual(known.challenge, stranger.challenge);
 });
 
 test("mutual CHAP: the target never answers its own challenge", async (context) => {
@@ -140,12 +140,12 @@ test("mutual CHAP: the target never answers its own challenge", async (context) 
     const outcome = await loginWithChap(initiator(), login);
     assert.deepEqual([outcome.status, outcome.targetProven], [status.success, true]);
   }
-  // RFC 7143 §9.2.1: its own challenge coming back ends the login.
+  // RFC 7143 §9.2.1: the login fails if the target gets its own challenge back.
   const reflected = await loginWithChap(initiator(), { ...proper, reflects: true });
   assert.notEqual(reflected.status, status.success);
 });
 
-test("CHAP_R in hex of either case and in base64", async (context) => {
+test("CHAP_R is accepted in hex of either case and in base64", async (context) => {
   const { authority, initiator } = await openTwoPortals(context);
   authority.proofs.set(host, chap());
   for (const encoding of ["hex", "HEX", "base64"] as const) {

@@ -2,25 +2,24 @@ import { execFileSync } from "node:child_process";
 import { runTool } from "../../tools/harness/run-tool-io.ts";
 
 /**
- * libiscsi's test suite for SCSI targets, `iscsi-test-cu`: the names of its tests, and one test in
- * a process of its own, so that what one leaves behind (a reservation, a hung session of the
- * suite) cannot affect another.
+ * Lists and runs the tests of `iscsi-test-cu`, libiscsi's suite for SCSI targets. Each test runs in
+ * its own process, so that its leftovers (a reservation, a hung session) cannot affect another.
  */
 
 const examiner = "iscsi-test-cu";
-/** The suite waits forever for an answer. On a busy machine some tests take a minute. */
+/** The suite has no timeout of its own. On a busy machine some tests take a minute. */
 const testMsMax = 240_000;
 
 export type Verdict =
   | { result: "passed" }
-  /** The suite's own output. */
+  /** `reason` is the suite's own message. */
   | { result: "skipped"; reason: string }
   | { result: "failed"; output: string };
 
 /** Total, ran, passed, failed. */
 const summaryPattern = /^ +tests +(\d+) +(\d+) +(\d+) +(\d+)/m;
 
-/** "Family.Test", as in "Read10.Simple", in the suite's order. Its groups repeat some. */
+/** The suite's test names in order, such as "Read10.Simple". Only the ALL group is listed. */
 export function testNames(): string[] {
   const listed = execFileSync(examiner, ["--list"], { encoding: "utf8" });
   return [...listed.matchAll(/^ALL\.([^.\s]+\.[^.\s]+)$/gm)].map(([, name]) => name!);

@@ -16,7 +16,7 @@ export interface Wire {
   close(): void;
 }
 
-/** For one session without digests. */
+/** Starts the proxy. It supports one session without digests. */
 export async function openWire(portal: string): Promise<Wire> {
   const [host, port] = portal.split(":");
   const pdus: WirePdu[] = [];

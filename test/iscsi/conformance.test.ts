@@ -39,25 +39,22 @@ const skips: Readonly<Record<string, string>> = {
   "Sanitize.Reset": overwrite,
 };
 
-/** Tests that are wrong, with the assertions that fail. docs/conformance.md explains them. */
+/** Tests that have bugs, with the assertions that fail. docs/conformance.md explains them. */
 const examinerErrs: Readonly<Record<string, readonly string[]>> = {
   // A test below shows this on the wire.
   "iSCSITMF.LUNResetSimpleAsync": ["test_async_lu_reset_simple.c:157"],
 };
 
-/**
- * Writes zeros into 256 blocks and then expects them in 257. It passes only if block 257 happens to
- * be zero, so it has a unit of its own.
- */
+/** This test zeroes 256 blocks but expects 257 zeroed blocks, so it gets an unwritten unit. */
 const wantsUnwritten = "MultipathIO.CompareAndWrite";
 const unwrittenVolume = "unwritten";
 
-/** Tests run in parallel lanes, each with a unit of its own. The last lane's is encrypted. */
+/** Tests run in parallel lanes, each with its own unit. The last lane's unit is encrypted. */
 const lanes = ["lane1", "lane2", "lane3"];
 const encryptedLane = lanes.at(-1)!;
 /**
- * Tests for the encrypted unit: CRYPTOGRAPHIC ERASE needs one, the others do more than read and
- * write.
+ * Families that run on the encrypted unit. CRYPTOGRAPHIC ERASE needs it, and the others do more
+ * than plain reads and writes.
  */
 const encryptedFamilies = [
   "Sanitize",
@@ -71,7 +68,7 @@ const onEncrypted = (name: string) =>
 /** RFC 7143 §11.2.1.2, §11.5.1. */
 const opcode = { taskManagementRequest: 0x02, logoutRequest: 0x06 } as const;
 const logicalUnitReset = 5;
-/** Debian's libiscsi 1.19; newer ones know more. */
+/** The number of tests in Debian's libiscsi 1.19. Newer versions have more. */
 const namesMin = 230;
 
 const plainLanes = lanes.filter((volume) => volume !== encryptedLane);
@@ -107,7 +104,7 @@ function* chain<T>(first: Iterable<T>, shared: IterableIterator<T>): Generator<T
   for (let next = shared.next(); next.done !== true; next = shared.next()) yield next.value;
 }
 
-test("libiscsi has all tests that the tables name", () => {
+test("every test named in the skip and failure tables exists in libiscsi", () => {
   assert.ok(names.length >= namesMin, `${names.length} tests`);
   const named = [...Object.keys(skips), ...Object.keys(examinerErrs), wantsUnwritten];
   assert.deepEqual(
@@ -141,7 +138,7 @@ function expectedResult(name: string): Verdict["result"] {
   return examinerErrs[name] === undefined ? "passed" : "failed";
 }
 
-/** The numbers of the assertions that failed. */
+/** Whether the output has failed assertions, and only the expected ones. */
 function onlyFails(output: string, assertions: readonly string[]): boolean {
   const failed = [...output.matchAll(/^ +\d+\. (\S+\.c:\d+) /gm)].map(([, at]) => at!);
   return failed.length > 0 && failed.every((at) => assertions.includes(at));
@@ -153,9 +150,9 @@ test("a unit that is not encrypted has no CRYPTOGRAPHIC ERASE", async () => {
 });
 
 /**
- * The test expects the answer to its LOGICAL UNIT RESET immediately after it has put
- * the request into its queue, and logs out. Request and logout are sent together, so the test has
- * failed before the target sees either.
+ * libiscsi's test expects the response to its LOGICAL UNIT RESET immediately after queueing the
+ * request, and logs out. Request and logout are sent together, so the test has failed before the
+ * target sees either.
  */
 test("LUNResetSimpleAsync fails before its request reaches the target", async (context) => {
   const wire = await openWire(cluster.portal(1));

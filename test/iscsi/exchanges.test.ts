@@ -5,7 +5,7 @@ import { openMemoryScene } from "../exchanges/scene.ts";
 import { storiesOver } from "../exchanges/stories.ts";
 import { parseStory } from "../exchanges/story.ts";
 
-/** Plays the stories of test/exchanges/ against portals over a disk in memory. */
+/** Replays the scripted exchanges of test/exchanges/ against portals with an in-memory disk. */
 
 for (const { file, story } of storiesOver("memory")) {
   test(`${file}: ${story.title}`, async (context) => {
@@ -15,7 +15,7 @@ for (const { file, story } of storiesOver("memory")) {
   });
 }
 
-/** A story that passes, to which tests add a line that fails. */
+/** A script that passes. The tests below append lines that must fail. */
 const beginning = `title a beginning
 over memory
 volume disk 64MiB
@@ -30,7 +30,7 @@ scsi TEST UNIT READY: 00*6
 
 const inquiry = "scsi INQUIRY: 12 00 00 00 24 00 in 36\n  good\n";
 
-/** Every kind of check must notice a wrong answer. */
+/** For each kind of check, lines that must fail and the expected error. */
 const wrong: readonly (readonly [added: string, message: RegExp])[] = [
   ["scsi INQUIRY: 12 00 00 00 24 00 in 36\n  conflict\n", /line 11: .*\n.*status 0x0/s],
   ["scsi TEST UNIT READY: 00*6\n  sense 6/29/00\n", /line 11:.*status 0x0/s],
@@ -52,7 +52,7 @@ const wrong: readonly (readonly [added: string, message: RegExp])[] = [
   ["as nobody\n", /nobody is called nobody/],
 ];
 
-test("a target that answers otherwise fails the story, which names the line", async () => {
+test("an unexpected response fails a script, and the error names the line", async () => {
   for (const [added, message] of wrong) {
     const story = parseStory(beginning + added);
     const scene = await openMemoryScene(story);
@@ -64,7 +64,7 @@ test("a target that answers otherwise fails the story, which names the line", as
   }
 });
 
-test("an unknown line in a story is refused", () => {
+test("a script with a malformed line is rejected", () => {
   const lines = ["jump", "scsi x: 00*6", "scsi x: 00*6\n  good\n  busy", "  good"];
   lines.push(
     "scsi x: zz\n  good",

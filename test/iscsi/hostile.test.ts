@@ -2,11 +2,11 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { fuzzPortal } from "../fuzz/portal-fuzz-io.ts";
 
-/** A share of `npm run fuzz -- --connections 20000`: mutated streams, half-open ones, resets. */
+/** A short `npm run fuzz -- --connections`: mutated streams, half-open connections and resets. */
 
 const connections = 800;
 for (const seed of [1, Math.floor(Math.random() * 2 ** 31)]) {
-  test(`${connections} hostile connections harm nobody else, seed ${seed}`, async () => {
+  test(`${connections} hostile connections do not affect a good session, seed ${seed}`, async () => {
     const { violation, coverage } = await fuzzPortal(seed, connections);
     assert.equal(violation, null);
     assert(coverage.logins > connections / 10, `${coverage.logins} logins`);

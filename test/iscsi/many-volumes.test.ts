@@ -6,7 +6,7 @@ import { TestAuthority } from "../../iscsi/testing/authority.ts";
 import { MemoryVolume, memoryDirectory } from "../../iscsi/testing/memory-volume.ts";
 import { Initiator } from "../../tools/harness/load/initiator-io.ts";
 
-/** Like a hypervisor: a session for each of hundreds of volumes, all begun at once. */
+/** Opens a portal with many volumes. A hypervisor logs in to hundreds of them at once. */
 
 async function open(context: TestContext, options: { count: number; sessions?: number }) {
   const volumes = Array.from({ length: options.count }, (_, at) => {
@@ -50,7 +50,7 @@ test("a host uses 600 volumes at one portal, and discovers them all", async (con
   const sessions = await Promise.all(targets.map((target) => connect(portal, target)));
   assert.equal(portal.sessions().length, targets.length);
   assert.deepEqual(await discover(portal), targets);
-  // Each can be used. The first command of a new session gets a unit attention.
+  // Every session works. The first command of a new session gets a unit attention.
   const ready = () => Promise.all(sessions.map((session) => session.command(Buffer.alloc(16), {})));
   await ready();
   assert.ok((await ready()).every(({ status }) => status === 0));

@@ -13,12 +13,12 @@ import {
 } from "../exchanges/two-portals.ts";
 
 /**
- * What newer versions of libiscsi's suite test and Debian's iscsi-test-cu 1.19 does not:
- * SendTargets, NOP, REPORT TARGET PORT GROUPS (CHAP: iscsi-chap.test.ts); and login redirection,
- * which neither tests. Over real connections, with an initiator of our own.
+ * Covers what newer versions of libiscsi's suite test and Debian's iscsi-test-cu 1.19 does not:
+ * SendTargets, NOP and REPORT TARGET PORT GROUPS (CHAP is in chap.test.ts). Also covers login
+ * redirection, which no version tests. Uses real connections and our own initiator.
  */
 
-test("SendTargets in a discovery session: all, one by name, an unknown one", async (context) => {
+test("SendTargets in a discovery session lists all targets, one by name, or none", async (context) => {
   const { authority, portals, initiator } = await openTwoPortals(context);
   const browsing = initiator();
   assert.equal(await logIn(browsing, discovery), status.success);
@@ -34,7 +34,7 @@ test("SendTargets in a discovery session: all, one by name, an unknown one", asy
     const found = await browsing.text([["SendTargets", name]]);
     assert.ok(!found.some(([key]) => key === "TargetName"), `${name}: ${found}`);
   }
-  // Targets that it may not use are not listed.
+  // Targets that the initiator may not use are not listed.
   authority.forbidden.add(other);
   assert.deepEqual(await browsing.text([["SendTargets", "All"]]), [
     ["TargetName", disk],
@@ -80,14 +80,12 @@ test("NOP-Out is echoed, with and without data, also while commands run", async 
   for (const text of ["nopping\0", "", "x", "0123456789".repeat(51)]) {
     assert.equal(String(await session.ping(Buffer.from(text))), text);
   }
-  // RFC 7143 §11.19: the echo is cut to what the initiator accepts in a PDU.
+  // RFC 7143 §11.19: the echo is truncated to the initiator's MaxRecvDataSegmentLength.
   const long = Buffer.alloc(4096, "long");
   assert.deepEqual(await session.ping(long), long.subarray(0, 512));
 });
 
-/**
- * REPORT TARGET PORT GROUPS: "group state port" of each group, and the descriptors as they came.
- */
+/** Sends REPORT TARGET PORT GROUPS. Returns the parsed groups and the raw descriptors. */
 async function portGroups(initiator: ScriptedInitiator, extended: boolean) {
   const cdb = Buffer.from(`a3${extended ? "2a" : "0a"}00000000000004000000`, "hex");
   const { status: answered, data } = await initiator.command({ cdb, readBytes: 1024 });
@@ -138,11 +136,11 @@ test("REPORT TARGET PORT GROUPS agrees with VPD 83 and the other portal", async 
   }
 });
 
-test("SET TARGET PORT GROUPS changes the report, and other hosts are told", async (context) => {
+test("SET TARGET PORT GROUPS changes the report, and notifies other sessions", async (context) => {
   const { initiator } = await openTwoPortals(context);
   const first = await enterReady(initiator(1));
   const second = await enterReady(initiator(2));
-  // A session that never asked is not told.
+  // Only a session that has requested the report gets the unit attention.
   await portGroups(second, false);
   // Group 2 active/optimized.
   const wish = Buffer.from("0000000000000002", "hex");
@@ -168,7 +166,7 @@ test("a draining brick redirects logins and asks sessions to log out", async (co
   const there = portals[1]!.address;
   authority.redirectTo = { address: there };
   authority.changed();
-  // RFC 7143 §11.9.1: event 1, the target wants a logout within so many seconds.
+  // RFC 7143 §11.9.1: event 1 means that the target requests a logout within a time limit.
   const message = await session.message();
   assert.equal(message[36], 1);
   assert.ok(message.readUInt16BE(42) > 0, "seconds to log out");
@@ -184,7 +182,7 @@ test("a draining brick redirects logins and asks sessions to log out", async (co
   // §13.8: an address to connect to, without the portal group tag.
   assert.equal(answer.keys.get("TargetAddress"), there);
   await turned.wire.closed();
-  // The same in the security stage, before authentication.
+  // The redirect also happens in the security stage, before authentication.
   const security = [...normal, ["AuthMethod", "CHAP,None"]] as const;
   const early = await initiator(1).login({ currentStage: 0, nextStage: 1, keys: security });
   assert.equal(early.status, status.movedTemporarily);

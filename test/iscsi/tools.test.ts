@@ -48,7 +48,7 @@ test("iscsi-ls finds the target and its disk", { skip: missing("iscsi-ls") }, as
   assert.match(stdout, /Lun:0 +Type:DIRECT_ACCESS/);
 });
 
-test("discovery names the address that was asked, in IPv4 and IPv6", async (context) => {
+test("discovery reports the address that the initiator connected to, IPv4 or IPv6", async (context) => {
   const directory = memoryDirectory([new MemoryVolume("disk", 64 << 20)]);
   const portal = await startPortal({
     listen: "[::]:0",
@@ -88,7 +88,7 @@ test("qemu-io reads what it wrote and discarded", { skip: missing("qemu-io") }, 
 });
 
 test(
-  "iscsi-inq proves itself, and has the target prove itself",
+  "iscsi-inq logs in with one-way and mutual CHAP, but not with wrong credentials",
   { skip: missing("iscsi-inq") },
   async (context) => {
     const directory = memoryDirectory([new MemoryVolume("disk", 64 << 20)]);

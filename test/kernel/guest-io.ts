@@ -3,7 +3,7 @@ import { createInterface } from "node:readline";
 import { fileURLToPath } from "node:url";
 import { runTool } from "../../tools/harness/run-tool-io.ts";
 
-/** A Linux guest under QEMU without acceleration, which plays scenarios of test/kernel/guest/. */
+/** A Linux guest under QEMU without acceleration, which runs scenarios from test/kernel/guest/. */
 
 const cacheFolder = fileURLToPath(new URL("../../.cache/kernel-guest", import.meta.url));
 const buildScript = fileURLToPath(new URL("build-guest.sh", import.meta.url));
@@ -11,7 +11,7 @@ const buildMsMax = 120_000;
 const linesMax = 400;
 
 export interface Guest {
-  /** Scenarios in their order, all in one boot. */
+  /** The scenarios to run, in order and in one boot. */
   scenarios: readonly string[];
   /** "HOST:PORT" of portals 1, 2, ... on this machine's loopback. */
   portals: readonly string[];
@@ -20,14 +20,14 @@ export interface Guest {
   /** Further settings of the scenarios, by name. */
   settings?: Readonly<Record<string, string>>;
   lastsMsMax: number;
-  /** Runs a request of the guest ("kill 2"). */
+  /** Handles a request from the guest, such as "kill 2". */
   asked?: (words: readonly string[]) => void;
 }
 
 export interface GuestRun {
-  /** Whether every step of every scenario held. */
+  /** Whether every step of every scenario passed. */
   done: boolean;
-  /** The names of the steps that held, with the guest's time. */
+  /** The names of the steps that passed, with the guest's timestamps. */
   steps: string[];
   /** The last lines of the console. */
   console: string;

@@ -26,7 +26,7 @@ function guestOf(cluster: RealCluster, scenarios: readonly string[]): Guest {
   return { scenarios, portals, targets, lastsMsMax };
 }
 
-/** One initiator may use the volume "locked", by CHAP; what the guest must know for it. */
+/** Restricts the volume "locked" to one initiator with CHAP. Returns the secrets for the guest. */
 async function lockVolume(cluster: RealCluster): Promise<Record<string, string>> {
   const known = "iqn.2026-11.endisk.test:known";
   const settings = { secret: "guest-secret-000", "target-secret": "disks-secret-000" };
@@ -47,14 +47,14 @@ describe("a cluster whose bricks are started again when they die", () => {
   before(() => cluster.start());
   after(() => cluster.dispose());
 
-  test("ext4 and XFS through three portals, and a disk behind CHAP", async (context) => {
+  test("ext4 and XFS work through three portals, and CHAP protects a volume", async (context) => {
     const settings = await lockVolume(cluster);
     // Refused logins come last, because the kernel logs them as errors.
     const guest = guestOf(cluster, ["portals", "access"]);
     assertDone(context, await runGuest({ ...guest, settings }));
   });
 
-  test("a file system in use while the brick of its portal dies", async (context) => {
+  test("a file system in use survives the crash of its portal's brick", async (context) => {
     const killed: number[] = [];
     const run = await runGuest({
       ...guestOf(cluster, ["brick-death"]),
@@ -74,7 +74,7 @@ describe("a database on two volumes, in use", () => {
   before(() => cluster.start());
   after(() => cluster.dispose());
 
-  test("snapshots of both open, also while a brick dies", async (context) => {
+  test("snapshots of both volumes are consistent, even if a brick crashes", async (context) => {
     const failures: unknown[] = [];
     const run = await runGuest({
       ...guestOf(cluster, ["snapshots"]),
@@ -90,7 +90,7 @@ describe("a database on two volumes, in use", () => {
   });
 });
 
-/** Takes a snapshot of both volumes and clones it. In every second round a brick dies before. */
+/** Takes a snapshot of both volumes and clones it. Every second round first kills a brick. */
 async function copyBoth(cluster: RealCluster, round: string): Promise<void> {
   if (Number(round) % 2 === 0) cluster.kill(1 + (Number(round) % 3));
   const name = `round-${round}`;
@@ -107,7 +107,7 @@ async function dropCopies(cluster: RealCluster, round: string): Promise<void> {
   await insist(cluster, "snapshot", "delete", `round-${round}`);
 }
 
-/** Repeats a command that no brick could carry out because another one had just died. */
+/** Runs an `endisk` command, and retries it while the cluster is unavailable after a crash. */
 async function insist(cluster: RealCluster, ...args: string[]): Promise<void> {
   for (let tries = 1; ; tries += 1) {
     try {
@@ -124,7 +124,7 @@ describe("a cluster whose bricks stay dead until they are started", () => {
   before(() => cluster.start());
   after(() => cluster.dispose());
 
-  test("dm-multipath goes on through the other portal", async (context) => {
+  test("dm-multipath fails over to the other portal", async (context) => {
     const done: string[] = [];
     const run = await runGuest({
       ...guestOf(cluster, ["multipath"]),

@@ -24,7 +24,7 @@ export const moduleMutants: readonly Mutant[] = [
       file: "brick/rescue/stopped-store.ts",
       text: "isLossy || lacksRecycled ||",
       instead: "isLossy ||",
-      scenario: "without its index, a brick whose log was recycled does not pass for complete",
+      scenario: "a rescue is reported as incomplete if the index is lost and the log was recycled",
     },
   ]),
   ...inFile("brick/store/store.test.ts", [
@@ -163,14 +163,14 @@ export const moduleMutants: readonly Mutant[] = [
       file: "control/raft/raft-log-replay.ts",
       text: "recordCount(pieces, batch) <= record.index)",
       instead: "false)",
-      scenario: "damage to Raft's files is always noticed and never yields wrong entries",
+      scenario: "damage to Raft's files is always detected and never yields wrong entries",
     },
     {
       name: "an index without some of its tables is opened",
       file: "brick/store/store-open.ts",
       text: "  if (numbers.length === last - first + 1 && (numbers[0] ?? 1) === first) return last;",
       instead: "  if (first > 0) return last;",
-      scenario: "an index that has lost tables between older and newer ones is refused",
+      scenario: "a store whose RocksDB manifest was truncated refuses to open",
     },
   ]),
   ...inFile("brick/volume/gateway/gateway-faults.test.ts", [
