@@ -8,7 +8,7 @@ import { addSnapshots } from "./snapshots/snapshots.ts";
 import { addColdStart } from "./start-up/cold-start.ts";
 import { addStartUp } from "./start-up/start-up.ts";
 
-/** `npm run bench`: everything that measures END on this machine. */
+/** `npm run bench`: the benchmarks that measure END on this machine. */
 
 const bench = new Command("bench").description("Measure END on this machine");
 addJobs(bench);

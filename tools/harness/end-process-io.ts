@@ -1,9 +1,9 @@
 import type { ChildProcess } from "node:child_process";
 
-/** How long a process may take to end by itself. */
+/** How long a process may take to exit before it is killed. */
 const patienceMs = 40_000;
 
-/** Signals the process and waits for its end. Resolves to the exit code, or null after a signal. */
+/** Signals the process and waits for its exit. Resolves to its exit code, or null if killed. */
 export function endProcess(child: ChildProcess, signal: NodeJS.Signals): Promise<number | null> {
   return new Promise((resolve) => {
     if (child.exitCode !== null || child.signalCode !== null) {

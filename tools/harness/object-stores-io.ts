@@ -22,7 +22,7 @@ export interface RunningStore {
   close(): Promise<void>;
 }
 
-/** Why the programs are not there; "": they are. */
+/** Installs the programs if needed. Returns the reason for a failure, or "" on success. */
 export function installStores(): string {
   if (existsSync(join(programs, "bin/weed")) && existsSync(join(programs, "bin/garage"))) return "";
   mkdirSync(join(programs, ".."), { recursive: true });
@@ -65,7 +65,7 @@ export async function startSeaweed(): Promise<RunningStore> {
     `-volume.port=${volume}`,
     `-filer.port=${filer}`,
     ...["master", "volume", "filer", "s3"].map((part, at) => `-${part}.port.grpc=${inner[at]}`),
-    // As many volumes as fit: it makes several for each bucket.
+    // No limit on the number of volumes, since SeaweedFS creates several for each bucket.
     "-volume.max=0",
     "-master.volumeSizeLimitMB=64",
     "-s3",
@@ -112,7 +112,7 @@ function runningStore(
   region: string,
 ): RunningStore {
   const close = async () => {
-    // Nobody needs its data any more, and a clean stop takes ten seconds.
+    // Kill it: its data is no longer needed, and a clean stop takes ten seconds.
     await endProcess(child, "SIGKILL");
     rmSync(folder, { recursive: true });
   };

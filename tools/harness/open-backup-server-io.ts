@@ -7,7 +7,7 @@ import { freePort } from "./free-port-io.ts";
 
 const endisk = fileURLToPath(new URL("../bin/endisk", import.meta.url));
 
-/** `endisk backup-server open` as a process, with 1 GiB. Resolves once it is open. */
+/** Starts `endisk backup-server open` with 1 GiB of space. Resolves once it is listening. */
 export async function openBackupServerProcess(
   name: string,
   folder: string,

@@ -33,7 +33,7 @@ const portRange = 10;
 /** Bricks with separate addresses, as on separate machines. */
 export interface Machines {
   host(number: number): string;
-  /** The words before a command line that run it on that machine. */
+  /** The command prefix that runs a program on that brick's machine. */
   command(number: number): readonly string[];
 }
 
@@ -45,14 +45,14 @@ export interface RealClusterOptions {
   capacity?: string;
   /** Memory budget of each brick. */
   memory?: string;
-  /** Absent: as `endisk up` does, which on loopback encrypts nothing. */
+  /** Defaults to the choice of `endisk up`, which does not encrypt on loopback. */
   peerEncryption?: "on" | "off";
   volumes?: readonly string[];
   /** Additional environment variables. */
   environment?: Readonly<Record<string, string>>;
   /** Where portals listen; outside loopback, initiators are denied by default. */
   portalHost?: string;
-  /** Absent: all bricks run on loopback. */
+  /** By default all bricks run on loopback. */
   machines?: Machines;
   /** The `endisk` of another build. */
   program?: string;
@@ -216,13 +216,13 @@ export class RealCluster {
     this.#spawnBrick(number, await this.#joiningArgs(number, through));
   }
 
-  /** Runs the same command for a brick that should fail, and returns how it ended. */
+  /** Starts a joining brick that is expected to fail, and returns its exit code and output. */
   async startRefusedBrick(number: number, through = 1): Promise<ToolResult> {
     const args = ["brick", ...(await this.#joiningArgs(number, through))];
     return runTool(this.#program, args, { env: this.#env() });
   }
 
-  /** Reuses the token of an earlier attempt. */
+  /** The arguments of a joining brick. The token of an earlier attempt is reused. */
   async #joiningArgs(number: number, through: number): Promise<string[]> {
     const tokenFile = join(this.folder, `token-${number}`);
     if (!existsSync(tokenFile)) writePrivateFile(tokenFile, await this.endisk("join-token"));
@@ -270,10 +270,10 @@ export class RealCluster {
     this.#spawnBrick(number, ["--data", this.brickFolder(number), ...options]);
   }
 
-  /** Starts a brick at its new addresses; `peers` are those of other bricks. */
+  /** Starts a brick at its new addresses. `peers` are the addresses of other bricks. */
   startAtNewAddresses(number: number, peers: readonly string[]): void {
-    const told = peers.flatMap((peer) => ["--peer", peer]);
-    this.#spawnBrick(number, [...this.#addressArgs(number), ...told]);
+    const peerArgs = peers.flatMap((peer) => ["--peer", peer]);
+    this.#spawnBrick(number, [...this.#addressArgs(number), ...peerArgs]);
   }
 
   #pidFile(number: number): string {
@@ -289,7 +289,7 @@ export class RealCluster {
     await this.waitFor(`brick ${number} gone`, waitMsMax, async () => !this.isRunning(number));
   }
 
-  /** null while no process runs. */
+  /** Null while the brick has no process. */
   pidOrNull(number: number): number | null {
     return readPid(this.#pidFile(number));
   }
@@ -401,7 +401,7 @@ export class RealCluster {
   }
 }
 
-/** A frozen brick accepts connections and answers nothing. */
+/** A request timeout, since a frozen brick accepts connections but never answers. */
 function answerInTime(): RequestInit {
   return { signal: AbortSignal.timeout(answerMsMax) };
 }

@@ -1,6 +1,6 @@
 import { type ChildProcess, spawn } from "node:child_process";
 
-/** Runs a program of another project and says what it printed. */
+/** Runs an external program and collects its output. */
 
 export interface ToolResult {
   code: number | null;
@@ -11,7 +11,7 @@ const outputBytesMax = 4 * 1024 * 1024;
 
 const running = new Set<ChildProcess>();
 
-/** Kills all running tools; their callers see them end. */
+/** Kills all running tools. Their `runTool` calls then resolve. */
 export function killTools(): void {
   for (const child of running) child.kill("SIGKILL");
 }

@@ -2,7 +2,7 @@ import { MiB } from "../../../brick/sizes.ts";
 import { table } from "../../endisk/command-line/table.ts";
 import { showFilm, startCluster, storeFilm, type Trial } from "./trial.ts";
 
-/** `npm run film`: shows a film of a minute twice, and kills two of five bricks each time. */
+/** `npm run film`: streams a one-minute film twice, and kills two of five bricks each time. */
 
 const film = { filmBytes: 30 * MiB, bytesPerSecond: 4_000_000 / 8 };
 const trials: readonly (Trial & { about: string })[] = [

@@ -4,7 +4,7 @@ import { Playback } from "./playback.ts";
 
 const film = { lengthMs: 10_000, bufferMs: 2_000, pieceMs: 250 };
 
-/** Plays the film; reads take no time, except that none ends between `from` and `until`. */
+/** Plays the film. Reads are instant, except that none completes between `from` and `until`. */
 function play(from: number, until: number): Playback {
   const playback = new Playback(film);
   for (let nowMs = 0; !playback.isOver; nowMs += 10) {
@@ -15,7 +15,7 @@ function play(from: number, until: number): Playback {
   return playback;
 }
 
-test("a film outlasts a pause of its buffer's length, and stalls in a longer one", () => {
+test("playback stalls only if an I/O pause is longer than its buffer", () => {
   assert.deepEqual(play(0, 0).stallsMs, []);
   assert.deepEqual(play(5_000, 6_700).stallsMs, []);
   const [stallMs, ...others] = play(5_000, 8_000).stallsMs;

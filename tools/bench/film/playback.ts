@@ -1,14 +1,14 @@
 export interface Film {
   readonly lengthMs: number;
-  /** How much of the film the player has loaded before it shows it. */
+  /** How much of the film the player loads before it starts to play. */
   readonly bufferMs: number;
   /** The film is read in whole pieces of this length. */
   readonly pieceMs: number;
 }
 
 /**
- * A film as its player shows it, in the film's own time. It begins once the buffer is full. When
- * the buffer is empty, the film stalls until it is full again.
+ * A model of a video player. Playback starts once the buffer is full. If the buffer runs empty,
+ * playback stalls until it is full again.
  */
 export class Playback {
   /** How long each stall has lasted, in ms. */
@@ -30,7 +30,7 @@ export class Playback {
     return this.#shownMs >= this.#film.lengthMs;
   }
 
-  /** The pieces that the buffer has space for. */
+  /** The number of pieces that fit into the buffer now. */
   get piecesWanted(): number {
     const { lengthMs, bufferMs, pieceMs } = this.#film;
     const left = Math.ceil((lengthMs - this.#loadedMs) / pieceMs);

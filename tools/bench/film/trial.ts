@@ -6,15 +6,15 @@ import { RealCluster, targetOf } from "../../harness/real-cluster-io.ts";
 import { Playback } from "./playback.ts";
 
 /**
- * vanDisk's trial: a film is shown from the disk while two of five bricks are killed. The player
- * reads over iSCSI, one command after the other, and logs in elsewhere when its portal is gone.
+ * The vanDisk experiment: a film is played from a volume while two of five bricks are killed. The
+ * player reads over iSCSI, one command at a time, and fails over when its portal dies.
  */
 
 const bricks = 5;
 const copies = 3;
 
 export interface Trial {
-  /** Whole MiB. */
+  /** A multiple of 1 MiB. */
   readonly filmBytes: number;
   readonly bytesPerSecond: number;
   readonly bufferMs: number;
@@ -30,12 +30,12 @@ export interface Shown {
 }
 
 const pieceBytes = 64 * KiB;
-/** One read brings at most this many. */
+/** Maximum number of pieces in one read. */
 const piecesMax = 8;
-/** Parts of the film that have been shown when the bricks are killed. */
+/** The playback positions at which the bricks are killed, as fractions of the film. */
 const killedAt = [1 / 6, 5 / 12];
 const tickMs = 10;
-/** When the player itself had to wait for the processor for longer, the film waits as well. */
+/** Caps one tick, so that a CPU stall of the player itself does not drain the buffer. */
 const tickMsMax = 50;
 const retryMs = 50;
 const goodStatus = 0;
@@ -48,7 +48,7 @@ function pieceOf(number: number): Buffer {
   return piece;
 }
 
-/** A session that logs in to the next brick whenever it is lost. */
+/** A session that fails over to the next brick whenever its connection is lost. */
 class Reader {
   readonly #cluster: RealCluster;
   #session: Initiator | null = null;
@@ -59,7 +59,7 @@ class Reader {
     this.#brick = brick;
   }
 
-  /** Repeats the command until it ends well. */
+  /** Retries the command until its status is GOOD. */
   async command(cdb: Buffer, transfer: { readBytes?: number; write?: Buffer }): Promise<Buffer> {
     for (;;) {
       const result = await this.#try(cdb, transfer);
@@ -105,7 +105,7 @@ export async function startCluster(): Promise<RealCluster> {
   }
 }
 
-/** Writes the film through the brick that serves it afterwards, and has a copy of all of it. */
+/** Writes the film through brick 1, which thereby becomes the volume's gateway. */
 export async function storeFilm(cluster: RealCluster, { filmBytes }: Trial): Promise<void> {
   const writer = new Reader(cluster, 1);
   for (let at = 0; at < filmBytes; at += MiB) {
@@ -121,7 +121,7 @@ async function servingBrick(cluster: RealCluster): Promise<number> {
   return (await cluster.callApi((client) => client.volumeShow("film"))).attachedBrick;
 }
 
-/** Shows the film and kills the bricks meanwhile. Throws at a wrong byte. */
+/** Plays the film while the bricks are killed. Throws if any byte is wrong. */
 export async function showFilm(cluster: RealCluster, trial: Trial): Promise<Shown> {
   const { filmBytes, bytesPerSecond, bufferMs } = trial;
   const film = {
@@ -167,7 +167,7 @@ export async function showFilm(cluster: RealCluster, trial: Trial): Promise<Show
   return { stallsMs: playback.stallsMs, longestReadMs, killed };
 }
 
-/** The player goes on at the next brick, so the last one does not serve it. */
+/** The player fails over to the next brick, so the second victim is the last brick instead. */
 function victimsOf(killed: "others" | "serving", serving: number): number[] {
   const others = Array.from({ length: bricks }, (_, at) => at + 1).filter(
     (brick) => brick !== serving,

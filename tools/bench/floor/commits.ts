@@ -6,7 +6,7 @@ import { KiB, MiB } from "../../../brick/sizes.ts";
  * log does, and reports the median times.
  */
 export interface CommitTimes {
-  /** Into space that was only allocated; null when the file system cannot do that. */
+  /** Time for a commit into preallocated space. Null if the file system cannot preallocate. */
   readonly preallocatedUs: number | null;
   readonly overwrittenUs: number;
 }

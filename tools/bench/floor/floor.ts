@@ -16,8 +16,8 @@ import { measureRawDisk } from "../jobs/raw-disk-io.ts";
 import type { CommitTimes } from "./commits.ts";
 
 /**
- * The least that a command can cost: its steps in Node.js and the kernel, with nothing of END
- * around them but its hash and its checksum.
+ * Measures a lower bound for the cost of a command: its steps in Node.js and the kernel, with no
+ * code of END except its hash and its checksum.
  */
 
 const echoPath = fileURLToPath(new URL("echo.ts", import.meta.url));
@@ -29,7 +29,7 @@ const roundTrips = 40_000;
 const durableWrites = 3000;
 const hashes = 20_000;
 const batchSizes = [1, 4, 32];
-/** What a log commits for one write of 4 KiB: with the headers, two pages. */
+/** A log commit for one 4 KiB write takes two pages, including headers. */
 const commitBytes = 8 * KiB;
 const commitFileBytes = 16 * MiB;
 const diskSeconds = 2;
@@ -94,7 +94,7 @@ async function measureCommits(): Promise<string[][]> {
   return rows;
 }
 
-/** CPU time of both processes for each request, when `batch` requests leave in one write. */
+/** CPU time of both processes per request, when `batch` requests are sent in one write. */
 async function measureRoundTrips(batch: number): Promise<number> {
   const { child, port } = await forkServer(echoPath, [requestBytes, answerBytes]);
   try {
@@ -127,9 +127,7 @@ async function measureRoundTrips(batch: number): Promise<number> {
   }
 }
 
-/**
- * CPU time for each 4 KiB when `batch` of them go into existing zeros with one write, as in a log.
- */
+/** CPU time per 4 KiB when `batch` blocks are written at once into a zero-filled log file. */
 function measureDurableWrites(batch: number): Promise<number> {
   return withTempFolder(async (folder) => {
     const { O_RDWR, O_CREAT, O_DSYNC } = fs.constants;
@@ -149,7 +147,7 @@ function measureDurableWrites(batch: number): Promise<number> {
   });
 }
 
-/** Microseconds until a write is answered by a process that has this many backups. */
+/** Latency in microseconds of a write to a process with this many backup replicas. */
 function timeReplicatedWrite(backups: 0 | 1): Promise<number> {
   return withTempFolder(async (folder) => {
     const children: ChildProcess[] = [];
@@ -184,7 +182,7 @@ async function timeDiskCommit(): Promise<number> {
   return 1e6 / iops;
 }
 
-/** Runs with the memory settings of a brick: a disk takes large pages in fewer pieces. */
+/** Uses a brick's memory settings, since huge pages reach the disk in fewer pieces. */
 async function timeCommits(folder: string, bytes: number): Promise<CommitTimes> {
   const env = { ...process.env, ...memoryRuntime(memoryBytesDefault).environment };
   const [times] = await once(fork(commitsPath, [folder, String(bytes)], { env }), "message");

@@ -4,13 +4,13 @@ import { KiB, MiB } from "../../../brick/sizes.ts";
 import { table } from "../../endisk/command-line/table.ts";
 
 /**
- * What it costs to move data from one brick to another, encrypted and not. Both take turns, so that
- * other load on the machine slows them alike.
+ * Measures the CPU cost of moving data between two bricks, with and without encryption. The two
+ * variants alternate, so that other load on the machine affects both equally.
  */
 
 const messageSizes = [4 * KiB, 64 * KiB, MiB];
 const inFlight = 8;
-/** Moved in one turn. */
+/** Bytes moved in one measurement. */
 const turnBytes = 64 * MiB;
 const messagesMax = 16_384;
 const turns = 6;
@@ -66,7 +66,7 @@ async function openPair(encrypt: boolean): Promise<Pair> {
       let [sent, open] = [0, 0];
       const sendNext = () => {
         for (; open < inFlight && sent < count; sent += 1, open += 1) {
-          // Like a chunk: its key proves it, so no checksum covers it.
+          // Sent like a chunk, which needs no checksum because its key verifies it.
           const message = { type: 1, request: 0, reply: false, boot: 1, body, sealedParts: 1 };
           sender.send(2, message);
         }

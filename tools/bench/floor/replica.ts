@@ -3,9 +3,9 @@ import net from "node:net";
 import { serveParent } from "./serve-parent.ts";
 
 /**
- * Forked by floor.ts: the least that a replicated disk can be. Writes each request durably into its
- * file of zeros while the process at `backupPort`, unless that is 0, does the same. Answers when
- * both have written. Takes one request at a time.
+ * Forked by floor.ts: a minimal replicated disk. It writes each request durably into a zero-filled
+ * file, while the process at `backupPort` (unless that is 0) does the same, and replies when both
+ * have written. It handles one request at a time.
  */
 const [path, requestBytes, answerBytes, pageBytes, backupPort] = process.argv.slice(2);
 const answer = Buffer.alloc(Number(answerBytes));
@@ -20,7 +20,7 @@ let at = 0;
 
 serveParent((socket) => {
   let missingBytes = Number(requestBytes);
-  /** Writes that this process or its backup has not finished. */
+  /** Writes that this process or its backup replica has not finished. */
   let pendingWrites = 0;
   const written = () => {
     pendingWrites -= 1;

@@ -13,7 +13,7 @@ interface FioSide {
   clat_ns: { max: number; percentile?: Record<string, number> };
 }
 
-/** A preparing job ends after a number of bytes, others after a time. */
+/** Timeout for a preparing job, which is bounded by bytes rather than by time. */
 const preparationMsMax = 3_600_000;
 const slackMs = 60_000;
 
@@ -25,7 +25,7 @@ export async function runFio(options: {
   spanBytes: number;
   /** Ignored by jobs that only prepare. */
   seconds: number;
-  /** Uses other random places than the measured run that follows. */
+  /** Makes the run use different random offsets from the measured run that follows. */
   warmsUp?: boolean;
 }): Promise<JobResult> {
   const { job, seconds } = options;
@@ -48,7 +48,7 @@ function complaints(said: string): string {
   return lines.join("\n").slice(-2000);
 }
 
-/** The common options first, then those of each session. */
+/** Builds fio's command line: the common options, then those of each session. */
 export function fioArguments(options: {
   urls: readonly string[];
   job: Job;

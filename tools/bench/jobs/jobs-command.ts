@@ -23,7 +23,7 @@ type Given = Record<string, string> & {
   tgt: boolean;
   ceph?: boolean;
   stages?: boolean;
-  /** Commander says `true` when the option has no value. */
+  /** Commander passes `true` when the option has no value. */
   plot?: string | true;
 };
 
@@ -79,7 +79,7 @@ export function addJobs(bench: Command): void {
     });
 }
 
-/** Three bricks that one volume fills by two thirds. */
+/** Three bricks, which one volume fills to two thirds. */
 const steadyDefaults = { bricks: "3", capacity: "2GiB", span: "2GiB", warmUp: "5", seconds: "10" };
 
 function withSteadyDefaults(given: Given, command: Command): Given {

@@ -8,7 +8,7 @@ function argumentsOf(job: Job, urls: readonly string[] = ["iscsi://a:1/iqn:disk0
   return fioArguments({ urls, job, spanBytes: 512 * MiB, seconds: 5 });
 }
 
-test("all jobs of all sets differ in name or depth", () => {
+test("the measured jobs of each set have a unique name and depth", () => {
   for (const set of Object.keys(jobSets) as JobSet[]) {
     const measured = jobSets[set].filter(({ prepares }) => prepares === undefined);
     const names = measured.map(({ name, depth }) => `${name}/${depth}`);
@@ -26,7 +26,7 @@ test("--only skips measured jobs, never preparing ones", () => {
 test("each session has its own initiator, and a shared volume is prepared once", () => {
   const urls = ["iscsi://a:1/x/0", "iscsi://b:2/y/0", "iscsi://a:1/x/0"];
   const [fill, read] = jobsOf("standard", /fresh/);
-  const ofKind = (all: string[], option: string) => all.filter((one) => one.startsWith(option));
+  const ofKind = (all: string[], option: string) => all.filter((argument) => argument.startsWith(option));
   const reading = argumentsOf(read!, urls);
   assert.equal(new Set(ofKind(reading, "--initiator=")).size, 3);
   assert.deepEqual(ofKind(reading, "--filename="), [
@@ -40,7 +40,7 @@ test("each session has its own initiator, and a shared volume is prepared once",
   assert.ok(filling.includes(`--io_size=${512 * MiB}`) && !filling.includes("--time_based"));
 });
 
-test("a map set writes one block in each grain and reads the same places", () => {
+test("the map set writes one block per grain and reads at the same offsets", () => {
   const [made, read] = jobsOf("map", /read, map of 10 GiB, 1$/).slice(1);
   const making = argumentsOf(made!);
   assert.ok(making.includes(`--rw=write:${64 * KiB - 512}`));
@@ -49,7 +49,7 @@ test("a map set writes one block in each grain and reads the same places", () =>
   assert.ok(reading.includes(`--blockalign=${64 * KiB}`) && reading.includes(`--size=${10 * GiB}`));
 });
 
-test("a database's write is followed by a flush", () => {
+test("the database set follows each write with a flush", () => {
   const [, write] = jobsOf("database", /./);
   assert.ok(argumentsOf(write!).includes("--fsync=1"));
 });

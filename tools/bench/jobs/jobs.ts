@@ -11,19 +11,18 @@ export interface Job {
   blockMix?: string;
   /** Each write is followed by a SYNCHRONIZE CACHE, and the next write waits for it. */
   flush?: boolean;
-  /** How much of the volume is used; by default, what --span says. */
+  /** How much of the volume the job uses. Defaults to --span. */
   spanBytes?: number;
   /** Random offsets are multiples of this. */
   alignBytes?: number;
   /** Gap after each block. */
   skipBytes?: number;
-  /** Every block is new random data, and each run goes to other places. */
+  /** Every block is new random data, and each run uses different offsets. */
   isUnique?: boolean;
-  /** Also measure the same blocks on the disk alone. */
+  /** Also measure the same writes directly on the disk, as a baseline. */
   rawDisk?: boolean;
   /**
-   * Set for jobs that prepare the volume and are not measured: bytes to write for each byte of the
-   * span.
+   * Marks a job that prepares the volume and is not measured. It writes this multiple of the span.
    */
   prepares?: number;
 }
@@ -67,7 +66,7 @@ const standardJobs: readonly Job[] = [
   ...atDepths({ name: "1 MiB seq. read", pattern: "read", blockBytes: 1 * MiB }, 1, 8),
 ];
 
-/** Like a database: journal and pages, each durable before the next. */
+/** Like a database's log and page writes: each is durable before the next starts. */
 const databaseJobs: readonly Job[] = [
   fillJob,
   ...atDepths(
@@ -89,9 +88,7 @@ function ofAge(age: string): Job[] {
   ];
 }
 
-/**
- * An aging volume: whole grains, then overwritten by 4 KiB pieces, then by pieces of many sizes.
- */
+/** Ages a volume: whole grains first, then 4 KiB overwrites, then overwrites of mixed sizes. */
 const agingJobs: readonly Job[] = [
   fillJob,
   ...ofAge("fresh"),
@@ -150,7 +147,7 @@ export const jobSets = {
   aging: agingJobs,
   cache: cacheJobs,
   map: [...mapJobs(1), ...mapJobs(10), ...mapJobs(100)],
-  // Its passes are measured in another way (steady.ts).
+  // This set has its own procedure, in steady.ts.
   steady: [],
 } as const satisfies Record<string, readonly Job[]>;
 export type JobSet = keyof typeof jobSets;

@@ -50,7 +50,7 @@ export async function runJob(
   };
 }
 
-/** Flushes of all bricks for each write; null without writes, and for targets without metrics. */
+/** Flushes of all bricks per write. Null if the job has no writes or the target no metrics. */
 function flushesPerWrite(
   { writeCount }: JobResult,
   before: readonly Samples[],

@@ -4,7 +4,9 @@ import { clusterOptions, clusterTarget } from "../targets/cluster-target.ts";
 import { runJob } from "./measure-io.ts";
 import type { BuildReply, BuildRequest, BuildSetup } from "./paired-run.ts";
 
-/** One of the two builds of a paired run: starts its cluster and runs the jobs that it is sent. */
+/**
+ * The child process for one build of a paired run. It starts a cluster and runs jobs on request.
+ */
 
 let side: BuildSetup | null = null;
 let cluster: RealCluster | null = null;
@@ -16,12 +18,12 @@ async function begin(given: BuildSetup): Promise<void> {
   await cluster.start();
 }
 
-async function answer(told: BuildRequest): Promise<BuildReply> {
+async function answer(request: BuildRequest): Promise<BuildReply> {
   try {
-    if ("job" in told) {
-      return { measured: await runJob(side!, clusterTarget(cluster!, side!.plan), told.job) };
+    if ("job" in request) {
+      return { measured: await runJob(side!, clusterTarget(cluster!, side!.plan), request.job) };
     }
-    await begin(told.side);
+    await begin(request.side);
     return { ready: true };
   } catch (error) {
     return { failed: String(error) };
@@ -29,8 +31,8 @@ async function answer(told: BuildRequest): Promise<BuildReply> {
 }
 
 let last: Promise<void> = Promise.resolve();
-process.on("message", (told: BuildRequest) => {
-  last = answer(told).then((reply) => {
+process.on("message", (request: BuildRequest) => {
+  last = answer(request).then((reply) => {
     if (process.connected) process.send!(reply);
   });
 });

@@ -22,7 +22,7 @@ interface PairedRun extends JobOptions {
   readonly say: (line: string) => void;
 }
 
-/** The `endisk` of another checkout. Throws if its packages are not installed. */
+/** Returns the path of another checkout's `endisk`. Throws if its packages are not installed. */
 export function pairedProgram(folder: string): string {
   const program = resolve(folder, "tools/bin/endisk");
   if (!existsSync(program)) {
@@ -34,7 +34,7 @@ export function pairedProgram(folder: string): string {
   return program;
 }
 
-/** Both builds start anew in each round. */
+/** Runs the jobs on both builds, with new clusters in each round. */
 export async function runPaired(run: PairedRun, program: string): Promise<ResultPair[]> {
   const { fio, plan, jobs, rounds, spanBytes, seconds, warmUpSeconds, say } = run;
   const side = { fio, plan, spanBytes, seconds, warmUpSeconds };
@@ -64,8 +64,8 @@ export async function runPaired(run: PairedRun, program: string): Promise<Result
 }
 
 /**
- * At depth 1 a second busy cluster would delay each command: the result would show how cores are
- * shared.
+ * Depth-1 jobs run on one build at a time. A second busy cluster would delay each command, so the
+ * result would only measure CPU scheduling.
  */
 function alternates({ depth, prepares }: Job): boolean {
   return depth === 1 && prepares === undefined;
@@ -77,9 +77,7 @@ async function runInTurn(job: Job, here: BuildProcess, there: BuildProcess, isHe
   return [await here.run(job), second] as const;
 }
 
-/**
- * A process with its own network namespace for one cluster and fio, so that ports never collide.
- */
+/** Runs one build's cluster and fio in their own network namespace, so that ports never collide. */
 class BuildProcess {
   readonly #given: BuildSetup;
   readonly #process: ChildProcess;
@@ -106,7 +104,7 @@ class BuildProcess {
     return "measured" in reply ? reply.measured : null;
   }
 
-  #ask(told: BuildRequest): Promise<BuildReply> {
+  #ask(request: BuildRequest): Promise<BuildReply> {
     return new Promise((done, reject) => {
       const child = this.#process;
       const gone = () => reject(new Error(`the process of ${this.#name} has ended`));
@@ -116,7 +114,7 @@ class BuildProcess {
         if ("failed" in reply) reject(new Error(`${this.#name}: ${reply.failed}`));
         else done(reply);
       });
-      child.send(told);
+      child.send(request);
     });
   }
 

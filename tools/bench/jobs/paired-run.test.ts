@@ -3,7 +3,7 @@ import { test } from "node:test";
 import type { Measured } from "../results/measured.ts";
 import { pairHeads, pairRows } from "./paired-run.ts";
 
-const one = (iops: number, cpuUsPerCommand: number, more: Partial<Measured> = {}): Measured => ({
+const result = (iops: number, cpuUsPerCommand: number, more: Partial<Measured> = {}): Measured => ({
   target: "END",
   job: "write",
   depth: 32,
@@ -19,13 +19,13 @@ const one = (iops: number, cpuUsPerCommand: number, more: Partial<Measured> = {}
   ...more,
 });
 
-test("ratios are taken within each round", () => {
+test("a paired run averages the ratios of each round, not the absolute figures", () => {
   // In the second round the machine was five times as fast. Means of the absolute figures would be
   // dominated by that.
   const rows = pairRows([
-    { here: one(200, 50), there: one(100, 100) },
-    { here: one(500, 20, { p99Us: 10 }), there: one(1000, 10) },
-    { here: one(30, 7, { depth: 1 }), there: one(10, 7) },
+    { here: result(200, 50), there: result(100, 100) },
+    { here: result(500, 20, { p99Us: 10 }), there: result(1000, 10) },
+    { here: result(30, 7, { depth: 1 }), there: result(10, 7) },
   ]);
   assert.deepEqual(rows, [
     ["write", 32, 500, 1000, "1.00x", 20, 10, "1.00x", "0.71x", "1.00x", "2.00 0.50"],

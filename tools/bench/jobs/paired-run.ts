@@ -8,7 +8,7 @@ import type { JobOptions } from "./measure-io.ts";
  * so their ratio is stable, while figures of successive runs differ by a third or more.
  */
 
-/** The first request to a build's process; after it come single jobs. */
+/** The first request to a build's process. Each later request is one job. */
 export interface BuildSetup extends JobOptions {
   /** Path of the other build's `endisk`; null for this build. */
   program: string | null;
@@ -44,9 +44,9 @@ export function pairRows(pairs: readonly ResultPair[]): (string | number)[][] {
   const byJob = Map.groupBy(pairs, ({ here }) => `${here.job}, ${here.depth}`);
   return [...byJob.values()].map((rounds) => {
     const { here, there } = rounds.at(-1)!;
-    const ratios = (of: (one: Measured) => number) =>
+    const ratios = (of: (result: Measured) => number) =>
       rounds.map((pair) => of(pair.here) / of(pair.there));
-    const iops = ratios((one) => one.iops);
+    const iops = ratios((result) => result.iops);
     return [
       here.job,
       here.depth,
@@ -55,9 +55,9 @@ export function pairRows(pairs: readonly ResultPair[]): (string | number)[][] {
       times(geometricMean(iops)),
       Math.round(here.cpuUsPerCommand),
       Math.round(there.cpuUsPerCommand),
-      times(geometricMean(ratios((one) => one.cpuUsPerCommand))),
-      times(geometricMean(ratios((one) => one.p99Us))),
-      times(geometricMean(ratios((one) => one.memoryBytes))),
+      times(geometricMean(ratios((result) => result.cpuUsPerCommand))),
+      times(geometricMean(ratios((result) => result.p99Us))),
+      times(geometricMean(ratios((result) => result.memoryBytes))),
       iops.map((ratio) => ratio.toFixed(2)).join(" "),
     ];
   });

@@ -30,8 +30,8 @@ export function memoryBytes(pids: readonly number[]): number {
 const sectorBytes = 512;
 
 /**
- * Bytes written to the machine's disks by all processes. The counters of a single process would not
- * do: they charge a whole large page for one changed byte.
+ * Bytes written to the machine's disks by all processes. Per-process counters are unsuitable: they
+ * charge a whole huge page for one changed byte.
  */
 export function diskBytes(): number {
   const disks = new Set(readdirSync("/sys/block").filter((name) => !/^(loop|ram|zram)/.test(name)));

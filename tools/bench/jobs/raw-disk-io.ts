@@ -6,7 +6,7 @@ import type { Measured } from "../results/measured.ts";
 import type { Job } from "./jobs.ts";
 import { waitForQuietDisk } from "./quiet-disk-io.ts";
 
-/** Target name for the same blocks written to the disk directly. */
+/** The target name of the baseline, which writes the same blocks directly to the disk. */
 export const rawDiskName = "disk";
 
 const write = promisify(fs.write) as (

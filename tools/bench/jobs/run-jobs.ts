@@ -73,7 +73,7 @@ export async function runJobs(plan: JobsPlan, say: Say): Promise<BenchResult | n
     await cluster.dispose();
     rmSync(folder, { recursive: true, force: true });
   };
-  // The targets are processes of their own: a signal to the bench has to stop them, too.
+  // The targets are separate processes, so a signal to the bench must stop them too.
   for (const signal of ["SIGINT", "SIGTERM"] as const) {
     process.once(signal, () => void stop().finally(() => process.exit(1)));
   }
@@ -127,7 +127,7 @@ async function measureAll(
 ): Promise<Measured[]> {
   const { spanBytes, seconds, warmUpSeconds, jobs } = plan;
   const measured: Measured[] = [];
-  // A set with a single preparation only fills the volume, which later rounds find filled.
+  // A set with one preparing job only fills the volume, which is needed only in the first round.
   const preparesEachRound = jobs.filter(({ prepares }) => prepares !== undefined).length > 1;
   for (let round = 1; round <= plan.rounds; round += 1) {
     for (const job of jobs) {

@@ -7,15 +7,15 @@ import type { Job } from "./jobs.ts";
 import { cpuSeconds, diskBytes } from "./process-cost.ts";
 
 /**
- * A new cluster is fast because it has no garbage to collect. `npm run bench -- --set steady` shows
- * what is left of that on a used one: it fills the volume, overwrites it twice at random, and
- * compares each pass with the same writes on the empty cluster. An error ends the run.
+ * A new cluster is fast because it has no garbage to collect. `npm run bench -- --set steady`
+ * measures the steady state instead: it fills the volume, overwrites it twice at random, and
+ * compares each pass with the same writes on the empty cluster. Any error aborts the run.
  */
 
 export interface SteadyPlan {
   readonly fio: string;
   readonly spanBytes: number;
-  /** How long the fresh rate is measured, after the warm-up. */
+  /** How long the rate of the empty cluster is measured, after the warm-up. */
   readonly seconds: number;
   readonly warmUpSeconds: number;
   readonly copies: number;

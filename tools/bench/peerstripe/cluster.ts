@@ -1,6 +1,6 @@
 import type { ClusterState } from "../../../brick/cluster/cluster-state.ts";
 
-/** What END's placement reads of a cluster: a brick of that many MB for each node, from 1 on. */
+/** A minimal cluster state for END's placement. Node n becomes brick n + 1; sizes are in MB. */
 export function clusterOf(
   nodes: readonly number[],
   freeMb: readonly number[] = nodes,

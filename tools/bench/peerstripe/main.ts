@@ -15,12 +15,12 @@ import {
 } from "./stripes.ts";
 import { makeTrace, paperTrace, type Trace } from "./trace.ts";
 
-/** `npm run peerstripe`: the tables of the PeerStripe paper, and END's rules on the same trace. */
+/** `npm run peerstripe`: reproduces the PeerStripe paper's tables, and adds END's placement. */
 
-/** Nodes that are away at once, and nodes that are lost one after the other, as in the paper. */
+/** The shares of nodes that are down at once, and that are lost in sequence, as in the paper. */
 const awayShare = 50 / 500;
 const lostShare = 100 / 500;
-/** Groups of absent nodes that are drawn; the table shows the mean. */
+/** Number of random sets of down nodes. The table shows the mean. */
 const awayDraws = 10;
 
 const percent = (share: number) => `${(100 * share).toFixed(1)} %`;

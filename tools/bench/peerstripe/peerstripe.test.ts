@@ -5,7 +5,7 @@ import { endChunks, fixedChunks, past, probedChunks, storeAll } from "./stores.t
 import { type Code, codes, drawNodes, placeStripes, remadeMb, unavailable } from "./stripes.ts";
 import { makeTrace, paperTrace } from "./trace.ts";
 
-/** A tenth of the paper's nodes and files. `npm run peerstripe` takes all. */
+/** A tenth of the paper's nodes and files. `npm run peerstripe` uses all of them. */
 const share = 1 / 10;
 const trace = makeTrace(1, share);
 const sumOf = (sizes: readonly number[]) => sizes.reduce((sum, mb) => sum + mb, 0);
@@ -33,7 +33,7 @@ test("END's placement stores every file of the trace; the paper's schemes fail f
   }
 });
 
-test("with a tenth of the nodes away, codes keep more files available than in the paper", () => {
+test("with a tenth of the nodes down, erasure codes match the paper's availability", () => {
   const prng = new Prng(1);
   const away = Array.from({ length: 10 }, () => new Set(drawNodes(trace, 1 / 10, prng)));
   const filesAway = (code: Code) => {
@@ -46,7 +46,7 @@ test("with a tenth of the nodes away, codes keep more files available than in th
   assert.ok(fewer(codes.double) >= 0.94, `2+2: ${fewer(codes.double)}`);
 });
 
-test("the loss of a node makes anew what it held, and no more", () => {
+test("the rebuild after a node's loss writes exactly as much as the node held", () => {
   const stripes = placeStripes(trace, codes.xor, 1);
   const [node] = drawNodes(trace, 1 / 10, new Prng(1));
   const held = stripes.chunksMb.filter((_, at) =>

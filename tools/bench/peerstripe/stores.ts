@@ -4,7 +4,7 @@ import { Prng } from "../../../brick/host/prng.ts";
 import { clusterOf } from "./cluster.ts";
 import type { Trace } from "./trace.ts";
 
-/** The first table: which files of the trace can be stored, each once, as in the paper. */
+/** The paper's first table: how many files of the trace cannot be stored with one copy. */
 export interface StoreResult {
   readonly failedFiles: number;
   readonly failedShare: number;
@@ -18,10 +18,10 @@ interface Piece {
   readonly mb: number;
 }
 
-/** Stores one file; null: it fails, and nothing of it is kept. */
+/** Stores one file. Returns null if it does not fit, in which case none of it is kept. */
 export type StoreFile = (mb: number) => Piece[] | null;
 
-/** Chunks of the paper's fixed size, and the most that a probed node is given at a time. */
+/** The paper's fixed chunk size. `probedChunkMb` is the most that a probed node takes at once. */
 export const fixedChunkMb = 4;
 export const probedChunkMb = 12;
 
@@ -39,7 +39,7 @@ export function storeAll(trace: Trace, storeFile: StoreFile): StoreResult {
   return { failedFiles, failedShare, failedBytesShare: failedMb / totalMb, chunks };
 }
 
-/** The free space of nodes that store what hashes to their part of Pastry's ring. */
+/** Tracks the free space of nodes on Pastry's ring. A name is stored at the nearest node. */
 class RingStore {
   readonly #prng: Prng;
   readonly #ring: readonly { place: number; node: number }[];
@@ -53,7 +53,7 @@ class RingStore {
       .sort((a, b) => a.place - b.place);
   }
 
-  /** The node next to where a new name hashes to, and its free space. */
+  /** Hashes a new name, and returns the nearest node with its free space. */
   lookUp(): Piece {
     const place = this.#prng.unit();
     let [from, to] = [0, this.#ring.length];
@@ -82,7 +82,7 @@ class RingStore {
   }
 }
 
-/** PAST keeps whole files. A node refuses those that need over half its free space (a guess). */
+/** PAST stores whole files. We assume that a node refuses files over half its free space. */
 export function past(trace: Trace, seed: number): StoreFile {
   const store = new RingStore(trace, seed);
   return (mb) => {
@@ -93,9 +93,7 @@ export function past(trace: Trace, seed: number): StoreFile {
   };
 }
 
-/**
- * PeerStripe.0: chunks of 4 MB. If the first node lacks space, a second name is tried (a guess).
- */
+/** PeerStripe.0 uses 4 MB chunks. We assume that a second node is tried if the first is full. */
 export function fixedChunks(trace: Trace, seed: number): StoreFile {
   const store = new RingStore(trace, seed);
   return (fileMb) => {
@@ -112,8 +110,8 @@ export function fixedChunks(trace: Trace, seed: number): StoreFile {
 }
 
 /**
- * PeerStripe asks each node how much it takes, and makes the next chunk that large. Guesses: a node
- * offers at most 12 MB, and the file fails after three nodes without space.
+ * PeerStripe asks each node how much it accepts, and makes the next chunk that large. We assume
+ * that a node offers at most 12 MB, and that the file fails after three full nodes in a row.
  */
 export function probedChunks(trace: Trace, seed: number): StoreFile {
   const store = new RingStore(trace, seed);
@@ -134,12 +132,12 @@ export function probedChunks(trace: Trace, seed: number): StoreFile {
   };
 }
 
-/** The cluster state learns how full the bricks are each time this share of all space was used. */
+/** The cluster state's usage figures are updated each time this share of all space is written. */
 const reportedShare = 1 / 500;
 
 /**
- * END's own rule for writes, with chunks as large as PeerStripe's. END makes them 64 KiB at most;
- * larger ones are the harder case, since less fits into what is left.
+ * END's write placement, with chunks as large as PeerStripe's. END's own are at most 64 KiB. Larger
+ * chunks are the harder case, since they fit less well into the remaining space.
  */
 export function endChunks(trace: Trace, seed: number): StoreFile {
   const prng = new Prng(seed);

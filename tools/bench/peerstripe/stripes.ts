@@ -10,9 +10,9 @@ import { probedChunkMb } from "./stores.ts";
 import type { Trace } from "./trace.ts";
 
 /**
- * The second and third table: files whose chunks are protected by codes or copies, on nodes that go
- * away. END's own placement says which nodes hold a chunk. A chunk is cut and coded as in the
- * paper: any `data` of its `data + parity` blocks give it back. Copies are the case data = 1.
+ * The paper's second and third tables: availability and rebuild cost with erasure codes or copies.
+ * END's placement chooses the nodes. As in the paper, a chunk is coded into `data + parity`
+ * fragments, of which any `data` restore it. Plain copies are the case data = 1.
  */
 export interface Code {
   readonly name: string;
@@ -29,14 +29,14 @@ export const codes = {
 
 export interface Stripes {
   readonly code: Code;
-  /** The file of each stripe, and its size. */
+  /** The index of each stripe's file. */
   readonly files: readonly number[];
   readonly chunksMb: readonly number[];
-  /** The nodes of all stripes, one after the other. */
+  /** The nodes of all stripes, concatenated. */
   readonly members: Uint16Array;
 }
 
-/** The codes take up to twice the space of the data, so the nodes are twice as large for all. */
+/** The codes need up to twice the space of the data, so every variant gets nodes twice as large. */
 const spaceFactor = 2;
 
 function wideNodes({ nodes }: Trace): number[] {
@@ -74,7 +74,7 @@ export interface Unavailable {
   readonly chunksShare: number;
 }
 
-/** What cannot be read while the nodes are away. */
+/** The shares of files and chunks that cannot be read while the given nodes are down. */
 export function unavailable(
   { code, files, members }: Stripes,
   away: ReadonlySet<number>,
@@ -97,13 +97,13 @@ export function unavailable(
   };
 }
 
-/** The share of files that would miss something if their chunks were as small as END's. */
+/** The share of files that would be partly unavailable if their chunks were as small as END's. */
 export function missingInSmallChunks({ files }: Trace, chunksShare: number): number {
   const missing = files.map((mb) => 1 - (1 - chunksShare) ** Math.ceil((mb * 1e6) / grainBytes));
   return missing.reduce((sum, share) => sum + share, 0) / files.length;
 }
 
-/** That share of all nodes, drawn by chance. */
+/** Picks that share of all nodes at random. */
 export function drawNodes({ nodes }: Trace, share: number, prng: Prng): number[] {
   const drawn = [...nodes.keys()].map((node) => ({ node, at: prng.unit() }));
   drawn.sort((a, b) => a.at - b.at);
@@ -111,8 +111,8 @@ export function drawNodes({ nodes }: Trace, share: number, prng: Prng): number[]
 }
 
 /**
- * Loses the nodes one after the other and makes their blocks anew elsewhere, as repair places them,
- * before the next is lost. Returns the MB made for each loss, on average.
+ * Loses the nodes one at a time, and rebuilds each one's fragments with END's repair placement
+ * before the next is lost. Returns the mean MB rebuilt per loss.
  */
 export function remadeMb(
   trace: Trace,
@@ -126,7 +126,7 @@ export function remadeMb(
   for (const node of lost) {
     gone.add(node);
     const nodes = wideNodes(trace);
-    const state = clusterOf(nodes, nodes, (other) => gone.has(other));
+    const state = clusterOf(nodes, nodes, (candidate) => gone.has(candidate));
     const placement = repairPlacement(state, width);
     for (let at = members.indexOf(node); at >= 0; at = members.indexOf(node, at + 1)) {
       const stripe = Math.floor(at / width);

@@ -3,8 +3,8 @@ import { Prng } from "../../../brick/host/prng.ts";
 /**
  * Files and nodes like those of the PeerStripe paper (Miller, Butler, Shah, Butt: "PeerStripe: A
  * P2P-Based Large-File Storage for Desktop Grids", HPDC 2007). The trace itself was not published.
- * What the paper says of it holds here exactly; the rest is a guess that `order` and
- * `sizeQuantiles` describe. All sizes are in MB.
+ * The statistics that the paper gives hold here exactly. The rest is assumed: see `rankWeight` and
+ * `sizeQuantiles`. All sizes are in MB.
  */
 export interface Trace {
   /** In the order in which the files are stored. */
@@ -12,7 +12,7 @@ export interface Trace {
   readonly nodes: readonly number[];
 }
 
-/** What the paper says. */
+/** The statistics that the paper gives. */
 export const paperTrace = {
   nodes: 500,
   nodesTotal: 3_915_000,
@@ -31,16 +31,16 @@ export const paperTrace = {
  * deviation.
  */
 const [sizeA, sizeB] = [0.732721, 0.0318128];
-/** Steps in which the distribution is summed. */
+/** Number of steps in the numerical integration of the distribution. */
 const sizeSteps = 20_000;
 
 /**
- * Files are stored mostly from the largest to the smallest: by their rank, with this weight, and
- * else by chance. In a purely random order PAST would fail for a tenth of what the paper reports.
+ * Files are stored roughly from largest to smallest. The sort key is their rank with this weight,
+ * plus noise. In a purely random order, PAST would fail a tenth as often as the paper reports.
  */
 const rankWeight = 0.6;
 
-/** `share`: of the paper's nodes and files. */
+/** `share` scales down the paper's numbers of nodes and files. */
 export function makeTrace(seed: number, share = 1): Trace {
   const prng = new Prng(seed);
   const { filesTotal, fileMean, nodes, nodesTotal } = paperTrace;
@@ -57,7 +57,7 @@ export function makeTrace(seed: number, share = 1): Trace {
   return { files, nodes: drawn.map((size) => (size * share * nodesTotal) / drawnTotal) };
 }
 
-/** The sizes of `count` files that together have the distribution, the largest first. */
+/** Returns `count` evenly spaced quantiles of the size distribution, largest first. */
 function sizeQuantiles(count: number): number[] {
   const { fileMin, fileMax } = paperTrace;
   const width = Math.log(fileMax / fileMin) / sizeSteps;
@@ -80,7 +80,7 @@ function sizeQuantiles(count: number): number[] {
   return sizes.reverse();
 }
 
-/** Normally distributed. */
+/** Draws a node's capacity from a normal distribution. */
 function drawNode(prng: Prng): number {
   const { nodeMean, nodeDeviation } = paperTrace;
   const radius = Math.sqrt(-2 * Math.log(1 - prng.unit()));

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { type Measured, median, mediansOf, resultRows } from "./measured.ts";
 
-const one = (more: Partial<Measured>): Measured => ({
+const result = (more: Partial<Measured>): Measured => ({
   target: "END",
   job: "read",
   depth: 1,
@@ -18,16 +18,16 @@ const one = (more: Partial<Measured>): Measured => ({
   ...more,
 });
 
-test("medians of rounds, by job, depth and target", () => {
+test("rounds are combined into medians by job, depth and target", () => {
   assert.equal(median([3, 1, 2]), 2);
   assert.equal(median([4, 1, 2, 3]), 2.5);
   const rounds = [
-    one({ iops: 100, memoryBytes: 7 }),
-    one({ target: "tgtd", iops: 500 }),
-    one({ iops: 300, memoryBytes: 9 }),
-    one({ iops: 200, memoryBytes: 8 }),
-    one({ depth: 32, iops: 900, diskBytesPerByte: 2 }),
-    one({ depth: 32, iops: 700, diskBytesPerByte: 3 }),
+    result({ iops: 100, memoryBytes: 7 }),
+    result({ target: "tgtd", iops: 500 }),
+    result({ iops: 300, memoryBytes: 9 }),
+    result({ iops: 200, memoryBytes: 8 }),
+    result({ depth: 32, iops: 900, diskBytesPerByte: 2 }),
+    result({ depth: 32, iops: 700, diskBytesPerByte: 3 }),
   ];
   const found = mediansOf(rounds);
   assert.deepEqual(
@@ -45,12 +45,12 @@ test("medians of rounds, by job, depth and target", () => {
 test("a row compares with tgtd, Ceph and an earlier run", () => {
   const rows = resultRows(
     [
-      one({ iops: 200 }),
-      one({ target: "tgtd", iops: 400 }),
-      one({ target: "Ceph", iops: 50 }),
-      one({ target: "Ceph", iops: 50, depth: 32 }),
+      result({ iops: 200 }),
+      result({ target: "tgtd", iops: 400 }),
+      result({ target: "Ceph", iops: 50 }),
+      result({ target: "Ceph", iops: 50, depth: 32 }),
     ],
-    [one({ iops: 100 })],
+    [result({ iops: 100 })],
   );
   assert.deepEqual(
     rows.map((row) => row.slice(-3)),

@@ -32,22 +32,22 @@ export interface BenchResult {
 export function mediansOf(rounds: readonly Measured[]): Measured[] {
   const byJob = Map.groupBy(rounds, jobAndTarget);
   return [...byJob.values()].map((same) => {
-    const of = (figure: (one: Measured) => number) => median(same.map(figure));
-    const known = (figure: (one: Measured) => number | null) => {
-      const figures = same.map(figure).filter((one) => one !== null);
+    const of = (figure: (result: Measured) => number) => median(same.map(figure));
+    const known = (figure: (result: Measured) => number | null) => {
+      const figures = same.map(figure).filter((value) => value !== null);
       return figures.length === 0 ? null : median(figures);
     };
     return {
       ...same[0]!,
-      iops: of((one) => one.iops),
-      megabytesPerSecond: of((one) => one.megabytesPerSecond),
-      p50Us: of((one) => one.p50Us),
-      p99Us: of((one) => one.p99Us),
-      p999Us: of((one) => one.p999Us),
-      cpuUsPerCommand: of((one) => one.cpuUsPerCommand),
-      memoryBytes: Math.max(...same.map((one) => one.memoryBytes)),
-      diskBytesPerByte: known((one) => one.diskBytesPerByte),
-      flushesPerWrite: known((one) => one.flushesPerWrite ?? null),
+      iops: of((result) => result.iops),
+      megabytesPerSecond: of((result) => result.megabytesPerSecond),
+      p50Us: of((result) => result.p50Us),
+      p99Us: of((result) => result.p99Us),
+      p999Us: of((result) => result.p999Us),
+      cpuUsPerCommand: of((result) => result.cpuUsPerCommand),
+      memoryBytes: Math.max(...same.map((result) => result.memoryBytes)),
+      diskBytesPerByte: known((result) => result.diskBytesPerByte),
+      flushesPerWrite: known((result) => result.flushesPerWrite ?? null),
       stages: medianStages(same),
     };
   });
@@ -57,12 +57,12 @@ function medianStages(rounds: readonly Measured[]): StageBudget[] {
   const all = rounds.flatMap(({ stages }) => stages ?? []);
   const byStep = Map.groupBy(all, ({ op, stage }) => `${op}/${stage}`);
   return [...byStep.values()].map((same) => {
-    const of = (figure: (one: StageBudget) => number) => median(same.map(figure));
+    const of = (figure: (budget: StageBudget) => number) => median(same.map(figure));
     return {
       ...same[0]!,
-      count: of((one) => one.count),
-      meanUs: of((one) => one.meanUs),
-      p99Us: of((one) => one.p99Us),
+      count: of((budget) => budget.count),
+      meanUs: of((budget) => budget.meanUs),
+      p99Us: of((budget) => budget.p99Us),
     };
   });
 }
@@ -145,9 +145,9 @@ export interface JobResult {
   p50Us: number;
   p99Us: number;
   p999Us: number;
-  /** Bytes written by the client. */
-  /** The longest command. */
+  /** The latency of the slowest command. */
   maxUs: number;
+  /** Bytes written by the client. */
   writtenBytes: number;
   writeCount: number;
   clientCpuPercent: number;

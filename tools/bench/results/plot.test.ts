@@ -4,7 +4,7 @@ import type { BenchResult, Measured } from "./measured.ts";
 import { drawPlots } from "./plot.ts";
 import { barChart } from "./svg.ts";
 
-const one = (more: Partial<Measured>): Measured => ({
+const result = (more: Partial<Measured>): Measured => ({
   target: "END",
   job: "4 KiB random read",
   depth: 32,
@@ -26,8 +26,8 @@ const fixed: BenchResult = {
   seconds: 10,
   rounds: 1,
   measured: [
-    one({ stages: [{ op: "read", stage: "fetch", count: 9, meanUs: 1234.5, p99Us: 9876 }] }),
-    one({ target: "tgtd", iops: 28_512, cpuUsPerCommand: 38 }),
+    result({ stages: [{ op: "read", stage: "fetch", count: 9, meanUs: 1234.5, p99Us: 9876 }] }),
+    result({ target: "tgtd", iops: 28_512, cpuUsPerCommand: 38 }),
   ],
 };
 
@@ -55,12 +55,12 @@ test("a result makes four charts with every figure as text", () => {
   assert.ok(!plots.get("latency.svg")!.includes("tgtd"));
 });
 
-test("a result without timed steps has no chart of them", () => {
+test("a result without stage timings has no stage chart", () => {
   const before = { ...fixed, measured: fixed.measured.map(({ stages: _none, ...rest }) => rest) };
   assert.ok(!drawPlots(before).has("stages.svg"));
 });
 
-test("the length of bars follows their values", () => {
+test("bar lengths are proportional to the values, or to their logarithms", () => {
   const bars = [10, 20, 40].map((value, series) => ({ label: "", value, series }));
   const groups = [{ label: "a < b", bars }];
   const chart = { title: "T", unit: "u", series: ["x", "y", "z"], groups };

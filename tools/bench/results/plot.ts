@@ -41,10 +41,10 @@ function jobName({ job, depth }: Measured): string {
 function byJob(
   measured: readonly Measured[],
   targets: readonly string[],
-  figure: (one: Measured) => number,
+  figure: (result: Measured) => number,
 ) {
   return [...Map.groupBy(measured, jobName)].map(([label, same]) => {
-    return { label, bars: same.map((one) => bar(figure(one), targets.indexOf(one.target))) };
+    return { label, bars: same.map((result) => bar(figure(result), targets.indexOf(result.target))) };
   });
 }
 
@@ -56,19 +56,19 @@ function latencyChart(measured: readonly Measured[], where: string): BarChart {
     title: `END's latency, ${where}`,
     unit: "microseconds",
     series: percentiles,
-    groups: ours.map((one) => {
-      const figures = [one.p50Us, one.p99Us, one.p999Us];
-      return { label: jobName(one), bars: figures.map(bar) };
+    groups: ours.map((result) => {
+      const figures = [result.p50Us, result.p99Us, result.p999Us];
+      return { label: jobName(result), bars: figures.map(bar) };
     }),
     logarithmic: true,
   };
 }
 
-/** null if no step was timed. */
+/** Returns null if no stage was timed. */
 function stageChart(measured: readonly Measured[], where: string): BarChart | null {
-  const groups = measured.flatMap((one) =>
-    (one.stages ?? []).map(({ op, stage, meanUs, p99Us }) => {
-      return { label: `${jobName(one)}: ${op} ${stage}`, bars: [bar(meanUs, 0), bar(p99Us, 1)] };
+  const groups = measured.flatMap((result) =>
+    (result.stages ?? []).map(({ op, stage, meanUs, p99Us }) => {
+      return { label: `${jobName(result)}: ${op} ${stage}`, bars: [bar(meanUs, 0), bar(p99Us, 1)] };
     }),
   );
   if (groups.length === 0) return null;

@@ -30,7 +30,7 @@ class Brick {
   }
 }
 
-test("a budget covers all bricks between two scrapes", async () => {
+test("stage times are summed over all bricks, between two scrapes", async () => {
   const bricks = [new Brick(1), new Brick(2)];
   // Time before the first scrape must not count.
   bricks[0]!.hash(40, 50);
@@ -42,13 +42,13 @@ test("a budget covers all bricks between two scrapes", async () => {
   assert.deepEqual(others, []);
   assert.equal(budget!.count, 4);
   assert.ok(Math.abs(budget!.meanUs - 5) < 0.01, `${budget!.meanUs}`);
-  // 3 of 4 in (2, 5], one in (5, 10]: the 3.96th is at 0.96 of the latter.
+  // Three samples are in (2, 5] and one in (5, 10]. The p99, at rank 3.96, is 96 % into the latter.
   assert.ok(Math.abs(budget!.p99Us - 9.8) < 0.01, `${budget!.p99Us}`);
   const rows = stageRows([{ job: "4 KiB random write", depth: 32, stages: [budget!] }]);
   assert.deepEqual(rows, [["4 KiB random write", 32, "write", "hash", "5.0", "9.8", 4]]);
 });
 
-test("a quantile beyond all bounds is the last bound", () => {
+test("a quantile in the unbounded bucket is reported as the last finite bound", () => {
   const buckets = [
     { upToUs: 10, count: 1 },
     { upToUs: 20, count: 1 },

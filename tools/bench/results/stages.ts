@@ -13,7 +13,7 @@ export interface StageBudget {
 
 const metric = "endisk_stage_seconds";
 
-/** Times between two scrapes of the same bricks, over all bricks. */
+/** The stage times between two scrapes, combined over all bricks. */
 export function stageBudgets(before: readonly Samples[], after: readonly Samples[]): StageBudget[] {
   return stageTable.flatMap(([op, stage]) => {
     const labels = { op, stage };
@@ -61,14 +61,14 @@ export function stageRows(
   measured: readonly { job: string; depth: number; stages?: readonly StageBudget[] }[],
 ): (string | number)[][] {
   return measured.flatMap(({ job, depth, stages }) =>
-    (stages ?? []).map((one, at) => [
+    (stages ?? []).map((budget, at) => [
       at === 0 ? job : "",
       at === 0 ? depth : "",
-      one.op,
-      one.stage,
-      microseconds(one.meanUs),
-      microseconds(one.p99Us),
-      one.count,
+      budget.op,
+      budget.stage,
+      microseconds(budget.meanUs),
+      microseconds(budget.p99Us),
+      budget.count,
     ]),
   );
 }

@@ -3,7 +3,7 @@
 export interface Bar {
   readonly label: string;
   readonly value: number;
-  /** Which of the series it belongs to. */
+  /** Index into the chart's `series`. */
   readonly series: number;
 }
 
@@ -69,13 +69,13 @@ export function barChart(chart: BarChart): string {
   ].join("\n");
 }
 
-/** A value's part of the whole width. */
+/** Returns a function that maps a value to a fraction of the full bar width. */
 function scaleOf(values: readonly number[], logarithmic: boolean): (value: number) => number {
   const most = Math.max(...values, 0);
   if (most === 0) return () => 0;
   if (!logarithmic) return (value) => Math.max(0, value) / most;
   const positive = values.filter((value) => value > 0);
-  // The smallest is to be seen, too.
+  // Start the scale below the smallest value, so that its bar is visible too.
   const least = Math.min(...positive) / 2;
   return (value) => (value <= least ? 0 : Math.log(value / least) / Math.log(most / least));
 }

@@ -11,7 +11,7 @@ import {
   writtenBytes,
 } from "../start-up/write-grains-io.ts";
 
-/** What snapshots cost the hosts of a volume. */
+/** Measures how much snapshots slow down a volume's reads and writes. */
 
 const grains = 2_000;
 const changedBetween = 20;
@@ -45,19 +45,19 @@ export function addSnapshots(bench: Command): void {
 }
 
 async function measure(cluster: RealCluster, count: number, turnMs: number): Promise<void> {
-  const cut = await connectToVolume(cluster);
+  const snapshotted = await connectToVolume(cluster);
   const plain = await connectToVolume(cluster, "plain");
-  for (const initiator of [cut, plain]) await writeGrains(initiator, grains, newData);
+  for (const initiator of [snapshotted, plain]) await writeGrains(initiator, grains, newData);
   for (let at = 1; at <= count; at += 1) {
     await takeSnapshot(cluster, `snapshot${at}`);
-    for (let changed = 0; changed < changedBetween; changed += 1) await transfer(cut, "write");
+    for (let changed = 0; changed < changedBetween; changed += 1) await transfer(snapshotted, "write");
   }
   for (const kind of ["read", "write"] as const) {
     const ratios: number[] = [];
     for (let turn = 0; turn < turns; turn += 1) {
-      // In turns: at the same time, this process would give both the same share of its own time.
+      // Alternate the volumes. Run together, both would be limited by this process's CPU.
       const first = await load(plain, kind, turnMs / 2);
-      const withSnapshots = await load(cut, kind, turnMs);
+      const withSnapshots = await load(snapshotted, kind, turnMs);
       ratios.push(withSnapshots / (first + (await load(plain, kind, turnMs / 2))));
     }
     const each = ratios.map((ratio) => ratio.toFixed(2)).join(" ");
@@ -65,7 +65,7 @@ async function measure(cluster: RealCluster, count: number, turnMs: number): Pro
       `${kind}s with ${count} snapshots: ${median(ratios).toFixed(2)} of those without (${each})`,
     );
   }
-  await measurePauses(cluster, cut);
+  await measurePauses(cluster, snapshotted);
   const cloneMs: number[] = [];
   for (let at = 1; at <= clones; at += 1) {
     const from = { snapshot: "snapshot1", atMs: 0 };
@@ -74,11 +74,11 @@ async function measure(cluster: RealCluster, count: number, turnMs: number): Pro
     cloneMs.push(performance.now() - startMs);
   }
   say(`a clone of 1 TiB: ${median(cloneMs).toFixed(0)} ms`);
-  cut.destroy();
+  snapshotted.destroy();
   plain.destroy();
 }
 
-/** The longest of a lone writer's writes, while a snapshot is taken and in the time before. */
+/** Compares a single writer's longest write with and without a concurrent snapshot. */
 async function measurePauses(cluster: RealCluster, initiator: Initiator): Promise<void> {
   const longest = { without: [] as number[], with: [] as number[] };
   for (let at = 1; at <= pausesTried; at += 1) {
@@ -93,7 +93,7 @@ async function measurePauses(cluster: RealCluster, initiator: Initiator): Promis
   }
 }
 
-/** For at least a window's time, and until the work is done. */
+/** Writes for at least one window and until `work` is done. Returns the longest latency. */
 async function longestWrite(initiator: Initiator, work: Promise<void>): Promise<number> {
   const endMs = performance.now() + pauseWindowMs;
   let isWorking = true;
@@ -115,7 +115,7 @@ function takeSnapshot(cluster: RealCluster, name: string): Promise<void> {
   return cluster.callApi((client) => client.snapshotCreate(id, name, ["disk0"])).then(() => {});
 }
 
-/** The number of commands that were answered in this time. */
+/** Runs reads or writes for `ms`, and returns how many completed. */
 async function load(initiator: Initiator, kind: "read" | "write", ms: number): Promise<number> {
   const endMs = performance.now() + ms;
   let count = 0;
@@ -132,7 +132,7 @@ async function transfer(initiator: Initiator, kind: "read" | "write"): Promise<v
   await commandUntilReady(initiator, cdb, what);
 }
 
-/** No two are the same, so none is stored already. */
+/** Unique data, so that nothing is deduplicated. */
 function newData(): Buffer {
   return prng.fill(Buffer.from(data));
 }

@@ -14,7 +14,7 @@ import {
 
 /** A cluster whose bricks were all killed at once must serve every shard again within this time. */
 const servingSecondsMax = 30;
-/** Reads this far apart reach every shard, and there are enough of them to run side by side. */
+/** The first pass reads at least this many grains, so that its reads run concurrently. */
 const sampledGrainsMin = 32;
 
 const exitHelp = `

@@ -9,7 +9,7 @@ import { RealCluster } from "../../harness/real-cluster-io.ts";
 import { fillStore } from "./filled-store-io.ts";
 import { connectToVolume, writeGrains, writtenBytes } from "./write-grains-io.ts";
 
-/** Written since the last checkpoint when the brick is killed: about 130 MiB of log to replay. */
+/** Grains written just before the brick is killed, which leaves about 130 MiB of log to replay. */
 const tailGrains = 28_000;
 const servingMsMax = 120_000;
 /** A brick that stores 100 GiB must serve again within this time. */
@@ -17,9 +17,9 @@ const goalMs = 10_000;
 const pollMs = 5;
 
 interface StartTimes {
-  /** Until its API answers: the store is open and the log replayed. */
+  /** Time until its API answers: the store is open and the log replayed. */
   openMs: number;
-  /** Until it serves initiators: it leads its cluster of one and all map shards. */
+  /** Time until it serves initiators: it is the Raft leader and the primary of all shards. */
   servesMs: number;
 }
 
@@ -62,7 +62,7 @@ async function measureStarts(bytes: number): Promise<number> {
   }
 }
 
-/** Writes more log than the last checkpoint covers, and kills the brick. */
+/** Writes past the last checkpoint, kills the brick, and times its restart. */
 async function crashAndStart(cluster: RealCluster): Promise<StartTimes> {
   const initiator = await connectToVolume(cluster);
   await writeGrains(initiator, tailGrains, uniqueContent);

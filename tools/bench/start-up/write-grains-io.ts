@@ -12,7 +12,7 @@ export async function connectToVolume(cluster: RealCluster, volume = "disk0"): P
   const [host, port] = cluster.portal(1).split(":");
   const address = { host: host!, port: Number(port), target: targetOf(volume) };
   const initiator = await Initiator.connect(address);
-  // The first command of a session fails with a unit attention; this call repeats it.
+  // The first command of a session fails with a unit attention, which this call retries.
   await readCapacityBytes(initiator);
   return initiator;
 }
@@ -45,7 +45,7 @@ export function writeGrains(
   });
 }
 
-/** Sends the command again while the target is busy. */
+/** Retries the command while the target answers BUSY. */
 export async function commandUntilReady(
   initiator: Initiator,
   cdb: Buffer,

@@ -9,7 +9,7 @@ export interface ClusterPlan {
   volumes: number;
   capacity: string;
   memory: string | null;
-  /** null: as `endisk up` does. */
+  /** Null uses the default of `endisk up`. */
   peerEncryption: "on" | "off" | null;
   /** Folder for CPU profiles of the bricks, or null. */
   profile: string | null;
@@ -38,7 +38,7 @@ export function clusterTarget(cluster: RealCluster, plan: ClusterPlan): Target {
   const bricks = Array.from({ length: plan.bricks }, (_, at) => at + 1);
   return {
     name: "END",
-    // The first brick asked for a volume attaches it, so the volumes are spread over the bricks.
+    // A volume attaches at the first brick that is used, so this spreads them over the bricks.
     urls: sessionUrls(plan, (volume) =>
       cluster.url((volume % plan.bricks) + 1, volumeName(volume)),
     ),
@@ -48,7 +48,7 @@ export function clusterTarget(cluster: RealCluster, plan: ClusterPlan): Target {
   };
 }
 
-/** The URL of each session; the volumes take turns. */
+/** The URL of each session. Sessions are assigned to the volumes round-robin. */
 export function sessionUrls(plan: ClusterPlan, urlOf: (volume: number) => string): string[] {
   return Array.from({ length: plan.sessions }, (_, session) => urlOf(session % plan.volumes));
 }

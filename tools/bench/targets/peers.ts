@@ -18,7 +18,7 @@ export interface PeerPlan {
   sessionUrls(urlOf: (volume: number) => string): string[];
 }
 
-/** A plain file for each volume: one copy, in the page cache. */
+/** Starts tgtd with a plain file for each volume: one copy, in the page cache. */
 export async function startTgtd(plan: PeerPlan): Promise<Peer> {
   mkdirSync(plan.folder, { recursive: true });
   const stores = Array.from({ length: plan.volumes }, (_, volume) => {
@@ -38,9 +38,7 @@ export interface CephPlan extends PeerPlan {
   readonly capacityBytes: number;
 }
 
-/**
- * As many OSDs as END has bricks. Ceph has no iSCSI target of its own, so tgtd serves its images.
- */
+/** Starts Ceph with one OSD per brick of END. tgtd exports its images over iSCSI. */
 export async function startCeph(plan: CephPlan): Promise<Peer> {
   const { folder, bricks: osds, copies, capacityBytes } = plan;
   const ceph = await Ceph.start({ folder, osds, copies, capacityBytes });

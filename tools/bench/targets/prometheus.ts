@@ -29,7 +29,7 @@ export class Samples {
   values(name: string, labels: Readonly<Record<string, string>> = {}): Sample[] {
     const wanted = Object.entries(labels);
     const all = this.#byName.get(name) ?? [];
-    return all.filter((one) => wanted.every(([label, value]) => one.labels[label] === value));
+    return all.filter((sample) => wanted.every(([label, value]) => sample.labels[label] === value));
   }
 
   sum(name: string, labels: Readonly<Record<string, string>> = {}): number {

@@ -17,7 +17,7 @@ interface Attempt {
   /** The attempt replaces `value` by `value` + 1. */
   value: number;
   mark: number;
-  /** Events of this history are numbered in the order in which they were seen. */
+  /** Event numbers, in the order in which the events were observed. */
   beganAt: number;
   endedAt: number;
   outcome: Outcome | null;
@@ -30,7 +30,7 @@ export class CounterHistory {
   readonly #forks: string[] = [];
   #now = 0;
 
-  /** Records a content that was read; the last read comes after all attempts have ended. */
+  /** Records a read's result. The last read must come after all attempts have completed. */
   read(content: CounterContent): void {
     const maker = this.#makers[content.value];
     if (maker === undefined) this.#makers[content.value] = content.mark;

@@ -30,7 +30,7 @@ export interface StormReport {
   miscompared: number;
   unknown: number;
   disconnects: number;
-  /** Number of other answers than GOOD and miscompare, by status and sense. */
+  /** Counts of responses other than GOOD and miscompare, by status and sense. */
   refusals: Record<string, number>;
 }
 
@@ -41,7 +41,7 @@ const attemptsMax = 600;
 const goodStatus = 0;
 const checkCondition = 2;
 
-interface Member {
+interface SessionSlot {
   portalAt: number;
   session: Initiator | null;
   connecting: Promise<Initiator | null> | null;
@@ -51,7 +51,7 @@ export class CounterStorm {
   readonly #options: StormOptions;
   readonly #prng: Prng;
   readonly #histories: CounterHistory[];
-  readonly #members: Member[];
+  readonly #members: SessionSlot[];
   readonly report: StormReport = {
     written: 0,
     miscompared: 0,
@@ -108,7 +108,7 @@ export class CounterStorm {
 
   /** Reads every sector once more and returns all contradictions. */
   async violations(portal: string): Promise<string[]> {
-    const member: Member = {
+    const member: SessionSlot = {
       portalAt: this.#options.portals.indexOf(portal),
       session: null,
       connecting: null,
@@ -123,7 +123,7 @@ export class CounterStorm {
     return found;
   }
 
-  async #work(member: Member, ownSector: number): Promise<void> {
+  async #work(member: SessionSlot, ownSector: number): Promise<void> {
     while (!this.#stopping) {
       const shared = this.#prng.chance(0.5);
       const sector = shared ? this.#prng.between(0, this.#options.sharedSectors - 1) : ownSector;
@@ -132,7 +132,7 @@ export class CounterStorm {
     }
   }
 
-  async #read(member: Member, sector: number): Promise<CounterContent | null> {
+  async #read(member: SessionSlot, sector: number): Promise<CounterContent | null> {
     for (let attempt = 1; attempt <= attemptsMax; attempt += 1) {
       const cdb = transferCdb("read", sector * counterBytes, counterBytes);
       const result = await this.#command(member, cdb, { readBytes: counterBytes });
@@ -151,7 +151,7 @@ export class CounterStorm {
   }
 
   /** Retries with the same mark until the outcome is known or the storm stops. */
-  async #countUp(member: Member, sector: number, from: CounterContent): Promise<void> {
+  async #countUp(member: SessionSlot, sector: number, from: CounterContent): Promise<void> {
     const mark = this.#markNext++;
     const write = Buffer.concat([
       encodeCounter(from),
@@ -169,9 +169,9 @@ export class CounterStorm {
     }
   }
 
-  /** null if the session was lost. */
+  /** Returns null if the session was lost. */
   async #command(
-    member: Member,
+    member: SessionSlot,
     cdb: Buffer,
     transfer: { readBytes?: number; write?: Buffer },
   ): Promise<CommandResult | null> {
@@ -187,7 +187,7 @@ export class CounterStorm {
     }
   }
 
-  async #connected(member: Member): Promise<Initiator | null> {
+  async #connected(member: SessionSlot): Promise<Initiator | null> {
     if (member.session !== null && !member.session.isLost) return member.session;
     member.connecting ??= this.#connect(member).finally(() => {
       member.connecting = null;
@@ -195,7 +195,7 @@ export class CounterStorm {
     return member.connecting;
   }
 
-  async #connect(member: Member): Promise<Initiator | null> {
+  async #connect(member: SessionSlot): Promise<Initiator | null> {
     if (member.session !== null) {
       this.report.disconnects += 1;
       member.portalAt += 1;

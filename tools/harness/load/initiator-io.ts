@@ -24,7 +24,7 @@ export class ConnectionLost extends Error {
 export interface CommandResult {
   /** SCSI status: 0 GOOD, 2 CHECK CONDITION, 8 BUSY, 0x28 TASK SET FULL... */
   status: number;
-  /** Sense key and code of a CHECK CONDITION, as in "2/04/01"; "" without. */
+  /** Sense key and code of a CHECK CONDITION, as in "2/04/01". Empty for other statuses. */
   sense: string;
   data: Buffer;
 }
@@ -38,7 +38,7 @@ export interface InitiatorOptions {
   isid?: number;
   lun?: number;
   loginMsMax?: number;
-  /** Pings a silent target, and closes the connection after this long; absent: waits forever. */
+  /** Ping a silent target, and disconnect after this much silence. By default it waits forever. */
   silentMsMax?: number;
   /** Ignores the target's requests to log out. */
   isStubborn?: boolean;
@@ -269,7 +269,7 @@ export class Initiator {
     this.#sendWaiting();
   }
 
-  /** StatSN, ExpCmdSN and MaxCmdSN, which every PDU of the target carries. */
+  /** Updates ExpStatSN and MaxCmdSN from a PDU of the target. */
   #advance(kind: number, header: Buffer): void {
     const hasStatus =
       kind === opcode.dataIn
@@ -346,7 +346,7 @@ export class Initiator {
   }
 }
 
-/** "key/asc/ascq" of fixed or descriptor sense data, behind its two bytes of length. */
+/** Formats fixed or descriptor sense data as "key/asc/ascq". `data` starts with SenseLength. */
 export function senseText(data: Buffer): string {
   if (data.length < 2 + 8) return "";
   const sense = data.subarray(2);
@@ -358,7 +358,7 @@ export function senseText(data: Buffer): string {
   return `${key.toString(16)}/${hex(asc)}/${hex(ascq)}`;
 }
 
-/** READ(16), WRITE(16): SBC-4 §5.16, §5.43; the range in bytes, in 512-byte blocks. */
+/** A READ(16) or WRITE(16) CDB (SBC-4 §5.16, §5.43) for a byte range of 512-byte blocks. */
 export function transferCdb(operation: "read" | "write", offset: number, bytes: number): Buffer {
   const cdb = Buffer.alloc(16);
   cdb[0] = operation === "read" ? 0x88 : 0x8a;

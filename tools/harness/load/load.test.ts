@@ -20,16 +20,16 @@ test("a tag identifies its write and reveals any changed byte", () => {
 });
 
 test("a mixture of two writes is detected", () => {
-  const [one, two] = [1, 2].map((write) => {
+  const [first, second] = [1, 2].map((write) => {
     const bytes = Buffer.alloc(taggedSectorBytes);
     tagSectors(bytes, 7, write, 5);
     return bytes;
   });
-  const mixed = Buffer.concat([one!.subarray(0, 256), two!.subarray(256)]);
+  const mixed = Buffer.concat([first!.subarray(0, 256), second!.subarray(256)]);
   assert.match(String(readTag(mixed, 0, 7, 5)), /torn/);
 });
 
-test("an acknowledged write must be found; an unanswered one may be, and then stays", () => {
+test("an acknowledged write must be read back; an unanswered one stays once it is read", () => {
   const history = new SectorHistory(4);
   history.acknowledged(0, 2, 5);
   assert.equal(history.observed(0, 5), null);
@@ -61,7 +61,7 @@ test("PDUs are parsed however the stream is split", () => {
   }
 });
 
-test("digests are removed and checked", () => {
+test("the PDU parser verifies and strips header and data digests", () => {
   for (const digests of [
     { header: true, data: false },
     { header: false, data: true },
@@ -85,7 +85,7 @@ test("digests are removed and checked", () => {
   }
 });
 
-test("with unknown initial content, the first read counts", () => {
+test("if the initial content is unknown, the first tagged read defines it", () => {
   const history = new SectorHistory(1, "anything");
   assert.equal(history.observed(0, "no tag"), null);
   assert.equal(history.observed(0, 4), null);

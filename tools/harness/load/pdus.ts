@@ -1,9 +1,9 @@
 import { crc32c } from "../../../iscsi/wire/crc32c.ts";
 
 /**
- * The initiator's side of iSCSI (RFC 7143), as far as load generator and scripted exchanges need
- * it. It shares no code with the target in iscsi/, so that a common mistake cannot hide. One
- * connection, error recovery level 0.
+ * The initiator's side of iSCSI (RFC 7143), as far as the load generator and scripted exchanges
+ * need it: one connection, error recovery level 0. It shares no code with the target in iscsi/, so
+ * that the two cannot share a bug.
  */
 
 export const headerBytes = 48;
@@ -45,7 +45,7 @@ export interface Digests {
 
 const digestBytes = 4;
 
-/** Cuts a stream of bytes into PDUs. */
+/** Splits a byte stream into PDUs. */
 export class PduCutter {
   digests: Digests = { header: false, data: false };
   #pending: Buffer[] = [];

@@ -31,7 +31,7 @@ export class SectorHistory {
     }
   }
 
-  /** Records what a read found. Returns a sentence if that violates the guarantees, else null. */
+  /** Records a read's result. Describes the violation if there is one, else returns null. */
   observed(sector: number, found: number | string): string | null {
     const known = this.#known[sector]!;
     const maybe = this.#maybe.get(sector);

@@ -23,7 +23,7 @@ function makeFilling(): Buffer {
   return bytes;
 }
 
-/** `run` tells apart loads on the same volume; `write` counts from 1. */
+/** Fills `out` with tagged sectors. `run` identifies the load; `write` counts from 1. */
 export function tagSectors(out: Buffer, run: number, write: number, firstSector: number): void {
   for (let at = 0; at < out.length; at += taggedSectorBytes) {
     const sector = firstSector + at / taggedSectorBytes;

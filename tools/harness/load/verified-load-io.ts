@@ -20,15 +20,15 @@ export interface LoadOptions {
   strideBytes?: number;
   depth: number;
   seed: number;
-  /** Upper limit; absent: no limit. */
+  /** Rate limit. By default there is none. */
   commandsPerSecond?: number;
-  /** Sizes of a command, picked evenly. */
+  /** Command sizes, each picked with equal probability. */
   sizesBytes?: readonly number[];
   readShare?: number;
   lun?: number;
-  /** Leaves a portal that is silent for this long; absent: waits. */
+  /** Fail over after a portal has been silent this long. By default the load keeps waiting. */
   silentMsMax?: number;
-  /** Initial content of the area; zeros are checked as well. */
+  /** The area's initial content. With "zeros", unwritten sectors are checked too. */
   start?: "zeros" | "anything";
   log?: (line: string) => void;
 }
@@ -178,7 +178,7 @@ export class VerifiedLoad {
     }
   }
 
-  /** Waits for the rate limit; missed turns are not made up. */
+  /** Waits for the rate limit. Time lost in a pause is not made up with a burst. */
   async #turn(): Promise<void> {
     const { commandsPerSecond } = this.#options;
     if (commandsPerSecond === undefined) return;
@@ -278,7 +278,7 @@ export class VerifiedLoad {
     }
   }
 
-  /** null if the connection was lost. */
+  /** Returns null if the connection was lost. */
   async #command(
     session: Initiator,
     operation: "read" | "write",
