@@ -83,8 +83,7 @@ export const pinMutants: readonly Mutant[] = [
       file: "brick/upkeep/rewrite/grain-rewriter.ts",
       text: "const pins = [...new Set(all.map(({ brick }) => brick))];",
       instead: "const pins = all.slice(0, 0).map(({ brick }) => brick);",
-      scenario:
-        "grains are not defragmented while the brick with the pinned copy is down",
+      scenario: "grains are not defragmented while the brick with the pinned copy is down",
     },
   ]),
   ...inFile("test/sim/rules/recovery.test.ts", [
@@ -93,8 +92,7 @@ export const pinMutants: readonly Mutant[] = [
       file: "brick/map/map-service.ts",
       text: "if (isNews && !inChain && !isAwaited && (facts.lastOp > 0 || facts.baseOp > 0)) {",
       instead: "if (isNews && !inChain && (facts.lastOp > 0 || facts.baseOp > 0)) {",
-      scenario:
-        "a pinned brick that was down for long keeps its table and applies missed unmaps",
+      scenario: "a pinned brick that was down for long keeps its table and applies missed unmaps",
     },
   ]),
 ];

@@ -82,8 +82,7 @@ const recovering = inFile("test/sim/rules/recovery.test.ts", [
     file: "brick/cluster/cluster-state.ts",
     text: "return chain.length + awaited.length > 0;",
     instead: "return chain.length > 0 && awaited.length === 0;",
-    scenario:
-      "a pinned brick that was down for long keeps its table and applies missed unmaps",
+    scenario: "a pinned brick that was down for long keeps its table and applies missed unmaps",
   },
   {
     name: "a replica that lost acknowledged records gets only what it missed",

@@ -1,8 +1,7 @@
 import { inFile, type Mutant } from "./mutant.ts";
 
 const nearlyFull = "a nearly full cluster accepts small overwrites without long waits";
-const trimmed =
-  "a trim under a snapshot frees no space, and status names the snapshot";
+const trimmed = "a trim under a snapshot frees no space, and status names the snapshot";
 
 /** Each mutant refuses a write that fits, or closes a way out of a full cluster (docs/space.md). */
 export const spaceMutants: readonly Mutant[] = [
@@ -103,7 +102,8 @@ export const spaceMutants: readonly Mutant[] = [
       file: "control/planning/backup-planner.ts",
       text: "if (state.backedUp.length === 0 ||",
       instead: "if (state.backedUp.length >= 0 ||",
-      scenario: "the last backup's snapshot is deleted when writes need space; a full backup follows",
+      scenario:
+        "the last backup's snapshot is deleted when writes need space; a full backup follows",
     },
   ]),
   ...inFile("test/sim/overwrite.test.ts", [
@@ -187,8 +187,7 @@ export const spaceMutants: readonly Mutant[] = [
       file: "brick/map/replica/apply-entry.ts",
       text: "if (old.generation >= generation ||",
       instead: "if (old.generation >= 0 ||",
-      scenario:
-        "a trim under a snapshot frees no space, and status names the snapshot",
+      scenario: "a trim under a snapshot frees no space, and status names the snapshot",
     },
     {
       name: "space: an origin is counted only once",

@@ -40,7 +40,8 @@ export const statusMutants: readonly Mutant[] = [
       file: "brick/map/replica/merge-plan.ts",
       text: "if (history.endOp < committedOp)",
       instead: "if (history.endOp < 0 * committedOp)",
-      scenario: "if all replicas of a shard lose the same record, status names the volumes affected",
+      scenario:
+        "if all replicas of a shard lose the same record, status names the volumes affected",
     },
     {
       name: "loss: a new primary does not look at recorded losses",

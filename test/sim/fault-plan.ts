@@ -185,7 +185,8 @@ export class Misfortune {
     this.#counts.freezes += 1;
     const brick = this.#prng.pick(running);
     const forMs = this.#prng.between(50, this.#dials.freezeMsMax);
-    for (const victim of this.#hitWith(brick, running)) this.#cluster.world.machine(victim).freeze(forMs);
+    for (const victim of this.#hitWith(brick, running))
+      this.#cluster.world.machine(victim).freeze(forMs);
   }
 
   #clog(): void {

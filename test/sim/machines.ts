@@ -76,7 +76,9 @@ export class Machines {
 
   /** The number of machines that accept new data. */
   open({ bricks }: ClusterState): number {
-    return this.count(Object.values(bricks).flatMap((brick) => (takesNew(brick) ? brick.number : [])));
+    return this.count(
+      Object.values(bricks).flatMap((brick) => (takesNew(brick) ? brick.number : [])),
+    );
   }
 
   noteState(brick: BrickNumber, state: ClusterState, nowMs: number): void {

@@ -128,7 +128,8 @@ for (const seed of [2, 3]) {
     scene.end();
     const codes = new Set<string>();
     for (const first of scene.cluster.bricks) {
-      for (const lost of [null, "index"]) codes.add((await scene.checkFreshness([first], lost)).code);
+      for (const lost of [null, "index"])
+        codes.add((await scene.checkFreshness([first], lost)).code);
       for (const second of scene.cluster.bricks) {
         if (second > first) codes.add((await scene.checkFreshness([first, second])).code);
       }

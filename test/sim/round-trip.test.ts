@@ -13,6 +13,7 @@ import type { SnapshotSummary } from "../../control/api/snapshot-api.ts";
 import { sizeText as sizeInDashboard } from "../../control/dashboard/page/text/size.ts";
 import { nameAt } from "../../control/planning/schedule-planner.ts";
 import { backupPrefix, scheduledPrefix, snapshotName } from "../../control/state/values.ts";
+import { exactTimeText, timeText } from "../../tools/endisk/command-line/health-text.ts";
 import {
   rateSchema,
   sizeSchema,
@@ -25,7 +26,6 @@ import {
   pastTimeSchema,
 } from "../../tools/endisk/command-line/time-options.ts";
 import { endiskCommands } from "../../tools/endisk/command-tree.ts";
-import { exactTimeText, timeText } from "../../tools/endisk/command-line/health-text.ts";
 import { codeFiles, readFolder } from "../testing/source-files.ts";
 import { SimCluster, volumeName } from "./sim-cluster.ts";
 import { Operator } from "./verbs/operator.ts";

@@ -130,7 +130,9 @@ export class SimCluster {
   #noteMembership(brick: BrickNumber, state: ClusterState): void {
     // A starting brick replays the log from when the cluster had one brick.
     if (state.version < this.#versionMade) return;
-    const up = Object.values(state.bricks).flatMap((record) => (isReachable(record) ? record.number : []));
+    const up = Object.values(state.bricks).flatMap((record) =>
+      isReachable(record) ? record.number : [],
+    );
     const { copies } = this.options;
     // While a whole machine is full, the others hold several copies, which move away later.
     const open = up.filter((number) => !state.bricks[number]!.full);

@@ -5,7 +5,7 @@ import type { Volume } from "../../brick/volume/volume.ts";
 import { NodeBackend } from "../../control/api/admin/admin-backend.ts";
 import type { AdminReply } from "../../control/api/api.ts";
 import type { SnapshotBackend } from "../../control/api/snapshot-api.ts";
-import { type Link, linkData, numberIn, Moments, type Span } from "./moments.ts";
+import { type Link, linkData, Moments, numberIn, type Span } from "./moments.ts";
 import { choosePlace, patiently, type Scene } from "./scene.ts";
 
 interface Taken extends Span {
@@ -79,10 +79,7 @@ export class SnapshotChain {
     this.#clockSlackMs = clockSlackMs;
     this.#scene = scene;
     this.#volumes = volumes;
-    this.#writeOrder = new Moments(
-      linksOf(volumes, firstSector, volumeBytes),
-      () => this.#nowMs,
-    );
+    this.#writeOrder = new Moments(linksOf(volumes, firstSector, volumeBytes), () => this.#nowMs);
   }
 
   /** Writes the next number. Some writes follow a read, to model a causal dependency on it. */
@@ -131,8 +128,7 @@ export class SnapshotChain {
     if (place === null) return;
     const read = place.volume.read(sector * sectorBytes, sectorBytes);
     const found = await patiently(this.#scene, place.brick, read);
-    if (found?.ok === true)
-      this.#writeOrder.know(Buffer.concat(found.buffers).readUIntBE(0, 6));
+    if (found?.ok === true) this.#writeOrder.know(Buffer.concat(found.buffers).readUIntBE(0, 6));
   }
 
   /** Takes, reads or deletes a snapshot, or reads a recovery point of the journal. */

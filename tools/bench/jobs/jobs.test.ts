@@ -26,7 +26,8 @@ test("--only skips measured jobs, never preparing ones", () => {
 test("each session has its own initiator, and a shared volume is prepared once", () => {
   const urls = ["iscsi://a:1/x/0", "iscsi://b:2/y/0", "iscsi://a:1/x/0"];
   const [fill, read] = jobsOf("standard", /fresh/);
-  const ofKind = (all: string[], option: string) => all.filter((argument) => argument.startsWith(option));
+  const ofKind = (all: string[], option: string) =>
+    all.filter((argument) => argument.startsWith(option));
   const reading = argumentsOf(read!, urls);
   assert.equal(new Set(ofKind(reading, "--initiator=")).size, 3);
   assert.deepEqual(ofKind(reading, "--filename="), [

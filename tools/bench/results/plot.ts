@@ -44,7 +44,10 @@ function byJob(
   figure: (result: Measured) => number,
 ) {
   return [...Map.groupBy(measured, jobName)].map(([label, same]) => {
-    return { label, bars: same.map((result) => bar(figure(result), targets.indexOf(result.target))) };
+    return {
+      label,
+      bars: same.map((result) => bar(figure(result), targets.indexOf(result.target))),
+    };
   });
 }
 

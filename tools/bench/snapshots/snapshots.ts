@@ -50,7 +50,8 @@ async function measure(cluster: RealCluster, count: number, turnMs: number): Pro
   for (const initiator of [snapshotted, plain]) await writeGrains(initiator, grains, newData);
   for (let at = 1; at <= count; at += 1) {
     await takeSnapshot(cluster, `snapshot${at}`);
-    for (let changed = 0; changed < changedBetween; changed += 1) await transfer(snapshotted, "write");
+    for (let changed = 0; changed < changedBetween; changed += 1)
+      await transfer(snapshotted, "write");
   }
   for (const kind of ["read", "write"] as const) {
     const ratios: number[] = [];

@@ -5,7 +5,10 @@ import { CounterHistory, decodeCounter, encodeCounter } from "./counter-history.
 const zero = { value: 0, mark: 0 };
 
 test("a counter has a value and a mark, and a torn one is detected", () => {
-  const [first, second] = [encodeCounter({ value: 5, mark: 9 }), encodeCounter({ value: 6, mark: 10 })];
+  const [first, second] = [
+    encodeCounter({ value: 5, mark: 9 }),
+    encodeCounter({ value: 6, mark: 10 }),
+  ];
   assert.deepEqual(decodeCounter(first), { value: 5, mark: 9 });
   assert.deepEqual(decodeCounter(Buffer.alloc(512)), zero);
   assert.equal(decodeCounter(Buffer.concat([first.subarray(0, 256), second.subarray(256)])), null);
