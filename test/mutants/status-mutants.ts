@@ -15,7 +15,7 @@ export const statusMutants: readonly Mutant[] = [
       file: "brick/rpc/relay.ts",
       text: "works(link) || !areBothUp(link.peer) ? 0",
       instead: "works(link) ? 0",
-      scenario: "a brick that is down, frozen or cut off from all is no broken link",
+      scenario: "a brick that is down, frozen or isolated is not reported as a broken link",
     },
   ]),
   ...inFile("test/sim/starvation.test.ts", [
@@ -24,7 +24,7 @@ export const statusMutants: readonly Mutant[] = [
       file: "brick/volume/attach/snapshot-taker.ts",
       text: "&& holdMs < holdMsMax) {",
       instead: "&& holdMs < holdMsFirst) {",
-      scenario: "a snapshot on starved bricks takes longer, and succeeds",
+      scenario: "a snapshot succeeds although all bricks are starved of CPU",
     },
   ]),
   ...inFile("test/sim/lost-data.test.ts", [
@@ -33,28 +33,29 @@ export const statusMutants: readonly Mutant[] = [
       file: "brick/upkeep/repair/heal.ts",
       text: "this.#deps.suspect(key);",
       instead: "void 0;",
-      scenario: "lost data are named at every brick and after restarts, until nobody reads them",
+      scenario: "data loss is reported by every brick, across restarts, while anything maps it",
     },
     {
       name: "loss: a shard goes on from before a hole in all its logs",
       file: "brick/map/replica/merge-plan.ts",
       text: "if (history.endOp < committedOp)",
       instead: "if (history.endOp < 0 * committedOp)",
-      scenario: "a shard whose replicas have all lost the same record names its volumes",
+      scenario:
+        "if all replicas of a shard lose the same record, status names the volumes affected",
     },
     {
       name: "loss: a new primary does not look at recorded losses",
       file: "brick/upkeep/loss/audit.ts",
       text: "noted?.loss !== undefined || ",
       instead: "",
-      scenario: "data with a single copy are unreachable with their brick, and lost without it",
+      scenario: "single-copy data is unavailable while its brick is down, and lost on removal",
     },
     {
       name: "loss: the removal of a brick begins no audit",
       file: "control/state/brick-commands.ts",
       text: "moving ? withAuditDue(unpinned) : unpinned",
       instead: "unpinned",
-      scenario: "data with a single copy are unreachable with their brick, and lost without it",
+      scenario: "single-copy data is unavailable while its brick is down, and lost on removal",
     },
     {
       name: "loss: a brick is removed without a look at its chunks",
@@ -75,14 +76,14 @@ export const statusMutants: readonly Mutant[] = [
       file: "control/state/brick-commands.ts",
       text: "if (isAwaited(state, brick.number)) {",
       instead: "if (false) {",
-      scenario: "the bricks of an unavailable shard never count as lost by themselves",
+      scenario: "the bricks of an unavailable shard are never declared lost automatically",
     },
     {
       name: "loss: a lost shard begins again under its volume",
       file: "control/state/loss-commands.ts",
       text: "if (volume !== undefined) {",
       instead: "if (false) {",
-      scenario: "a lost shard names its volumes, and begins again only when they are destroyed",
+      scenario: "a lost shard is reported with its volumes, and is reset once they are destroyed",
     },
   ]),
   ...inFile("test/sim/verbs/force-quorum.test.ts", [
@@ -135,7 +136,7 @@ export const statusMutants: readonly Mutant[] = [
       file: "control/api/admin/cluster-status.ts",
       text: "dataIsSafe: isDataSafe(facts, problems),",
       instead: "dataIsSafe: true,",
-      scenario: "status calls no data safe whose only copy is away",
+      scenario: "status does not call data safe while its only copy is on a brick that is down",
     },
     {
       name: "status: forwarded commands that wait are not noticed",
@@ -167,7 +168,7 @@ export const statusMutants: readonly Mutant[] = [
       file: "control/health/problems.ts",
       text: "    ...starvationProblems(facts),\n",
       instead: "",
-      scenario: "a starved brick is named by every brick, until it runs well again",
+      scenario: "every brick reports a CPU-starved brick until it recovers",
     },
   ]),
   ...inFile("test/sim/verbs/force-quorum.test.ts", [
@@ -201,7 +202,7 @@ export const statusMutants: readonly Mutant[] = [
       file: "brick/cluster/losses.ts",
       text: ".every(isFound) ? 1 : 0;",
       instead: ".every(isFound) ? 0 : 0;",
-      scenario: "data with a single copy are unreachable with their brick, and lost without it",
+      scenario: "single-copy data is unavailable while its brick is down, and lost on removal",
     },
   ]),
   ...inFile("control/health/causes.test.ts", [
