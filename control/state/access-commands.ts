@@ -8,10 +8,10 @@ import { type Applied, done, refuse } from "./command-result.ts";
 import type { CommandOf } from "./commands.ts";
 import { unknownVolume, withVolume } from "./volume-commands.ts";
 
-/** Which initiators may use a volume, and how they prove themselves. */
+/** Commands that decide which hosts may use a volume, and how hosts authenticate. */
 
 export const initiatorsMax = 8192;
-/** Initiators named for one volume. */
+/** The most hosts on one volume's access list. */
 const accessMax = 256;
 
 export function setInitiator(state: ClusterState, command: CommandOf<"setInitiator">): Applied {
@@ -32,8 +32,8 @@ export function setInitiator(state: ClusterState, command: CommandOf<"setInitiat
 }
 
 /**
- * An initiator must be denied each volume by name first, so that no right is lost by accident. Its
- * rights to deleted volumes end here. Should it be added again, it does not get them back.
+ * A host must first be denied each of its volumes, so that it loses no access by accident. Its
+ * access to deleted volumes is dropped here, and does not return if the host is added again.
  */
 export function removeInitiator(
   state: ClusterState,
@@ -140,9 +140,9 @@ function volumeAt(state: ClusterState, initiator: string, lun: number): VolumeRe
 }
 
 /**
- * Why credentials are refused that reuse a secret; null when they do not. RFC 7143 §9.2.1: a secret
- * proves one party to another in one direction, and a party with another's secret could pass for
- * it. `owner`: the initiator that is replaced; null: discovery.
+ * Returns why the credentials reuse a secret, or null if they do not. RFC 7143 §9.2.1: a secret
+ * authenticates one party in one direction, or one party could impersonate another. `owner` is the
+ * host whose credentials these are, or null for discovery.
  */
 function reusedSecret(state: ClusterState, owner: string | null, chap: ChapRecord): string | null {
   const { secret, mutual } = chap;

@@ -3,10 +3,10 @@ import { type ChapRecord, chapAlgorithms } from "../../brick/cluster/initiator-r
 import { canonicalName, iscsiNameBytesMax } from "../../brick/logical-unit/iscsi-name.ts";
 import { chapUser } from "./values.ts";
 
-/** Schemas for access to volumes and its proofs. */
+/** Schemas for host names, CHAP credentials and LUNs. */
 
 export const lunMax = 255;
-/** 12 bytes of iv, at most 128 of secret, 16 of tag. */
+/** A sealed secret has a 12-byte IV, at most 128 bytes of secret, and a 16-byte tag. */
 const sealedHexMax = 2 * (12 + 128 + 16);
 
 export const initiatorName = z

@@ -47,7 +47,9 @@ function allow(cluster: TestCluster, name: string, initiator: string, lun: numbe
   return cluster.ok({ type: "allowVolume", name, initiator, lun });
 }
 
-/** How the volume "disk" may be used by each of the three, at a loopback portal and at another. */
+/**
+ * The access rule of volume "disk" for each of the three hosts, at a loopback and another portal.
+ */
 function accessRules(cluster: TestCluster): [AccessRule, AccessRule][] {
   const volume = cluster.state.volumes.disk!;
   return [prover, namely, stranger].map((initiator) => [
@@ -56,12 +58,12 @@ function accessRules(cluster: TestCluster): [AccessRule, AccessRule][] {
   ]);
 }
 
-test("a volume without named initiators is open at loopback portals alone", () => {
+test("a new volume is open to all hosts at loopback portals, and to none elsewhere", () => {
   const all: [AccessRule, AccessRule] = ["unproven", "refused"];
   assert.deepEqual(accessRules(clusterWith("disk")), [all, all, all]);
 });
 
-test("only named initiators may use a volume, with CHAP if they have it", () => {
+test("only hosts on the access list may use a volume, with CHAP if they have it", () => {
   const cluster = clusterWith("disk");
   allow(cluster, "disk", prover);
   const none: [AccessRule, AccessRule] = ["refused", "refused"];
@@ -70,7 +72,7 @@ test("only named initiators may use a volume, with CHAP if they have it", () => 
   assert.deepEqual(accessRules(cluster), [["proven", "proven"], ["unproven", "refused"], none]);
 });
 
-test("any initiator may use an open volume, but one named with CHAP proves itself", () => {
+test("any host may use an open volume, but a listed host with CHAP must authenticate", () => {
   const cluster = clusterWith("disk");
   cluster.ok({ type: "openVolume", name: "disk", open: true });
   const all: [AccessRule, AccessRule] = ["unproven", "unproven"];
@@ -79,7 +81,7 @@ test("any initiator may use an open volume, but one named with CHAP proves itsel
   assert.deepEqual(accessRules(cluster), [["proven", "proven"], all, all]);
 });
 
-test("denying the last initiator opens a volume to no other", () => {
+test("denying the last host does not open a volume to other hosts", () => {
   const cluster = clusterWith("disk");
   allow(cluster, "disk", namely);
   cluster.ok({ type: "denyVolume", name: "disk", initiator: namely });
@@ -96,7 +98,7 @@ test("denying the last initiator opens a volume to no other", () => {
   assert.equal(cluster.refused({ type: "allowLoopback", name: "disk" }), "not_now");
 });
 
-test("the common target shows an initiator its own LUNs, in order, if it may use them", () => {
+test("the common target shows a host only the LUNs that it may use, in order", () => {
   const cluster = clusterWith("disk", "other", "third");
   allow(cluster, "disk", prover, 7);
   allow(cluster, "other", prover, 0);
@@ -113,7 +115,7 @@ test("the common target shows an initiator its own LUNs, in order, if it may use
   assert.deepEqual(luns(stranger, true), []);
 });
 
-test("a LUN is one volume for one initiator, whatever it is for others", () => {
+test("a host cannot have two volumes at one LUN, but two hosts can", () => {
   const cluster = clusterWith("disk", "other");
   allow(cluster, "disk", prover, 1);
   const again = { type: "allowVolume", name: "other", initiator: prover, lun: 1 } as const;
@@ -126,7 +128,7 @@ test("a LUN is one volume for one initiator, whatever it is for others", () => {
   assert.equal(cluster.refused({ ...same, name: uuid(101) }), "no_change");
 });
 
-test("what is not there cannot be allowed, denied or removed", () => {
+test("access commands are refused for an unknown host or volume", () => {
   const cluster = clusterWith("disk");
   const rest = { name: "disk", initiator: stranger, lun: null };
   assert.equal(cluster.refused({ type: "allowVolume", ...rest }), "unknown");
@@ -138,7 +140,7 @@ test("what is not there cannot be allowed, denied or removed", () => {
   assert.equal(cluster.refused({ type: "openVolume", name: "disk", open: false }), "no_change");
 });
 
-test("an initiator is removed after it was denied: its volumes must not open by accident", () => {
+test("a host can be removed only after it was denied all its volumes", () => {
   const cluster = clusterWith("disk");
   allow(cluster, "disk", prover);
   assert.equal(cluster.refused({ type: "removeInitiator", name: prover }), "not_now");
@@ -147,7 +149,7 @@ test("an initiator is removed after it was denied: its volumes must not open by 
   assert.deepEqual(Object.keys(cluster.state.initiators), [namely]);
 });
 
-test("one secret does not serve two, nor both directions (RFC 7143 §9.2.1)", () => {
+test("a CHAP secret cannot serve two hosts, or both directions (RFC 7143 §9.2.1)", () => {
   const cluster = clusterWith("disk");
   const set = (name: string, chap: ChapRecord) =>
     ({ type: "setInitiator", name, chap, replace: true }) as const;
@@ -156,7 +158,7 @@ test("one secret does not serve two, nor both directions (RFC 7143 §9.2.1)", ()
   assert.equal(cluster.refused(set(stranger, chapOf(5, 1))), "bad_value");
   cluster.ok(set(stranger, chapOf(5, 6)));
   assert.equal(cluster.refused(set(namely, chapOf(6))), "bad_value");
-  // An initiator that is replaced may keep its secret.
+  // A host whose credentials are replaced may keep its secret.
   cluster.ok(set(stranger, chapOf(5, 7)));
   assert.equal(cluster.refused({ type: "setDiscoveryChap", chap: chapOf(7) }), "bad_value");
   cluster.ok({ type: "setDiscoveryChap", chap: chapOf(8) });
@@ -164,7 +166,7 @@ test("one secret does not serve two, nor both directions (RFC 7143 §9.2.1)", ()
   assert.equal(cluster.refused(set(namely, chapOf(8))), "bad_value");
 });
 
-test("an initiator's secret is replaced only when that is asked for", () => {
+test("a host's credentials are overwritten only with `replace`", () => {
   const cluster = clusterWith("disk");
   const again = { type: "setInitiator", name: prover, chap: null } as const;
   assert.equal(cluster.refused(again), "taken");
@@ -172,7 +174,7 @@ test("an initiator's secret is replaced only when that is asked for", () => {
   assert.equal(cluster.state.initiators![prover]!.chap, null);
 });
 
-test("initiators are bounded", () => {
+test("at the limit of hosts, a new host is refused but an existing one can be replaced", () => {
   const cluster = new TestCluster(1);
   const names = Array.from({ length: initiatorsMax - 1 }, (_, at) => `iqn.2026-11.example:${at}`);
   const initiators = Object.fromEntries(names.map((name) => [name, { name, chap: null }]));
@@ -184,7 +186,7 @@ test("initiators are bounded", () => {
   cluster.ok({ ...known, replace: true });
 });
 
-test("discovery: its own credentials when set, else those of the initiator that has some", () => {
+test("discovery requires its own credentials if they are set, or else the host's", () => {
   const cluster = clusterWith("disk");
   const asks = (initiator: string, loopback: boolean) =>
     discoveryProof(cluster.state, { initiator, loopback });
@@ -199,14 +201,14 @@ test("discovery: its own credentials when set, else those of the initiator that 
   assert.equal(cluster.refused({ type: "setDiscoveryChap", chap: null }), "no_change");
 });
 
-test("loopback addresses, and what only looks like one", () => {
+test("loopback addresses are recognised, and similar host names are not", () => {
   for (const host of ["127.0.0.1", "127.1.2.3", "::1", "localhost"]) assert.ok(isLoopback(host));
   for (const host of ["0.0.0.0", "::", "10.0.0.1", "127.0.0.1.example", "localhost.example"]) {
     assert.ok(!isLoopback(host), host);
   }
 });
 
-test("a draining brick sends initiators to the next that is up, and nobody while it serves", () => {
+test("only a draining brick redirects initiators, to the next brick that is up", () => {
   const cluster = new TestCluster(3);
   assert.equal(redirectTarget(cluster.state, 2), null);
   cluster.ok({ type: "drainBrick", number: 2, drain: true });
@@ -218,7 +220,7 @@ test("a draining brick sends initiators to the next that is up, and nobody while
   assert.equal(redirectTarget(cluster.state, 2), null);
 });
 
-test("the common target's name cannot be a volume's", () => {
+test("a volume cannot take the name of the cluster's common target", () => {
   const cluster = new TestCluster(1);
   const volume = { sizeBytes: 2 ** 30, copies: 1, degradedWrites: true, uuid: uuid(5) };
   const name = `cluster-${cluster.state.clusterId.slice(0, 8)}`;

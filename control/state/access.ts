@@ -3,23 +3,22 @@ import type { InitiatorRecord } from "../../brick/cluster/initiator-records.ts";
 import { portalAddressOf } from "../../brick/cluster/portal-address.ts";
 
 /**
- * Decides whether an initiator may use a volume, and by which proof. A volume without named
- * initiators is open to all at portals on a loopback address and to none elsewhere, unless the
- * operator opened it. Once initiators are named, only they may use it, everywhere; when the last
- * one is denied, none may.
+ * Decides whether a host may use a volume, and whether it must authenticate. A new volume is open
+ * to all hosts at loopback portals and to none elsewhere, unless the operator opens it. Once it has
+ * an access list, only the listed hosts may use it; when the last one is denied, none may.
  *
- *     is the initiator      its record         portal         may it?
- *     named for it
- *     yes                   with CHAP          any            when it proves itself
- *     yes                   without            loopback       yes
- *     any                   any                any            yes, when the volume is open
- *     no one ever was       any                loopback       yes
- *     else                                                    no
+ *     host is on the        host's record      portal         access
+ *     access list
+ *     yes                   with CHAP          any            after authentication
+ *     yes                   without CHAP       loopback       yes
+ *     any                   any                any            yes, if the volume is open
+ *     no host ever was      any                loopback       yes
+ *     otherwise                                               no
  */
 export type AccessRule = "unproven" | "proven" | "refused";
 
 export interface PortalLogin {
-  /** iSCSI name, in its normal form. */
+  /** The initiator's iSCSI name, in canonical form. */
   readonly initiator: string;
   /** Whether the portal listens on a loopback address. */
   readonly loopback: boolean;
@@ -43,7 +42,7 @@ export function initiatorOf(
   return state.initiators[initiator] ?? null;
 }
 
-/** LUNs of the cluster's common target, as the initiator sees it: number -> volume, ascending. */
+/** The volumes that the host sees at the cluster's common target, by ascending LUN. */
 export function commonLuns(state: ClusterState, login: PortalLogin): Map<number, VolumeRecord> {
   const luns: [number, VolumeRecord][] = [];
   for (const volume of Object.values(state.volumes)) {
@@ -54,12 +53,12 @@ export function commonLuns(state: ClusterState, login: PortalLogin): Map<number,
   return new Map(luns.sort(([a], [b]) => a - b));
 }
 
-/** What the cluster's common target has in the place of a volume's name; no volume is called so. */
+/** Replaces the volume name in the name of the cluster's common target. No volume may have it. */
 export function commonName(clusterId: string): string {
   return `cluster-${clusterId.slice(0, 8)}`;
 }
 
-/** What a discovery session must prove. */
+/** Which credentials a discovery session needs: none, discovery's, or the host's own. */
 type DiscoveryProof = "none" | "discovery" | "own" | "unknown";
 
 export function discoveryProof(state: ClusterState, login: PortalLogin): DiscoveryProof {
@@ -77,14 +76,15 @@ export function isLoopback(host: string): boolean {
 }
 
 /**
- * Where a draining brick sends initiators; null when this one does not drain, or no other is up.
+ * The portal to which a draining brick redirects initiators. Null if this brick is not draining, or
+ * no other brick is up.
  */
 export function redirectTarget(state: ClusterState, self: number): string | null {
   if (state.bricks[self]?.status !== "draining") return null;
   const serving = Object.values(state.bricks)
     .filter((brick) => brick.status === "up" && brick.reachable)
     .sort((a, b) => a.number - b.number);
-  // The next in turn, so that several draining bricks do not all send to the same one.
+  // Take the next brick by number, so that several draining bricks choose different ones.
   const next = serving.find((brick) => brick.number > self) ?? serving[0];
   return next === undefined ? null : portalAddressOf(next, state.bricks[self]);
 }

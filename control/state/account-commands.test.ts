@@ -22,7 +22,7 @@ class People extends TestCluster {
     this.ok({ type: "addLoginLink", hash: hashOf(digit), role, endsMs, nowMs });
   }
 
-  /** The command of somebody who opens the link. */
+  /** The command that is submitted when a user opens the link. */
   use(digit: string, user: string, session: string, atMs = nowMs) {
     const hashes = { hash: hashOf(digit), session: hashOf(session) };
     const password = passwordOf(digit);
@@ -34,7 +34,7 @@ class People extends TestCluster {
   }
 }
 
-test("a login link works once, and not after its time", () => {
+test("a login link works only once, and only until it expires", () => {
   const people = new People();
   people.link("a", "admin");
   assert.equal(people.refused(people.use("a", "ada", "1", nowMs + 600_000)), "token_refused");
@@ -44,7 +44,7 @@ test("a login link works once, and not after its time", () => {
   assert.equal(people.userOf("2"), null);
 });
 
-test("who may only look cannot become a user who may change", () => {
+test("a viewer's login link cannot take over an admin's account", () => {
   const people = new People();
   people.link("a", "admin");
   people.ok(people.use("a", "ada", "1"));
@@ -57,7 +57,7 @@ test("who may only look cannot become a user who may change", () => {
   assert.equal(people.state.accounts.users.bob?.role, "viewer");
 });
 
-test("a new password ends the sessions that the old one began", () => {
+test("changing a password revokes the user's other sessions", () => {
   const people = new People();
   people.link("a", "admin");
   people.ok(people.use("a", "ada", "1"));
@@ -73,7 +73,7 @@ test("a new password ends the sessions that the old one began", () => {
   assert.deepEqual(people.state.accounts.sessions, {});
 });
 
-test("a session lasts as long as it is used, and a full table drops the one used least lately", () => {
+test("a session expires when idle, and a full table evicts the least recently used", () => {
   const people = new People();
   people.link("a", "viewer");
   people.ok(people.use("a", "ada", "1"));
@@ -89,7 +89,7 @@ test("a session lasts as long as it is used, and a full table drops the one used
   assert.equal(people.userOf("1", later), null);
 });
 
-test("an API token has a name of its own, and ends when it is removed", () => {
+test("API token names are unique, and a token can be removed once", () => {
   const people = new People();
   const token = { type: "addApiToken", role: "viewer", endsMs: 0, nowMs } as const;
   people.ok({ ...token, hash: hashOf("a"), name: "nightly" });

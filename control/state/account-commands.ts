@@ -9,11 +9,11 @@ import type { ClusterState } from "../../brick/cluster/cluster-state.ts";
 import { type Applied, done, refuse } from "./command-result.ts";
 import type { CommandOf } from "./commands.ts";
 
-/** Users, their sessions, tokens for programs, and links that let people choose a password. */
+/** Commands for users, their sessions, API tokens, and one-time links for setting a password. */
 
 const usersMax = 256;
 const apiTokensMax = 1024;
-/** Beyond these, the oldest one goes: nobody can keep others from signing in. */
+/** Beyond these limits the oldest entry is evicted, so a full table never blocks a sign-in. */
 const sessionsMax = 1024;
 const linksMax = 64;
 
@@ -34,7 +34,7 @@ export function useLoginLink(state: ClusterState, command: CommandOf<"useLoginLi
   }
   const { role } = link;
   const known = own(accounts.users, user);
-  // Who may only look must not become somebody who may do more.
+  // A viewer's link must not take over an admin's account.
   if (known?.role === "admin" && role !== "admin") {
     return refuse(state, "taken", `there is a user ${user} already: choose another name`);
   }
@@ -44,8 +44,8 @@ export function useLoginLink(state: ClusterState, command: CommandOf<"useLoginLi
   const { [hash]: _used, ...links } = accounts.links;
   const madeMs = known?.madeMs ?? nowMs;
   const users = { ...accounts.users, [user]: { role, password, madeMs } };
-  // The old password may be in wrong hands, and so may be sessions that it began.
-  const others = Object.entries(accounts.sessions).filter(([, one]) => one.user !== user);
+  // The old password may be compromised, so the user's existing sessions are revoked.
+  const others = Object.entries(accounts.sessions).filter(([, open]) => open.user !== user);
   const sessions = Object.fromEntries([...others, [session, { user, usedMs: nowMs }]]);
   return done(withAccounts(state, { users, links, sessions }));
 }
@@ -56,7 +56,7 @@ export function setPassword(state: ClusterState, command: CommandOf<"setPassword
   const record = own(users, user);
   if (record === undefined) return unknownUser(state, user);
   const left = Object.entries(sessions).filter(
-    ([hash, one]) => one.user !== user || hash === session,
+    ([hash, open]) => open.user !== user || hash === session,
   );
   return done(
     withAccounts(state, {
@@ -80,7 +80,7 @@ export function addSession(state: ClusterState, command: CommandOf<"addSession">
   if (own(users, user) === undefined) return unknownUser(state, user);
   const live = Object.entries(sessions)
     .filter(([, { usedMs }]) => nowMs - usedMs <= sessionIdleMsMax)
-    .sort(([, one], [, other]) => one.usedMs - other.usedMs);
+    .sort(([, a], [, b]) => a.usedMs - b.usedMs);
   const all = [...live.slice(1 - sessionsMax), [hash, { user, usedMs: nowMs }] as const];
   return done(withAccounts(state, { sessions: Object.fromEntries(all) }));
 }

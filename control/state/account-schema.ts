@@ -1,9 +1,9 @@
 import { z } from "zod";
 import { roles } from "../../brick/cluster/accounts.ts";
 
-/** Schemas for the people and programs that use the HTTP API. */
+/** Schemas for the users and API tokens of the HTTP API. */
 
-/** A certificate with all that vouch for it, or a private key. */
+/** The size limit of a certificate chain, and of a private key. */
 export const certificateCharactersMax = 32 * 1024;
 const counter = z.int().min(0);
 /** SHA-256 of a secret. */
@@ -26,7 +26,7 @@ export const apiTokenName = z
 const password = z.object({ salt: z.string().regex(/^[0-9a-f]{32}$/), hash });
 const role = z.enum(roles);
 
-/** `nowMs`: the wall clock of the brick that asks; records that have ended by then are dropped. */
+/** `nowMs` is the submitting brick's wall clock. Records that have expired by then are dropped. */
 export const accountCommands = [
   z.object({
     type: z.literal("addLoginLink"),
@@ -35,7 +35,7 @@ export const accountCommands = [
     endsMs: counter,
     nowMs: counter,
   }),
-  /** Makes the user, or replaces its password, and begins a session. */
+  /** Creates the user or replaces the password, and starts a session. */
   z.object({
     type: z.literal("useLoginLink"),
     hash,
@@ -44,11 +44,11 @@ export const accountCommands = [
     session: hash,
     nowMs: counter,
   }),
-  /** Ends all sessions of the user except this one. */
+  /** Also revokes all of the user's sessions except `session`. */
   z.object({ type: z.literal("setPassword"), user: userName, password, session: hash }),
   z.object({ type: z.literal("removeUser"), user: userName }),
   z.object({ type: z.literal("addSession"), hash, user: userName, nowMs: counter }),
-  /** The session was used. Sent from time to time, not for each request. */
+  /** Records that the session was used. Bricks send it periodically, not for each request. */
   z.object({ type: z.literal("noteSession"), hash, nowMs: counter }),
   z.object({ type: z.literal("endSession"), hash }),
   z.object({
@@ -60,7 +60,7 @@ export const accountCommands = [
     nowMs: counter,
   }),
   z.object({ type: z.literal("removeApiToken"), name: apiTokenName }),
-  /** Every brick shows this certificate to browsers from now on. */
+  /** Sets the TLS certificate that every brick presents to browsers. */
   z.object({
     type: z.literal("setCertificate"),
     chain: z.string().max(certificateCharactersMax),

@@ -44,7 +44,7 @@ function applied(machine: ReplicatedMachine, entry: Buffer): EntryApplied & { ok
   return outcome;
 }
 
-/** Makes changes in place fail: a command that cannot be applied must leave no trace. */
+/** Freezes deeply, so that a command that mutates the state in place throws. */
 function frozen<Value>(value: Value): Value {
   if (typeof value !== "object" || value === null || Object.isFrozen(value)) return value;
   Object.freeze(value);
@@ -52,7 +52,7 @@ function frozen<Value>(value: Value): Value {
   return value;
 }
 
-/** The machine after an entry that was refused before it could be proposed, or was applied. */
+/** Applies the command, and checks that it is skipped exactly if validation refuses it. */
 function after(machine: ReplicatedMachine, command: Command, sequence: number): ReplicatedMachine {
   const entry = entryOf(command, sequence);
   const isProposed = decodeEnvelope(entry).ok;
@@ -62,7 +62,7 @@ function after(machine: ReplicatedMachine, command: Command, sequence: number): 
   return next;
 }
 
-test("whatever value of a command is wrong, it is refused before the proposal, or applies", () => {
+test("a command with any edge value either fails validation or applies without error", () => {
   let machine = begin();
   for (const [at, example] of exampleCommands.entries()) {
     for (const variant of variantsOf(example)) after(machine, variant, at + 1);
@@ -71,7 +71,7 @@ test("whatever value of a command is wrong, it is refused before the proposal, o
   }
 });
 
-test("commands after any history are safe, and a snapshot equals its log", () => {
+test("random command sequences apply without error, and survive a Raft snapshot", () => {
   const first = begin();
   const asUsual = fc.subarray([...exampleCommands]);
   const anyhow = fc.array(anyCommand, { minLength: 1, maxLength: 20 });

@@ -32,7 +32,7 @@ test("a repository is not forgotten while a volume is being restored from it", (
   cluster.ok({ type: "forgetRepository", id: offsite });
 });
 
-test("a repository is refused if its name, its address or its key is another one's", () => {
+test("a new repository cannot reuse another repository's name, address or key", () => {
   const cluster = new BackupScene();
   const other = uuid(502);
   const keyDomain = cluster.ok({ type: "reserveKeyDomain", uuid: other, check: other });
@@ -78,7 +78,7 @@ test("an encrypted volume is backed up to encrypted repositories only", () => {
   cluster.ok({ ...schedule, ...wrong, repository: offsite });
 });
 
-test("a run's snapshot stays until a newer backup of each of its volumes is there", () => {
+test("a backup's snapshot is kept until each of its volumes has a newer backup", () => {
   const cluster = new BackupScene();
   const both = cluster.backup([red, green]);
   assert.deepEqual(
@@ -96,7 +96,7 @@ test("a run's snapshot stays until a newer backup of each of its volumes is ther
   assert.deepEqual([snapshotIds(cluster), cluster.state.backedUp], [[], []]);
 });
 
-test("nobody deletes a snapshot that a run reads, and a locked one outlives its run", () => {
+test("a snapshot cannot be deleted during its backup, and a locked one outlives the run", () => {
   const cluster = new BackupScene();
   const run = cluster.beginRun([red]);
   const id = cluster.takeSnapshotOf(run);
@@ -109,7 +109,7 @@ test("nobody deletes a snapshot that a run reads, and a locked one outlives its 
   cluster.ok(deletionOfIt);
 });
 
-test("the snapshot of a run that was given up is not taken", () => {
+test("the pending snapshot of an abandoned backup run is discarded", () => {
   const cluster = new BackupScene();
   const run = cluster.beginRun([red]);
   const { snapshot } = cluster.state.backupRuns[run]!;
@@ -123,7 +123,7 @@ test("the snapshot of a run that was given up is not taken", () => {
   assert.equal(cluster.refused({ ...begin, name: "backup-1", kind: "named" }), "bad_value");
 });
 
-test("a volume is in one run for each repository, and a run ends once", () => {
+test("a volume has at most one backup run per repository, and a run ends only once", () => {
   const cluster = new BackupScene();
   const run = cluster.beginRun([red]);
   const twin = { type: "beginBackup", id: uuid(1), snapshot: uuid(2), scheduled: false } as const;
@@ -138,7 +138,7 @@ test("a volume is in one run for each repository, and a run ends once", () => {
   assert.equal(cluster.refused({ ...end, type: "endBackup" }), "unknown");
 });
 
-test("the cluster notes since when a run is stuck, and not how often it was tried", () => {
+test("a stuck backup run keeps the time of its first fault until it resumes", () => {
   const cluster = new BackupScene();
   const id = cluster.beginRun([red]);
   const note = (fault: string) => ({ type: "noteBackupFault", id, fault }) as const;
@@ -152,7 +152,7 @@ test("the cluster notes since when a run is stuck, and not how often it was trie
   assert.equal(cluster.state.backupRuns[id]!.faultSinceMs, 0);
 });
 
-test("a destroyed volume leaves its schedules, runs and snapshots, and others go on", () => {
+test("a destroyed volume is dropped from backup schedules and runs; other volumes stay", () => {
   const cluster = new BackupScene();
   cluster.ok({ type: "setBackupSchedule", uuids: [red, green], repository: offsite, rule });
   const run = cluster.beginRun([red, green]);
@@ -162,7 +162,7 @@ test("a destroyed volume leaves its schedules, runs and snapshots, and others go
   cluster.ok({ type: "destroyVolume", uuid: red, why: "asked" });
   assert.deepEqual(cluster.state.backupRuns[run]!.uuids, [green]);
   assert.deepEqual(cluster.state.backupSchedules[0]!.uuids, [green]);
-  const backups = [red, green].map((one) => ({ uuid: one, digest }));
+  const backups = [red, green].map((volume) => ({ uuid: volume, digest }));
   cluster.ok({ type: "endBackup", id: run, backups, sentBytes: 1 });
   assert.deepEqual(
     cluster.state.backedUp.map((backup) => backup.uuid),

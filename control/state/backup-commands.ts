@@ -28,8 +28,8 @@ import { takePending } from "./pending-keys.ts";
 import { withoutVolumes } from "./schedule-commands.ts";
 
 /**
- * Repositories, and the runs that backup volumes to them. `beginBackup` begins a run. Then the
- * leader takes a snapshot, and a brick backups it. `endBackup` ends the run.
+ * Commands for repositories and backup runs. After `beginBackup`, the leader takes a snapshot and a
+ * brick copies it to the repository. `endBackup` completes the run.
  *
  * The record of a run outlives every brick that works on it, so each run ends exactly once.
  */
@@ -162,7 +162,7 @@ export function setBackupSchedule(
     const message = `cannot set the schedule for backups: there are ${backupSchedulesMax}, which is the most; give several volumes one schedule`;
     return refuse(state, "limit", message);
   }
-  // The volumes were never backed up together, so the first run is due at once.
+  // If these volumes had no common schedule before, the first run is due at once.
   const begunMs = isSameVolumes ? known!.begunMs : 0;
   const schedule = { uuids, repository, ...rule, setMs: state.wallTimeMs, begunMs };
   return done({ ...state, backupSchedules: [...others, schedule] });
@@ -229,7 +229,7 @@ export function endBackup(state: ClusterState, command: CommandOf<"endBackup">):
   if (run === undefined) return noRun(state, id);
   const { repository, snapshot, uuids } = run;
   const takenMs = snapshotById(state, snapshot)?.takenMs;
-  // A volume that was destroyed meanwhile has its backup, but no record any more.
+  // A volume that was destroyed during the run keeps its backup, but the state does not record it.
   const backups = command.backups.filter(({ uuid }) => uuids.includes(uuid));
   if (backups.length > 0 && takenMs === undefined) {
     return refuse(state, "not_now", `the snapshot of backup run ${id} was not taken`);
@@ -246,20 +246,20 @@ export function endBackup(state: ClusterState, command: CommandOf<"endBackup">):
   return done(withoutIdleSnapshots(state, { ...state, backupRuns, backedUp, backupsGivenUp }));
 }
 
-/** A run that ends with a fault and no backup is remembered until a later one succeeds. */
+/** Remembers a run that failed without making a backup, until a later run succeeds. */
 function givenUpAfter(state: ClusterState, run: BackupRunRecord, isDone: boolean): GivenUpRecord[] {
   const { repository, uuids, fault } = run;
   const known = (state.backupsGivenUp ?? []).filter(
-    (one) => volumeByUuid(state, one.uuid) && repositoryById(state, one.repository),
+    (record) => volumeByUuid(state, record.uuid) && repositoryById(state, record.repository),
   );
   if (!isDone && fault === "") return known;
-  const isOurs = (one: GivenUpRecord) => one.repository === repository && uuids.includes(one.uuid);
+  const isOurs = (record: GivenUpRecord) => record.repository === repository && uuids.includes(record.uuid);
   const sinceMs = known.find(isOurs)?.sinceMs ?? state.wallTimeMs;
   const ours = isDone ? [] : uuids.map((uuid) => ({ uuid, repository, fault, sinceMs }));
-  return [...known.filter((one) => !isOurs(one)), ...ours].slice(-backedUpMax);
+  return [...known.filter((record) => !isOurs(record)), ...ours].slice(-backedUpMax);
 }
 
-/** Why these volumes cannot be backed up to the repository; null: they can. */
+/** Returns why these volumes cannot be backed up to the repository, or null if they can. */
 function obstacleTo(
   state: ClusterState,
   id: string,

@@ -3,12 +3,12 @@ import { keyDomainMax } from "../../brick/crypt/key-file.ts";
 import { keepRule, snapshotVolumesMax } from "./snapshot-schema.ts";
 import { clientId } from "./values.ts";
 
-/** What commands say of repositories and backups, and how much there may be. */
+/** Schemas and limits for repositories and backups. */
 
 export const repositoriesMax = 64;
 export const backupSchedulesMax = 1024;
 export const backupRunsMax = 1024;
-/** Newest backups, one for each volume and repository. */
+/** The most records of latest backups. There is one for each pair of volume and repository. */
 export const backedUpMax = 16_384;
 export const backupFaultMax = 300;
 /** Base64 of a few KiB of credentials. */
@@ -31,7 +31,7 @@ export const repositoryAddress = z
     "is not the address of a repository: write a folder such as /srv/backup, or s3://BUCKET/FOLDER",
   );
 
-/** "" is Amazon's own. It may not hold credentials. */
+/** The URL of an S3 store, without credentials. "" means Amazon S3. */
 export const storeEndpoint = z
   .string()
   .max(255, "is too long for the address of a store: at most 255 characters")
@@ -44,7 +44,7 @@ export const storeRegion = z
   .string()
   .regex(/^[A-Za-z0-9_-]{0,63}$/, "is not the region of a store: write it as in eu-central-1");
 
-/** 0: as much as the line carries. */
+/** Bytes per second. 0 means no limit. */
 export const backupRate = z
   .number()
   .int()
@@ -68,14 +68,14 @@ export const backupDigest = z
 const counter = z.number().int().min(0).max(Number.MAX_SAFE_INTEGER);
 const uuids = z.array(clientId).min(1).max(snapshotVolumesMax).readonly();
 
-/** How a repository is reached. */
+/** The settings for connecting to a repository. */
 const reach = {
   endpoint: storeEndpoint,
   region: storeRegion,
   rateBytes: backupRate,
-  /** The only brick that can reach it; 0: every brick can. */
+  /** The only brick that can reach the repository, or 0 if every brick can. */
   brick: z.number().int().min(0).max(65_535),
-  /** The secrets, encrypted with the key of its domain. */
+  /** The repository's secrets, encrypted with the key of its key domain. */
   sealed: z
     .string()
     .max(sealedMax)
@@ -90,22 +90,22 @@ export const backupCommands = [
     address: repositoryAddress,
     ...reach,
     isEncrypted: z.boolean(),
-    /** It needs no recovery key, or the operator has typed that in already. */
+    /** True if the repository needs no recovery key, or the operator has already retyped it. */
     isConfirmed: z.boolean(),
-    /** The domain that was reserved for `id`. */
+    /** The key domain that was reserved for `id`. */
     keyDomain: z.number().int().min(1).max(keyDomainMax),
   }),
-  /** Somebody has typed the recovery key in again, so it was written down. */
+  /** Records that the operator has retyped the recovery key, which shows that it was saved. */
   z.object({ type: z.literal("confirmRepository"), id: clientId }),
-  /** Everything in it stays. Its schedules and runs end. */
+  /** Removes the repository and its runs from the state. Its contents are not touched. */
   z.object({ type: z.literal("forgetRepository"), id: clientId }),
-  /** It is reached in another way from now on, or with other credentials. */
+  /** Replaces the repository's connection settings and credentials. */
   z.object({ type: z.literal("changeRepository"), id: clientId, ...reach }),
-  /** It was tidied up, and so many backups in it are damaged. */
+  /** Records that the repository was maintained, and how many of its backups are damaged. */
   z.object({ type: z.literal("noteRepository"), id: clientId, damagedCount: counter }),
   /**
-   * The volumes are backed up by themselves from now on, all as they were at one moment; null: they
-   * are not. Ends the schedules that they had for this repository.
+   * Backs the volumes up on a schedule, from one common snapshot. Replaces their earlier schedules
+   * for this repository. A null rule only removes those.
    */
   z.object({
     type: z.literal("setBackupSchedule"),
@@ -113,23 +113,23 @@ export const backupCommands = [
     repository: clientId,
     rule: z.object({ everyMs: backupEveryMs, keep: keepRule }).nullable(),
   }),
-  /** Begins a run. The leader takes its snapshot, under this id. */
+  /** Starts a backup run. The leader then takes a snapshot with the id `snapshot`. */
   z.object({
     type: z.literal("beginBackup"),
     id: clientId,
     repository: clientId,
     snapshot: clientId,
     uuids,
-    /** The leader begins it, because it is time. */
+    /** True if the leader started the run on a schedule. */
     scheduled: z.boolean(),
   }),
-  /** The run cannot go on; "": it can again. */
+  /** Records why the run is stuck. "" means that it has resumed. */
   z.object({
     type: z.literal("noteBackupFault"),
     id: clientId,
     fault: z.string().max(backupFaultMax),
   }),
-  /** The backups of a run are in the repository durably; none: the run was given up. */
+  /** Completes a run whose backups are durable. An empty `backups` means that it was abandoned. */
   z.object({
     type: z.literal("endBackup"),
     id: clientId,

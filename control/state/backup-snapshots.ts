@@ -3,8 +3,8 @@ import type { ClusterState } from "../../brick/cluster/cluster-state.ts";
 import { withoutVolumes } from "./schedule-commands.ts";
 
 /**
- * The snapshots that backup runs take for themselves. One stays while its run reads it, and then
- * until a newer backup of each of its volumes is there: the next run compares with it.
+ * Each backup run takes a snapshot. It is kept while the run reads it, and then as the base of the
+ * next incremental backup, until each of its volumes has a newer backup.
  */
 
 export function runReading(
@@ -14,7 +14,7 @@ export function runReading(
   return Object.values(backupRuns).find((run) => run.snapshot === snapshot);
 }
 
-/** The state after a change, without snapshots that backups needed before and need no more. */
+/** Returns `after` without the unlocked snapshots that backups needed only in `before`. */
 export function withoutIdleSnapshots(before: ClusterState, after: ClusterState): ClusterState {
   const needed = neededIds(after);
   const idle = new Set([...neededIds(before)].filter((id) => !needed.has(id)));

@@ -21,7 +21,7 @@ import { withoutPinsOn } from "./pin-commands.ts";
 import { holdsReplica, liveMembers, withDamaged, withInterruption } from "./shard-commands.ts";
 import { withoutPort } from "./unit-commands.ts";
 
-/** Removed bricks count until a new one needs their place. */
+/** Removed bricks count towards this limit until a new brick needs their slot. */
 export const bricksMax = 1024;
 /** The health of a brick that has not reported any. */
 export const noHealth: BrickHealth = {
@@ -33,25 +33,25 @@ export const noHealth: BrickHealth = {
 };
 const brickNumberMax = 65_535;
 
-/** What a new brick reports, whether it begins the cluster or joins it. */
-type NewBrickFacts = Pick<
+/** What a new brick reports when it creates or joins a cluster. */
+type NewBrickReport = Pick<
   BrickRecord,
   "uuid" | "peerAddress" | "portalAddress" | "apiAddress" | "domain" | "capacityBytes"
 >;
 
-export function newBrick(number: BrickNumber, facts: NewBrickFacts): BrickRecord {
+export function newBrick(number: BrickNumber, report: NewBrickReport): BrickRecord {
   return {
     number,
-    uuid: facts.uuid,
+    uuid: report.uuid,
     status: "joining",
     reachable: false,
     boot: 0,
     incarnation: "",
-    peerAddress: facts.peerAddress,
-    portalAddress: facts.portalAddress,
-    apiAddress: facts.apiAddress,
-    domain: facts.domain,
-    capacityBytes: facts.capacityBytes,
+    peerAddress: report.peerAddress,
+    portalAddress: report.portalAddress,
+    apiAddress: report.apiAddress,
+    domain: report.domain,
+    capacityBytes: report.capacityBytes,
     usedBytes: 0,
     full: false,
     voter: false,
@@ -65,7 +65,7 @@ export function newBrick(number: BrickNumber, facts: NewBrickFacts): BrickRecord
   };
 }
 
-/** A token serves once; the same brick asking again with it gets the number it was given. */
+/** A token works once. A brick that retries with the same token gets the same number. */
 export function joinBrick(state: ClusterState, command: CommandOf<"joinBrick">): Applied {
   const { tokenId, tokenHash, uuid } = command;
   const token = state.joinTokens[tokenId];
@@ -88,7 +88,7 @@ export function joinBrick(state: ClusterState, command: CommandOf<"joinBrick">):
     return refuse(state, "taken", message);
   }
   const number = state.brickNumberNext;
-  const bricks = withPlace(state);
+  const bricks = withFreeSlot(state);
   if (bricks === null || number > brickNumberMax) {
     const message = `brick ${uuid} cannot join: a cluster has at most ${bricksMax} bricks, numbered to ${brickNumberMax}`;
     return refuse(state, "limit", message);
@@ -106,10 +106,10 @@ export function joinBrick(state: ClusterState, command: CommandOf<"joinBrick">):
 }
 
 /**
- * The bricks, with a place for one more: if need be, the brick that was removed first is forgotten.
- * It stays refused, because its number is never given out again. null: none can be forgotten.
+ * Returns the bricks with a free slot, or null if none can be freed. If necessary, it evicts the
+ * removed brick with the lowest number. That brick stays refused, because numbers are never reused.
  */
-function withPlace(state: ClusterState): ClusterState["bricks"] | null {
+function withFreeSlot(state: ClusterState): ClusterState["bricks"] | null {
   const bricks = Object.values(state.bricks);
   if (bricks.length < bricksMax) return state.bricks;
   const oldest = bricks.find(
@@ -156,7 +156,7 @@ export function announceBrick(state: ClusterState, command: CommandOf<"announceB
     unwitnessed: restarted ? !command.witnessed : brick.unwitnessed,
     health: restarted ? noHealth : brick.health,
   };
-  // Others have restored the copies of a brick that was given up, so it returns empty.
+  // The data of a failed brick was rebuilt elsewhere, so the brick returns empty and is rebalanced.
   const begun = command.discarded ? withGrowth(state, announced) : announced;
   const after = withoutPort(withBrick(state, begun), number);
   const damaged = (command.cut && restarted) || isSetBack;
@@ -179,7 +179,7 @@ export function removedForGood(number: BrickNumber): string {
   return `brick ${number} is refused: it was removed from the cluster; to use the machine again, join it with an empty folder`;
 }
 
-/** Why this start of this store may not take part; null when it may. */
+/** Returns why this boot of the brick's store must not join in, or null if it may. */
 export function storeRefusal(
   brick: BrickRecord,
   {
@@ -260,8 +260,8 @@ export function brickFailed(state: ClusterState, command: CommandOf<"brickFailed
 }
 
 /**
- * Whether the brick has a replica of a shard that no running brick can serve. It must not count as
- * lost by itself then: a brick that returns from that drops its replicas.
+ * Whether the brick holds a replica of a shard that no running brick can serve. Such a brick is
+ * never failed automatically, because a failed brick drops its replicas when it returns.
  */
 export function isAwaited(state: ClusterState, number: BrickNumber): boolean {
   return state.shards.some(
@@ -269,7 +269,7 @@ export function isAwaited(state: ClusterState, number: BrickNumber): boolean {
   );
 }
 
-/** Whether copies are to be made elsewhere because the brick is lost. */
+/** Whether losing this brick leaves copies that must be rebuilt elsewhere. */
 function leavesData({ status, spare, moving }: BrickRecord): boolean {
   return status === "up" || status === "down" ? !spare : moving;
 }
@@ -296,7 +296,7 @@ export function drainBrick(state: ClusterState, command: CommandOf<"drainBrick">
   return done(withBrick(state, { ...brick, status: "draining", moving: !brick.spare }));
 }
 
-/** The brick takes data again, and is filled if much of its own has left it. */
+/** The brick accepts data again, and is rebalanced if much of its data has already moved. */
 function cancelDrain(state: ClusterState, brick: BrickRecord): Applied {
   const { number, status } = brick;
   if (status !== "draining") {
@@ -308,7 +308,6 @@ function cancelDrain(state: ClusterState, brick: BrickRecord): Applied {
   return done(withBrick(state, withGrowth(state, back)));
 }
 
-/** Says that a drained or lost brick is not needed any more, as far as its data go. */
 export function dataMoved(state: ClusterState, { number }: CommandOf<"dataMoved">): Applied {
   const brick = brickOf(state, number);
   if (brick === undefined) return unknownBrick(state, "end the move of", number);
@@ -335,15 +334,15 @@ export function removeBrick(state: ClusterState, command: CommandOf<"removeBrick
   return done(isLost ? withSubstitute(left, brick) : left);
 }
 
-/** What still needs the brick; null when it may go. */
+/** Returns why the brick is still needed, or null if it may be removed. */
 function neededBy(
   state: ClusterState,
   brick: BrickRecord,
   { drained, force, acceptLoss = false }: CommandOf<"removeBrick">,
 ): string | null {
   const { number } = brick;
-  // `force` gives up data, never safety: a brick that may still act under a lease cannot go. The
-  // vote of a lost brick is taken by Raft's own change of members, which is safe by itself.
+  // `force` risks data, never consistency: a brick that may still act under a lease is not removed.
+  // A lost brick's vote is removed by a Raft membership change, which is always safe.
   if (brick.voter && (isReachable(brick) || !force)) {
     return "it votes in the control plane until it was drained and is empty; drain it, or wait";
   }
@@ -372,13 +371,13 @@ function neededBy(
   const kept = state.shards.filter((shard) => holdsReplica(shard, number)).length;
   if (kept > 0)
     return `${kept} map shards still need it; wait, or stop it and remove it with --lost`;
-  // `moving` is newer than `drained` if the drain was cancelled and begun again since.
+  // `drained` is stale if the drain was cancelled and restarted since. `moving` is current.
   if (!drained || brick.moving)
     return "its chunks are not yet all on other bricks; wait, or stop it and remove it with --lost";
   return null;
 }
 
-/** Whether no other brick that may come back has had a replica of the shard since it was whole. */
+/** Whether this is the only brick that can still supply a replica from the shard's recent views. */
 function isLastOf(state: ClusterState, shard: ShardRecord, number: BrickNumber): boolean {
   const replicas = [shard, ...shard.chain].flatMap(replicasOf);
   const mayReturn = (other: BrickNumber) =>
@@ -388,9 +387,11 @@ function isLastOf(state: ClusterState, shard: ShardRecord, number: BrickNumber):
   );
 }
 
-/** Used space, in percent, of which events warn. */
+/** The percentages of used space at which a warning event is logged. */
 export const spaceThresholds = [80, 90] as const;
-/** A warning ends this far below its threshold, because used space swings under overwrites. */
+/**
+ * A warning clears this far below its threshold, because used space fluctuates under overwrites.
+ */
 const spaceHysteresis = 10;
 
 export function brickSpace(state: ClusterState, command: CommandOf<"brickSpace">): Applied {

@@ -7,7 +7,7 @@ import { deletion, uuid } from "./testing/test-cluster.ts";
 
 const clone = uuid(200);
 
-test("a clone has names and rights of its own, and lives on without what it came from", () => {
+test("a clone has its own access settings, and outlives its source volume and snapshot", () => {
   const cluster = new SnapshotScene();
   cluster.ok({ type: "openVolume", name: "red", open: true });
   const id = cluster.take("monday", [red]);
@@ -26,7 +26,7 @@ test("a clone has names and rights of its own, and lives on without what it came
   assert.equal(cluster.state.volumes.copy, copy);
 });
 
-test("the key of a volume lives as long as its clones, under the check that it was made with", () => {
+test("a volume's key and its check value are kept until the last clone is destroyed", () => {
   const cluster = new SnapshotScene();
   const [secret, check] = [uuid(300), uuid(301)];
   const keyDomain = cluster.ok({ type: "reserveKeyDomain", uuid: secret, check });
@@ -41,7 +41,7 @@ test("the key of a volume lives as long as its clones, under the check that it w
   assert.equal(isRetired(cluster.state, keyDomain), true);
 });
 
-test("a rollback needs a snapshot that can undo it, and tells the initiators", () => {
+test("a rollback requires an undo snapshot, and notifies the initiators", () => {
   const cluster = new SnapshotScene();
   const attached = { brick: 1, boot: 1 };
   const attach = { type: "attach", uuid: red, ...attached, expectEpoch: 0, by: attached } as const;
@@ -61,7 +61,7 @@ test("a rollback needs a snapshot that can undo it, and tells the initiators", (
   assert.equal(cluster.state.volumes.red!.origins.length, 1);
 });
 
-test("a rollback never shrinks a volume, and gives up a recovery point that is being taken", () => {
+test("a rollback never shrinks a volume, and aborts a pending recovery point", () => {
   const cluster = new SnapshotScene();
   const undo = cluster.take("monday", [red]);
   const to = cluster.pointOf(undo, red);
@@ -73,7 +73,7 @@ test("a rollback never shrinks a volume, and gives up a recovery point that is b
   assert.equal(cluster.refused({ type: "endSnapshot", id: recoveryPoint, ok: true }), "unknown");
 });
 
-test("clones of clones end at a limit, because each level costs a look-up", () => {
+test("the depth of clones is limited, and a read-only clone may be one level deeper", () => {
   const cluster = new SnapshotScene();
   let from = red;
   for (let level = 1; level <= originsMax; level += 1) {

@@ -15,13 +15,13 @@ import { rolledBackUnit } from "./unit-commands.ts";
 import { newVolumeFault, nextWwn, withVolume } from "./volume-commands.ts";
 
 /**
- * Clones, and volumes that were rolled back, begin in a new branch. What they have not written
- * there they read at their origins.
+ * A clone, or a volume that was rolled back, starts a new branch. Data that it has not overwritten
+ * is read from its origins: the points in other branches that it derives from.
  */
 
 /**
- * A read may have to look at each origin in turn. A read-only clone may have one more, so that
- * whatever a snapshot has can be taken out of it.
+ * Limits the depth of clones, because a read may have to search each origin in turn. A read-only
+ * clone may be one level deeper, so that the data of any snapshot can be copied out.
  */
 export const originsMax = 64;
 
@@ -35,7 +35,7 @@ export function cloneVolume(state: ClusterState, command: CommandOf<"cloneVolume
     const message = `cannot create volume ${name}: what it is to begin with is gone; choose another snapshot or time`;
     return refuse(state, "unknown", message);
   }
-  // The clone would have nobody to fetch what is not here yet.
+  // No gateway would fetch the data that is not yet restored on behalf of the clone.
   const obstacle = restoreObstacle(source!);
   if (obstacle !== null)
     return refuse(state, "not_now", `cannot create volume ${name}: ${obstacle}`);
@@ -63,7 +63,7 @@ export function cloneVolume(state: ClusterState, command: CommandOf<"cloneVolume
   return done({ ...withVolume(state, clone), branchNext: branch + 1 }, branch);
 }
 
-/** The attachment stays: its gateway ends by itself once it sees the new branch. */
+/** The attachment is kept. Its gateway stops when it sees the new branch. */
 export function rollbackVolume(state: ClusterState, command: CommandOf<"rollbackVolume">): Applied {
   const { uuid, to, undo } = command;
   const volume = volumeByUuid(state, uuid);
@@ -82,18 +82,18 @@ export function rollbackVolume(state: ClusterState, command: CommandOf<"rollback
   }
   const origins = originsFrom(past, volume);
   if (origins.length > originsMax) return tooDeep(state, `roll back volume ${volume.name}`);
-  // A recovery point that is being taken for the journal is given up.
+  // Abort a pending recovery point of the journal.
   const uncut = withoutCutsOf(state, uuid, ["recoveryPoint"]);
   const obstacle = cutObstacle(uncut, volume);
   if (obstacle !== null) return refuse(state, "not_now", `${action}: ${obstacle}`);
   const branch = state.branchNext;
-  // It never shrinks here: a later growth would bring back what the snapshot has beyond the end.
+  // A rollback never shrinks: growing later would expose the snapshot's data beyond the end.
   const sizeBytes = Math.max(volume.sizeBytes, past.sizeBytes);
   const after = withVolume(uncut, { ...volume, branch, origins, sizeBytes });
   return done({ ...rolledBackUnit(after, uuid), branchNext: branch + 1 }, branch);
 }
 
-/** The volume at a point that one of its snapshots or its journal keeps; null: none does. */
+/** The volume as of a point, or null if no snapshot or recovery point retains that point. */
 export function pastOf(
   state: ClusterState,
   { uuid }: VolumeRecord,

@@ -57,7 +57,7 @@ function volume(name: string, more: Partial<CommandOf<"createVolume">> = {}): Co
   };
 }
 
-test("a cluster is initialised once, and nothing may come before", () => {
+test("a cluster is initialised once, and refuses all other commands before that", () => {
   const cluster = new TestCluster(1);
   assert.equal(cluster.state.bricks[1]?.status, "up");
   assert.equal(cluster.state.shards.length, 4);
@@ -83,7 +83,7 @@ test("a volume may have the name of a property that every object has", () => {
   cluster.ok({ ...resize, shrink: false });
 });
 
-test("a token gives one brick its number; the same brick may ask again", () => {
+test("a join token admits one brick, which gets the same number when it retries", () => {
   const cluster = new TestCluster(1);
   assert.equal(cluster.refused(joining(2)), "token_refused");
   cluster.ok(token);
@@ -97,7 +97,7 @@ test("a token gives one brick its number; the same brick may ask again", () => {
   assert.equal(cluster.state.bricks[2]?.status, "joining");
 });
 
-test("a token ends with the cluster's time, which never goes back", () => {
+test("a join token expires by cluster time, which never goes back", () => {
   const cluster = new TestCluster(1);
   cluster.ok(token);
   cluster.ok({ type: "advanceTime", toMs: 500 });
@@ -108,7 +108,7 @@ test("a token ends with the cluster's time, which never goes back", () => {
   assert.deepEqual(cluster.state.joinTokens, {});
 });
 
-test("an older store, another store and a second start of a copy are refused", () => {
+test("a brick is refused with a stale store, a foreign store, or a duplicate of its store", () => {
   const cluster = new TestCluster(2);
   cluster.announce(2, 5);
   assert.equal(cluster.refused(announcement(2, 4)), "store_refused");
@@ -119,7 +119,7 @@ test("an older store, another store and a second start of a copy are refused", (
   assert.equal(cluster.refused(announcement(9, 1)), "unknown");
 });
 
-test("down and up name the boot that they speak of", () => {
+test("a brick is marked down or up only for its current boot, and only once", () => {
   const cluster = new TestCluster(2);
   assert.equal(cluster.refused({ type: "brickDown", number: 2, boot: 2 }), "stale");
   assert.equal(cluster.refused({ type: "brickUp", number: 2, boot: 1 }), "no_change");
@@ -132,7 +132,7 @@ test("down and up name the boot that they speak of", () => {
   assert.equal(cluster.refused({ type: "brickFailed", number: 2 }), "not_now");
 });
 
-test("a draining brick keeps draining through a restart, and may be kept after all", () => {
+test("a drain survives a restart of the brick, and can be cancelled", () => {
   const cluster = new TestCluster(2);
   assert.equal(cluster.refused({ type: "drainBrick", number: 2, drain: false }), "not_now");
   cluster.ok({ type: "drainBrick", number: 2, drain: true });
@@ -152,7 +152,7 @@ test("a draining brick keeps draining through a restart, and may be kept after a
   assert.equal(cluster.state.bricks[2]?.status, "up");
 });
 
-test("not even force removes a brick that may still answer", () => {
+test("a reachable brick is not removed, even with force", () => {
   const cluster = new TestCluster(2);
   const remove = { type: "removeBrick", number: 1, drained: true, force: true } as const;
   assert.equal(cluster.refused(remove), "not_now");
@@ -166,7 +166,7 @@ test("not even force removes a brick that may still answer", () => {
   assert.equal(cluster.refused(announcement(1, 2)), "store_refused");
 });
 
-test("a brick that answers is not removed as lost, nor one with the last replica unasked", () => {
+test("removal as lost is refused for a reachable brick, and for a last replica by default", () => {
   const cluster = new TestCluster(3, 1);
   cluster.ok(viewOf(0, 1, { candidates: [2] }));
   const remove = { type: "removeBrick", number: 3, drained: false, force: true } as const;
@@ -180,7 +180,7 @@ test("a brick that answers is not removed as lost, nor one with the last replica
   cluster.ok({ ...remove, number: 2, acceptLoss: true });
 });
 
-test("a drained brick goes once its boot serves nothing, whatever an earlier one served", () => {
+test("a drained brick can be removed although an earlier boot still has an attachment", () => {
   const cluster = new TestCluster(3);
   cluster.ok(volume("disk"));
   const by = { brick: 2, boot: 1 };
@@ -193,11 +193,11 @@ test("a drained brick goes once its boot serves nothing, whatever an earlier one
   cluster.ok(remove);
 });
 
-test("a brick whose drain was cancelled goes only once the next drain has moved its data", () => {
+test("a stale removal is refused after a drain was cancelled, until the next one is done", () => {
   const cluster = new TestCluster(3);
   cluster.ok({ type: "drainBrick", number: 2, drain: true });
   cluster.ok({ type: "dataMoved", number: 2 });
-  // This command was sent now, and comes late.
+  // This command is submitted now, but arrives late.
   const remove = { type: "removeBrick", number: 2, drained: true, force: false } as const;
   cluster.ok({ type: "drainBrick", number: 2, drain: false });
   assert.equal(cluster.refused(remove), "not_now");
@@ -207,7 +207,7 @@ test("a brick whose drain was cancelled goes only once the next drain has moved 
   cluster.ok(remove);
 });
 
-test("the data of a lost brick moves until the leader has seen its copies elsewhere", () => {
+test("a lost brick stays `moving` until its data is rebuilt on other bricks", () => {
   const isMoving = (cluster: TestCluster) => cluster.state.bricks[3]!.moving;
   const lost = { type: "removeBrick", number: 3, drained: false, force: true } as const;
   const cluster = new TestCluster(3);
@@ -227,7 +227,7 @@ test("the data of a lost brick moves until the leader has seen its copies elsewh
   assert.equal(isMoving(drained), false, "there was nothing left on it");
 });
 
-test("a view follows the one it names, and only by its complete members", () => {
+test("a view change must name the current view, and may keep only complete replicas", () => {
   const cluster = new TestCluster(3, 1);
   assert.equal(cluster.refused(viewOf(0, 2, {})), "stale");
   assert.equal(cluster.refused(viewOf(1, 1, {})), "unknown");
@@ -251,7 +251,7 @@ test("a view follows the one it names, and only by its complete members", () => 
   assert.deepEqual(cluster.state.shards[0]!.chain, []);
 });
 
-test("a living primary is replaced only once it has given way", () => {
+test("a running primary is replaced only after it has stepped down or restarted", () => {
   const cluster = new TestCluster(2, 1);
   cluster.ok(viewOf(0, 1, { candidates: [2] }));
   cluster.ok(viewOf(0, 2, { members: [1, 2], completed: [2] }));
@@ -264,7 +264,7 @@ test("a living primary is replaced only once it has given way", () => {
   cluster.ok(viewOf(0, 3, other));
 });
 
-test("a recovery is refused while a complete member answers, and begins with one member", () => {
+test("a recovery is refused while a complete replica is up, and starts with one replica", () => {
   const cluster = new TestCluster(3, 1);
   cluster.ok(viewOf(0, 1, { candidates: [2] }));
   const recovery = { primary: 2, members: [2], recovery: true };
@@ -277,7 +277,7 @@ test("a recovery is refused while a complete member answers, and begins with one
   assert.deepEqual(views, [1], "view 2 tells nothing that 1 and 3 do not");
 });
 
-test("a brick whose log was cut is no complete member until it has caught up", () => {
+test("a brick that lost its log's tail is not a complete replica until it has caught up", () => {
   const cluster = new TestCluster(2, 1);
   cluster.ok(viewOf(0, 1, { candidates: [2] }));
   cluster.ok(viewOf(0, 2, { members: [1, 2], completed: [2] }));
@@ -291,7 +291,7 @@ test("a brick whose log was cut is no complete member until it has caught up", (
   assert.equal(cluster.state.shards[0]!.chain.length, 1);
 });
 
-test("transfer is set for the view that it names, if there is anyone to transfer to", () => {
+test("a transfer starts only in the current view, and only if the view has a candidate", () => {
   const cluster = new TestCluster(2, 1);
   assert.equal(
     cluster.refused({ type: "setTransfer", shard: 0, view: 1, transfer: true }),
@@ -309,7 +309,7 @@ test("transfer is set for the view that it names, if there is anyone to transfer
   );
 });
 
-test("volumes are made, grow, and are deleted", () => {
+test("volumes can be created, resized and deleted, and invalid values are refused", () => {
   const cluster = new TestCluster(1);
   const branch = cluster.ok(volume("disk"));
   assert.deepEqual([branch, cluster.state.volumes.disk?.family], [1, 1]);
@@ -353,7 +353,7 @@ test("an attachment is taken by compare-and-set, if its holder is gone or agrees
   assert.equal(cluster.ok({ ...after, expectEpoch: 0 }), 5, "epochs are never reused");
 });
 
-test("an envelope comes back as it was; a newer one and garbage are told apart", () => {
+test("an envelope round-trips, and a newer version is distinguished from garbage", () => {
   const id = { brick: 3, boot: 9, sequence: 7, settled: 5 };
   const envelope: Envelope = { id, timeMs: 12, command: token };
   assert.deepEqual(decodeEnvelope(encodeEnvelope(envelope)), { ok: true, envelope });
@@ -399,7 +399,7 @@ test("a command submitted twice under one id is applied once", () => {
   assert.deepEqual(Object.keys(machine.cluster.volumes).sort(), ["v1", "v2", "v3", "v4"]);
 });
 
-test("a snapshot comes back as it was; one flipped bit is noticed", () => {
+test("a Raft snapshot round-trips, and a flipped bit is detected", () => {
   const cluster = new TestCluster(3, 2);
   const machine = { ...emptyMachine, cluster: cluster.state };
   const bytes = encodeSnapshot(machine);
@@ -416,7 +416,7 @@ test("a snapshot comes back as it was; one flipped bit is noticed", () => {
   assert.equal(decodeSnapshot(Buffer.from("{}")).ok, false);
 });
 
-test("bricks come and go for years, and those removed first make space", () => {
+test("at the limit of bricks, the oldest removed brick is evicted and stays refused", () => {
   const cluster = new TestCluster(2, 1);
   const remove = { type: "removeBrick", drained: false, force: true } as const;
   for (let number = 3; number <= bricksMax + 50; number += 1) {
@@ -440,7 +440,7 @@ test("bricks come and go for years, and those removed first make space", () => {
   }
 });
 
-test("results of a forgotten brick are forgotten, and its retries come too late", () => {
+test("an evicted brick's results are dropped, and its retries are refused as expired", () => {
   const cluster = new TestCluster(3, 1);
   const { 3: _third, ...bricks } = cluster.state.bricks;
   const results = { boot: 1, settled: 1, results: {} };

@@ -26,7 +26,7 @@ import * as snapshots from "./snapshot-commands.ts";
 import * as units from "./unit-commands.ts";
 import * as volumes from "./volume-commands.ts";
 
-/** Before `initCluster` there is nothing: version 0, no bricks, no shards. */
+/** The state before `initCluster`: version 0, no bricks, no shards. */
 export const emptyClusterState: ClusterState = {
   clusterId: "",
   version: 0,
@@ -67,8 +67,8 @@ export const emptyClusterState: ClusterState = {
 const joinTokensMax = 1024;
 
 /**
- * Applies one command: the same state and command give the same state and result on every brick.
- * A refusal leaves the state as it is.
+ * Applies one command. It is deterministic, so every brick gets the same state and result. A
+ * refused command leaves the state unchanged.
  */
 export function apply(
   state: ClusterState,
@@ -83,8 +83,8 @@ export function apply(
 }
 
 /**
- * Moves the cluster's time forward; an earlier time changes nothing. `wallMs` is the leader's wall
- * clock at that time; 0: not known, so it has moved as much.
+ * Advances cluster time, and drops what has expired. An earlier time changes nothing. `wallMs` is
+ * the leader's wall clock; if it is 0 (unknown), wall time advances as much as cluster time.
  */
 export function advanceTime(state: ClusterState, toMs: number, wallMs = 0): ClusterState {
   if (state.version === 0 || toMs <= state.clusterTimeMs) return state;
@@ -306,7 +306,7 @@ function initCluster(state: ClusterState, command: CommandOf<"initCluster">): Ap
   const made: ClusterState = {
     ...emptyClusterState,
     clusterId: command.clusterId,
-    // From 1, because 0 means "never" in downSinceMs and shortSinceMs.
+    // Time starts at 1, because 0 means "never" in downSinceMs and shortSinceMs.
     clusterTimeMs: 1,
     bricks: { [number]: record },
     brickNumberNext: number + 1,

@@ -8,28 +8,28 @@ export interface CommandFault {
   readonly code: /** The cluster has no state yet, or has one already. */
     | "not_initialised"
     | "already_initialised"
-    /** What the command names is not there. */
+    /** The command names an object that does not exist. */
     | "unknown"
     /** A name, uuid or token that must be new is taken. */
     | "taken"
     | "token_refused"
-    /** The compare-and-set failed: look again and decide anew. */
+    /** The compare-and-set failed. Read the state again before retrying. */
     | "stale"
     /** An older store, a stale boot, or a second start of a copy of the store. */
     | "store_refused"
-    /** The brick was given up; it must drop its replicas of the map before it returns. */
+    /** The brick was declared lost, and must drop its map replicas before it returns. */
     | "given_up"
-    /** The present state does not allow it. */
+    /** The current state does not allow the command. */
     | "not_now"
-    /** It changes nothing. */
+    /** The command would change nothing. */
     | "no_change"
     | "bad_value"
     | "limit"
     /** The submission is older than what the cluster remembers. */
     | "expired"
-    /** Applying it failed, which is a bug in END: every brick has skipped it. */
+    /** Applying the command threw, which is a bug in END. Every brick has skipped it. */
     | "failed"
-    /** Only the Raft leader itself may do this. */
+    /** Only the Raft leader may propose this command. */
     | "leader_only"
     /** No leader answered in time: the command may or may not be applied. */
     | "unavailable";
@@ -37,10 +37,10 @@ export interface CommandFault {
 }
 
 /**
- * `value`: the brick's number (initCluster, joinBrick), the attachment's epoch (attach), the branch
- * (createVolume, cloneVolume, rollbackVolume), the generation (beginSnapshot), the key domain
- * (reserveKeyDomain), the new view (changeView), the version of the unit's record (changeUnit),
- * else 0. `outcome`: what the device server answers to a changeUnit, which may be that it changed
+ * `value` is the brick's number (initCluster, joinBrick), the attachment's epoch (attach), the
+ * branch (createVolume, cloneVolume, rollbackVolume), the generation (beginSnapshot), the key
+ * domain (reserveKeyDomain), the new view (changeView), the version of the unit's record
+ * (changeUnit), or else 0. `outcome` is the SCSI result of a changeUnit, which may have changed
  * nothing.
  */
 export type CommandResult =

@@ -28,13 +28,13 @@ import {
 import { wrongValuesText } from "./wrong-values.ts";
 
 /**
- * The commands that change the cluster state, as payloads of Raft entries. This file alone defines
- * their form: the leader checks each command before it proposes it (proposals.ts), and every
- * brick skips a committed entry that breaks a rule.
+ * The commands that change the cluster state, encoded as payloads of Raft entries. The leader
+ * validates each command before it proposes it (proposals.ts), and every brick skips a committed
+ * entry that is invalid.
  *
  * A command is JSON, so that fields may be added. A build that accepts values which older builds
  * would skip must raise `envelopeVersion`, or wait for a feature level: a brick that meets a newer
- * version stops rather than let its state differ from the others'.
+ * version stops rather than let its state diverge.
  */
 const envelopeVersion = 1;
 
@@ -46,9 +46,7 @@ export const commandBytesMax = 256 * 1024;
 const keepDeletedMsMax = 365 * 24 * 3_600_000;
 /** Most sessions that are remembered for one deleted volume. */
 export const orphansPerVolumeMax = 256;
-/**
- * Why a deleted volume is destroyed: an operator asked for it, its time is over, or space is short.
- */
+/** Why a deleted volume is destroyed: on request, after its retention time, or for free space. */
 const destroyReasons = ["asked", "expired", "space"] as const;
 
 const brickNumberRange = "bricks are numbered from 1 to 65535";
@@ -57,7 +55,7 @@ const counter = z.number().int().min(0).max(Number.MAX_SAFE_INTEGER);
 const keyDomain = z.number().int().min(1).max(keyDomainMax);
 const id128 = z.string().regex(/^[0-9a-f]{32}$/, "32 lower-case hex digits");
 const replicas = z.array(brickNumber).max(replicasMax);
-/** A brick, and its start that asks for something. */
+/** The brick that submits a command, and its boot number. */
 const asker = z.object({ brick: brickNumber, boot: counter });
 const uuids = z.array(id128).min(1).max(snapshotVolumesMax).readonly();
 const name = volumeName;
@@ -67,7 +65,7 @@ const sessions = z.array(z.string().max(255)).max(orphansPerVolumeMax);
 const brickFacts = {
   uuid: id128,
   boot: counter,
-  /** Random per start: two started copies of one store share the boot number, but not this. */
+  /** Random for each start. Two running copies of one store share the boot number, but not this. */
   incarnation: z.string().max(64),
   peerAddress: reachableAddress,
   portalAddress: address,
@@ -92,27 +90,25 @@ export const spacePressure = z.object({
 
 /** A brick's health since its start. */
 export const brickHealth = z.object({
-  /** Chunks that it found damaged. */
+  /** The number of corrupt chunks that the brick has found. */
   corruptChunks: counter,
-  /**
-   * Shards that it leads, and in which it still has to restore copies that left or lost bricks had.
-   */
+  /** The number of shards that the brick leads in which lost copies are still to be rebuilt. */
   repairPending: counter,
-  /** Encrypted volumes whose keys it lacks. */
+  /** The number of encrypted volumes whose keys the brick lacks. */
   keysLacking: counter,
   brokenLinks: z.array(brickNumber).max(brokenLinksMax).readonly(),
   isStarved: z.boolean(),
 });
 
 const command = z.discriminatedUnion("type", [
-  /** The first command of every cluster: makes brick 1, which leads every shard alone. */
+  /** The first command of every cluster. It creates brick 1 as the only replica of every shard. */
   z.object({
     type: z.literal("initCluster"),
     clusterId: id128,
     shardCount: z.number().int().min(1).max(shardCountMax),
-    /** Over how many of them a family of branches is spread. */
+    /** The number of shards over which a volume and its clones are spread. */
     shardSpan: z.number().int().min(1).max(shardCountMax),
-    /** The feature level that the cluster begins at. */
+    /** The cluster's initial feature level. */
     level: z.number().int().min(1),
     ...brickFacts,
   }),
@@ -123,7 +119,7 @@ const command = z.discriminatedUnion("type", [
     hash: z.string().regex(/^[0-9a-f]{64}$/, "64 lower-case hex digits (SHA-256)"),
     lifeMs: counter.max(365 * 24 * 3600 * 1000),
   }),
-  /** Gives the brick its number. `tokenHash` is the SHA-256 of the token that was shown. */
+  /** Assigns the brick its number. `tokenHash` is the SHA-256 of the token that it presented. */
   z.object({
     type: z.literal("joinBrick"),
     tokenId: z.string().max(64),
@@ -134,53 +130,51 @@ const command = z.discriminatedUnion("type", [
     apiAddress: reachableAddress,
     domain: failureDomain,
     capacityBytes: counter,
-    /** It takes no data until another brick is lost. */
+    /** A spare stores no data until another brick is lost. */
     spare: z.boolean(),
   }),
-  /** The spare brick takes data from now on, though none was lost. */
+  /** Puts a spare into service although no brick was lost. */
   z.object({ type: z.literal("useSpare"), number: brickNumber }),
-  /** The brick has its share of the data. */
+  /** Rebalancing has given the brick its share of the data. */
   z.object({ type: z.literal("brickGrown"), number: brickNumber }),
-  /** The data of a drained or lost brick have all their copies on other bricks. */
+  /** All data of a drained or lost brick is fully replicated on other bricks. */
   z.object({ type: z.literal("dataMoved"), number: brickNumber }),
   z.object({ type: z.literal("setRebalance"), mode: z.enum(rebalanceModes) }),
-  /**
-   * A brick's process has started: from now on only this boot counts. It was heard, so it is up.
-   */
+  /** Records that a brick has started and is up. Its earlier boots no longer count. */
   z.object({
     type: z.literal("announceBrick"),
     number: brickNumber,
     ...brickFacts,
     /** The brick's log lost its tail: its replicas may lack entries that they acknowledged. */
     cut: z.boolean(),
-    /** See `setBackBoot` of Lineage; absent: it never was an older copy. */
+    /** See `setBackBoot` of Lineage. Absent if the brick never started from an older copy. */
     setBackBoot: counter.optional(),
     /** The brick was `failed`, and has durably dropped its replicas of the map. */
     discarded: z.boolean(),
-    /** Another brick that ran before has been heard since. */
+    /**
+     * True if the leader has since heard a brick that kept running, which rules out a power loss.
+     */
     witnessed: z.boolean(),
   }),
-  /** The brick was an older copy, and has every chunk again that the map expects there. */
+  /** A brick that started from an older copy of its folder has all its chunks again. */
   z.object({ type: z.literal("noteRefilled"), number: brickNumber, boot: counter }),
-  /**
-   * A second copy of the brick was started at that address, and refused. It only makes an event.
-   */
+  /** Logs that a second copy of the brick was started at `address`, and refused. */
   z.object({ type: z.literal("noteClone"), number: brickNumber, address: reachableAddress }),
-  /** A brick that ran before the unwitnessed ones started has been heard. */
+  /** The leader has heard a brick that kept running, so the cluster did not lose power. */
   z.object({ type: z.literal("witness") }),
   z.object({ type: z.literal("brickUp"), number: brickNumber, boot: counter }),
-  /** Only from the Raft leader, after the brick's lease under this boot has ended. */
+  /** The brick's lease under this boot has expired. */
   z.object({ type: z.literal("brickDown"), number: brickNumber, boot: counter }),
   z.object({ type: z.literal("brickFailed"), number: brickNumber }),
   z.object({ type: z.literal("drainBrick"), number: brickNumber, drain: z.boolean() }),
   z.object({
     type: z.literal("removeBrick"),
     number: brickNumber,
-    /** The repair planner found every chunk of it on enough other bricks. */
+    /** The repair planner found all of the brick's chunks on enough other bricks. */
     drained: z.boolean(),
-    /** It will not come back: its copies are made anew from the others. */
+    /** The brick will not return, so its copies are rebuilt from the other bricks. */
     force: z.boolean(),
-    /** Even if it has the last replica of a shard; absent: refused then. */
+    /** Removes the brick even if it holds the last replica of a shard. */
     acceptLoss: z.boolean().optional(),
   }),
   z.object({
@@ -192,7 +186,7 @@ const command = z.discriminatedUnion("type", [
     pressure: spacePressure.optional(),
     health: brickHealth,
   }),
-  /** View expect + 1 of a shard, if its view is `expect`. */
+  /** Starts view `expect + 1` of a shard, if its current view is `expect`. */
   z.object({
     type: z.literal("changeView"),
     shard: counter,
@@ -201,11 +195,11 @@ const command = z.discriminatedUnion("type", [
     members: replicas,
     candidates: replicas,
     transfer: z.boolean(),
-    /** Candidates of `expect` that reported, in that view, to be complete. */
+    /** The candidates that reported in view `expect` that they have caught up. */
     completed: replicas,
     /** The old primary is up, and reported that it no longer answers in view `expect`. */
     released: z.boolean(),
-    /** The primary holds the merged log of the chain, durably, under view expect + 1. */
+    /** The primary has durably stored the merged log of the earlier views, under the new view. */
     recovery: z.boolean(),
   }),
   z.object({
@@ -214,14 +208,14 @@ const command = z.discriminatedUnion("type", [
     view: counter,
     transfer: z.boolean(),
   }),
-  /** A brick found its replica of the shard damaged, in that view. */
+  /** A brick found that its replica of the shard is damaged. */
   z.object({
     type: z.literal("markDamaged"),
     shard: counter,
     view: counter,
     brick: brickNumber,
   }),
-  /** Begins epoch expect + 1 of garbage collection: the shards mark what they refer to. */
+  /** Starts epoch `expect + 1` of garbage collection, in which the shards mark live chunks. */
   z.object({ type: z.literal("beginGc"), expect: counter }),
   /** Every shard has finished marking in that epoch: the bricks may sweep. */
   z.object({ type: z.literal("finishGc"), epoch: counter }),
@@ -232,14 +226,14 @@ const command = z.discriminatedUnion("type", [
     sizeBytes: counter,
     copies: z.number().int(),
     degradedWrites: z.boolean(),
-    /** The domain of the key that was reserved for it; absent: it is not encrypted. */
+    /** The key domain that was reserved for the volume. Absent if the volume is not encrypted. */
     keyDomain: keyDomain.optional(),
-    /** The backup that it begins with, as in its record; absent: it is empty. */
+    /** The backup to restore into the volume. Absent for an empty volume. */
     restore: z
       .object({ repository: id128, digest: backupDigest, backup: z.string().min(1).max(1024) })
       .optional(),
   }),
-  /** How much of its backup is in the volume, as its gateway says. */
+  /** The gateway reports the progress of a restore from a backup. */
   z.object({
     type: z.literal("noteRestore"),
     uuid: id128,
@@ -251,71 +245,69 @@ const command = z.discriminatedUnion("type", [
    * Reserves the number of a key. The key itself is then sent to the bricks, never through Raft.
    */
   z.object({ type: z.literal("reserveKeyDomain"), uuid: id128, check: id128 }),
-  /** The erased volume is encrypted with this domain's key from now on; its old one is retired. */
+  /** Gives the volume a new key during a cryptographic erase, and retires the old key. */
   z.object({ type: z.literal("rekeyVolume"), uuid: id128, keyDomain }),
   z.object({
     type: z.literal("resizeVolume"),
     name,
     sizeBytes: counter,
-    /** Without it a smaller size is refused: what lies beyond the new end would be lost. */
+    /** Must be true for a smaller size, because the data beyond the new end is lost. */
     shrink: z.boolean(),
-    /** The volume that was prepared for the shrink. Its name may have gone to another one since. */
+    /** The volume that was prepared for the shrink. Another volume may have its name by now. */
     uuid: id128.optional(),
   }),
   /** Changes how many bricks keep a copy of the volume's data. */
   z.object({ type: z.literal("protectVolume"), name, copies: z.number().int() }),
-  /** All its data have that many copies now. */
+  /** All of the volume's data now has this many copies. */
   z.object({ type: z.literal("copiesMade"), uuid: id128, copies: counter }),
-  /** That brick keeps a full copy of the volume from now on; null: none does. */
+  /** Pins a full copy of the volume to the brick. Null removes the pin. */
   z.object({ type: z.literal("pinVolume"), name, brick: brickNumber.nullable() }),
-  /** No initiator may use the volume from here on. */
+  /** Takes the volume away from all hosts. */
   z.object({
     type: z.literal("deleteVolume"),
     uuid: id128,
-    /** How long it can be restored, with its snapshots; 0: it has none, and goes at once. */
+    /** How long the volume and its snapshots can be restored. 0 destroys it at once. */
     keepMs: counter.max(keepDeletedMsMax),
-    /** Initiator ports that use it, and will look for it again. */
+    /** The initiator ports that use the volume, and will try to reconnect. */
     sessions,
   }),
-  /** Gives the volume another name, and with it another target. `sessions`: as above. */
+  /** Renames the volume, and so its target. `sessions` is as in `deleteVolume`. */
   z.object({ type: z.literal("renameVolume"), uuid: id128, name, sessions }),
-  /** The deleted volume is there again, under this name. */
+  /** Undeletes a volume under this name. */
   z.object({ type: z.literal("restoreVolume"), uuid: id128, name }),
-  /** Destroys a deleted volume for good: its data become garbage, and its key is retired. */
+  /** Destroys a deleted volume permanently. Its data becomes garbage, and its key is retired. */
   z.object({ type: z.literal("destroyVolume"), uuid: id128, why: z.enum(destroyReasons) }),
   /**
-   * Begins a snapshot of the volumes, all under one new generation, which it answers. The same id
-   * is the same snapshot. While that is being taken it begins anew, with another generation.
+   * Starts a snapshot of the volumes under one new generation, which it returns. It is idempotent
+   * by id, except that a pending snapshot starts again with another generation.
    */
   z.object({
     type: z.literal("beginSnapshot"),
     id: id128,
-    /** Recovery points of journals have none: "". */
+    /** "" for a recovery point. */
     name: snapshotName.or(z.literal("")),
-    /** Absent: a person named it. */
+    /** Absent means "named": a snapshot that a user took. */
     kind: z.enum(snapshotKinds).optional(),
     uuids,
     by: asker,
   }),
-  /**
-   * The shards have begun the new generation at one recovery point; not `ok`: there is no snapshot.
-   */
+  /** All shards have started the new generation at one point in time. If not `ok`, it aborts. */
   z.object({
     type: z.literal("endSnapshot"),
     id: id128,
-    /** Absent: whatever the last try was. */
+    /** The generation of the attempt to end. Absent means the latest attempt. */
     generation: counter.optional(),
     ok: z.boolean(),
   }),
   z.object({
     type: z.literal("deleteSnapshots"),
     ids: z.array(id128).min(1).max(snapshotIdsMax).readonly(),
-    /** Whether a person asked for it, the schedule has newer ones, or space is short. */
+    /** On request, by the schedule's retention rule, or for free space. */
     why: z.enum(["asked", "expired", "space"]),
   }),
-  /** Nobody can delete it before that time of the leader's wall clock, in ms since 1970. */
+  /** Forbids deleting the snapshot before `untilMs` on the leader's wall clock (ms since 1970). */
   z.object({ type: z.literal("lockSnapshot"), id: id128, untilMs: counter }),
-  /** Makes a volume that begins as another one was at a point: a snapshot, or a recovery point. */
+  /** Creates a volume from a snapshot or recovery point of another volume. */
   z.object({
     type: z.literal("cloneVolume"),
     uuid: id128,
@@ -323,7 +315,7 @@ const command = z.discriminatedUnion("type", [
     from: point.extend({ uuid: id128 }),
     readOnly: z.boolean(),
   }),
-  /** The volume is again as it was at a point. */
+  /** Reverts the volume to one of its snapshots or recovery points. */
   z.object({
     type: z.literal("rollbackVolume"),
     uuid: id128,
@@ -332,40 +324,42 @@ const command = z.discriminatedUnion("type", [
     undo: id128,
   }),
   /**
-   * The volumes get snapshots by themselves from now on, all at one recovery point; null: they get
-   * none. Ends the schedules that they had. Their snapshots stay.
+   * Snapshots the volumes together on a schedule, which replaces their earlier schedules. A null
+   * rule only removes those. Existing snapshots are kept.
    */
   z.object({ type: z.literal("setSchedule"), uuids, keep: keepRule.nullable() }),
-  /** null: the volume has no journal any more, and its recovery points are gone. */
+  /** A null rule removes the volume's journal with all its recovery points. */
   z.object({ type: z.literal("setJournal"), uuid: id128, journal: journalRule.nullable() }),
   /**
-   * Drops recovery points that are not to be kept any longer. With `beforeMs`, a cluster time, also
-   * those that are older, because space is short; 0: there is enough.
+   * Drops expired recovery points. When free space is low, it also drops those older than
+   * `beforeMs` (cluster time). Otherwise `beforeMs` is 0.
    */
   z.object({
     type: z.literal("trimJournals"),
     uuids: z.array(id128).min(1).max(journalsMax).readonly(),
     beforeMs: counter,
   }),
-  /** Takes the attachment, if its present epoch is `expectEpoch` (0: it has none). */
+  /** Attaches the volume to a brick, if its attachment epoch is `expectEpoch` (0 if detached). */
   z.object({
     type: z.literal("attach"),
     uuid: id128,
     brick: brickNumber,
     boot: counter,
     expectEpoch: counter,
-    /** The brick and boot that ask: the holder may give its attachment to another brick. */
+    /** The submitter. The current holder may hand its attachment to another brick. */
     by: asker,
   }),
   z.object({ type: z.literal("detach"), uuid: id128, epoch: counter }),
-  /** A device server's request on the SCSI state that all portals share; answers an outcome. */
+  /**
+   * Changes the SCSI state that all portals share, such as reservations, and returns an outcome.
+   */
   z.object({ type: z.literal("changeUnit"), uuid: id128, change: unitChange }),
-  /** The secrets are sealed before they come here. */
+  /** Adds a host or replaces its credentials. The secrets are already encrypted. */
   z.object({
     type: z.literal("setInitiator"),
     name: initiatorName,
     chap: chap.nullable(),
-    /** Replaces the credentials of a known initiator; absent: it must be new. */
+    /** Must be true to replace the credentials of an existing host. */
     replace: z.boolean().optional(),
   }),
   z.object({ type: z.literal("removeInitiator"), name: initiatorName }),
@@ -373,20 +367,17 @@ const command = z.discriminatedUnion("type", [
     type: z.literal("allowVolume"),
     name,
     initiator: initiatorName,
-    /** Its LUN in the cluster's common target; null: none. */
+    /** The volume's LUN at the cluster's common target, or null if it has none there. */
     lun: lun.nullable(),
   }),
   z.object({ type: z.literal("denyVolume"), name, initiator: initiatorName }),
-  /** Whether every initiator may use it, without proof. */
+  /** Sets whether every host may use the volume without authentication. */
   z.object({ type: z.literal("openVolume"), name, open: z.boolean() }),
-  /**
-   * Opens the volume to every initiator at loopback portals, as when it was new. No initiator may
-   * be named for it.
-   */
+  /** Opens a volume with an empty access list to all hosts at loopback portals, like a new one. */
   z.object({ type: z.literal("allowLoopback"), name }),
-  /** null: discovery has no credentials of its own. */
+  /** Null removes the CHAP credentials for discovery. */
   z.object({ type: z.literal("setDiscoveryChap"), chap: chap.nullable() }),
-  /** A login has ended the same initiator's session from another address. It makes an event. */
+  /** Logs that a login replaced a session that had the same initiator name but another address. */
   z.object({
     type: z.literal("noteSharedName"),
     initiator: initiatorName,
@@ -396,13 +387,13 @@ const command = z.discriminatedUnion("type", [
   ...accountCommands,
   ...backupCommands,
   ...lossCommands,
-  /** Removes the bricks that a forced quorum has given up. */
+  /** Removes the bricks that a forced quorum has left out. */
   z.object({ type: z.literal("expelBricks"), bricks: z.array(brickNumber).max(1024).readonly() }),
-  /** Such a brick has run again. It makes an event. */
+  /** Logs that an expelled brick has run again. */
   z.object({ type: z.literal("noteExpelled"), number: brickNumber }),
-  /** Feature level expect + 1: every brick has said that it knows it. */
+  /** Raises the feature level to `expect + 1`, which every brick has reported that it supports. */
   z.object({ type: z.literal("raiseLevel"), expect: counter }),
-  /** Mirrors Raft's own configuration, which is what counts for Raft. */
+  /** Copies a change of Raft's membership into the state. Raft uses only its own configuration. */
   z.object({ type: z.literal("setVoter"), number: brickNumber, voter: z.boolean() }),
 ]);
 
@@ -438,8 +429,8 @@ export const leaderOnly: ReadonlySet<Command["type"]> = new Set([
 ]);
 
 /**
- * Names one submission for good: a retry carries the same id, and is applied once. `settled` is
- * the lowest sequence that the submitter still waits for; results below it are forgotten.
+ * Identifies one submission. A retry carries the same id, and is applied only once. `settled` is
+ * the lowest sequence that the submitter still waits for; results below it are dropped.
  */
 const commandId = z.object({
   brick: brickNumber,
@@ -452,12 +443,12 @@ export type CommandId = z.infer<typeof commandId>;
 const envelope = z.object({
   version: z.literal(envelopeVersion),
   id: commandId.nullable(),
-  /** The leader's estimate of the cluster's time; 0 when it has none to give. */
+  /** The leader's estimate of cluster time, or 0 if it has none. */
   timeMs: counter,
-  /** For the event log: the leader's wall clock, and which brick it is. Absent: not known. */
+  /** The leader's wall clock and brick number, for the event log. Absent if unknown. */
   wallMs: counter.optional(),
   leader: brickNumber.optional(),
-  /** Who asked for it, and from where: also for the event log. Absent: END itself did. */
+  /** Who requested the command and from where, for the event log. Absent if END itself did. */
   by: z.string().max(byCharactersMax).optional(),
   command,
 });
@@ -468,8 +459,8 @@ type EnvelopeDecode =
   /** Written by a newer END: this brick must be upgraded before it can go on. */
   | { ok: false; fault: { code: "newer_version"; message: string } }
   /**
-   * No brick can apply it. `wallMs`: when it was proposed; 0: that cannot be read either. `values`:
-   * what is wrong with its values, for an operator, who does not know the names of commands.
+   * No brick can apply the entry. `wallMs` is when it was proposed, or 0 if that is unreadable.
+   * `values` describes the invalid values without the command's internal name, for operators.
    */
   | { ok: false; fault: { code: "malformed"; message: string; wallMs: number; values?: string } };
 
@@ -516,7 +507,7 @@ const commandTypes: ReadonlySet<string> = new Set(
   command.options.map((option) => option.shape.type.value),
 );
 
-/** Proofs and secrets are never shown. */
+/** Error messages never show the values of these fields, which are secrets or their hashes. */
 const hiddenFields: ReadonlySet<unknown> = new Set([
   "hash",
   "tokenHash",

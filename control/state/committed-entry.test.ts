@@ -26,7 +26,7 @@ function entryOf(command: Command): Buffer {
   return encodeEnvelope({ id, timeMs: 50, wallMs: 1_790_000_000_000, leader: 1, command });
 }
 
-/** What is left of the machine after an entry that must be skipped. */
+/** Applies an entry that must be skipped, and checks that only the event log changes. */
 function afterSkipping(before: ReplicatedMachine, entry: Buffer, reason: RegExp) {
   const outcome = applyEntry(before, entry);
   assert.ok(outcome.ok);
@@ -49,7 +49,7 @@ test("a committed entry that cannot be read changes nothing but the event log", 
 });
 
 test("a command that fails halfway changes nothing, and its submitter is told", () => {
-  // Time moves, the volume is made, and only then are the shards looked at.
+  // The command throws at the broken shards only after it has advanced the time.
   const broken = { ...machine, cluster: { ...machine.cluster, shards: null as never } };
   const { result } = afterSkipping(broken, entryOf(create), /^createVolume failed: /);
   assert.equal(!result.ok && result.fault.code, "failed");
@@ -57,7 +57,7 @@ test("a command that fails halfway changes nothing, and its submitter is told", 
   assert.equal(!preview.ok && preview.fault.code, "failed");
 });
 
-test("an entry of a newer build is not skipped: others may have applied it", () => {
+test("an entry from a newer build stops the brick instead of being skipped", () => {
   const newer = JSON.stringify({ version: 2, command: create });
   assert.equal(applyEntry(machine, Buffer.from(newer)).ok, false);
 });

@@ -10,13 +10,15 @@ export type EntryApplied =
   | {
       readonly ok: true;
       readonly machine: ReplicatedMachine;
-      /** The submission that waits for the result; null: none does. */
+      /** The submission that waits for the result, or null if none does. */
       readonly id: CommandId | null;
       readonly result: CommandResult;
-      /** Why every brick skips the entry; null: it was applied. */
+      /** Why every brick skips the entry, or null if it was applied. */
       readonly skipped: string | null;
     }
-  /** A newer build can apply it, and others may have done so: this brick must not go on. */
+  /**
+   * Only a newer build can apply the entry. Other bricks may have done so, so this one must stop.
+   */
   | { readonly ok: false; readonly message: string };
 
 /**
@@ -40,7 +42,7 @@ export function applyEntry(machine: ReplicatedMachine, payload: Buffer): EntryAp
   }
 }
 
-/** The result that the command would have now. */
+/** A dry run: returns the result that the command would have in this state. */
 export function previewCommand(state: ClusterState, command: Command): CommandResult {
   try {
     return apply(state, command).result;
@@ -61,7 +63,7 @@ function skip(
     kind: skippedKind,
     subject: "cluster",
     text: `could not be applied, and changed nothing on any brick: ${message}`,
-    // Gathered, so that many of them do not push everything else out of the log.
+    // Merge repeated events, so that they do not push everything else out of the log.
     gathered: { count: 1, noun: "command" },
   };
   const stamp = { clusterMs: machine.cluster.clusterTimeMs, wallMs };

@@ -1,4 +1,4 @@
-/** Small pieces of the sentences that people read. */
+/** Helpers for plurals and lists in messages. */
 
 export function counted(count: number, noun: string): string {
   return `${count} ${noun}${count === 1 ? "" : "s"}`;

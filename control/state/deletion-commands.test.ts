@@ -35,7 +35,7 @@ const destroy = (why: "asked" | "expired" | "space", volume = disk) =>
 const due = (state: ClusterState, nowMs: number, shortSinceMs = Number.NEGATIVE_INFINITY) =>
   destructionsDue(state, nowMs, shortSinceMs).map((command) => [command.uuid, command.why]);
 
-test("a deleted volume comes back as it was, or beside a new one under another name", () => {
+test("a deleted volume is restored unchanged, under another name if its own is taken", () => {
   const cluster = withDisk(3);
   const before = cluster.state.volumes.disk!;
   cluster.ok(deletion(disk, 1000));
@@ -54,14 +54,14 @@ test("a deleted volume comes back as it was, or beside a new one under another n
   assert.equal(cluster.refused(restore("older")), "unknown");
 });
 
-test("no other volume gets the uuid of one that can be restored", () => {
+test("a new volume cannot take the uuid of a deleted volume that is still restorable", () => {
   const cluster = withDisk();
   cluster.ok(deletion(disk, 1000));
   const again = { type: "createVolume", name: "new", uuid: disk, degradedWrites: true } as const;
   assert.equal(cluster.refused({ ...again, sizeBytes: 2 ** 30, copies: 1 }), "taken");
 });
 
-test("the brick that served a deleted volume serves it again, under an epoch of its own", () => {
+test("a restored volume is attached to its last brick again, under a new epoch", () => {
   const cluster = withDisk();
   const by = { brick: 2, boot: 1 };
   const attach = { type: "attach", uuid: disk, ...by, expectEpoch: 0, by } as const;
@@ -77,7 +77,7 @@ test("the brick that served a deleted volume serves it again, under an epoch of 
   assert.deepEqual(cluster.state.attachments, {}, "its lease has ended: anybody may serve it");
 });
 
-test("a restored volume gives nobody a right that was taken away meanwhile", () => {
+test("restoring a volume does not bring back access that was revoked meanwhile", () => {
   const cluster = withDisk();
   for (const name of [host, other]) {
     cluster.ok({ type: "setInitiator", name, chap: null });
@@ -125,7 +125,7 @@ test("a restored volume keeps its persistent reservation, but not that of RESERV
   assert.deepEqual(unit().reservations, reservations, "a host that it fences stays fenced");
 });
 
-test("a deleted volume is destroyed when its time is over, and not before", () => {
+test("a deleted volume is destroyed when its retention expires, and not before", () => {
   const cluster = withDisk();
   cluster.ok(deletion(disk, 1000));
   const { endsMs } = cluster.state.deleted![disk]!;
@@ -144,7 +144,7 @@ function fill(cluster: TestCluster, number: number, usedBytes: number, full = fa
   cluster.ok({ type: "brickSpace", number, ...space });
 }
 
-test("deleted volumes give way to writes, the oldest first, and to nothing else", () => {
+test("the oldest deleted volume is destroyed early only if running bricks lack space", () => {
   const cluster = withDisk();
   create(cluster, "disk1", 101);
   cluster.ok(deletion(uuid(101), 1000));
@@ -165,7 +165,7 @@ test("deleted volumes give way to writes, the oldest first, and to nothing else"
   assert.deepEqual(due(cluster.state, 600), [], "full bricks that are away may have space by now");
 });
 
-test("a new shortage destroys nothing until it has lasted, or writes would be refused", () => {
+test("a shortage destroys nothing until it has lasted ten minutes, or blocks writes", () => {
   const cluster = withDisk();
   cluster.ok(deletion(disk, keepDeletedMs));
   for (const number of [1, 2, 3]) fill(cluster, number, 950);
@@ -191,7 +191,7 @@ test("one full file system destroys nothing, although a volume wants a copy on e
   assert.deepEqual(due(cluster.state, 600), [[disk, "space"]], "writes need both of the others");
 });
 
-test("the next deleted volume gives way only after the last one's space had time to come free", () => {
+test("after destroying a volume for space, the next waits for garbage collection", () => {
   const cluster = withDisk();
   create(cluster, "disk1", 101);
   for (const volume of [disk, uuid(101)]) cluster.ok(deletion(volume, keepDeletedMs));
@@ -217,7 +217,7 @@ test("the next deleted volume gives way only after the last one's space had time
   assert.deepEqual(due(cluster.state, 16 * minute), [], "there is space");
 });
 
-test("of many deleted volumes the oldest are destroyed", () => {
+test("beyond the limit of deleted volumes, the oldest is destroyed", () => {
   const cluster = withDisk();
   cluster.ok(deletion(disk, 1000));
   for (let number = 1; number <= deletedMax; number += 1) {
@@ -229,7 +229,7 @@ test("of many deleted volumes the oldest are destroyed", () => {
   assert.equal(kept.includes(disk), false);
 });
 
-test("a session that lost its volume is kept from the next one of that name, for a day", () => {
+test("a deleted volume's session is barred from a new volume of that name for a day", () => {
   const cluster = withDisk();
   cluster.ok({ type: "deleteVolume", uuid: disk, keepMs: 0, sessions: [port] });
   create(cluster, "disk", 101);
@@ -240,7 +240,7 @@ test("a session that lost its volume is kept from the next one of that name, for
   assert.equal(isKept("disk"), false);
 });
 
-test("a session that lost its volume does not find another one at the same LUN", () => {
+test("a deleted volume's session is barred from a new volume at the same LUN", () => {
   const cluster = withDisk();
   cluster.ok({ type: "setInitiator", name: host, chap: null });
   cluster.ok({ type: "allowVolume", name: "disk", initiator: host, lun: 3 });
@@ -255,7 +255,7 @@ test("a session that lost its volume does not find another one at the same LUN",
   assert.equal(isOrphaned(cluster.state, newSession, "same-lun"), false);
 });
 
-test("no volume gets a name that could be another one's uuid", () => {
+test("a volume cannot take a name that has the form of a uuid", () => {
   const cluster = withDisk();
   create(cluster, "next", 101);
   assert.equal(
@@ -264,7 +264,7 @@ test("no volume gets a name that could be another one's uuid", () => {
   );
 });
 
-test("a session whose volume was renamed is kept from the next one of the old name", () => {
+test("a renamed volume's session is barred from the next volume with the old name", () => {
   const cluster = withDisk();
   create(cluster, "next", 101);
   cluster.ok({ type: "renameVolume", uuid: disk, name: "old", sessions: [port] });
@@ -274,7 +274,7 @@ test("a session whose volume was renamed is kept from the next one of the old na
   assert.equal(isOrphaned(cluster.state, port, "old"), false);
 });
 
-test("an initiator that draws a new ISID at each reconnect is kept from the next volume", () => {
+test("a deleted volume's initiator is barred from its successor despite a new random ISID", () => {
   const cluster = withDisk();
   const sessions = [`${host},i,0x80a1b2c30000`];
   cluster.ok({ type: "deleteVolume", uuid: disk, keepMs: 0, sessions });
@@ -287,7 +287,7 @@ test("an initiator that draws a new ISID at each reconnect is kept from the next
   assert.equal(isOrphaned(cluster.state, port, "disk"), false, "a fixed ISID is another initiator");
 });
 
-test("a session gets its own volume back", () => {
+test("a deleted volume's session may reconnect once the volume is restored", () => {
   const cluster = withDisk();
   cluster.ok({ type: "deleteVolume", uuid: disk, keepMs: 1000, sessions: [port] });
   assert.equal(isOrphaned(cluster.state, port, "disk"), true);
@@ -295,7 +295,7 @@ test("a session gets its own volume back", () => {
   assert.equal(isOrphaned(cluster.state, port, "disk"), false);
 });
 
-test("no more than some lost sessions are remembered", () => {
+test("the number of remembered sessions of deleted volumes is limited", () => {
   const cluster = new TestCluster(1);
   const sessions = Array.from({ length: 256 }, (_, at) => `${host},i,0x${uuid(at).slice(-12)}`);
   for (let number = 0; number < orphansMax / 256 + 1; number += 1) {

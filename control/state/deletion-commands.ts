@@ -61,22 +61,22 @@ export function deleteVolume(state: ClusterState, command: CommandOf<"deleteVolu
   return done(withoutSurplus({ ...after, deleted }));
 }
 
-/** Why the volume's snapshots forbid its deletion; null: they do not. */
+/** Returns why the volume's snapshots forbid its deletion, or null if they do not. */
 function snapshotsInTheWay(state: ClusterState, uuid: string, keepMs: number): string | null {
   const snapshots = snapshotsOf(state, uuid);
   const locked = snapshots.find((snapshot) => lockText(state, snapshot) !== null);
   if (locked !== undefined) {
     return `its snapshot ${locked.name} cannot be deleted: ${lockText(state, locked)}`;
   }
-  // Those of backups are of no use to anybody without the volume.
+  // Snapshots that backup runs took are useless without the volume, so they do not count.
   const wanted = snapshots.filter(({ name }) => !name.startsWith(backupPrefix));
   if (wanted.length === 0 || keepMs > 0) return null;
   return `it has ${counted(wanted.length, "snapshot")}, which would be destroyed with it; delete it without --now first, so that all can still be restored`;
 }
 
 /**
- * To hosts that know the old target, this is a deletion. Everything else finds the volume by its
- * uuid and stays as it is: WWN, access, reservations, snapshots, schedules, journal and backups.
+ * Hosts that use the old target see a rename as a deletion. Everything else refers to the volume by
+ * uuid and is unaffected: WWN, access, reservations, snapshots, schedules, journal and backups.
  */
 export function renameVolume(state: ClusterState, command: CommandOf<"renameVolume">): Applied {
   const { uuid, name, sessions } = command;
@@ -115,9 +115,9 @@ export function restoreVolume(state: ClusterState, command: CommandOf<"restoreVo
   );
   const after = restoredUnit(restored, uuid);
   if (attachment === null || !isHeld(state, attachment)) return done(after);
-  // Its last gateway may not have heard of the deletion, and still serve it. So only the same brick
-  // may serve it now. It gets a new epoch, because two gateways of one epoch would use the same
-  // sequences.
+  // The last gateway may not have seen the deletion, and still serve the volume. So only the same
+  // brick may serve it now. It gets a new epoch, because two gateways of one epoch would use the
+  // same sequence numbers.
   const epoch = state.attachmentEpochNext;
   const attachments = { ...state.attachments, [uuid]: { ...attachment, epoch } };
   return done({ ...after, attachments, attachmentEpochNext: epoch + 1 });
@@ -176,9 +176,10 @@ function oldestFirst({ deleted }: ClusterState): DeletedVolume[] {
 }
 
 /**
- * Deleted volumes to destroy now: all that have expired, or while space is short the oldest, one at
- * a time. While writes wait, each step destroys as many as all steps before, because hundreds may
- * be too small to help. `shortSinceMs`: since when `isShortOfSpace` has held, in cluster time.
+ * The deleted volumes to destroy now: all that have expired, or else the oldest if free space is
+ * low. While writes are blocked, each step doubles the number destroyed, because hundreds of
+ * volumes may be too small to help. `shortSinceMs` is the cluster time since which `isShortOfSpace`
+ * has held.
  */
 export function destructionsDue(
   state: ClusterState,
@@ -194,7 +195,7 @@ export function destructionsDue(
   if (!isShortageCertain(state, shortSinceMs, nowMs)) return [];
   const doHostsWait = areBricksFull(state, replicasWanted(state));
   const made = [state.spaceFreed, state.journalSpaceFreed];
-  if (made.some((one) => isSpaceComing(one, nowMs, doHostsWait))) return [];
+  if (made.some((freed) => isSpaceComing(freed, nowMs, doHostsWait))) return [];
   const count = doHostsWait ? Math.max(1, destroyedForSpace(state, nowMs)) : 1;
   return oldest.slice(0, count).map(({ uuid }) => ({ type: "destroyVolume", uuid, why: "space" }));
 }
@@ -223,9 +224,9 @@ export function withoutStaleOrphans(state: ClusterState, toMs: number): ClusterS
 }
 
 /**
- * Whether the initiator port would take this volume for one that it used and lost: the volume has
- * the name, or this initiator's LUN, that the other one had. `isByName` is false at the common
- * target, where initiators see no names.
+ * Whether the initiator port would mistake this volume for a deleted or renamed one that it was
+ * using, because the name or the LUN is the same. `isByName` is false at the common target, where
+ * initiators see no names.
  */
 export function isOrphaned(
   state: ClusterState,

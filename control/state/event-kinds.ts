@@ -1,8 +1,8 @@
 /**
- * Every kind of event, by what it is about; docs/operations.md has the same table.
+ * All kinds of events, by subject. docs/operations.md has the same table.
  *
- * Internal ones explain what END did, but ask nothing of the operator, and follow from others that
- * do. They are shown only if asked for.
+ * Internal events explain what END did in response to other events. They need no action from the
+ * operator, and are shown only on request.
  */
 export const eventKinds = {
   cluster: [

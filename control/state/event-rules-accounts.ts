@@ -4,7 +4,7 @@ import type { Command } from "./commands.ts";
 import type { EventKind } from "./event-kinds.ts";
 import type { EventDraft } from "./events.ts";
 
-/** Events about the people and programs that use the HTTP API. No event holds a secret. */
+/** Events about users, API tokens and the certificate. No event holds a secret. */
 export function accountEvents(
   before: ClusterState,
   after: ClusterState,

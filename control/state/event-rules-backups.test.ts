@@ -12,7 +12,7 @@ const endOf = (id: string, ...uuids: string[]) =>
     sentBytes: 1.25 * 2 ** 30,
   }) as const;
 
-test("what people decide about repositories is noted", () => {
+test("changes to a repository and its schedules are logged", () => {
   const cluster = new BackupScene();
   const rule = { everyMs: 3_600_000, keep: { hourly: 24, daily: 7 } };
   const schedule = { type: "setBackupSchedule", uuids: [red], repository: offsite } as const;
@@ -34,7 +34,7 @@ test("what people decide about repositories is noted", () => {
   ]);
 });
 
-test("damaged backups are told of when there are more of them", () => {
+test("damaged backups are logged only when their number rises", () => {
   const cluster = new BackupScene();
   const note = (damagedCount: number) =>
     said(cluster, { type: "noteRepository", id: offsite, damagedCount });
@@ -45,7 +45,7 @@ test("damaged backups are told of when there are more of them", () => {
   assert.deepEqual([...note(2), ...note(0)], []);
 });
 
-test("a backup that a person asked for is noted, and its snapshot is not", () => {
+test("a manual backup is logged when it completes", () => {
   const cluster = new BackupScene();
   const run = cluster.beginRun([red, green]);
   cluster.takeSnapshotOf(run);
@@ -54,7 +54,7 @@ test("a backup that a person asked for is noted, and its snapshot is not", () =>
   ]);
 });
 
-test("a schedule is silent while all goes well, and tells once what is in the way", () => {
+test("routine scheduled backups log nothing, and a stuck run is logged once", () => {
   const cluster = new BackupScene();
   const begin = () => {
     const run = cluster.beginRun([red], { scheduled: true });

@@ -69,7 +69,7 @@ function faultEvents(
   { id, fault }: CommandOf<"noteBackupFault">,
 ): EventDraft[] {
   const was = before.backupRuns[id]!;
-  // The same obstacle in other words is no news.
+  // A run that is already stuck logs no new event when only the reason changes.
   if (was.fault !== "" && fault !== "") return [];
   const repository = repositoryById(after, was.repository)!;
   const what = `backup of ${volumesText(after, was.uuids)} to ${repository.name}`;
@@ -78,7 +78,7 @@ function faultEvents(
   return [{ ...onRepository(repository, "backup_stuck", text), severity: "warning" }];
 }
 
-/** A schedule whose runs end well makes no events, or nothing else would be left in the log. */
+/** Routine scheduled runs log no event, or they would flood the log. */
 function endEvents(
   before: ClusterState,
   after: ClusterState,

@@ -46,7 +46,7 @@ export function brickEvents(
     events.push(onBrick(command.number, "log_damaged", text, "warning"));
   }
   if (wereAllOff(before, after, command)) {
-    // Nobody was there to tell a power cut from an operator who stopped the bricks.
+    // END cannot tell a power loss from an operator who stopped all bricks, so this is no warning.
     const text = "all bricks were off at once: the cluster has started anew";
     events.push({ severity: "info", kind: "cold_start", subject: "cluster", text });
   }
@@ -89,8 +89,8 @@ function presenceEvents(old: BrickRecord, brick: BrickRecord, after: ClusterStat
   const events: EventDraft[] = [];
   if (status !== old.status) {
     if (status === "failed") {
-      const away = awayText(old, after);
-      const text = `brick ${number} counts as lost${away}: its copies are made again on other bricks`;
+      const downtime = downtimeText(old, after);
+      const text = `brick ${number} counts as lost${downtime}: its copies are made again on other bricks`;
       events.push(onBrick(number, "brick_failed", text, "critical"));
     } else if (status === "draining") {
       events.push(onBrick(number, "brick_draining", `brick ${number} is being drained`));
@@ -107,7 +107,7 @@ function presenceEvents(old: BrickRecord, brick: BrickRecord, after: ClusterStat
     const first = old.status === "joining";
     const text = first
       ? `brick ${number} takes part now`
-      : `brick ${number} is back${awayText(old, after)}`;
+      : `brick ${number} is back${downtimeText(old, after)}`;
     events.push(onBrick(number, first ? "brick_up" : "brick_returned", text));
   } else if (isReachable(brick) && old.boot !== brick.boot) {
     const text = `brick ${number} has started anew (boot ${brick.boot})`;
@@ -196,7 +196,7 @@ function healthEvents(old: BrickRecord, brick: BrickRecord): EventDraft[] {
   return events;
 }
 
-function awayText({ downSinceMs }: BrickRecord, { clusterTimeMs }: ClusterState): string {
+function downtimeText({ downSinceMs }: BrickRecord, { clusterTimeMs }: ClusterState): string {
   return downSinceMs === 0
     ? ""
     : `, ${durationText(clusterTimeMs - downSinceMs)} after it went down`;
@@ -212,8 +212,8 @@ function isNewBoot(before: ClusterState, after: ClusterState, number: number): b
 }
 
 /**
- * Whether the command made it certain that the whole cluster was without power. The doubt
- * (`unwitnessed`) also ends when a witness is heard; see afterPowerLoss of unit-commands.ts.
+ * Whether this command establishes that all bricks were off at once. The `unwitnessed` flags are
+ * also cleared by a brick that kept running; see `afterPowerLoss` in unit-commands.ts.
  */
 function wereAllOff(before: ClusterState, after: ClusterState, command: Command): boolean {
   if (command.type === "witness" || isInDoubt(Object.values(after.bricks))) return false;

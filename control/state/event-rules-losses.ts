@@ -13,7 +13,7 @@ const causes: ReadonlySet<Command["type"]> = new Set([
 ]);
 const volumesNamedMax = 8;
 
-/** Events about lost data: which volumes have lost some, and that nothing is lost any more. */
+/** Events for each volume that has lost data, and for when no loss remains. */
 export function lossEvents(
   before: ClusterState,
   after: ClusterState,

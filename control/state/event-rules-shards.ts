@@ -10,14 +10,14 @@ import type { EventKind } from "./event-kinds.ts";
 import type { EventDraft, Severity } from "./events.ts";
 import { isDamaged, liveMembers } from "./shard-commands.ts";
 
-/** Events about the address map: one for all shards that have the same news. */
+/** Events about the address map. Shards with the same change share one event. */
 export function shardEvents(
   before: ClusterState,
   after: ClusterState,
   command: Command,
 ): EventDraft[] {
   if (before.shards.length !== after.shards.length) return [];
-  const moved = areOthersReachable(before, after);
+  const moved = hasReachabilityChanged(before, after);
   if (!moved && before.shards === after.shards) return [];
   const counts = new Counts();
   for (const [at, now] of after.shards.entries()) {
@@ -41,19 +41,19 @@ export function shardEvents(
  * Whether bricks became reachable or unreachable. Their other changes, such as used space, do not
  * affect shards.
  */
-function areOthersReachable(before: ClusterState, after: ClusterState): boolean {
+function hasReachabilityChanged(before: ClusterState, after: ClusterState): boolean {
   if (before.bricks === after.bricks) return false;
   return Object.values(after.bricks).some(
     (brick) => isReachable(brick) !== isReachable(brickOf(before, brick.number)),
   );
 }
 
-type ShardNews = Omit<EventDraft, "gathered">;
+type ShardEvent = Omit<EventDraft, "gathered">;
 
 class Counts {
-  readonly #byText = new Map<string, { news: ShardNews; count: number }>();
+  readonly #byText = new Map<string, { news: ShardEvent; count: number }>();
 
-  add(news: ShardNews): void {
+  add(news: ShardEvent): void {
     const key = `${news.kind} ${news.subject} ${news.text}`;
     const known = this.#byText.get(key);
     if (known === undefined) this.#byText.set(key, { news, count: 1 });
@@ -87,13 +87,13 @@ const whole = onMap("shards_whole", "with enough complete replicas again");
 const short = onMap("shards_short", "with fewer complete replicas up than wanted", "warning");
 const recovered = onMap("shards_recovered", "recovered from what the bricks hold together");
 
-function unavailable(after: ClusterState, shard: ShardRecord): ShardNews {
+function unavailable(after: ClusterState, shard: ShardRecord): ShardEvent {
   const away = shard.members.filter((number) => !isReachable(brickOf(after, number)));
   const why = away.length === 0 ? "" : `, because ${bricksText(away)} ${isAre(away.length)} away`;
   return onMap("shards_unavailable", `unavailable${why}`, "critical");
 }
 
-function led(before: ClusterState, old: ShardRecord, now: ShardRecord): ShardNews {
+function led(before: ClusterState, old: ShardRecord, now: ShardRecord): ShardEvent {
   const brick = brickOf(before, old.primary);
   let why = "";
   if (!isReachable(brick)) {
@@ -112,6 +112,6 @@ function onMap(
   text: string,
   severity: Severity = "info",
   subject = "address map",
-): ShardNews {
+): ShardEvent {
   return { severity, kind, subject, text };
 }

@@ -7,7 +7,7 @@ import { deletion, uuid } from "./testing/test-cluster.ts";
 
 const day = 24 * 3_600_000;
 
-test("what people do with snapshots is noted, and what could be undone says how", () => {
+test("manual snapshot actions are logged, and a rollback names its undo snapshot", () => {
   const cluster = new SnapshotScene();
   const id = uuid(1);
   cluster.ok({ type: "beginSnapshot", id, name: "monday", uuids: [red, green], by });
@@ -36,7 +36,7 @@ test("what people do with snapshots is noted, and what could be undone says how"
   ]);
 });
 
-test("schedules and journals are noted when people set them or space is short, not at work", () => {
+test("schedules and journals log changed settings and lack of space, but no routine work", () => {
   const cluster = new SnapshotScene();
   const schedule = { type: "setSchedule", uuids: [green, red] } as const;
   assert.deepEqual(said(cluster, { ...schedule, keep: { hourly: 48, daily: 14 } }), [

@@ -15,8 +15,8 @@ import { backupPrefix } from "./values.ts";
 const spaceReason = "; the bricks are nearly full, so the next backup reads the whole volume";
 
 /**
- * Events about snapshots, schedules and journals. What schedules and journals do all the time makes
- * none, or nothing else would be left in the log.
+ * Events about snapshots, schedules and journals. The routine work of schedules and journals logs
+ * none, or it would flood the log.
  */
 export function snapshotEvents(
   before: ClusterState,

@@ -35,7 +35,7 @@ function viewOf(shard: number, more: Partial<CommandOf<"changeView">>): Command 
   };
 }
 
-/** Three bricks; every shard whole on bricks 1 and 2, led by 1. */
+/** Three bricks. Every shard is fully replicated on bricks 1 and 2, with 1 as its primary. */
 function wholeCluster(): TestCluster {
   const cluster = new TestCluster(3, 4);
   for (let shard = 0; shard < 4; shard += 1) {
@@ -54,7 +54,7 @@ const volume: CommandOf<"createVolume"> = {
   degradedWrites: true,
 };
 
-test("a brick joins, goes, comes back and is given up", () => {
+test("each step of a brick's life is logged, from joining to removal", () => {
   const cluster = new TestCluster(2);
   const token = { type: "addJoinToken", id: "t", hash: "a".repeat(64), lifeMs: 1000 } as const;
   assert.deepEqual(said(cluster, token), [
@@ -102,7 +102,7 @@ test("a brick joins, goes, comes back and is given up", () => {
   ]);
 });
 
-test("a log that lost its end, and votes", () => {
+test("a lost log tail and a change of voters are logged", () => {
   const cluster = new TestCluster(2);
   const [restarted, cut] = said(cluster, announcement(2, 2, { cut: true }));
   assert.match(restarted!, /^brick_restarted/);
@@ -112,7 +112,7 @@ test("a log that lost its end, and votes", () => {
   ]);
 });
 
-test("a cluster of which all bricks were off starts anew, and says so once", () => {
+test("a cold start is logged once, when the last brick has restarted", () => {
   const cluster = new TestCluster(2);
   const first = said(cluster, announcement(1, 2, { witnessed: false }));
   assert.deepEqual(first, ["brick_restarted/info: brick 1 has started anew (boot 2)"]);
@@ -122,19 +122,19 @@ test("a cluster of which all bricks were off starts anew, and says so once", () 
   ]);
 });
 
-test("a cluster of one brick starts anew whenever that does", () => {
+test("a restart of the only brick is logged as a cold start", () => {
   const lines = said(new TestCluster(1), announcement(1, 2, { witnessed: false }));
   assert.match(lines[1]!, /^cold_start/);
 });
 
-test("bricks that a witness saw had power", () => {
+test("restarts are not logged as a cold start if another brick kept running", () => {
   const cluster = new TestCluster(3);
   said(cluster, announcement(1, 2, { witnessed: false }));
   assert.deepEqual(said(cluster, { type: "witness" }), []);
   assert.equal(said(cluster, announcement(2, 2, { witnessed: true })).length, 1);
 });
 
-test("space: thresholds, full, space again", () => {
+test("space thresholds are logged with hysteresis, and so is a full brick", () => {
   const cluster = new TestCluster(1);
   const space = (share: number, full: boolean): Command => {
     const usedBytes = Math.floor(share * 2 ** 30);
@@ -165,7 +165,7 @@ test("space: thresholds, full, space again", () => {
   ]);
 });
 
-test("two hosts with one initiator name", () => {
+test("two hosts with the same initiator name cause a warning", () => {
   const addresses = { oldAddress: "10.0.0.8", newAddress: "10.0.0.9" };
   const initiator = "iqn.2026-11.example:host";
   const [event] = said(new TestCluster(1), { type: "noteSharedName", initiator, ...addresses });
@@ -175,7 +175,7 @@ test("two hosts with one initiator name", () => {
   );
 });
 
-test("keys that a brick lacks, until it has them", () => {
+test("missing keys are logged when their number rises, and when all are back", () => {
   const cluster = new TestCluster(1);
   const health = (keysLacking: number): Command => ({
     type: "brickSpace",
@@ -196,7 +196,7 @@ test("keys that a brick lacks, until it has them", () => {
   ]);
 });
 
-test("a cryptographic erase says when the old key is given up, and when nobody has it", () => {
+test("a cryptographic erase logs when the old key is retired, and when it is destroyed", () => {
   const cluster = new TestCluster(1);
   const check = "12".repeat(16);
   const reserve: Command = { type: "reserveKeyDomain", uuid: volume.uuid, check };
@@ -224,7 +224,7 @@ test("a cryptographic erase says when the old key is given up, and when nobody h
   assert.equal(said(cluster, unit({ type: "sanitizeEnd", ok: true })).length, 1, "another kind");
 });
 
-test("damage that a brick finds, and its repair", () => {
+test("corrupt chunks and the progress of repair are logged", () => {
   const cluster = new TestCluster(1);
   const health = (corruptChunks: number, repairPending: number): Command => ({
     type: "brickSpace",
@@ -241,7 +241,7 @@ test("damage that a brick finds, and its repair", () => {
   assert.match(said(cluster, health(2, 40))[0]!, /^repair_begun\/info: .* through 40 map shards/);
   assert.match(said(cluster, health(2, 1))[0]!, /^repair_progress\/info: .* 1 map shard left/);
   assert.match(said(cluster, health(2, 0))[0]!, /^repair_done\/info/);
-  // A new start counts from nothing.
+  // A restart resets the brick's counters.
   cluster.announce(1, 2);
   assert.match(said(cluster, health(1, 0))[0]!, /found 1 damaged chunk:/);
 });
@@ -268,7 +268,7 @@ test("a lost brick makes one event of each kind for all map shards together", ()
   ]);
 });
 
-test("a shard is recovered from what the bricks of its chain hold", () => {
+test("the recovery of a shard from its earlier views is logged", () => {
   const cluster = wholeCluster();
   cluster.down(1);
   cluster.ok(viewOf(0, { expect: 3, primary: 2, members: [2], candidates: [3] }));
@@ -281,7 +281,7 @@ test("a shard is recovered from what the bricks of its chain hold", () => {
   ]);
 });
 
-test("a damaged replica, and a view that heals it", () => {
+test("a damaged map replica is logged, and so is the view that replaces it", () => {
   const cluster = wholeCluster();
   const damaged = { type: "markDamaged", shard: 0, view: 3, brick: 2 } as const;
   assert.match(said(cluster, damaged).at(-1)!, /^replica_damaged\/warning: 1 map shard found/);
@@ -289,7 +289,7 @@ test("a damaged replica, and a view that heals it", () => {
   assert.match(healed[0]!, /^replica_healed\/info: 1 map shard of brick 2 no longer damaged/);
 });
 
-test("a volume's life", () => {
+test("each step of a volume's life is logged, from creation to destruction", () => {
   const cluster = new TestCluster(2);
   assert.deepEqual(said(cluster, volume), [
     "volume_created/info: volume disk0 created: 1TiB in 2 copies",
@@ -337,7 +337,7 @@ test("a volume's life", () => {
   ]);
 });
 
-test("changes of access, without secrets", () => {
+test("changes of access are logged without secrets", () => {
   const cluster = new TestCluster(2);
   cluster.ok(volume);
   const initiator = "iqn.2026-11.example:host";
@@ -375,7 +375,7 @@ test("changes of access, without secrets", () => {
   assert.doesNotMatch(lines.join(), /5ea1ed|ffff|user-of-host/);
 });
 
-test("what initiators do to a unit that affects others", () => {
+test("preemption, reset and sanitize are logged, but a registration is not", () => {
   const cluster = new TestCluster(2);
   cluster.ok(volume);
   const nexus = { initiatorPort: "iqn.2026-11.example:host,i,0x00023d000001", targetPort: 1 };
@@ -418,7 +418,7 @@ test("what initiators do to a unit that affects others", () => {
   ]);
 });
 
-test("the log is replicated with the state: the same on every brick, and over snapshots", () => {
+test("the event log is part of the replicated state, and survives Raft snapshots", () => {
   const init = {
     type: "initCluster",
     clusterId: uuid(9),

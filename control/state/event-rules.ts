@@ -21,8 +21,8 @@ import type { EventDraft, Severity } from "./events.ts";
 import { snapshotsOf } from "./snapshot-commands.ts";
 
 /**
- * Which events a command makes, from the state before and after it. Pure, and the same on every
- * brick. No event holds a secret.
+ * Derives a command's events from the states before and after it. It is deterministic, so every
+ * brick logs the same events. No event holds a secret.
  */
 export function eventsOf(
   before: ClusterState,
@@ -50,7 +50,7 @@ export function eventsOf(
   ];
 }
 
-/** Another brick leads the control plane; `before` is 0 when none was known. */
+/** The event for a new Raft leader. `before` is the previous leader, or 0 if none was known. */
 export function leaderEvent(before: number, leader: number): EventDraft {
   const instead = before === 0 ? "" : `, after brick ${before}`;
   const text = `brick ${leader} leads the control plane now${instead}`;
@@ -65,7 +65,7 @@ function levelEvents(before: ClusterState, after: ClusterState): EventDraft[] {
 
 function forceEvents(before: ClusterState, command: Command): EventDraft[] {
   if (command.type === "expelBricks") {
-    const lost = command.bricks.filter((one) => before.bricks[one] && !isRemoved(before, one));
+    const lost = command.bricks.filter((number) => before.bricks[number] && !isRemoved(before, number));
     const text = `the quorum was forced: the cluster goes on without ${bricksText(lost)}`;
     return [{ severity: "critical", kind: "quorum_forced", subject: "cluster", text }];
   }
@@ -248,8 +248,8 @@ function unitEvents(before: ClusterState, after: ClusterState, command: Command)
   const now = after.units[command.uuid];
   const volume = volumeByUuid(after, command.uuid);
   if (volume === undefined || now === undefined || old === now) return [];
-  const said = unitChangeText(command, volume.name);
-  const events = said === null ? [] : [onVolume(volume, said.kind, said.text)];
+  const described = unitChangeText(command, volume.name);
+  const events = described === null ? [] : [onVolume(volume, described.kind, described.text)];
   const was = old?.sanitize?.state;
   const is = now.sanitize?.state;
   if (was === is) return events;
@@ -264,7 +264,7 @@ function unitEvents(before: ClusterState, after: ClusterState, command: Command)
   return events;
 }
 
-/** Events of a cryptographic erase: the old key is retired, and later no brick has it any more. */
+/** Events of a cryptographic erase: the old key is retired, and later deleted from all bricks. */
 function eraseEvents(before: ClusterState, after: ClusterState, command: Command): EventDraft[] {
   if (command.type !== "rekeyVolume" && command.type !== "changeUnit") return [];
   const { uuid } = command;
@@ -305,7 +305,7 @@ function unitChangeText(
   }
 }
 
-/** The initiator's name, without its session. */
+/** The initiator's name, without the ISID of its session. */
 function hostOf({ initiatorPort }: { readonly initiatorPort: string }): string {
   return initiatorPort.replace(/,i,0x[0-9a-f]+$/i, "");
 }

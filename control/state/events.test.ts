@@ -31,7 +31,7 @@ function at(clusterMs: number) {
   return { clusterMs, wallMs: 1_000_000 + clusterMs };
 }
 
-test("events are numbered from 1, and asked for by number", () => {
+test("events are numbered from 1, and can be listed after a given number", () => {
   const log = withEvents(withEvents(emptyEventLog, [down], at(5)), [down, down], at(6));
   assert.deepEqual(
     eventsSince(log, 1).map(({ sequence, clusterMs, wallMs }) => [sequence, clusterMs, wallMs]),
@@ -43,14 +43,14 @@ test("events are numbered from 1, and asked for by number", () => {
   assert.equal(withEvents(log, [], at(7)), log);
 });
 
-test("the oldest make space", () => {
+test("a full event log evicts its oldest events", () => {
   let log = emptyEventLog;
   for (let n = 0; n < eventsMax + 3; n += 1) log = withEvents(log, [down], at(n));
   assert.equal(log.records.length, eventsMax);
   assert.equal(log.records[0]!.sequence, 4);
 });
 
-test("similar events about several shards become one, with a new number", () => {
+test("similar events about several shards are merged, under a new sequence number", () => {
   let log = withEvents(emptyEventLog, [led(1)], at(0));
   assert.equal(eventText(log.records[0]!), "1 map shard led by brick 3 now");
   log = withEvents(log, [down], at(10));
@@ -66,7 +66,7 @@ test("similar events about several shards become one, with a new number", () => 
   assert.equal(other.records.length, 3);
 });
 
-test("a similar event ten seconds after the first one stands alone", () => {
+test("an event is not merged with one that began ten seconds earlier", () => {
   let log = emptyEventLog;
   for (let ms = 0; ms <= 12_000; ms += 1000) log = withEvents(log, [led(1)], at(ms));
   assert.deepEqual(
@@ -75,7 +75,7 @@ test("a similar event ten seconds after the first one stands alone", () => {
   );
 });
 
-test("the length of a text is limited", () => {
+test("an event's text is truncated at the limit", () => {
   const log = withEvents(emptyEventLog, [{ ...down, text: "x".repeat(1000) }], at(1));
   assert.equal(log.records[0]!.text.length, eventTextMax);
 });

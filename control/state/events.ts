@@ -11,14 +11,14 @@ export interface EventLog {
   readonly records: readonly EventRecord[];
 }
 
-/** `info`: an action, or all is well again. `warning`: look. `critical`: service is affected. */
+/** `info`: an action or a recovery. `warning`: needs attention. `critical`: service is affected. */
 export const severities = ["info", "warning", "critical"] as const;
 export type Severity = (typeof severities)[number];
 
 export interface EventRecord {
   /** Grows with each event. An event that absorbs a similar one gets a new number. */
   readonly sequence: number;
-  /** The cluster's time and the leader's wall clock; wall time 0: unknown. */
+  /** Cluster time and the leader's wall clock. `wallMs` is 0 if unknown. */
   readonly clusterMs: number;
   readonly wallMs: number;
   readonly severity: Severity;
@@ -26,11 +26,13 @@ export interface EventRecord {
   readonly kind: string;
   /** "brick 2", "volume disk0", "cluster". */
   readonly subject: string;
-  /** For people. With `gathered`, the text that follows the number of events. */
+  /** The message. If `gathered` is set, it continues a phrase such as "17 map shards". */
   readonly text: string;
-  /** Who did it, and from where; absent: END itself, or a host. */
+  /** Who caused the event, and from where. Absent if END itself or a host did. */
   readonly by?: string;
-  /** How many similar events it stands for, of what ("map shard"), and since when; absent: one. */
+  /**
+   * Set if similar events were merged: their count, its noun ("map shard"), and the first's time.
+   */
   readonly gathered?: { readonly count: number; readonly noun: string; readonly sinceMs: number };
 }
 
@@ -40,24 +42,24 @@ export interface EventDraft extends Pick<EventRecord, "severity" | "subject" | "
   readonly gathered?: { readonly count: number; readonly noun: string };
 }
 
-/** When it happened, as the leader that decided it knew. */
+/** When an event happened by the leader's clocks, and who caused it. */
 interface EventStamp {
   readonly clusterMs: number;
   readonly wallMs: number;
   readonly by?: string;
 }
 
-/** The oldest go first. These are about 100 KiB of every snapshot. */
+/** The oldest events are evicted beyond this. A full log adds about 100 KiB to a Raft snapshot. */
 export const eventsMax = 512;
 export const eventTextMax = 400;
-/** Events of the same kind, subject and text become one when they come within this time. */
+/** Events with the same kind, subject and text are merged if they occur within this time. */
 const gatherMs = 10_000;
 /** How many of the newest events are searched for a similar one. */
 const gatherAmongMax = 32;
 
 export const emptyEventLog: EventLog = { next: 1, records: [] };
 
-/** The log with these events at its end. */
+/** Returns the log with these events appended. */
 export function withEvents(
   log: EventLog,
   drafts: readonly EventDraft[],

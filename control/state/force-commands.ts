@@ -12,8 +12,8 @@ import type { CommandOf } from "./commands.ts";
 
 /**
  * The lost voters may have committed a few commands that no survivor's log has, and acted on them.
- * The survivors' map replicas and keyrings may then hold numbers that this state would give out
- * again. So each such counter leaps further than it can grow within a lease.
+ * The survivors' map replicas and keyrings may then hold numbers that this state would assign
+ * again. So each such counter jumps further than it can grow within a lease.
  */
 const counterLeap = 1024;
 /** There are only 65,535 key domains. */
@@ -42,7 +42,7 @@ export function expelBricks(state: ClusterState, { bricks }: CommandOf<"expelBri
     branchNext: branchNext + counterLeap,
     keyDomainNext: Math.min(keyDomainNext + keyDomainLeap, keyDomainMax + 1),
     volumes: withEach(after.volumes, inLaterGeneration),
-    deleted: withEach(after.deleted, (one) => ({ ...inLaterGeneration(one), attachment: null })),
+    deleted: withEach(after.deleted, (volume) => ({ ...inLaterGeneration(volume), attachment: null })),
   });
 }
 

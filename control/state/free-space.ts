@@ -8,30 +8,32 @@ import { areBricksFull, leavingForSpace } from "../../brick/cluster/full-bricks.
 import { isLasting } from "../../brick/cluster/placement.ts";
 import { freeBytesOf } from "../../brick/cluster/space-pressure.ts";
 
-/** When deleted volumes and old moments have to give way to what hosts write. */
+/** Decides when deleted volumes and old recovery points are destroyed to make space for writes. */
 
-/** A brick with a smaller free share has no space to keep deleted volumes. */
+/** Below this fraction of free space, a brick cannot afford to keep deleted volumes. */
 export const freeShareMin = 1 / 10;
-/** Journals and the snapshots of finished backups give way earlier, long before writes fail. */
+/** Journals and the snapshots of finished backups are trimmed earlier, long before writes fail. */
 export const earlyFreeShareMin = 1.5 * freeShareMin;
-/** Space must be short for this long before a deleted volume is destroyed, unless writes wait. */
+/**
+ * A shortage must last this long before a deleted volume is destroyed, unless writes are blocked.
+ */
 const shortageMsMin = 10 * 60_000;
-/** As the command line's default for new volumes. */
+/** The same as the command line's default for new volumes. */
 const copiesDefault = 2;
 
 /** The number of copies that most volumes keep. The cluster's free space is stated for it. */
 export function usualCopies(volumes: readonly { readonly copies: number }[]): number {
   const counts = new Map<number, number>();
   for (const { copies } of volumes) counts.set(copies, (counts.get(copies) ?? 0) + 1);
-  const [usual] = [...counts].sort(([, one], [, other]) => other - one);
+  const [usual] = [...counts].sort(([, a], [, b]) => b - a);
   return usual?.[0] ?? copiesDefault;
 }
 
 /**
- * Whether fewer bricks than a write needs have this share of their capacity free. A brick that is
- * away counts by its last report, so that a reboot destroys nothing. It is no reason to destroy
- * anything either: it may have space once it is back. A brick that is left out because of its file
- * system does not count, since writes go on without it.
+ * Whether fewer bricks than a write needs have this fraction of their capacity free. A down brick
+ * counts by its last report, so that a reboot destroys nothing. Down bricks alone never cause a
+ * shortage, because they may return with free space. A brick that is excluded because its file
+ * system is full does not count, since writes continue without it.
  */
 export function isShortOfSpace(state: ClusterState, freeShare = freeShareMin): boolean {
   const lasting = Object.values(state.bricks).filter((brick) => isLasting(brick));
@@ -46,15 +48,15 @@ export function isShortOfSpace(state: ClusterState, freeShare = freeShareMin): b
 }
 
 /**
- * Whether a shortage that began at `sinceMs` is real. Bricks forget their count of garbage when
- * they restart or hand shards over, and look fuller than they are until they have counted again.
- * Full bricks that have looked for garbage are believed at once, because hosts wait.
+ * Whether a shortage that began at `sinceMs` is real. After a restart or a shard handover, bricks
+ * appear fuller than they are until they have recounted their garbage. Bricks that are still full
+ * after searching for garbage are believed at once, because hosts are blocked.
  */
 export function isShortageCertain(state: ClusterState, sinceMs: number, nowMs: number): boolean {
   return nowMs - sinceMs >= shortageMsMin || areBricksFull(state, replicasWanted(state));
 }
 
-/** Whether some garbage is known to no brick at present, so that all look fuller than they are. */
+/** Whether some garbage is currently uncounted, so that the bricks appear fuller than they are. */
 export function isGarbageUncounted({ bricks, shards }: ClusterState): boolean {
   const isCounting = (brick: BrickRecord) =>
     isReachable(brick) && brick.pressure?.counting === true;

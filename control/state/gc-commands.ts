@@ -8,8 +8,9 @@ import { type Applied, done, refuse } from "./command-result.ts";
 import type { CommandOf } from "./commands.ts";
 
 /**
- * Begins a new epoch once the one before is marked. Bricks that have been up since an earlier epoch
- * stay steady; the others that are up become steady with this one.
+ * The previous epoch must be marked. A steady brick has been up without interruption since some
+ * epoch. Steady bricks keep that epoch, and the other bricks that are up become steady with this
+ * one.
  */
 export function beginGc(state: ClusterState, { expect }: CommandOf<"beginGc">): Applied {
   const { marked } = state.gc;
@@ -30,8 +31,8 @@ export function beginGc(state: ClusterState, { expect }: CommandOf<"beginGc">): 
 }
 
 /**
- * Ends the marking of an epoch. A brick that was away meanwhile may have missed marks: it is no
- * longer steady, and sweeps nothing.
+ * A brick that was down during marking may have missed marks. It is no longer steady, and does not
+ * sweep.
  */
 export function finishGc(state: ClusterState, { epoch }: CommandOf<"finishGc">): Applied {
   const { begunMs, steady, marked } = state.gc;

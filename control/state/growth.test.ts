@@ -8,7 +8,7 @@ import { grownBricks } from "./growth.ts";
 import { replicasNow } from "./shard-commands.ts";
 import { announcement, facts, TestCluster } from "./testing/test-cluster.ts";
 
-/** Another brick, up. */
+/** Joins and announces another brick, and returns its number. */
 function join(cluster: TestCluster, { spare = false, domain = "" } = {}): number {
   const number = cluster.state.brickNumberNext;
   const id = `token-${number}`;
@@ -20,7 +20,7 @@ function join(cluster: TestCluster, { spare = false, domain = "" } = {}): number
   return number;
 }
 
-/** One brick for each share, of whose capacity that much is used. */
+/** A cluster in which every brick uses this fraction of its capacity. */
 function clusterUsed(bricks: number, usedShare: number): TestCluster {
   const cluster = new TestCluster(bricks, 4);
   for (const { number, capacityBytes } of Object.values(cluster.state.bricks)) {
@@ -38,7 +38,7 @@ function brick(cluster: TestCluster, number: number): BrickRecord {
   return cluster.state.bricks[number]!;
 }
 
-test("a brick that joins bricks with data grows until it has its share", () => {
+test("a brick that joins a cluster with data is rebalanced until it has its share", () => {
   const cluster = clusterUsed(3, 0.5);
   const number = join(cluster);
   assert.equal(brick(cluster, number).growing, true);
@@ -54,7 +54,7 @@ test("a brick that joins bricks with data grows until it has its share", () => {
   assert.equal(brick(cluster, number).growing, false);
 });
 
-test("a brick that joins empty ones, or is only away while they fill, never grows", () => {
+test("a brick is not rebalanced if it joins an empty cluster, or was only down", () => {
   const cluster = clusterUsed(3, 0);
   const number = join(cluster);
   assert.equal(brick(cluster, number).growing, false);
@@ -82,7 +82,7 @@ test("a spare holds nothing until a brick is lost, and then takes its place", ()
   }
 });
 
-test("of several spares one is used: in the lost one's failure domain if there is one", () => {
+test("a lost brick is replaced by one spare, preferably from its own failure domain", () => {
   const cluster = clusterUsed(2, 0.5);
   const lost = join(cluster, { domain: "b" });
   const spares = [
@@ -94,16 +94,16 @@ test("of several spares one is used: in the lost one's failure domain if there i
   cluster.ok({ type: "brickFailed", number: lost });
   const left = spares.filter((spare) => brick(cluster, spare).spare);
   assert.deepEqual(left, [spares[0], spares[2]]);
-  // Giving it up for good afterwards does not count as a second loss.
+  // Removing the failed brick afterwards does not count as a second loss.
   cluster.ok({ type: "removeBrick", number: lost, drained: false, force: true });
   assert.equal(brick(cluster, spares[0]!).spare, true);
-  // Neither does the loss of a spare.
+  // The loss of a spare uses no other spare.
   cluster.ok({ type: "brickDown", number: spares[0]!, boot: brick(cluster, spares[0]!).boot });
   cluster.ok({ type: "brickFailed", number: spares[0]! });
   assert.equal(brick(cluster, spares[2]!).spare, true);
 });
 
-test("a spare may be used by hand, and rebalancing be told when", () => {
+test("an operator can put a spare into service, and turn rebalancing off", () => {
   const cluster = clusterUsed(3, 0.5);
   const spare = join(cluster, { spare: true });
   cluster.ok({ type: "useSpare", number: spare });

@@ -8,13 +8,13 @@ import { domainsOf } from "../../brick/cluster/failure-domain.ts";
 import { isLasting } from "../../brick/cluster/placement.ts";
 
 /**
- * A brick that starts with more space than the others is `growing`: a new one, a spare that
- * replaces a lost one, or one that returns after it was given up. Rebalancing fills it until it has
- * its share; then it is like any other. A brick that was only away is never filled, whatever the
- * others stored meanwhile, so that reboots move nothing.
+ * Decides which bricks are rebalanced. A brick is `growing` if it starts emptier than the others: a
+ * new brick, a spare that replaces a lost one, or a lost one that returns. Rebalancing moves data
+ * to it until it has its share. A brick that was only down is never rebalanced, so that reboots
+ * move no data.
  */
 
-/** A brick has its share when its used part is at most this much below the others' average. */
+/** A brick has its share when its used fraction is at most this far below the others' average. */
 const balancedShare = 1 / 20;
 
 /** How many bytes the brick must use to have its share. */
@@ -25,17 +25,16 @@ export function shareBytesOf(state: ClusterState, brick: BrickRecord): number {
   return Math.max(0, usedShareOf(others) - balancedShare) * brick.capacityBytes;
 }
 
-/** Whether the brick has less than its share. */
-function isBehind(state: ClusterState, brick: BrickRecord): boolean {
+function isBelowShare(state: ClusterState, brick: BrickRecord): boolean {
   return brick.usedBytes < shareBytesOf(state, brick);
 }
 
-/** The brick as it begins: growing if there is something for it to take over. */
+/** Marks a brick that enters service as `growing` if it has less than its share. */
 export function withGrowth(state: ClusterState, brick: BrickRecord): BrickRecord {
-  return { ...brick, growing: !brick.spare && isBehind(state, brick) };
+  return { ...brick, growing: !brick.spare && isBelowShare(state, brick) };
 }
 
-/** The spare that takes the place of a brick that was lost, if there is one. */
+/** Puts a spare, if there is one, into service for a lost brick. It prefers the same rack. */
 export function withSubstitute(state: ClusterState, lost: BrickRecord): ClusterState {
   if (lost.spare) return state;
   const spares = Object.values(state.bricks).filter(
@@ -57,6 +56,6 @@ export function withSpareUsed(state: ClusterState, spare: BrickRecord): ClusterS
 /** Growing bricks that have their share by now, or are full. */
 export function grownBricks(state: ClusterState): BrickRecord[] {
   return Object.values(state.bricks).filter(
-    (brick) => brick.growing && (brick.full || (isReachable(brick) && !isBehind(state, brick))),
+    (brick) => brick.growing && (brick.full || (isReachable(brick) && !isBelowShare(state, brick))),
   );
 }

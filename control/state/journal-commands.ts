@@ -20,15 +20,15 @@ import type { CommandOf } from "./commands.ts";
 import { journalsMax } from "./snapshot-schema.ts";
 
 /**
- * Journals keep recovery points of a volume: snapshots without names, which thin out with age.
- * Their ages are counted in cluster time, so neither a wrong clock nor a cluster that was off for
- * weeks makes them go.
+ * A journal provides point-in-time recovery of a volume. Its recovery points are unnamed snapshots
+ * that are thinned out with age. Ages are in cluster time, so neither a wrong clock nor weeks of
+ * downtime make them expire.
  */
 
 const minuteS = 60;
 const hourS = 60 * minuteS;
 const dayS = 24 * hourS;
-/** Only the last recovery point in each `slotS` is kept of those older than `ageS`. */
+/** Among recovery points older than `ageS`, only the last in each interval of `slotS` is kept. */
 const thinning = [
   { ageS: dayS, slotS: 10 * minuteS },
   { ageS: hourS, slotS: minuteS },
@@ -69,7 +69,7 @@ export function trimJournals(state: ClusterState, command: CommandOf<"trimJourna
     return refuse(state, "no_change", "the journals have nothing that is not to be kept");
   }
   const after = { ...state, journals: { ...state.journals, ...Object.fromEntries(changed) } };
-  // Space that is coming already is not waited for anew.
+  // If an earlier trim is still waiting for garbage collection, do not restart that wait.
   if (beforeMs === 0 || isSpaceComing(state.journalSpaceFreed, nowMs)) return done(after);
   const epoch = state.gcEpoch + epochsToWait;
   return done({ ...after, journalSpaceFreed: { atMs: nowMs, epoch, markedMs: 0 } });
@@ -83,11 +83,11 @@ export function withRecoveryPoints(state: ClusterState, { volumes }: CutRecord):
   const journals = { ...state.journals };
   for (const [uuid, volume] of Object.entries(volumes)) {
     const journal = journals[uuid];
-    // It was ended meanwhile.
+    // The journal was removed while the recovery point was pending.
     if (journal === undefined) continue;
     const recoveryPoint = { generation: volume.generation, clusterS, wallS };
     const longer = { ...journal, lines: linesWith(journal.lines, volume, recoveryPoint) };
-    // Within a minute, hardly anything becomes too old.
+    // Thin the journal at most once a minute: little expires in between.
     const minuteOf = (atS = 0) => Math.floor(atS / minuteS);
     const isSame = minuteOf(newestRecoveryPoint(journal)?.clusterS) === minuteOf(clusterS);
     journals[uuid] = isSame ? longer : thinned(longer, { nowMs });
@@ -111,9 +111,8 @@ function linesWith(
 }
 
 /**
- * The journal without recovery points that are not to be kept. A recovery point tells what the
- * volume held until the next one. So the newest always stays, and the last one before the window as
- * well.
+ * Applies retention to the journal. A recovery point stands for the volume's content until the next
+ * one, so the newest is always kept, and so is the last one before the window.
  */
 export function thinned(
   journal: JournalRecord,
@@ -142,7 +141,9 @@ export function thinned(
   return { ...journal, lines: lines.toReversed() };
 }
 
-/** Whether a recovery point is so old that the next one can stand for it as well. */
+/**
+ * Whether the recovery point is old enough to be thinned, and shares its slot with the next one.
+ */
 function isSameSlot(recoveryPoint: RecoveryPoint, next: RecoveryPoint, nowS: number): boolean {
   const slotS = thinning.find(({ ageS }) => nowS - recoveryPoint.clusterS > ageS)?.slotS;
   if (slotS === undefined) return false;

@@ -39,7 +39,7 @@ function started(): TestCluster {
   return cluster;
 }
 
-test("a number is given once, and the volume takes the key that was reserved for it", () => {
+test("a key domain is assigned once, and a volume takes only the key reserved for it", () => {
   const cluster = started();
   assert.equal(cluster.ok(reserve()), 1);
   assert.equal(cluster.ok(reserve("cd".repeat(16))), 2);
@@ -53,7 +53,7 @@ test("a number is given once, and the volume takes the key that was reserved for
   assert.equal(cluster.ok(reserve()), 3);
 });
 
-test("unused and destroyed keys are retired; numbers not given out yet are not", () => {
+test("expired and destroyed keys are retired, but unassigned key domains are not", () => {
   const cluster = started();
   cluster.ok(reserve());
   cluster.ok(reserve("cd".repeat(16)));
@@ -74,7 +74,7 @@ test("unused and destroyed keys are retired; numbers not given out yet are not",
   assert.equal(isRetired(cluster.state, 1), true);
 });
 
-test("only an erase gives a volume a new key, and it lasts until that is there", () => {
+test("only a cryptographic erase rekeys a volume, and it cannot end before the rekey", () => {
   const cluster = started();
   cluster.ok(reserve());
   cluster.ok(create(1));
@@ -95,7 +95,7 @@ test("only an erase gives a volume a new key, and it lasts until that is there",
   assert.equal(cluster.state.volumes["disk-ab"]!.keyDomain, 2);
 });
 
-test("a volume that is not encrypted has no key to be erased", () => {
+test("a cryptographic erase of an unencrypted volume changes nothing", () => {
   const cluster = started();
   cluster.ok(create());
   cluster.ok({ type: "changeUnit", uuid, change: erase });
@@ -103,14 +103,14 @@ test("a volume that is not encrypted has no key to be erased", () => {
   assert.equal("keyDomain" in cluster.state.volumes["disk-ab"]!, false);
 });
 
-test("numbers come to an end, and are never used again", () => {
+test("reserving a key is refused once all key domains are used", () => {
   const cluster = started();
   cluster.state = { ...cluster.state, keyDomainNext: keyDomainMax };
   assert.equal(cluster.ok(reserve()), keyDomainMax);
   assert.equal(cluster.refused(reserve()), "limit");
 });
 
-test("most bricks keep a new key, at least one per copy, and all if there are under three", () => {
+test("a new key must reach a majority of bricks, and at least one brick per copy", () => {
   const needed = [1, 2, 3, 4, 5, 7].map((count) => keepersNeeded(count, 2));
   assert.deepEqual(needed, [1, 2, 2, 3, 3, 4]);
   assert.equal(keepersNeeded(5, 4), 4);

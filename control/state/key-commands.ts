@@ -7,7 +7,7 @@ import type { CommandOf } from "./commands.ts";
 import { pendingKeyLifeMs, pendingKeysMax, pendingUnknown, takePending } from "./pending-keys.ts";
 import { withVolume } from "./volume-commands.ts";
 
-/** Numbers and checks of keys; a key itself never comes here (brick/crypt/key-domains.ts). */
+/** The state holds only the numbers and check values of keys (brick/crypt/key-domains.ts). */
 
 export function reserveKeyDomain(
   state: ClusterState,
@@ -29,7 +29,6 @@ export function reserveKeyDomain(
   return done({ ...state, pendingKeys, keyDomainNext: domain + 1 }, domain);
 }
 
-/** Gives the volume a new key, after a cryptographic erase has retired the old one. */
 export function rekeyVolume(state: ClusterState, command: CommandOf<"rekeyVolume">): Applied {
   const { uuid, keyDomain } = command;
   const volume = volumeByUuid(state, uuid);

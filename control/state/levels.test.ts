@@ -28,7 +28,7 @@ function scene() {
 
 const raise = { type: "raiseLevel", expect: 1 } as const;
 
-test("the level rises once every brick has said that it knows the next", () => {
+test("the feature level rises once every brick has reported support for the next", () => {
   const { say, next, cluster } = scene();
   say(1, 2);
   say(2, 2);
@@ -45,7 +45,7 @@ test("the level rises once every brick has said that it knows the next", () => {
   assert.equal(cluster.refused(raise), "stale");
 });
 
-test("a brick that is away keeps the level where it is, until it is given up", () => {
+test("a down brick holds the feature level back until it is declared lost", () => {
   const { say, next, cluster } = scene();
   for (const number of [1, 2, 3]) say(number, 2);
   cluster.down(3);
@@ -54,7 +54,7 @@ test("a brick that is away keeps the level where it is, until it is given up", (
   assert.deepEqual(next(), raise);
 });
 
-test("a brick that is older than the cluster's level is told so, and what to do", () => {
+test("a brick that does not support the cluster's feature level is refused with advice", () => {
   const { cluster } = scene();
   assert.equal(identityMismatch(cluster.state, 1, keepalive(1, 1, 1)), null);
   cluster.ok(raise);
@@ -66,7 +66,7 @@ test("a brick that is older than the cluster's level is told so, and what to do"
   assert.equal(levelRefusal(3, { oldest: 3, newest: 4 }), null);
 });
 
-test("what needs a later level is not proposed before", () => {
+test("a command is refused until the cluster has reached its feature level", () => {
   const { cluster } = scene();
   const later = new Map([["setRebalance", 2]]);
   const command = { type: "setRebalance", mode: "on" } as const;

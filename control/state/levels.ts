@@ -4,7 +4,7 @@ import type { BrickNumber } from "../../brick/sizes.ts";
 import { type Applied, done, refuse } from "./command-result.ts";
 import type { Command, CommandOf } from "./commands.ts";
 
-/** Why the command must not be proposed yet: some brick may not know it. null: all do. */
+/** Returns why the cluster's feature level is too low for the command, or null if it is not. */
 export function levelTooLow(
   { level }: ClusterState,
   { type }: Command,
@@ -21,7 +21,7 @@ export function raiseLevel(state: ClusterState, { expect }: CommandOf<"raiseLeve
   return done({ ...state, level: level + 1 });
 }
 
-/** What the leader has heard of the bricks' builds. */
+/** The feature levels that the bricks have reported to the leader. */
 interface HeardLevels {
   readonly heard: ReadonlyMap<
     BrickNumber,
@@ -30,9 +30,9 @@ interface HeardLevels {
 }
 
 /**
- * Raises the level once every brick that is not given up has told this leader, under its present
- * boot, that it knows the next one. A brick that is started with an older build right after stops
- * at this command.
+ * Raises the level once every brick that is not failed or removed has reported to this leader,
+ * under its current boot, that it supports the next one. A brick that is restarted with an older
+ * build right afterwards stops at this command.
  */
 export function levelCommand(
   { heard }: HeardLevels,
@@ -41,9 +41,9 @@ export function levelCommand(
   const { level } = state;
   for (const brick of Object.values(state.bricks)) {
     if (brick.status === "failed" || brick.status === "removed") continue;
-    const news = heard.get(brick.number);
-    if (!isReachable(brick) || news?.boot !== brick.boot) return null;
-    if (news.keepalive.levels.newest <= level) return null;
+    const report = heard.get(brick.number);
+    if (!isReachable(brick) || report?.boot !== brick.boot) return null;
+    if (report.keepalive.levels.newest <= level) return null;
   }
   return { type: "raiseLevel", expect: level };
 }

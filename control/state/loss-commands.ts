@@ -10,10 +10,10 @@ import { type Applied, done, refuse } from "./command-result.ts";
 import type { CommandOf } from "./commands.ts";
 import { chainBricks, liveMembers } from "./shard-commands.ts";
 
-/** A power cut may leave every replica of a shard damaged. It recovers within this time. */
+/** A power loss may leave every replica of a shard damaged. The shard recovers within this time. */
 const recoveryMsMax = 60_000;
 
-/** Asks for an audit of every shard. */
+/** Requests an audit of every shard, which searches for lost chunks. */
 export function withAuditDue(state: ClusterState): ClusterState {
   const audit = auditOf(state);
   return { ...state, audit: { ...audit, round: audit.round + 1 } };
@@ -39,8 +39,9 @@ function withAudited(state: ClusterState, shard: number, round: number, loss: Sh
 }
 
 /**
- * Whether no return of a brick can help a shard that has no complete replica: its bricks are gone
- * for good, or here but damaged or incomplete. What they hold may or may not be enough.
+ * Whether a shard has no complete replica, and waiting for a brick cannot help: each of its bricks
+ * is either gone permanently, or up but damaged or incomplete. Their replicas may or may not
+ * suffice.
  */
 export function awaitsNobody(state: ClusterState, shard: ShardRecord): boolean {
   if (liveMembers(state, shard).length > 0) return false;
@@ -50,7 +51,7 @@ export function awaitsNobody(state: ClusterState, shard: ShardRecord): boolean {
   return left.length < bricks.length || state.clusterTimeMs - shard.shortSinceMs > recoveryMsMax;
 }
 
-/** Shards that may have to begin again; the command checks the rest. */
+/** Commands to restart lost shards. `restartShard` refuses those that are still in use. */
 export function restartsDue(state: ClusterState): CommandOf<"restartShard">[] {
   return [...state.shards.keys()]
     .filter((shard) => awaitsNobody(state, state.shards[shard]!))
@@ -58,8 +59,8 @@ export function restartsDue(state: ClusterState): CommandOf<"restartShard">[] {
 }
 
 /**
- * A lost shard would stop garbage collection and repair for ever. It must not begin again while a
- * volume uses it, because what that volume has lost would read as zeros.
+ * A lost shard would block garbage collection and repair forever. It must not restart empty while a
+ * volume uses it, because the volume's lost data would read as zeros.
  */
 export function restartShard(state: ClusterState, { shard }: CommandOf<"restartShard">): Applied {
   const old = state.shards[shard];
@@ -74,7 +75,7 @@ export function restartShard(state: ClusterState, { shard }: CommandOf<"restartS
     return refuse(state, "not_now", `volume ${volume.name} still uses the lost shard ${shard}`);
   }
   const { number, boot } = takers[shard % takers.length]!;
-  // A recovery under way prepares the next view. What it merges must not count as part of this one.
+  // Skip a view: a recovery in progress may be merging records under the next view's number.
   const view = old.view + 2;
   const record: ShardRecord = {
     view,

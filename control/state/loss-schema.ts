@@ -25,7 +25,7 @@ const branchLoss = z.object({
 export const lossCommands = [
   /** A chunk may be lost: every shard is to be audited. */
   z.object({ type: z.literal("beginAudit") }),
-  /** What the primary of that view has found in that round; null: nothing is lost. */
+  /** The result of a primary's audit. `loss` is null if nothing is lost. */
   z.object({
     type: z.literal("noteAudit"),
     shard: counter,
@@ -39,6 +39,6 @@ export const lossCommands = [
       })
       .nullable(),
   }),
-  /** A shard that cannot be recovered, and that no volume uses any more, begins again empty. */
+  /** Restarts an unrecoverable shard empty, once no volume uses it. */
   z.object({ type: z.literal("restartShard"), shard: counter }),
 ] as const;

@@ -33,14 +33,14 @@ test("cloned virtual machines with one name are two machines, and are told apart
   assert.equal(withMachineNames(cluster.state, "brick 3"), "brick 3 on vm/10.0.0.3");
 });
 
-test("containers with names of their own are one machine, also after it has restarted", () => {
+test("containers with different host names count as one machine, also after a reboot", () => {
   const cluster = new TestCluster(3, 1);
   assert.equal(start(cluster, [1, "p", "x"], [2, "q", "x"], [3, "r", "y"]), "12 3");
   assert.equal(start(cluster, [1, "s", "x"]), "12 3");
   assert.equal(start(cluster, [2, "t", "x2"], [1, "u", "x2"]), "12 3");
 });
 
-test("a machine that is renamed stays the same", () => {
+test("renaming a machine keeps its bricks in one failure domain", () => {
   const cluster = twoMachines();
   assert.equal(start(cluster, [1, "new", "a1"]), "12 34");
   assert.equal(start(cluster, [2, "new", "a2"], [1, "new", "a2"]), "12 34");
@@ -51,7 +51,7 @@ test("a disk that is moved belongs to its new machine", () => {
   assert.equal(start(twoMachines(), [2, "c", "c1"]), "1 2 34");
 });
 
-test("copies are kept apart at the widest level that divides the bricks", () => {
+test("the failure domain is the widest of rack, machine and brick that splits the cluster", () => {
   const { state } = new TestCluster(4, 1);
   const domains = (machines: string, racks = "") =>
     groupsText({ state: withLayout(state, machines, racks) });
@@ -61,7 +61,7 @@ test("copies are kept apart at the widest level that divides the bricks", () => 
   assert.equal(domains("aaaa"), "1 2 3 4");
 });
 
-test("texts name each brick's machine once, if there are several machines", () => {
+test("messages name each brick's machine once, if there are several machines", () => {
   const { state } = twoMachines();
   const text = "bricks 1, 2, 3 are down: start brick 3, 5 s after bricks 4 and 9";
   assert.equal(

@@ -1,13 +1,13 @@
 import type { ClusterState, PendingKey } from "../../brick/cluster/cluster-state.ts";
 import { type Applied, refuse } from "./command-result.ts";
 
-/** Keys that are reserved for volumes, until the volume takes its key or the time is over. */
+/** A key is reserved for a volume until the volume takes it, or the reservation expires. */
 
-/** Time to bring a reserved key to every brick and give it to its volume. */
+/** The time allowed for sending a reserved key to every brick and assigning it to its volume. */
 export const pendingKeyLifeMs = 60_000;
 export const pendingKeysMax = 256;
 
-/** The state without the reservation, if it is that volume's and its time is not over. */
+/** Consumes the reservation. Returns null if it has expired, or belongs to another volume. */
 export function takePending(
   state: ClusterState,
   uuid: string,
@@ -23,7 +23,7 @@ export function pendingUnknown(state: ClusterState, name: string, domain: number
   return refuse(state, "stale", message);
 }
 
-/** Drops reservations that were not used in time: bricks destroy those keys. */
+/** Drops expired reservations. The bricks then destroy those keys. */
 export function withoutStaleKeys(state: ClusterState, toMs: number): ClusterState {
   const { pendingKeys } = state;
   const live = Object.entries(pendingKeys).filter(([, { endsMs }]) => endsMs > toMs);

@@ -8,12 +8,12 @@ import { deletion, TestCluster, uuid } from "./testing/test-cluster.ts";
 
 const pin = (brick: number | null, name = "red") => ({ type: "pinVolume", name, brick }) as const;
 
-/** The pinned bricks of all shards, each once. */
+/** The bricks that hold pinned copies in any shard, without duplicates. */
 function pinsOf({ state }: TestCluster): number[] {
   return [...new Set([...state.shards.keys()].flatMap((shard) => pinsOfShard(state, shard)))];
 }
 
-test("a volume has one pinned brick or none, on a brick that is to stay", () => {
+test("a volume is pinned to at most one brick, which must exist and not be draining", () => {
   const cluster = new SnapshotScene();
   cluster.ok(pin(3));
   assert.equal(cluster.state.volumes.red!.pin, 3);
@@ -30,7 +30,7 @@ test("a volume has one pinned brick or none, on a brick that is to stay", () => 
   assert.equal(cluster.refused(pin(null)), "no_change");
 });
 
-test("a pinned brick that is removed is no pinned brick any more, also of a deleted volume", () => {
+test("removing a brick unpins its volumes, including deleted ones", () => {
   const cluster = new SnapshotScene();
   for (const name of ["red", "green"]) cluster.ok(pin(3, name));
   cluster.ok(deletion(red, 60_000));
@@ -42,7 +42,7 @@ test("a pinned brick that is removed is no pinned brick any more, also of a dele
   assert.equal(cluster.state.deleted[red]!.pin, undefined);
 });
 
-test("the pinned brick keeps the volume's snapshots as well, and what a clone reads of its origin", () => {
+test("a pinned copy includes the volume's snapshots, and what a clone reads of its origin", () => {
   const cluster = new SnapshotScene();
   const first = cluster.take("first", [red]);
   const { branch, generation } = cluster.pointOf(first, red);
@@ -61,11 +61,11 @@ test("the pinned brick keeps the volume's snapshots as well, and what a clone re
   assert.deepEqual(bricks(generation, liveGeneration), [], "the clone does not see newer data");
 });
 
-test("volumes that share map shards have a limited number of pinned bricks", () => {
+test("volumes that share map shards can be pinned to a limited number of bricks", () => {
   const cluster = new TestCluster(pinsPerShardMax + 2, 1);
   for (let at = 1; at <= pinsPerShardMax + 1; at += 1) {
-    const facts = { sizeBytes: 2 ** 30, copies: 2, degradedWrites: true };
-    cluster.ok({ type: "createVolume", name: `v${at}`, uuid: uuid(200 + at), ...facts });
+    const sizes = { sizeBytes: 2 ** 30, copies: 2, degradedWrites: true };
+    cluster.ok({ type: "createVolume", name: `v${at}`, uuid: uuid(200 + at), ...sizes });
     if (at <= pinsPerShardMax) cluster.ok(pin(at, `v${at}`));
   }
   const last = `v${pinsPerShardMax + 1}`;

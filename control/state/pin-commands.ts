@@ -15,8 +15,8 @@ import { bricksText } from "./counted-text.ts";
 import { unknownVolume, withOtherKeeping } from "./volume-commands.ts";
 
 /**
- * Volumes share the shards of the address map, and each shard has a replica on every pinned brick.
- * More replicas would make small writes slow.
+ * Volumes share the shards of the address map, and a shard has a replica on each brick to which one
+ * of its volumes is pinned. More replicas would make small writes slow.
  */
 export const pinsPerShardMax = 8;
 
@@ -45,7 +45,7 @@ function isThere(state: ClusterState, number: BrickNumber): boolean {
   return (brickOf(state, number)?.status ?? "removed") !== "removed";
 }
 
-/** Why the brick cannot be the volume's pinned brick; null: it can. */
+/** Returns why the volume cannot be pinned to the brick, or null if it can. */
 function wrongPin(
   state: ClusterState,
   { family }: VolumeRecord,
@@ -54,7 +54,7 @@ function wrongPin(
   const brick = brickOf(state, number);
   const fits = Object.values(state.bricks)
     .filter(({ status, spare }) => (status === "up" || status === "down") && !spare)
-    .map((one) => one.number);
+    .map((candidate) => candidate.number);
   const choose = `choose one of ${bricksText(fits)}`;
   if (brick === undefined || !isThere(state, number)) return `there is no such brick; ${choose}`;
   if (brick.spare) return `it is a spare, which holds no data; ${choose}`;
@@ -67,7 +67,7 @@ function wrongPin(
   return null;
 }
 
-/** No volume has its pinned brick on the brick any more, because that is removed. */
+/** Unpins all volumes from a brick that is being removed. */
 export function withoutPinsOn(state: ClusterState, number: BrickNumber): ClusterState {
   const there = keptVolumes(state).filter(({ pin }) => pin === number);
   return there.reduce((after, volume) => withOtherKeeping(after, withoutPin(volume)), state);

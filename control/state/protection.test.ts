@@ -6,7 +6,7 @@ import { red, SnapshotScene } from "./testing/snapshot-scene.ts";
 
 const protect = (copies: number) => ({ type: "protectVolume", name: "red", copies }) as const;
 
-/** How many copies the volume wants, and how many all its data have. */
+/** The volume's configured number of copies, and the number that all its data has. */
 function copiesOf({ state }: SnapshotScene, name = "red"): number[] {
   const { copies, copiesMade = copies } = state.volumes[name]!;
   return [copies, copiesMade];
@@ -17,7 +17,7 @@ test("a volume counts as having its new copies only once they are made", () => {
   cluster.ok(protect(3));
   assert.deepEqual(copiesOf(cluster), [3, 2]);
   assert.equal(cluster.refused(protect(3)), "no_change");
-  // The leader decided this for the copies that were wanted before.
+  // The late `copiesMade` below refers to the previous setting.
   cluster.ok(protect(4));
   assert.equal(cluster.refused({ type: "copiesMade", uuid: red, copies: 3 }), "no_change");
   assert.deepEqual(copiesOf(cluster), [4, 2]);

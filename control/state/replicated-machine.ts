@@ -8,13 +8,13 @@ import { eventsOf, leaderEvent } from "./event-rules.ts";
 import { type EventDraft, type EventLog, emptyEventLog, withEvents } from "./events.ts";
 import { fromStoredJson, toStoredJson } from "./stored-names.ts";
 
-/** What Raft replicates: the cluster state, and the results that a retry may ask for again. */
+/** What Raft replicates: the cluster state, and recent results, which make retries idempotent. */
 export interface ReplicatedMachine {
   readonly cluster: ClusterState;
   readonly remembered: { readonly [brick: string]: RememberedResults };
-  /** What has happened, for people. */
+  /** The event log for operators. */
   readonly events: EventLog;
-  /** The brick that led Raft at the newest entry; 0: not known. */
+  /** The Raft leader as of the newest entry, or 0 if unknown. */
   readonly leader: number;
 }
 
@@ -26,7 +26,7 @@ interface RememberedResults {
   readonly results: { readonly [sequence: string]: CommandResult };
 }
 
-/** All sequences that a submitter waits for lie within this window: no more results are kept. */
+/** A submitter's sequences in flight lie within this window, which bounds the results kept. */
 export const submitWindowMax = 256;
 const snapshotVersion = 1;
 
@@ -50,7 +50,7 @@ export function applyEnvelope(
   const { state, result } = apply(timed, command);
   const noted = withNoted(machine, envelope, eventsOf(timed, state, command), state);
   if (id === null) return { machine: { ...noted, cluster: state }, result };
-  // Entries of one submitter may overtake each other: `settled` only grows.
+  // Entries of one submitter may be reordered, so `settled` must never decrease.
   const settled = Math.max(id.settled, known?.settled ?? 0);
   const kept = Object.entries(known?.results ?? {}).filter(([at]) => Number(at) >= settled);
   const results = { ...Object.fromEntries(kept), [id.sequence]: result };
@@ -100,7 +100,7 @@ function withNoted(
   return { ...machine, events };
 }
 
-/** What is remembered of the submitter, or the known result of this very submission. */
+/** Returns the result if this submission is a retry or is refused, else the submitter's results. */
 function remembered(
   machine: ReplicatedMachine,
   id: CommandId,

@@ -20,7 +20,7 @@ function begin(): SnapshotScene {
 const note = (doneBytes: number, epoch = 1, fault = "") =>
   ({ type: "noteRestore", uuid: volume, epoch, doneBytes, fault }) as const;
 
-test("backed up data have a branch of their own, which is read when nobody writes it any more", () => {
+test("restored data has its own branch, which stays readable after the restore", () => {
   const cluster = begin();
   const branches = new Branches();
   const { branch, origins, family, restore } = cluster.state.volumes.restored!;
@@ -42,7 +42,7 @@ test("backed up data have a branch of their own, which is read when nobody write
   assert.equal(branches.isReadBetween(cluster.state, backedUp, 1, 2), true);
 });
 
-test("only the present gateway says how far a restore is, and it never goes back", () => {
+test("only the current gateway may report restore progress, and it never decreases", () => {
   const cluster = begin();
   cluster.ok(note(2 ** 20, 1, "the repository does not answer"));
   assert.equal(cluster.state.volumes.restored!.restore!.fault, "the repository does not answer");
@@ -54,7 +54,7 @@ test("only the present gateway says how far a restore is, and it never goes back
   assert.equal(cluster.refused(note(sizeBytes, 2)), "unknown");
 });
 
-test("a restore survives a rollback and a deletion, and clones wait for its end", () => {
+test("a restore survives a rollback and an undelete, and clones must wait for it", () => {
   const cluster = begin();
   const { restore } = cluster.state.volumes.restored!;
   const monday = cluster.take("monday", [volume]);
@@ -77,7 +77,7 @@ test("a restore survives a rollback and a deletion, and clones wait for its end"
   cluster.ok(clone);
 });
 
-test("a volume is not sanitized before all backed up data are there", () => {
+test("a volume cannot be sanitized until its restore is complete", () => {
   const cluster = begin();
   const nexus = { initiatorPort: "iqn.2026-11.example:a,i,0x00023d000001", targetPort: 1 };
   const start = { type: "sanitizeStart", nexus, allowUnrestrictedExit: true } as const;

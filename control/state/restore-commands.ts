@@ -3,13 +3,13 @@ import { type Applied, done, refuse } from "./command-result.ts";
 import type { CommandOf } from "./commands.ts";
 import { withVolume } from "./volume-commands.ts";
 
-/** Volumes that are made from a backup: brick/cluster/restore.ts says how. */
+/** The progress of restoring a backup into a volume. See brick/cluster/restore.ts. */
 
 /**
- * The gateway of the volume says how far its restore is. Once all is here, the restore is over.
+ * The restore is complete once all data has arrived.
  *
- * A gateway whose attachment has ended is refused. Its successor may have looked up a grain before
- * the last data of the old one came there, and would take the grain for zeros from then on.
+ * A gateway with a stale attachment is refused. Its successor may have looked up a grain before the
+ * old gateway's last data arrived there, and would read that grain as zeros from then on.
  */
 export function noteRestore(state: ClusterState, command: CommandOf<"noteRestore">): Applied {
   const { uuid, epoch, doneBytes, fault } = command;
@@ -31,7 +31,7 @@ export function noteRestore(state: ClusterState, command: CommandOf<"noteRestore
   return done(withVolume(state, { ...volume, restore: { ...restore, doneBytes, fault } }));
 }
 
-/** Why no other volume can be made of this one yet; null: one can. */
+/** Returns why the volume cannot be cloned yet, or null if it can. */
 export function restoreObstacle({
   name,
   restore,

@@ -3,10 +3,7 @@ import { type ClusterState, volumeByUuid } from "../../brick/cluster/cluster-sta
 import { type Applied, done, refuse } from "./command-result.ts";
 import type { CommandOf } from "./commands.ts";
 
-/**
- * Sets or ends the schedule of the volumes. The other volumes of their old schedules go on without
- * them.
- */
+/** Other volumes that shared a schedule with these volumes keep that schedule. */
 export function setSchedule(state: ClusterState, command: CommandOf<"setSchedule">): Applied {
   const { keep } = command;
   const uuids = [...new Set(command.uuids)].sort();
@@ -35,7 +32,7 @@ export function setSchedule(state: ClusterState, command: CommandOf<"setSchedule
   return done({ ...state, schedules: [...others, schedule] });
 }
 
-/** The records without these volumes, and none that has no volume left. */
+/** Removes these volumes from the records, and drops the records that become empty. */
 export function withoutVolumes<Grouped extends { readonly uuids: readonly string[] }>(
   records: readonly Grouped[],
   uuids: readonly string[],

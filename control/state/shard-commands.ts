@@ -16,8 +16,8 @@ import { type Applied, done, refuse } from "./command-result.ts";
 import { type CommandOf, replicasMax } from "./commands.ts";
 
 /**
- * Most views kept in a chain. Beyond that the second oldest goes: recovery may then find a gap
- * instead of an entry, and waits; it never ignores a gap.
+ * A shard's chain lists its earlier views, whose replicas recovery may need. Beyond this length the
+ * second oldest is dropped. Recovery may then find a gap in the log, and waits; it never skips one.
  */
 export const chainViewsMax = 16;
 
@@ -35,7 +35,7 @@ export function replicasNow(state: ClusterState): (shard: number) => number {
   return (shard) => Math.min(replicasWithPins(state, shard, usual), most);
 }
 
-/** Complete replicas of the present view that answer. */
+/** The complete, undamaged replicas of the current view whose bricks are reachable. */
 export function liveMembers(state: ClusterState, shard: ShardRecord): BrickNumber[] {
   return shard.members.filter(
     (number) => isReachable(brickOf(state, number)) && !isDamaged(shard, number),
@@ -46,7 +46,7 @@ export function isDamaged(shard: ShardRecord, number: BrickNumber): boolean {
   return shard.damaged.includes(number);
 }
 
-/** Whether the shard may need what the brick holds. */
+/** Whether the brick is in the shard's current view or in its chain of earlier views. */
 export function holdsReplica(shard: ShardRecord, number: BrickNumber): boolean {
   return inView(shard, number) || shard.chain.some((view) => inView(view, number));
 }
@@ -148,7 +148,7 @@ export function markDamaged(state: ClusterState, command: CommandOf<"markDamaged
 }
 
 /**
- * What is wrong with the replicas of a new view, whatever view it follows; null when nothing is.
+ * Validates the replicas of a new view, regardless of the previous view. Null if they are valid.
  */
 function wrongReplicas(state: ClusterState, command: CommandOf<"changeView">): string | null {
   const { primary, members, candidates } = command;
@@ -171,7 +171,7 @@ function wrongReplicas(state: ClusterState, command: CommandOf<"changeView">): s
   return null;
 }
 
-/** The rules for a view that follows one with a complete member. */
+/** Validates an ordinary view change, in which a complete replica carries over. */
 function wrongStep(
   state: ClusterState,
   shard: ShardRecord,
@@ -190,7 +190,7 @@ function wrongStep(
   if (!shard.members.includes(primary)) {
     return `primary ${primary} was no member of that view; the members were ${listed(shard.members)}`;
   }
-  // The old primary may answer under its lease until it is seen down, restarts, or gives way.
+  // The old primary may serve under its lease until it is marked down, restarts, or steps down.
   const oldMayAnswer = isLed(state, shard);
   if (primary !== shard.primary && oldMayAnswer && !released) {
     return `primary ${shard.primary} may still answer; it must be down, restarted or released`;
@@ -199,7 +199,7 @@ function wrongStep(
   return null;
 }
 
-/** The rules for a view that begins after a recovery. */
+/** Validates a view change that completes a recovery. */
 function wrongRecovery(
   state: ClusterState,
   shard: ShardRecord,
@@ -218,8 +218,8 @@ function wrongRecovery(
 }
 
 /**
- * The chain behind a new view: empty if the view is whole. Else it grows by the present view, and
- * loses views that would tell recovery nothing new.
+ * The chain of earlier views for a new view. It is empty if the new view is fully replicated.
+ * Otherwise the current view is appended, and views that are redundant for recovery are dropped.
  */
 function nextChain(shard: ShardRecord, next: ShardView, wanted: number): readonly ShardView[] {
   if (next.candidates.length === 0 && next.members.length >= wanted) return [];
@@ -231,8 +231,8 @@ function nextChain(shard: ShardRecord, next: ShardView, wanted: number): readonl
 }
 
 /**
- * The pinned bricks that are not complete in the new view, and may return with their old records.
- * While there is a chain, that alone sees to it.
+ * The bricks with pinned copies that are not complete in the new view, and may return with stale
+ * records, so that the shard must keep tombstones. A non-empty chain already ensures that.
  */
 function awaitedAfter(
   state: ClusterState,
@@ -251,7 +251,7 @@ function awaitedAfter(
 }
 
 /**
- * Whether the shard keeps tombstones for a brick that is no pinned brick of its volumes any more.
+ * Whether the shard keeps tombstones for a brick to which none of its volumes is pinned any more.
  */
 export function awaitsInVain(state: ClusterState, number: number): boolean {
   const { awaited = [] } = state.shards[number]!;
@@ -261,8 +261,8 @@ export function awaitsInVain(state: ClusterState, number: number): boolean {
 }
 
 /**
- * A view is redundant when each of its replicas is in another view as well, and it contains all
- * replicas of some other view: any report for that one also covers this one. The oldest view stays.
+ * A view is redundant if each of its replicas is also in another view, and it contains all replicas
+ * of some other view, whose reports therefore cover it. The oldest view is always kept.
  */
 function withoutRedundant(chain: readonly ShardView[], next: ShardView): ShardView[] {
   const kept = [...chain];

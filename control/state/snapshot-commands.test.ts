@@ -7,7 +7,7 @@ import { deletion, uuid } from "./testing/test-cluster.ts";
 
 const day = 24 * 3_600_000;
 
-test("the volumes of a snapshot begin the same new generation, and it is ready when all have", () => {
+test("all volumes of a snapshot start one new generation, and `endSnapshot` commits it", () => {
   const cluster = new SnapshotScene();
   cluster.take("monday", [red]);
   const id = cluster.begin("tuesday", [red, green]);
@@ -22,7 +22,7 @@ test("the volumes of a snapshot begin the same new generation, and it is ready w
   assert.deepEqual(cluster.state.cuts, {});
 });
 
-test("the same id is the same snapshot, however often it is asked for", () => {
+test("taking a snapshot is idempotent by id, and a retry supersedes a pending attempt", () => {
   const cluster = new SnapshotScene();
   const asked = { type: "beginSnapshot", id: uuid(1), name: "monday", uuids: [red], by } as const;
   assert.deepEqual([cluster.ok(asked), cluster.ok(asked)], [2, 3]);
@@ -39,7 +39,7 @@ test("the same id is the same snapshot, however often it is asked for", () => {
   assert.equal(cluster.state, state);
 });
 
-test("a volume is in one cut at a time, and a failed one leaves nothing", () => {
+test("a volume has one pending snapshot at a time, and an aborted one leaves nothing", () => {
   const cluster = new SnapshotScene();
   const id = cluster.begin("monday", [red]);
   const other = { type: "beginSnapshot", id: uuid(1), name: "friday", by } as const;
@@ -50,7 +50,7 @@ test("a volume is in one cut at a time, and a failed one leaves nothing", () => 
   assert.equal(cluster.ok({ ...other, uuids: [green, red] }), 3, "some shards may be at 2");
 });
 
-test("a snapshot is given up when the brick that takes it restarts, or takes for ever", () => {
+test("a pending snapshot is aborted when its brick restarts, or after a timeout", () => {
   const cluster = new SnapshotScene();
   const id = cluster.begin("monday", [red]);
   const abandoned = () => cutsAbandoned(cluster.state, cluster.state.clusterTimeMs);
@@ -66,7 +66,7 @@ test("a snapshot is given up when the brick that takes it restarts, or takes for
   assert.equal(abandoned().length, 1);
 });
 
-test("names are unique within a volume, and those of schedules are their own", () => {
+test("snapshot names are unique within a volume, and the schedules' prefix is reserved", () => {
   const cluster = new SnapshotScene();
   cluster.take("monday", [red]);
   cluster.take("monday", [green]);
@@ -94,7 +94,7 @@ test("a volume has a limited number of snapshots", () => {
   cluster.ok({ ...begin, uuids: [green] });
 });
 
-test("a locked snapshot stays until its time has come, and the lock only gets longer", () => {
+test("a locked snapshot is kept until the lock expires, and a lock can only be extended", () => {
   const cluster = new SnapshotScene();
   const id = cluster.take("monday", [red, green]);
   const { wallTimeMs } = cluster.state;
@@ -135,7 +135,7 @@ test("a volume is deleted together with its snapshots, and they come back with i
   assert.deepEqual([cluster.state.journals, cluster.state.schedules[0]!.uuids], [{}, [green]]);
 });
 
-test("a volume that is deleted while its snapshot is taken takes that with it", () => {
+test("deleting a volume aborts its pending snapshot", () => {
   const cluster = new SnapshotScene();
   const id = cluster.begin("monday", [red, green]);
   cluster.ok(deletion(red, 1000));

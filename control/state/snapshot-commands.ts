@@ -21,21 +21,20 @@ import { withoutVolumes } from "./schedule-commands.ts";
 import { backupPrefix, scheduledPrefix } from "./values.ts";
 
 /**
- * A snapshot takes two commands. `beginSnapshot` notes a cut, and the shards begin a new
- * generation. `endSnapshot` turns the cut into a snapshot, or into a recovery point in the journal
- * of each volume. If some shard was not cut in time, it only removes the cut.
+ * A snapshot takes two commands. `beginSnapshot` records a pending snapshot in `cuts`, and the
+ * shards start a new generation. `endSnapshot` turns it into a snapshot, or into a recovery point
+ * in each volume's journal. If a shard did not switch in time, it only removes the pending
+ * snapshot.
  */
 
 /** A snapshot of several volumes counts once for each of them. */
 export const snapshotsMax = 65_536;
 export const snapshotsPerVolumeMax = 1024;
-/**
- * A lock that goes further into the future is refused: a wrong clock could make it last for ever.
- */
+/** Longer locks are refused, because a wrong clock could make them last forever. */
 const lockMsMax = 10 * 366 * 24 * 3_600_000;
-/** By then a brick has long taken a snapshot or given it up. */
+/** A snapshot that is still pending after this time is aborted. */
 const cutMsMax = 60_000;
-/** Clocks drift a little, and a lock that is set again to the same date is the same lock. */
+/** Clocks drift, so locks that expire within this time of each other count as the same. */
 const lockSlackMs = 60_000;
 
 export function beginSnapshot(state: ClusterState, command: CommandOf<"beginSnapshot">): Applied {
@@ -57,7 +56,7 @@ export function beginSnapshot(state: ClusterState, command: CommandOf<"beginSnap
     if (known.by.brick !== by.brick || known.by.boot !== by.boot) {
       return refused("not_now", `brick ${known.by.brick} is taking it`);
     }
-    // Some shards may have begun that generation already, so it is of no use to a new try.
+    // Some shards may already have started that generation, so the retry needs a new one.
     const { [id]: _given, ...cuts } = state.cuts;
     const { state: begun, result } = beginSnapshot({ ...state, cuts }, command);
     return { state: result.ok ? begun : state, result };
@@ -114,7 +113,7 @@ export function endSnapshot(state: ClusterState, command: CommandOf<"endSnapshot
   const after = { ...state, cuts };
   if (!ok) return done(after);
   if (cut.kind === "recoveryPoint") return done(withRecoveryPoints(after, cut));
-  // Its run was given up meanwhile, and nobody else would ever delete the snapshot.
+  // The backup run was abandoned meanwhile, so nothing would ever delete its snapshot.
   if (cut.kind === "backup" && runReading(state, id) === undefined) return done(after);
   const scheduled = cut.kind === "scheduled";
   const takenMs = state.wallTimeMs;
@@ -153,8 +152,8 @@ export function deleteSnapshots(
 }
 
 /**
- * The lock ends by the cluster's own time, which nobody can set forward. That time stands still
- * while the whole cluster is off, and the lock ends later by as much.
+ * A lock expires by cluster time, which nobody can set forward. Cluster time stands still while the
+ * whole cluster is off, which extends the lock by as much.
  */
 export function lockSnapshot(state: ClusterState, command: CommandOf<"lockSnapshot">): Applied {
   const { id, untilMs } = command;
@@ -186,11 +185,11 @@ export function lockSnapshot(state: ClusterState, command: CommandOf<"lockSnapsh
     return refused("not_now", `${locked}, and a lock is never made shorter`);
   }
   const longer = { ...snapshot, lockedUntilMs };
-  const snapshots = state.snapshots.map((one) => (one === snapshot ? longer : one));
+  const snapshots = state.snapshots.map((known) => (known === snapshot ? longer : known));
   return done({ ...state, snapshots });
 }
 
-/** Why the snapshot cannot be deleted now; null: it can. */
+/** Describes the snapshot's lock, or returns null if it is not locked. */
 export function lockText(state: ClusterState, { lockedUntilMs }: SnapshotRecord): string | null {
   const leftMs = lockedUntilMs - state.clusterTimeMs;
   return leftMs <= 0 ? null : `it is locked for another ${durationText(leftMs)}`;
@@ -201,7 +200,7 @@ export function snapshotsOf({ snapshots }: ClusterState, uuid: string): Snapshot
   return snapshots.filter(({ volumes }) => volumes[uuid] !== undefined);
 }
 
-/** Why the volume cannot be cut now; null: it can. */
+/** Returns why no snapshot of the volume can start now, or null if one can. */
 export function cutObstacle(state: ClusterState, { uuid, name }: VolumeRecord): string | null {
   const isBeingCut = Object.values(state.cuts).some(({ volumes }) => volumes[uuid] !== undefined);
   if (isBeingCut) return `another snapshot of volume ${name} is being taken`;
@@ -209,18 +208,18 @@ export function cutObstacle(state: ClusterState, { uuid, name }: VolumeRecord): 
   return sanitize === null ? null : `volume ${name} is being sanitized, or that has failed`;
 }
 
-/** Snapshots that will not be ready any more: the brick that took them has restarted or is gone. */
+/** Aborts pending snapshots that have timed out, or whose brick has restarted or is down. */
 export function cutsAbandoned(state: ClusterState, nowMs: number): CommandOf<"endSnapshot">[] {
   return Object.values(state.cuts)
     .filter(({ by, begunMs }) => !isHeld(state, by) || nowMs - begunMs >= cutMsMax)
     .map(({ id, volumes }) => {
-      // Another try under this id may have begun since.
+      // Name the generation, because a retry under this id may have started since.
       const [{ generation }] = Object.values(volumes) as [SnapshotVolume];
       return { type: "endSnapshot", id, generation, ok: false };
     });
 }
 
-/** Gives up the snapshots of the volume, of these kinds, that are being taken. */
+/** Aborts the volume's pending snapshots of these kinds. */
 export function withoutCutsOf(
   state: ClusterState,
   uuid: string,
@@ -233,7 +232,7 @@ export function withoutCutsOf(
   return { ...state, cuts: Object.fromEntries(cuts) };
 }
 
-/** Forgets the past of a volume that was destroyed. Snapshots keep what they have of others. */
+/** Drops a destroyed volume's history and schedules. Group snapshots keep their other volumes. */
 export function withoutPastOf(before: ClusterState, uuid: string): ClusterState {
   const state = withoutBackupsOf(before, uuid);
   const { [uuid]: journal, ...journals } = state.journals;

@@ -11,7 +11,7 @@ const step: fc.Arbitrary<Step> = fc.record({
   b: fc.nat(30),
 });
 
-test("whatever happens to snapshots and clones, each reads what it held, and nothing is left", () => {
+test("under random commands, snapshots and clones keep their content and nothing leaks", () => {
   const steps = fc.array(step, { minLength: 20, maxLength: 200, size: "max" });
   const property = fc.property(steps, (steps) => {
     const history = new SnapshotHistory();

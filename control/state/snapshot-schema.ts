@@ -3,14 +3,14 @@ import { liveGeneration } from "../../brick/cluster/branches.ts";
 import type { Point } from "../../brick/cluster/cluster-state.ts";
 import { type KeepRule, schedulePeriods } from "../../brick/cluster/keep-rule.ts";
 
-/** What commands say of snapshots, schedules and journals, and how much there may be. */
+/** Schemas and limits for snapshots, schedules and journals. */
 
-/** Volumes in one snapshot. All of them hold their answers back until the last one is cut. */
+/** The most volumes in one snapshot. All delay their responses until the last has switched. */
 export const snapshotVolumesMax = 64;
-/** Snapshots that one command may delete. */
+/** The most snapshots that one command may delete. */
 export const snapshotIdsMax = 1024;
 export const journalsMax = 1024;
-/** Snapshots that a schedule may keep for each kind of period. */
+/** The most snapshots that a schedule may keep for each period (hourly, daily, ...). */
 const keptMax = 512;
 const second = 1000;
 const day = 24 * 3_600 * second;
@@ -44,7 +44,7 @@ export const journalRule = z.object({
     .int()
     .min(journalWindowMs.min, "must be at least an hour")
     .max(journalWindowMs.max, "must be at most 30 days"),
-  /** The least time between two of them. */
+  /** The minimum interval between two recovery points. */
   everyMs: z
     .number()
     .int()

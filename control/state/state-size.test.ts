@@ -29,7 +29,7 @@ const create: Command = {
   degradedWrites: true,
 };
 
-test("schedules and journals add nothing before people cannot", () => {
+test("as the state grows, automatic snapshots are refused before manual ones", () => {
   const by = { brick: 1, boot: 1 };
   const begin = {
     type: "beginSnapshot",

@@ -5,12 +5,12 @@ import type { CommandFault } from "./command-result.ts";
 import { type Command, commandBytesMax } from "./commands.ts";
 
 /**
- * Each table of the cluster state has its own limit, but they could not all be full at once,
- * because the state must fit a snapshot. Once the state has half that size, commands that add to it
- * are refused. The other half is for what happens by itself, such as bricks that come and go.
+ * The cluster state must fit into a Raft snapshot, which it would not if all its tables were full.
+ * Once the state has half that size, commands that add to it are refused. The other half is
+ * reserved for automatic changes, such as bricks that go down and return.
  */
 export const stateBytesMax = raftLimits.snapshotBytesMax / 2;
-/** Schedules and journals stop adding earlier, so that people can still add what they need. */
+/** Schedules and journals are refused earlier, so that users can still add what they need. */
 export const automaticBytesMax = (stateBytesMax * 3) / 4;
 assert(commandBytesMax <= raftLimits.payloadBytesMax);
 /** Commands between two snapshots may add this much before the next one is measured. */
@@ -33,8 +33,8 @@ const adding: ReadonlySet<Command["type"]> = new Set([
 ]);
 
 /**
- * Why the command is refused for lack of space; null when there is some. `stateBytes` is the size
- * of the last snapshot.
+ * Returns why the state is too large for the command, or null if it is not. `stateBytes` is the
+ * size of the last Raft snapshot.
  */
 export function spaceRefusal(stateBytes: number, command: Command): CommandFault | null {
   const isAutomatic = command.type === "beginSnapshot" && (command.kind ?? "named") !== "named";

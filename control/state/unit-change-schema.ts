@@ -38,7 +38,7 @@ const reserveOut = z
     "moving a reservation needs a nexus to move it to",
   );
 
-/** What a brick may ask to be changed in a unit. */
+/** The changes to a logical unit's SCSI state that a brick may request. */
 export const unitChange: z.ZodType<UnitChange> = z.discriminatedUnion("type", [
   reserveOut,
   ...nexusOnly.map((type) => z.object({ type: z.literal(type), nexus })),

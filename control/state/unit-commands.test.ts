@@ -82,7 +82,7 @@ function arrive(cluster: TestCluster, tracker: BrickTracker, number: number, boo
   for (const command of membershipCommands(tracker, cluster.state, 1, 0)) cluster.ok(command);
 }
 
-test("a change of a unit answers with the outcome, and a refusal changes nothing", () => {
+test("a unit change returns its SCSI outcome, and a conflict changes nothing", () => {
   const cluster = clusterWithDisk(2);
   assert.deepEqual(change(cluster, register(false)), { ok: true, value: 1, outcome: "done" });
   const { state } = cluster;
@@ -104,7 +104,7 @@ test("a retry of a change is answered again, not applied again", () => {
   assert.equal(retry.machine, first.machine);
 });
 
-test("a volume that is deleted takes no changes, and its unit goes with it", () => {
+test("a deleted volume refuses unit changes, and its unit is destroyed with it", () => {
   const cluster = clusterWithDisk(2);
   change(cluster, register(true));
   cluster.ok(deletion(disk, 1000));
@@ -135,7 +135,7 @@ test("fields of a change are checked before it is proposed", () => {
   }
 });
 
-test("RESERVE(6) ends when its portal's brick is down, or starts anew", () => {
+test("RESERVE(6) is released when its portal's brick goes down or restarts", () => {
   const cluster = clusterWithDisk(3);
   const reserved = () => cluster.state.units[disk]?.reservations.reserve6 ?? null;
   change(cluster, { type: "reserve6", nexus });
@@ -150,7 +150,7 @@ test("RESERVE(6) ends when its portal's brick is down, or starts anew", () => {
   assert.equal(reserved(), null);
 });
 
-test("a brick's absences are counted", () => {
+test("the state counts how often each brick went down", () => {
   const cluster = new TestCluster(2);
   assert.equal(cluster.state.bricks[2]!.absences, 0);
   for (const expected of [1, 2]) {
@@ -163,7 +163,7 @@ test("a brick's absences are counted", () => {
 });
 
 for (const aptpl of [false, true]) {
-  test(`all bricks without power at once: APTPL=${Number(aptpl)}`, () => {
+  test(`a cluster-wide power loss keeps registrations only with APTPL=1: APTPL=${Number(aptpl)}`, () => {
     const cluster = clusterWithDisk(3);
     change(cluster, register(aptpl));
     const tracker = createTracker(defaultTiming, 0, nobody);
@@ -180,7 +180,7 @@ for (const aptpl of [false, true]) {
   });
 }
 
-test("a brick that does not come back after the power cut counts once its lease has ended", () => {
+test("a power loss is confirmed when the lease of the last silent brick expires", () => {
   const cluster = clusterWithDisk(3);
   change(cluster, register(false));
   const tracker = createTracker(defaultTiming, 0, nobody);
@@ -198,7 +198,7 @@ test("the only brick's restart is a power loss", () => {
   assert.equal(registrations(cluster), 0);
 });
 
-test("restarts one after the other, and changes of leader, keep all", () => {
+test("rolling restarts with leader changes keep all registrations", () => {
   const cluster = clusterWithDisk(3);
   change(cluster, register(false));
   for (let boot = 2; boot <= 4; boot += 1) {
@@ -214,12 +214,12 @@ test("restarts one after the other, and changes of leader, keep all", () => {
   }
 });
 
-test("two of three start anew at once: the third has run all along, and says so", () => {
+test("restarting two of three bricks is no power loss once the third is heard", () => {
   const cluster = clusterWithDisk(3);
   change(cluster, register(false));
   const first = createTracker(defaultTiming, 0, nobody);
   arrive(cluster, first, 1, 2);
-  // Another leader, of which the first was no witness.
+  // A new leader, which has heard nothing from the first.
   const second = createTracker(defaultTiming, 0, nobody);
   arrive(cluster, second, 2, 2);
   assert.equal(mayHaveLostPower(cluster.state), true);
@@ -229,7 +229,7 @@ test("two of three start anew at once: the third has run all along, and says so"
   assert.equal(registrations(cluster), 1, "bricks 1 and 2 were witnessed by then");
 });
 
-test("the next leader sees a power loss that its predecessor did not live to see", () => {
+test("a new leader completes the detection of a power loss that its predecessor began", () => {
   const cluster = clusterWithDisk(3);
   change(cluster, register(false));
   arrive(cluster, createTracker(defaultTiming, 0, nobody), 1, 2);
@@ -241,7 +241,7 @@ test("the next leader sees a power loss that its predecessor did not live to see
   assert.equal(registrations(cluster), 0);
 });
 
-test("a leader that ran before is a witness itself", () => {
+test("a leader that kept running rules out a power loss", () => {
   const cluster = clusterWithDisk(2);
   change(cluster, register(false));
   arrive(cluster, createTracker(defaultTiming, 0, { brick: 2, boot: 1 }), 1, 2);
@@ -251,7 +251,7 @@ test("a leader that ran before is a witness itself", () => {
   assert.equal(registrations(cluster), 1);
 });
 
-test("a start waits for a witness as long as one may be heard, and no longer", () => {
+test("a new leader waits for a brick that kept running only while one may still answer", () => {
   const { state } = new TestCluster(3);
   const self = { brick: 1, boot: 2 };
   const quietMs = defaultTiming.keepaliveEveryMs * defaultTiming.missedRounds;
@@ -269,7 +269,7 @@ test("a start waits for a witness as long as one may be heard, and no longer", (
   assert.equal(awaitsWitness(other, state, 1001), false, "brick 3 is a witness");
 });
 
-test("a unit is changed for a brick whose start is announced", () => {
+test("a brick may change a unit only while it is up and its boot is announced", () => {
   const cluster = clusterWithDisk(2);
   const ask = (boot: number) => {
     const command = { type: "changeUnit", uuid: disk, change: register(false) } as const;

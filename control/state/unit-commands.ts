@@ -17,7 +17,7 @@ import type { BrickNumber } from "../../brick/sizes.ts";
 import { type Applied, answer, type CommandFault, done, refuse } from "./command-result.ts";
 import type { Command, CommandId, CommandOf } from "./commands.ts";
 
-/** Changes to the SCSI state of volumes, by initiators and by what happens to bricks. */
+/** Changes to the SCSI state of volumes, caused by initiators, brick failures and power loss. */
 
 export function changeUnit(state: ClusterState, command: CommandOf<"changeUnit">): Applied {
   const { uuid, change } = command;
@@ -26,7 +26,7 @@ export function changeUnit(state: ClusterState, command: CommandOf<"changeUnit">
     const message = `cannot change the unit of volume ${uuid}: there is none, or it was deleted`;
     return refuse(state, "unknown", message);
   }
-  // A reservation made now must not be lost to a power loss that came before.
+  // Wait until a power loss is confirmed or ruled out, or it could clear a newer reservation.
   if (mayHaveLostPower(state)) {
     const message = `cannot change the unit of volume ${volume.name} yet: the bricks have just started; try again shortly`;
     return refuse(state, "not_now", message);
@@ -44,8 +44,8 @@ export function changeUnit(state: ClusterState, command: CommandOf<"changeUnit">
 }
 
 /**
- * Whether snapshots, moments or clones still read the volume's data, or data that it has in common
- * with a clone: a sanitize could not erase them. Nor could it erase what a backup still has.
+ * Whether snapshots, recovery points or clones share the volume's data, or a restore is still
+ * reading it from a backup. A sanitize could not erase such data.
  */
 function isShared(state: ClusterState, { uuid, family, restore }: VolumeRecord): boolean {
   const isIn = ({ volumes }: Pick<SnapshotRecord, "volumes">) => volumes[uuid] !== undefined;
@@ -63,8 +63,8 @@ function isCryptoErase(change: UnitChange): boolean {
 }
 
 /**
- * Why a brick's change to a unit must wait: the boot that asks has to be announced first. Until
- * then it is not known whether the cluster was without power.
+ * Refuses a change to a unit from a boot that is not announced yet. Until then it is unknown
+ * whether the cluster lost power.
  */
 export function earlyRefusal(
   state: ClusterState,
@@ -84,17 +84,15 @@ export function withoutPort(state: ClusterState, targetPort: BrickNumber): Clust
 }
 
 /**
- * Detects that the whole cluster was without power. A brick that has kept running witnesses the
- * starts of others: there was power all along. (A new leader first waits a little to hear such a
- * brick; see awaitsWitness of membership.ts.) When only unwitnessed bricks are left, none has kept
- * its memory, and units change as after a power loss.
+ * Detects that the whole cluster lost power. A brick that kept running is a witness that it did
+ * not. (A new leader waits briefly for one; see `awaitsWitness` in membership.ts.) If all running
+ * bricks have restarted without a witness, every unit gets the SCSI effects of a power loss.
  */
 export function afterPowerLoss(state: ClusterState): ClusterState {
   if (!mayHaveLostPower(state) || hasWitness(state)) return state;
   return withEach(witnessed(state), { type: "powerLost" });
 }
 
-/** A brick that ran before has been heard beside those that started: there was power all along. */
 export function witness(state: ClusterState): Applied {
   if (!mayHaveLostPower(state)) {
     return refuse(state, "no_change", "every brick that runs has been witnessed already");
@@ -105,7 +103,9 @@ export function witness(state: ClusterState): Applied {
   return done(witnessed(state));
 }
 
-/** Whether it is still open, for a running brick, if the cluster was without power. */
+/**
+ * Whether a brick has restarted, and a cluster-wide power loss is not yet confirmed or ruled out.
+ */
 export function mayHaveLostPower(state: ClusterState): boolean {
   return Object.values(state.bricks).some((brick) => isReachable(brick) && brick.unwitnessed);
 }
@@ -126,7 +126,7 @@ function targetPorts(state: ClusterState): BrickNumber[] {
   return bricks.map((brick) => brick.number);
 }
 
-/** The state with the unit of a volume that was deleted and is back. */
+/** Updates the logical unit of a volume that was undeleted. */
 export function restoredUnit(state: ClusterState, uuid: string): ClusterState {
   const before = state.units[uuid];
   if (before === undefined) return state;
@@ -134,7 +134,7 @@ export function restoredUnit(state: ClusterState, uuid: string): ClusterState {
   return withUnit(state, uuid, before, record);
 }
 
-/** The state with the unit of a volume that was rolled back: its initiators are to be told. */
+/** Updates the logical unit of a volume that was rolled back, so that initiators are notified. */
 export function rolledBackUnit(state: ClusterState, uuid: string): ClusterState {
   const before = state.units[uuid] ?? newUnit;
   const { record } = decide(before, { type: "rolledBack" }, targetPorts(state));

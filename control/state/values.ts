@@ -3,8 +3,8 @@ import { isWildcard, readAddress } from "../../brick/rpc/address.ts";
 import { volumeBytesMax, volumeBytesStep } from "../../brick/sizes.ts";
 
 /**
- * The values that people choose, each with a single rule. The command line, the api and the
- * cluster's commands share it, so none accepts what another refuses.
+ * Schemas for the values that users choose. The command line, the API and the cluster's commands
+ * share them, so none accepts what another refuses.
  */
 
 export const copiesMax = 4;
@@ -14,7 +14,7 @@ export const tokenValidMsMax = 7 * 24 * 3_600_000;
 /** The uuid of a volume, or a snapshot's id, as a client chooses it. */
 export const clientId = z.string().regex(/^[0-9a-f]{32}$/, "is not 32 lower-case hex digits");
 
-/** RFC 3722 names inside an iqn, so that any initiator can write it. */
+/** The name becomes part of an IQN, so it keeps to characters that RFC 3722 allows. */
 export const volumeName = z
   .string()
   .regex(
@@ -22,9 +22,9 @@ export const volumeName = z
     "is not a volume name: 1 to 63 of a-z, 0-9, '-' and '.', beginning and ending with a letter or digit",
   );
 
-/** What the names of snapshots begin with that a schedule takes; people choose other names. */
+/** The prefix that is reserved for the names of scheduled snapshots. */
 export const scheduledPrefix = "auto-";
-/** The same for snapshots that backup runs read. */
+/** The prefix that is reserved for the snapshots of backup runs. */
 export const backupPrefix = "archive-";
 
 export const snapshotName = z
@@ -34,7 +34,7 @@ export const snapshotName = z
     "is not a snapshot name: 1 to 63 letters, digits, '.', '_', ':' and '-', beginning and ending with a letter or digit",
   );
 
-/** The secret half of an age key, as a recovery file has it. It is hidden in every message. */
+/** An age secret key, as written in a recovery file. Messages never show it. */
 export const recoveryKey = z
   .string()
   .transform((text) => text.trim().toUpperCase())
@@ -54,7 +54,7 @@ export const machineName = z
     "is not a machine's name: 1 to 64 letters, digits, '.', '_', '-'",
   );
 
-/** "": none is named. */
+/** "" means that the operator has named no failure domain. */
 export const failureDomain = z
   .string()
   .regex(
@@ -70,9 +70,9 @@ export const address = z
     "is not an address: write HOST:PORT, as in 127.0.0.1:3260 or [::1]:3260",
   );
 
-/** Where a brick is reached by other machines, which are told of it. */
+/** An address that is advertised to other machines, and so must not be a wildcard. */
 export const reachableAddress = address.refine((text) => {
-  // A text of another form has its own message already.
+  // A malformed address already gets the error of `address`.
   const host = readAddress(text)?.host;
   return host === undefined || !isWildcard(host);
 }, "stands for every address of its machine: name the one that other machines reach, as in 10.0.0.1:3300");
@@ -82,20 +82,20 @@ export const chapUser = z
   .string()
   .regex(/^[\x21-\x7e]{1,223}$/, "is not a CHAP name: 1 to 223 printable characters, no spaces");
 
-/** What is wrong with a value and what would be right; null when it keeps to its rule. */
+/** Returns the error message for an invalid value, or null if the value is valid. */
 export function wrongText(value: string, rule: z.ZodType<string>): string | null {
   const { error } = rule.safeParse(value);
   return error ? `${JSON.stringify(value.slice(0, 80))} ${error.issues[0]!.message}` : null;
 }
 
-/** What is wrong with a volume's size; null when nothing. */
+/** Returns why a volume size is invalid, or null if it is valid. */
 export function wrongVolumeSize(sizeBytes: number): string | null {
   const isWhole = sizeBytes % volumeBytesStep === 0;
   if (isWhole && sizeBytes >= volumeBytesStep && sizeBytes <= volumeBytesMax) return null;
   return `${sizeBytes} bytes; must be a multiple of ${volumeBytesStep}, from ${volumeBytesStep} to ${volumeBytesMax}`;
 }
 
-/** What is wrong with a number of copies; null when nothing. */
+/** Returns why a number of copies is invalid, or null if it is valid. */
 export function wrongCopies(copies: number): string | null {
   if (Number.isInteger(copies) && copies >= 1 && copies <= copiesMax) return null;
   return `${copies} copies; must be 1 to ${copiesMax}`;

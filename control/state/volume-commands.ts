@@ -63,7 +63,7 @@ export function createVolume(state: ClusterState, command: CommandOf<"createVolu
   return done({ ...withVolume(key?.state ?? state, volume), branchNext: branch + 1 }, branch);
 }
 
-/** The next branch number whose family has no shard that waits in vain; null: there is none. */
+/** The next branch number that maps to no lost shard, or null if there is none. */
 function soundFamily(state: ClusterState): number | null {
   const { shards, branchNext } = state;
   for (let family = branchNext; family < branchNext + shards.length; family += 1) {
@@ -73,7 +73,7 @@ function soundFamily(state: ClusterState): number | null {
   return null;
 }
 
-/** The branch of a new volume, and what its record says of the backup that it begins with. */
+/** The branch fields of a new volume. Data restored from a backup gets a branch of its own. */
 function newBranchOf(branchNext: number, { restore, sizeBytes }: CommandOf<"createVolume">) {
   if (restore === undefined) return { branch: branchNext, origins: [] };
   return {
@@ -121,8 +121,8 @@ export function protectVolume(state: ClusterState, command: CommandOf<"protectVo
 }
 
 /**
- * With a volume, in use or deleted, whose data are to be kept on other bricks than before. What
- * branches.ts has derived from the records of its past rests on where they were to be kept.
+ * Stores a live or deleted volume whose copies or pin have changed. It also copies the records of
+ * the volume's history, which invalidates the placement that branches.ts has cached for them.
  */
 export function withOtherKeeping(state: ClusterState, volume: VolumeRecord): ClusterState {
   const { uuid } = volume;
@@ -196,7 +196,7 @@ function isAskedByHolder(held: AttachmentRecord, { by }: CommandOf<"attach">): b
   return by.brick === held.brick && by.boot === held.boot;
 }
 
-/** Why no volume can have the name now; null: it can. */
+/** Returns why no volume can take the name now, or null if it is free. */
 export function takenName(state: ClusterState, name: string): string | null {
   if (volumeNamed(state, name) !== undefined) return "it exists; choose another name";
   if (clientId.safeParse(name).success) return "it could be taken for a uuid; choose another name";
@@ -204,7 +204,7 @@ export function takenName(state: ClusterState, name: string): string | null {
   return "the cluster's own target has that name; choose another";
 }
 
-/** Why no volume can be created with this name and uuid; null: one can. */
+/** Returns why no volume can be created with this name and uuid, or null if one can. */
 export function newVolumeFault(
   state: ClusterState,
   name: string,
@@ -222,7 +222,7 @@ export function newVolumeFault(
       message: `${action}: ${what} is that of volume ${twin.name}; choose another uuid`,
     };
   }
-  // These hosts are let in wherever they find the uuid, with the old file system still mounted.
+  // Such a host would reconnect to any volume with this uuid, with the old file system mounted.
   const orphan = state.orphans.find((session) => session.uuid === uuid);
   if (orphan !== undefined) {
     const why = `uuid ${uuid} was that of volume ${orphan.volume}, which ${orphan.initiatorPort} still looks for`;

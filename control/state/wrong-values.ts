@@ -4,8 +4,8 @@ const shownMax = 3;
 const textShownMax = 63;
 
 /**
- * What is wrong with a value that broke its schema, for people: "sizeBytes is 5: Too big: ..." for
- * each wrong field. Values of `hidden` fields are not shown.
+ * Describes a schema error for users, with a phrase like "sizeBytes is 5: Too big: ..." for each
+ * invalid field. Values of `hidden` fields are not shown.
  */
 export function wrongValuesText(
   { issues }: z.ZodError,
@@ -28,7 +28,7 @@ function wrongValueText(
   const isShort = typeof value === "string" && value.length <= textShownMax;
   const isShown = !hidden.has(path.at(-1)) && (typeof value === "number" || isShort);
   if (!isShown) return `${field}: ${message}`;
-  // Rules of ours say "is not ...", zod's begin a sentence.
+  // Our own messages start with a verb ("is not ..."), whereas zod's are whole sentences.
   const hasVerb = /^(?:is|stands|must) /.test(message);
   return `${field}${hasVerb ? "" : " is"} ${JSON.stringify(value)}${hasVerb ? "" : ":"} ${message}`;
 }

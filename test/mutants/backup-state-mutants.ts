@@ -8,14 +8,14 @@ export const backupStateMutants: readonly Mutant[] = [
       file: "control/state/snapshot-commands.ts",
       text: "const isRead = runReading(state, id) !== undefined;",
       instead: "const isRead = false;",
-      scenario: "nobody deletes a snapshot that a run reads, and a locked one outlives its run",
+      scenario: "a snapshot cannot be deleted during its backup, and a locked one outlives the run",
     },
     {
       name: "the snapshot that the next backup compares with is deleted",
       file: "control/state/backup-snapshots.ts",
       text: "[...Object.values(backupRuns), ...backedUp]",
       instead: "[...Object.values(backupRuns)]",
-      scenario: "a run's snapshot stays until a newer backup of each of its volumes is there",
+      scenario: "a backup's snapshot is kept until each of its volumes has a newer backup",
     },
     {
       name: "an encrypted volume is backed up to a repository that is not encrypted",

@@ -18,7 +18,7 @@ export const commandMutants: readonly Mutant[] = [
       text: "reservation !== null ||",
       instead: "reservation !== undefined ||",
       scenario:
-        "whatever value of a command is wrong, it is refused before the proposal, or applies",
+        "a command with any edge value either fails validation or applies without error",
     },
   ]),
   ...inFile("control/state/committed-entry.test.ts", [

@@ -67,14 +67,14 @@ export const cutMutants: readonly Mutant[] = [
       file: "control/state/snapshot-commands.ts",
       text: "its !== (generation ?? its);",
       instead: "its !== (generation && its);",
-      scenario: "the same id is the same snapshot, however often it is asked for",
+      scenario: "taking a snapshot is idempotent by id, and a retry supersedes a pending attempt",
     },
     {
       name: "two snapshots cut a volume at the same time",
       file: "control/state/snapshot-commands.ts",
       text: "  if (isBeingCut) return",
       instead: "  if (isBeingCut && name === uuid) return",
-      scenario: "a volume is in one cut at a time, and a failed one leaves nothing",
+      scenario: "a volume has one pending snapshot at a time, and an aborted one leaves nothing",
     },
   ]),
   ...inFile("brick/volume/gateway/answer-hold.test.ts", [

@@ -93,7 +93,7 @@ export const operatorMutants: readonly Mutant[] = [
       file: "control/state/volume-commands.ts",
       text: "clientId.safeParse(name).success",
       instead: "false",
-      scenario: "no volume gets a name that could be another one's uuid",
+      scenario: "a volume cannot take a name that has the form of a uuid",
     },
   ]),
   ...inFile("control/planning/schedule-planner.test.ts", [

@@ -74,7 +74,7 @@ export const pinMutants: readonly Mutant[] = [
       text: "const unpinned = withoutPinsOn(state, number);",
       instead: "const unpinned = number === 0 ? withoutPinsOn(state, number) : state;",
       scenario:
-        "a pinned brick that is removed is no pinned brick any more, also of a deleted volume",
+        "removing a brick unpins its volumes, including deleted ones",
     },
   ]),
   ...inFile("test/sim/defrag.test.ts", [

@@ -56,7 +56,7 @@ export const restoreMutants: readonly Mutant[] = [
       file: "control/state/restore-commands.ts",
       text: "if (held !== epoch) {",
       instead: "if (held < epoch) {",
-      scenario: "only the present gateway says how far a restore is, and it never goes back",
+      scenario: "only the current gateway may report restore progress, and it never decreases",
     },
   ]),
 ];

@@ -429,14 +429,14 @@ const levelling = [
       file: "control/state/levels.ts",
       text: "    if (news.keepalive.levels.newest <= level) return null;\n",
       instead: "",
-      scenario: "the level rises once every brick has said that it knows the next",
+      scenario: "the feature level rises once every brick has reported support for the next",
     },
     {
       name: "the level rises while a brick is away",
       file: "control/state/levels.ts",
       text: "if (!isReachable(brick) || news?.boot !== brick.boot) return null;",
       instead: "if (news?.boot !== brick.boot) return null;",
-      scenario: "a brick that is away keeps the level where it is, until it is given up",
+      scenario: "a down brick holds the feature level back until it is declared lost",
     },
   ]),
   ...inFile("brick/store/superblock.test.ts", [

@@ -9,7 +9,7 @@ export const snapshotMutants: readonly Mutant[] = [
       text: "      else recoveryPoints.push(reader.recoveryPoints);\n",
       instead: "",
       scenario:
-        "whatever happens to snapshots and clones, each reads what it held, and nothing is left",
+        "under random commands, snapshots and clones keep their content and nothing leaks",
     },
     {
       name: "a snapshot that is being taken keeps nothing yet",
@@ -17,7 +17,7 @@ export const snapshotMutants: readonly Mutant[] = [
       text: "      readersFrom(cuts, () => snapshotReaders(state, Object.values(cuts))),\n",
       instead: "",
       scenario:
-        "whatever happens to snapshots and clones, each reads what it held, and nothing is left",
+        "under random commands, snapshots and clones keep their content and nothing leaks",
     },
     {
       name: "a clone of a clone reads only the nearer one",
@@ -25,7 +25,7 @@ export const snapshotMutants: readonly Mutant[] = [
       text: "[{ branch, generation }, ...origins]",
       instead: "[{ branch, generation }]",
       scenario:
-        "whatever happens to snapshots and clones, each reads what it held, and nothing is left",
+        "under random commands, snapshots and clones keep their content and nothing leaks",
     },
     {
       name: "the recovery points of a destroyed volume are kept for ever",
@@ -33,7 +33,7 @@ export const snapshotMutants: readonly Mutant[] = [
       text: "journal === undefined ? state.journals : journals",
       instead: "state.journals",
       scenario:
-        "whatever happens to snapshots and clones, each reads what it held, and nothing is left",
+        "under random commands, snapshots and clones keep their content and nothing leaks",
     },
   ]),
   ...inFile("control/state/clone-commands.test.ts", [
@@ -44,14 +44,14 @@ export const snapshotMutants: readonly Mutant[] = [
       instead:
         "if (keptVolumes(state).some(({ uuid }) => uuid === keyUuid))\n      live.set(keyDomain, {",
       scenario:
-        "the key of a volume lives as long as its clones, under the check that it was made with",
+        "a volume's key and its check value are kept until the last clone is destroyed",
     },
     {
       name: "any snapshot counts as the one that undoes a rollback",
       file: "control/state/clone-commands.ts",
       text: "?.volumes[uuid]?.branch !== volume.branch",
       instead: "?.volumes[uuid] === undefined",
-      scenario: "a rollback needs a snapshot that can undo it, and tells the initiators",
+      scenario: "a rollback requires an undo snapshot, and notifies the initiators",
     },
   ]),
   ...inFile("control/state/snapshot-commands.test.ts", [
@@ -60,14 +60,14 @@ export const snapshotMutants: readonly Mutant[] = [
       file: "control/state/deletion-commands.ts",
       text: "if (locked !== undefined) {",
       instead: "if (locked !== undefined && keepMs === 0) {",
-      scenario: "a locked snapshot stays until its time has come, and the lock only gets longer",
+      scenario: "a locked snapshot is kept until the lock expires, and a lock can only be extended",
     },
     {
       name: "a snapshot is ready although its brick has restarted",
       file: "control/state/snapshot-commands.ts",
       text: "!isHeld(state, by) || nowMs",
       instead: "nowMs",
-      scenario: "a snapshot is given up when the brick that takes it restarts, or takes for ever",
+      scenario: "a pending snapshot is aborted when its brick restarts, or after a timeout",
     },
     {
       name: "a sanitize leaves the data to a clone",

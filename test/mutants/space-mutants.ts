@@ -139,7 +139,7 @@ export const spaceMutants: readonly Mutant[] = [
       file: "control/state/deletion-commands.ts",
       text: "  if (!isShortageCertain(state, shortSinceMs, nowMs)) return [];\n",
       instead: "",
-      scenario: "a new shortage destroys nothing until it has lasted, or writes would be refused",
+      scenario: "a shortage destroys nothing until it has lasted ten minutes, or blocks writes",
     },
   ]),
   ...inFile("test/sim/full-cluster.test.ts", [

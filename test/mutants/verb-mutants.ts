@@ -43,7 +43,7 @@ export const verbMutants: readonly Mutant[] = [
       file: "control/state/deletion-commands.ts",
       text: "  return done(withOrphans(renamed, volume, sessions));",
       instead: "  return done(withOrphans(renamed, volume, sessions.slice(0, 0)));",
-      scenario: "a session whose volume was renamed is kept from the next one of the old name",
+      scenario: "a renamed volume's session is barred from the next volume with the old name",
     },
   ]),
   ...inFile("control/api/api.test.ts", [
@@ -71,7 +71,7 @@ export const verbMutants: readonly Mutant[] = [
       text: "  if (!drained || brick.moving)",
       instead: "  if (!drained)",
       scenario:
-        "a brick whose drain was cancelled goes only once the next drain has moved its data",
+        "a stale removal is refused after a drain was cancelled, until the next one is done",
     },
   ]),
 ];

@@ -3,13 +3,10 @@ import { reservationType } from "../../../brick/logical-unit/unit-record.ts";
 import type { Command, CommandOf } from "../commands.ts";
 import { announcement, facts, uuid } from "./test-cluster.ts";
 
-/**
- * Commands of every kind: with values that a small cluster accepts, and with others at the edge of
- * what their fields can hold, or beyond.
- */
+/** Example commands of every type: valid for a small cluster, or with edge and invalid values. */
 
 export const exampleVolume = { name: "example", uuid: uuid(50) } as const;
-/** Its key is the first of the cluster. */
+/** This repository uses the cluster's first key domain. */
 export const exampleRepository = {
   name: "offsite",
   id: uuid(60),
@@ -343,9 +340,9 @@ export const anyCommand: fc.Arbitrary<Command> = fc
   .map(({ example, changes }) => {
     const command: Command = structuredClone(example);
     for (const { place, value } of changes) {
-      const places = placesIn(command);
-      if (places.length === 0) break;
-      const { within, key } = places[place % places.length]!;
+      const slots = slotsIn(command);
+      if (slots.length === 0) break;
+      const { within, key } = slots[place % slots.length]!;
       within[key] = structuredClone(value);
     }
     return command;
@@ -353,26 +350,26 @@ export const anyCommand: fc.Arbitrary<Command> = fc
 
 /** The command with each of its values replaced in turn by each edge value. */
 export function* variantsOf(example: Command): Generator<Command> {
-  for (const at of placesIn(example).keys()) {
+  for (const at of slotsIn(example).keys()) {
     for (const value of edges) {
       const command: Command = structuredClone(example);
-      const { within, key } = placesIn(command)[at]!;
+      const { within, key } = slotsIn(command)[at]!;
       within[key] = structuredClone(value);
       yield command;
     }
   }
 }
 
-interface Place {
+interface Slot {
   readonly within: Record<string, unknown>;
   readonly key: string;
 }
 
-/** Every value inside except the type, without which it would not be a command. */
-function placesIn(value: object): Place[] {
+/** The locations of all nested values, except for fields called `type`. */
+function slotsIn(value: object): Slot[] {
   const within = value as Record<string, unknown>;
   return Object.entries(value).flatMap(([key, inner]) => {
-    const inside = typeof inner === "object" && inner !== null ? placesIn(inner) : [];
+    const inside = typeof inner === "object" && inner !== null ? slotsIn(inner) : [];
     return key === "type" ? inside : [{ within, key }, ...inside];
   });
 }

@@ -37,7 +37,7 @@ export class BackupScene extends SnapshotScene {
     });
   }
 
-  /** Answers the run's id. */
+  /** Returns the run's id. */
   beginRun(uuids: string[], change: Partial<CommandOf<"beginBackup">> = {}): string {
     const [id, snapshot] = [uuid(this.#next++), uuid(this.#next++)];
     const run = { id, snapshot, repository: offsite, uuids, scheduled: false };
@@ -45,7 +45,7 @@ export class BackupScene extends SnapshotScene {
     return id;
   }
 
-  /** The leader takes the snapshot of the run. Answers its id. */
+  /** Takes the run's snapshot as the leader would, and returns its id. */
   takeSnapshotOf(run: string): string {
     const { snapshot, uuids } = this.state.backupRuns[run]!;
     const asked = { id: snapshot, name: `backup-${snapshot.slice(-8)}`, uuids: [...uuids], by };
@@ -54,7 +54,7 @@ export class BackupScene extends SnapshotScene {
     return snapshot;
   }
 
-  /** A run from its beginning to its end. Answers the id of its snapshot. */
+  /** Performs a whole backup run, and returns the id of its snapshot. */
   backup(uuids: string[], change: Partial<CommandOf<"beginBackup">> = {}): string {
     const run = this.beginRun(uuids, change);
     const snapshot = this.takeSnapshotOf(run);
@@ -63,7 +63,7 @@ export class BackupScene extends SnapshotScene {
   }
 
   endRun(run: string): void {
-    const backups = this.state.backupRuns[run]!.uuids.map((one) => ({ uuid: one, digest }));
+    const backups = this.state.backupRuns[run]!.uuids.map((volume) => ({ uuid: volume, digest }));
     this.ok({ type: "endBackup", id: run, backups, sentBytes: 1.25 * 2 ** 30 });
   }
 }

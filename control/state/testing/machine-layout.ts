@@ -2,7 +2,7 @@ import { createHash } from "node:crypto";
 import type { ClusterState } from "../../../brick/cluster/cluster-state.ts";
 import type { MachineFacts } from "../../../brick/cluster/machine-record.ts";
 
-/** What a brick finds on a machine with this name, under a kernel with this mark. */
+/** What a brick reports on a machine with this host name and this kernel boot id. */
 export function machineFacts(name: string, kernel = name): MachineFacts {
   return { name, kernel: createHash("md5").update(kernel).digest("hex") };
 }

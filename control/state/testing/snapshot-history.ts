@@ -25,7 +25,7 @@ export const stepKinds = [
   ...(["backup", "backup", "endBackup", "endBackup"] as const),
 ];
 
-/** `a` and `b` choose what the step concerns. */
+/** One random step. `a` and `b` select its volume, snapshot and other arguments. */
 export interface Step {
   readonly kind: (typeof stepKinds)[number];
   readonly a: number;
@@ -45,7 +45,7 @@ interface StoredValue {
   readonly value: number;
 }
 
-/** A volume as it can be read at present, or at a point in its past. */
+/** A readable version of a volume: the current one, a snapshot or a recovery point. */
 interface Readable {
   readonly name: string;
   readonly points: readonly Point[];
@@ -210,7 +210,7 @@ export class SnapshotHistory {
     this.cluster.run({ type: "beginSnapshot", ...asked, by: { brick: 1, boot: 1 } });
   }
 
-  /** The run may be given up, before or after its snapshot was taken. */
+  /** Completes the run, or abandons it before or after its snapshot was taken. */
   #endBackup(run: BackupRunRecord | undefined, isDone: boolean): void {
     if (run === undefined) return;
     const isTaken = snapshotById(this.state, run.snapshot) !== undefined;
@@ -219,7 +219,7 @@ export class SnapshotHistory {
     this.cluster.ok({ type: "endBackup", id: run.id, backups, sentBytes: 0 });
   }
 
-  /** The shards begin the new generation, but not all of them if it fails. */
+  /** The shards start the new generation. Unless `isWhole`, the first volume's shards do not. */
   #cut(cut: CutRecord | undefined, isWhole: boolean): void {
     if (cut === undefined || this.#isCut.has(cut.id)) return;
     for (const { branch, generation } of Object.values(cut.volumes).slice(isWhole ? 0 : 1)) {
@@ -262,7 +262,7 @@ export class SnapshotHistory {
     for (let cell = 0; cell < cellCount; cell += 1) this.#write(volume, cell, 0);
     this.cluster.ok({ type: "changeUnit", uuid, change: { type: "sanitizeEnd", ok: true } });
     this.#dropUnread();
-    // What it hides of its origins is for the address map to drop.
+    // Overwritten data in a clone's origins is dropped by the address map, which is not modelled.
     if (origins.length > 0) return;
     const left = (this.#stored.get(branch) ?? []).flat().filter(({ value }) => value !== 0);
     assert.deepEqual(left, [], "a snapshot still has what was to be erased");
@@ -283,7 +283,7 @@ export class SnapshotHistory {
     }
   }
 
-  /** `Branches` follows the state change by change; from the state alone it must say the same. */
+  /** Checks that the incrementally updated `Branches` agrees with one built from scratch. */
   #checkBranches(): void {
     const restored = structuredClone(this.state);
     const fresh = new Branches();
@@ -314,13 +314,13 @@ export class SnapshotHistory {
     return 0;
   }
 
-  /** Everything that is named exists, and no two snapshots of a volume have the same name. */
+  /** Checks that no reference dangles, and that no two snapshots of a volume have the same name. */
   #checkReferences(): void {
     const { state } = this;
     const kept = new Set(keptVolumes(state).map(({ uuid }) => uuid));
     const { backupRuns, backedUp } = state;
     const runs = Object.values(backupRuns);
-    const backedUpUuids = [...runs.flatMap((run) => run.uuids), ...backedUp.map((one) => one.uuid)];
+    const backedUpUuids = [...runs.flatMap((run) => run.uuids), ...backedUp.map((backup) => backup.uuid)];
     assert.ok(backedUpUuids.every((uuid) => kept.has(uuid)));
     const needed = new Set([...runs, ...backedUp].map(({ snapshot }) => snapshot));
     const left = state.snapshots.filter(
@@ -347,7 +347,9 @@ export class SnapshotHistory {
     }
   }
 
-  /** Locked snapshots stay, others go only on request, and generations never fall. */
+  /**
+   * Checks that only deleting steps remove snapshots, never locked ones, and no generation falls.
+   */
   #checkWhatStays(before: ClusterState, { kind }: Step): void {
     const { clusterTimeMs } = this.state;
     const mayGo = ["deleteSnapshot", "delete", "destroy", "endBackup"].includes(kind);

@@ -31,7 +31,7 @@ export class SnapshotScene extends TestCluster {
     return id;
   }
 
-  /** Answers the snapshot's id. */
+  /** Returns the snapshot's id. */
   take(name: string, uuids: string[], kind: SnapshotKind = "named"): string {
     const id = this.begin(name, uuids, kind);
     this.ok({ type: "endSnapshot", id, ok: true });

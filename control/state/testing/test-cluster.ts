@@ -6,13 +6,13 @@ import type { Command } from "../commands.ts";
 /** 2026-12-24, 12:00 UTC. */
 export const firstWallMs = 1_798_113_600_000;
 
-/** A cluster state under commands, for the tests of this folder. */
+/** A cluster state to which tests apply commands directly, without Raft. */
 export class TestCluster {
   state: ClusterState = emptyClusterState;
 
   constructor(brickCount: number, shardCount = 4, shardSpan = 1) {
-    const cut = { shardCount, shardSpan, level: 1 };
-    this.ok({ type: "initCluster", clusterId: uuid(999), ...cut, ...facts(1, 1) });
+    const layout = { shardCount, shardSpan, level: 1 };
+    this.ok({ type: "initCluster", clusterId: uuid(999), ...layout, ...facts(1, 1) });
     for (let number = 2; number <= brickCount; number += 1) this.join(number);
   }
 
@@ -28,7 +28,7 @@ export class TestCluster {
     return result.value;
   }
 
-  /** The code of the refusal; throws when the command is taken. */
+  /** Returns the code of the refusal. Throws if the command succeeds. */
   refused(command: Command): string {
     const before = this.state;
     const result = this.run(command);
@@ -37,7 +37,7 @@ export class TestCluster {
     return result.fault.code;
   }
 
-  /** Lets time pass, by the clocks of the cluster and of the wall. */
+  /** Advances cluster time and wall time. */
   wait(ms: number): void {
     const { clusterTimeMs, wallTimeMs } = this.state;
     const wallMs = (wallTimeMs === 0 ? firstWallMs : wallTimeMs) + ms;

@@ -7,13 +7,15 @@ export interface BrickOptions {
   dataFolder: string;
   /** "HOST:PORT" for the other bricks; null takes the one in the brick's identity file. */
   listen: string | null;
-  /** "HOST:PORT" for initiators; null as above. */
+  /** "HOST:PORT" for initiators; null takes the one in the identity file. */
   portal: string | null;
   /**
    * "HOST:PORT" that discovery reports; null keeps the old one, or uses `portal` if that is given.
    */
   announce: string | null;
-  /** "HOST:PORT" for administration, metrics and health; null as above. */
+  /**
+   * "HOST:PORT" for administration, metrics and health; null takes the one in the identity file.
+   */
   api: string | null;
   /** Space offered to the cluster; null keeps the old value, or takes 80 % of the free space. */
   capacityBytes: number | null;
@@ -21,23 +23,23 @@ export interface BrickOptions {
   memoryBytes: number;
   /** Failure domain; "" means its machine; null keeps the old one. */
   domain: string | null;
-  /** The name of its machine; absent: the brick finds out. Not remembered: a disk may be moved. */
+  /** The machine's name; detected if absent. It is not stored, because a disk may be moved. */
   machine?: string;
   /** For a new brick: the API address of a brick of its cluster, and whether to join as a spare. */
   join: { address: string; tokenFile: string; spare: boolean } | null;
   /** Current "HOST:PORT" of other bricks; overrides what the cluster state says. */
   peers: readonly string[];
-  /** Encrypt traffic with other bricks; null: as `encryptsTraffic` says. */
+  /** Whether to encrypt traffic between bricks; null leaves it to `encryptsTraffic`. */
   encrypt: boolean | null;
   /** Create a new cluster with this brick. */
   init: boolean;
   /** File with the master key; null: the brick makes its own. */
   masterKeyFile: string | null;
-  /** One line for the operator. */
+  /** Logs one line for the operator. */
   log(line: string): void;
 }
 
-/** Traffic between loopback addresses does not leave the machine. */
+/** By default, traffic is encrypted unless the brick listens on a loopback address. */
 export function encryptsTraffic({ encrypt }: Pick<BrickOptions, "encrypt">, listen: string) {
   return encrypt ?? !isLoopback(parseAddress(listen).host);
 }
@@ -68,7 +70,7 @@ export type BrickStartCode =
   | "in_use"
   /** The cluster cannot be reached now. */
   | "unavailable"
-  /** The cluster refused: token or secret. */
+  /** The cluster rejected the join token or the secret. */
   | "refused"
   /** The file system has no space for a new brick. */
   | "no_space";

@@ -33,7 +33,7 @@ async function complete(line: string) {
   return { asked, found: found === "files" ? found : found.map(({ value }) => value) };
 }
 
-test("commands, options and values are completed where they may stand", async () => {
+test("commands, options and values are completed according to the cursor's position", async () => {
   const cases: readonly [line: string, found: string[] | "files"][] = [
     ["", ["volume", "up", "help"]],
     ["vol", ["volume"]],
@@ -51,7 +51,7 @@ test("commands, options and values are completed where they may stand", async ()
   for (const [line, found] of cases) assert.deepEqual((await complete(line)).found, found, line);
 });
 
-test("values are asked for by command, option and placeholder", async () => {
+test("completion looks values up by command, option and placeholder", async () => {
   assert.deepEqual((await complete("volume allow ")).asked, [
     { command: "volume allow", placeholder: "NAME" },
   ]);
@@ -63,7 +63,7 @@ test("values are asked for by command, option and placeholder", async () => {
   ]);
 });
 
-/** A program that answers as `endisk complete` would, and tells its arguments. */
+/** Writes a fake `endisk complete` that prints fixed candidates and records its arguments. */
 function answering(t: TestContext, shell: Shell, word: string): { path: string; folder: string } {
   const folder = mkdtempSync(join(tmpdir(), "endisk-completion-"));
   t.after(() => rmSync(folder, { recursive: true }));
@@ -92,7 +92,7 @@ test("bash completes a word with colons, which it splits itself", (t) => {
 
 const hasFish = spawnSync("fish", ["--version"]).status === 0;
 
-test("fish shows what each word means", { skip: !hasFish && "fish is not installed" }, (t) => {
+test("fish shows a description for each candidate", { skip: !hasFish && "fish is not installed" }, (t) => {
   const { path } = answering(t, "fish", "iqn");
   const code = `${completionScript("fish", path)}\ncomplete -C "endisk volume deny disk0 iqn"`;
   const { stdout, stderr } = spawnSync("fish", ["--no-config", "-c", code], { encoding: "utf8" });

@@ -6,26 +6,26 @@ export interface Candidate {
   readonly meaning: string;
 }
 
-/** "files": the shell itself completes the name of a file or folder. */
+/** "files" tells the shell to complete a file or folder name itself. */
 export type Completion = readonly Candidate[] | "files";
 
 /** Where the cursor stands: at the value of an option, or at an argument of a command. */
 export interface ValuePlace {
-  /** "volume delete", "": `endisk` itself. */
+  /** The subcommand, such as "volume delete". "" for `endisk` itself. */
   readonly command: string;
   /** "--weakest"; absent for an argument. */
   readonly option?: string;
-  /** As help texts name it: "NAME", "FILE". */
+  /** The value's name in the help text, such as "NAME" or "FILE". */
   readonly placeholder: string;
 }
 
-/** What may take the place of the last word. `valuesAt` knows the values that no option lists. */
+/** The completions of the last word. `valuesAt` looks up dynamic values, such as volume names. */
 export async function completionOf(
   program: Command,
   words: readonly string[],
   valuesAt: (place: ValuePlace) => Promise<readonly Candidate[]>,
 ): Promise<Completion> {
-  const { command, argument, option } = placeAfter(program, words.slice(0, -1));
+  const { command, argument, option } = positionAfter(program, words.slice(0, -1));
   const current = words.at(-1) ?? "";
   const [name, value] = splitAtEqualSign(current);
   const given = option ?? (value === null ? null : optionNamed(command, name));
@@ -36,7 +36,7 @@ export async function completionOf(
       ? candidates
       : startingWith(
           current,
-          candidates.map((one) => ({ ...one, value: `${prefix}${one.value}` })),
+          candidates.map((candidate) => ({ ...candidate, value: `${prefix}${candidate.value}` })),
         );
   }
   if (current.startsWith("-")) {
@@ -63,29 +63,29 @@ export async function completionOf(
   }
 }
 
-interface Place {
+interface Position {
   readonly command: Command;
   /** How many arguments of the command were given. */
   readonly argument: number;
-  /** The option whose value comes next; null: none. */
+  /** The option whose value comes next, or null. */
   readonly option: Option | null;
 }
 
-function placeAfter(program: Command, words: readonly string[]): Place {
-  let place: Place = { command: program, argument: 0, option: null };
+function positionAfter(program: Command, words: readonly string[]): Position {
+  let position: Position = { command: program, argument: 0, option: null };
   for (const word of words) {
-    const { command, argument, option } = place;
-    if (option !== null) place = { ...place, option: null };
+    const { command, argument, option } = position;
+    if (option !== null) position = { ...position, option: null };
     else if (word.startsWith("-")) {
       const [name, value] = splitAtEqualSign(word);
-      place = { ...place, option: value === null ? optionNamed(command, name) : null };
+      position = { ...position, option: value === null ? optionNamed(command, name) : null };
     } else {
-      const child = command.commands.find((one) => one.name() === word);
-      if (child !== undefined && argument === 0) place = { ...place, command: child };
-      else place = { ...place, argument: argument + 1 };
+      const child = command.commands.find((known) => known.name() === word);
+      if (child !== undefined && argument === 0) position = { ...position, command: child };
+      else position = { ...position, argument: argument + 1 };
     }
   }
-  return place;
+  return position;
 }
 
 /** The option of that name, if it takes a value. */

@@ -8,7 +8,7 @@ import { z } from "zod";
 import { exitCode } from "./exit-codes.ts";
 import { failureOf } from "./failure.ts";
 
-/** The error of the system when a server tries to listen there. */
+/** Returns the system error from trying to listen at this address. */
 function listenError(host: string, port: number): Promise<unknown> {
   const server = createServer();
   return new Promise((resolve, reject) => {
@@ -17,7 +17,7 @@ function listenError(host: string, port: number): Promise<unknown> {
   });
 }
 
-test("an unusable address is named, with what to do", async () => {
+test("the error for an unusable address names the address and a remedy", async () => {
   // An address reserved for documentation (RFC 5737).
   const missing = failureOf(await listenError("203.0.113.1", 3260));
   assert.match(missing.text, /^203\.0\.113\.1:3260 is not an address of this machine: choose /);
@@ -32,7 +32,7 @@ test("an unusable address is named, with what to do", async () => {
   assert.equal(used.exit, exitCode.inUse);
 });
 
-test("an unusable path is named, with what to do", () => {
+test("the error for an unusable path names the path and the cause", () => {
   const folder = mkdtempSync(join(tmpdir(), "endisk-failure-"));
   const file = join(folder, "file");
   writeFileSync(file, "");
@@ -60,7 +60,7 @@ test("other system errors keep their message, without a stack", () => {
   assert.deepEqual(failureOf(error), { text: "EXDEV: cross-device link", exit: exitCode.failed });
 });
 
-test("a schema error is one line that names the member", () => {
+test("a schema error is one line that names the field", () => {
   const result = z.object({ size: z.number(), name: z.string() }).safeParse({ size: "big" });
   const { text, exit } = failureOf(result.error);
   assert.match(text, /^size: [^\n]+$/);

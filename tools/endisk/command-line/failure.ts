@@ -42,7 +42,7 @@ export function schemaFault(error: z.ZodError): string {
   return path.length === 0 ? message : `${path.join(".")}: ${message}`;
 }
 
-/** Follows the path or address: what is wrong with it, and what to do. */
+/** The message and exit code for each errno. The message is printed after the path or address. */
 const systemFaults: Readonly<Record<string, readonly [string, number]>> = {
   EADDRINUSE: ["is in use: stop what listens there, or choose another port", exitCode.inUse],
   EADDRNOTAVAIL: [

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { fittedText } from "./fitted-text.ts";
 
-test("a text never takes more space than the terminal has", () => {
+test("text is wrapped and truncated to fit the terminal", () => {
   const terminal = { columns: 30, rows: 4 };
   const long = `${"x".repeat(31)}\n\nend`;
   assert.deepEqual(fittedText(long, terminal), ["x".repeat(30), "x", "", "end"]);

@@ -3,7 +3,7 @@ import { type Command, Help, type HelpConfiguration } from "commander";
 /** The heading of the options that all commands for a running cluster share. */
 export const clusterOptionsHeading = "Common options:";
 
-/** How `--help` looks: what a command alone can do comes first, and nothing is quoted. */
+/** The layout of `--help`: a command's own options come first, and defaults are not quoted. */
 export const helpStyle: HelpConfiguration = {
   subcommandTerm: (command) => {
     const args = command.registeredArguments.map((argument) =>

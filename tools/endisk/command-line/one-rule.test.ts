@@ -22,7 +22,7 @@ import {
  */
 
 function exampleOf<Type extends Command["type"]>(type: Type): Extract<Command, { type: Type }> {
-  const found = exampleCommands.find((one) => one.type === type);
+  const found = exampleCommands.find((example) => example.type === type);
   return found as Extract<Command, { type: Type }>;
 }
 
@@ -48,7 +48,7 @@ function check<T>(texts: fc.Arbitrary<string>, rule: z.ZodType<T>, taken: (value
   assert.ok(acceptedCount > 10, `only ${acceptedCount} values were accepted`);
 }
 
-test("addresses", () => {
+test("the cluster accepts every address that the command line accepts", () => {
   const joinBrick = exampleOf("joinBrick");
   const texts = fc.oneof(
     textOf("n", "1", ".", "-", "_", ":", "[", "]", "::", "fe80", "%eth0", "3300", "x".repeat(60)),
@@ -67,7 +67,7 @@ test("addresses", () => {
   });
 });
 
-test("volumes: name, size and copies", () => {
+test("the cluster accepts every volume name, size and copy count that the CLI accepts", () => {
   const createVolume = exampleOf("createVolume");
   const { sizeBytes, copies } = createVolume;
   check(textOf("a", "0", "-", ".", "A", "_", "x".repeat(30)), volumeName, (name) => {
@@ -83,7 +83,7 @@ test("volumes: name, size and copies", () => {
   });
 });
 
-test("bricks: failure domain and capacity", () => {
+test("the cluster accepts every failure domain and capacity that the CLI accepts", () => {
   const joinBrick = exampleOf("joinBrick");
   check(textOf("rack", "A", "1", ".", "-", "_", " ", "/"), failureDomain, (domain) => {
     assertTaken({ ...joinBrick, domain });
@@ -93,7 +93,7 @@ test("bricks: failure domain and capacity", () => {
   });
 });
 
-test("initiators: name, CHAP user and LUN", () => {
+test("the cluster accepts every host name, CHAP user and LUN that the CLI accepts", () => {
   const setInitiator = exampleOf("setInitiator");
   const names = fc
     .tuple(

@@ -56,7 +56,7 @@ test("any whole number of bytes survives being written and read", () => {
   );
 });
 
-test("a size shown is never more than the size, and at most one hundredth less", () => {
+test("a printed size is rounded down by at most 1 %", () => {
   fc.assert(
     fc.property(fc.integer({ min: 1, max: 2 ** 50 }), (bytes) => {
       const shown = sizeOf(sizeText(bytes));
@@ -74,7 +74,7 @@ test("volumes are whole MiB, up to 4PiB", () => {
   assert.throws(() => size("8192TiB"), /--size "8192TiB" is above the largest size, 4PiB/);
 });
 
-test("a size between two whole MiB becomes the larger one, and the user is told", () => {
+test("a volume size is rounded up to whole MiB, with a note to the user", () => {
   const notes: string[] = [];
   const size = (text: string) => volumeSizeOption("--size", text, (note) => notes.push(note));
   assert.equal(size("10GB"), 9537 * 2 ** 20);
@@ -83,7 +83,7 @@ test("a size between two whole MiB becomes the larger one, and the user is told"
   assert.equal(notes.length, 1);
 });
 
-test("addresses", () => {
+test("addresses are parsed as HOST:PORT, with IPv6 in brackets", () => {
   const endpoint = (text: string) => parseOption("--api", text, endpointSchema);
   assert.deepEqual(endpoint("127.0.0.1:3260"), { host: "127.0.0.1", port: 3260 });
   assert.deepEqual(endpoint("[::1]:3260"), { host: "::1", port: 3260 });
@@ -110,7 +110,7 @@ test("an address that other machines use must not be a wildcard", () => {
   }
 });
 
-test("traffic between bricks is encrypted, unless it stays on the machine or is told not to", () => {
+test("traffic between bricks is encrypted by default, except on loopback", () => {
   for (const listen of ["10.0.0.1:3300", "brick1.example:3300", "[fd00::1]:3300"]) {
     assert.equal(encryptsTraffic({ encrypt: null }, listen), true, listen);
     assert.equal(encryptsTraffic({ encrypt: false }, listen), false, listen);
@@ -122,7 +122,7 @@ test("traffic between bricks is encrypted, unless it stays on the machine or is 
   });
 });
 
-test("volume names are what an iqn can hold", () => {
+test("a volume name is accepted only if it fits into an IQN", () => {
   for (const name of ["disk0", "a", "db-1.prod", "0", "x".repeat(63)]) {
     assert.equal(parseOption("NAME", name, volumeName), name);
   }
@@ -131,7 +131,7 @@ test("volume names are what an iqn can hold", () => {
   }
 });
 
-test("NAME:SIZE", () => {
+test("--volume is parsed as NAME:SIZE, and malformed values are refused", () => {
   const spec = (text: string) => volumeSpecOption("--volume", text, () => {});
   assert.deepEqual(spec("disk0:1TiB"), { name: "disk0", sizeBytes: 2 ** 40 });
   for (const text of ["disk0", ":1TiB", "disk0:", "disk0:1.5", "Disk:1TiB"]) {
@@ -139,7 +139,7 @@ test("NAME:SIZE", () => {
   }
 });
 
-test("rates may say that they are for each second, and shares are in percent", () => {
+test("a rate may end in /s, and a share must be a percentage", () => {
   assert.equal(parseOption("--rate", "20MiB/s", rateSchema), 20 * 2 ** 20);
   assert.equal(parseOption("--rate", "20MiB", rateSchema), 20 * 2 ** 20);
   assert.throws(() => parseOption("--rate", "fast", rateSchema), /--rate "fast" is not a size/);

@@ -117,13 +117,13 @@ export const capacitySchema = sizeSchema.superRefine((bytes, context) => {
 
 /** "127.0.0.1:3260", "brick1.example:3260", "[::1]:3260". */
 export const endpointSchema = address.transform((text) => readAddress(text)!);
-/** As above but no wildcard, because other machines connect to it. */
+/** Like `endpointSchema`, but refuses wildcards, because other machines connect to the address. */
 export const reachedEndpointSchema = reachableAddress.transform((text) => readAddress(text)!);
 
 /** An address at which other machines reach this one, IPv4 if possible; null if there is none. */
 export function outerHost(): string | null {
   const all = Object.values(networkInterfaces()).flatMap((found) => found ?? []);
-  const outer = all.filter((one) => !one.internal && !one.address.startsWith("fe80"));
+  const outer = all.filter((candidate) => !candidate.internal && !candidate.address.startsWith("fe80"));
   return (outer.find(({ family }) => family === "IPv4") ?? outer[0])?.address ?? null;
 }
 
@@ -142,7 +142,7 @@ export function addressHere(text: string): string {
   return addressText(endpointHere(parseAddress(text)));
 }
 
-/** As above, but returned as text. */
+/** Like the endpoint schemas, but these return normalised text. */
 export const addressSchema = endpointSchema.transform(addressText);
 export const reachedAddressSchema = reachedEndpointSchema.transform(addressText);
 
@@ -188,13 +188,12 @@ export const memorySchema = sizeSchema
   )
   .refine((bytes) => bytes <= memoryBytesMax, `is more than ${sizeText(memoryBytesMax)}`);
 
-/** Limit of `endisk up` on one machine. */
+/** The most bricks that `endisk up` runs on one machine. */
 export const bricksMax = 16;
 export const brickCountSchema = wholeNumberSchema(1, bricksMax);
 export const brickNumberSchema = wholeNumberSchema(1, 65_535);
 export const copiesSchema = wholeNumberSchema(1, copiesMax);
 export const tokenMinutesSchema = wholeNumberSchema(1, tokenValidMsMax / 60_000);
-/** A switch that is on or off. */
 export const switchSchema = z
   .enum(["on", "off"], { error: "must be on or off" })
   .transform((value) => value === "on");

@@ -1,7 +1,7 @@
 /**
- * Output for people must never end or block the program. Its reader may have exited (`| grep -m1
- * ready`) or paused (`| less`, Ctrl-S), or the disk of the log may be full. Lines that cannot be
- * written are dropped.
+ * Printing must never crash or block the program. The reader may have exited (`| grep -m1 ready`)
+ * or paused (`| less`, Ctrl-S), or the log's disk may be full. Lines that cannot be written are
+ * dropped.
  */
 
 /** Limit of characters that are buffered for a slow reader. */

@@ -1,8 +1,8 @@
 import { fittedText } from "./fitted-text.ts";
 
 /**
- * Output that is renewed again and again. On a terminal each text replaces the one before it;
- * elsewhere, as in a log, they follow each other.
+ * Prints output that is refreshed repeatedly. On a terminal each text replaces the previous one;
+ * elsewhere, as in a log, it is appended.
  */
 export function showAgain(text: string, stream: NodeJS.WriteStream = process.stdout): void {
   if (!stream.isTTY) {
@@ -14,16 +14,16 @@ export function showAgain(text: string, stream: NodeJS.WriteStream = process.std
   stream.write(`\x1b[H${lines.map((line) => `${line}\x1b[K`).join("\n")}\x1b[J`);
 }
 
-/** A line that tells how far something is. */
+/** One line of progress. */
 interface ProgressLine {
   readonly text: string;
-  /** Where there is no terminal, the line is repeated only when this has changed. */
+  /** Without a terminal, the line is printed again only when `step` has changed. */
   readonly step: string;
 }
 
 let lastStep = "";
 
-/** Renews one line on standard error; null ends it. The answer itself goes to standard output. */
+/** Updates the progress line on standard error. Null clears it. */
 export function showProgress(line: ProgressLine | null): void {
   const stream = process.stderr;
   if (stream.isTTY) {

@@ -1,13 +1,11 @@
 import type { Candidate, Completion } from "./completion.ts";
 
-/**
- * What each shell needs to complete the words of `endisk`. `endisk` is how the program is called.
- */
+/** The completion script of each shell. ENDISK in a script stands for the program's path. */
 
 export const shells = ["bash", "zsh", "fish"] as const;
 export type Shell = (typeof shells)[number];
 
-/** Says that the shell is to complete the name of a file. No candidate has this name. */
+/** The reply that tells the shell to complete a file name. No candidate has this name. */
 const filesLine = ":files";
 
 export function completionScript(shell: Shell, endisk: string): string {
@@ -51,12 +49,12 @@ export function wordsFrom(shell: Shell, given: readonly string[]): string[] {
   return (given[0] ?? "").trimStart().split(/\s+/).slice(1);
 }
 
-/** The answer, as that shell's script reads it. */
+/** Formats the completions for the shell's script. */
 export function completionText(shell: Shell, word: string, completion: Completion): string {
   if (completion === "files") return filesLine;
   // Bash replaces only what follows the last ":" or "=".
   const kept = shell === "bash" ? word.length - /[^:=]*$/.exec(word)![0].length : 0;
-  return completion.map((one) => lineOf(shell, kept, one)).join("\n");
+  return completion.map((candidate) => lineOf(shell, kept, candidate)).join("\n");
 }
 
 function lineOf(shell: Shell, kept: number, { value, meaning }: Candidate): string {

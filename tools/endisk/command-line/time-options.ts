@@ -19,7 +19,7 @@ const unitsMs: Readonly<Record<string, number>> = {
 };
 const durationPart = /(\d{1,7}) ?(min|[smhdw]) ?/g;
 
-/** One part or several, as END prints them: "90m", "1 h 30 min". null: not a duration. */
+/** Parses a duration such as "90m" or "1 h 30 min". Returns null if the text is not one. */
 function durationMs(text: string): number | null {
   const parts = [...text.matchAll(durationPart)];
   if (parts.length === 0 || parts.map(([whole]) => whole).join("") !== text) return null;
@@ -38,7 +38,7 @@ export const durationSchema = z.string().transform((text, context) => {
 const timeHint =
   'is not a time: write "YYYY-MM-DD HH:MM:SS" in local time, with Z behind it for UTC';
 
-/** `read` returns milliseconds since 1970. They may also be given as such, as `--json` has them. */
+/** `read` returns milliseconds since 1970. The user may also give that number, as `--json` does. */
 function timeSchema(relative: string, read: (text: string) => number | undefined) {
   return z.string().transform((text, context) => {
     const ms = wallTime.safeParse(/^\d{12,15}$/.test(text) ? Number(text) : read(text));

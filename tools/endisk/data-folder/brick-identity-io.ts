@@ -36,7 +36,10 @@ import { rememberCluster } from "./known-clusters-io.ts";
 import { syncFolder } from "./sync-folder-io.ts";
 import { addressFault, type BrickAddresses, toldAddresses } from "./told-addresses.ts";
 
-/** The brick's identity and addresses; lies beside cluster.secret in its data folder. */
+/**
+ * A brick must come back from a restart as the same member of the same cluster. This file, beside
+ * cluster.secret in its data folder, holds its identity and addresses under a checksum.
+ */
 export const identityFileName = "brick.json";
 
 const identitySchema = z.object({
@@ -47,7 +50,7 @@ const identitySchema = z.object({
   uuid: z.string().regex(/^[0-9a-f]{32}$/),
   /** The first brick of a cluster starts the control plane; others join it. */
   origin: z.enum(["init", "join"]),
-  /** Whether the store was created: if it is missing after that, data was lost. */
+  /** Whether the store was created. If so, a missing store means that data was lost. */
   begun: z.boolean(),
   listen: addressSchema,
   portal: addressSchema,
@@ -56,7 +59,7 @@ const identitySchema = z.object({
   api: addressSchema,
   domain: z.string(),
   capacityBytes: z.int().min(1),
-  /** The cluster's bricks when this one joined: the first to contact. */
+  /** The cluster's bricks at the time this one joined. It contacts them first. */
   peers: z.array(
     z.object({
       number: z.int().min(1).max(65_535),
@@ -98,7 +101,7 @@ export function readIdentity(folder: string): BrickIdentity | null {
 
 const checksumSchema = z.object({ checksum: z.string() });
 
-/** Covers the members in the schema's order, so that the file's layout does not matter. */
+/** The checksum covers the fields in the schema's order, so the file's layout does not matter. */
 function checksumOf(identity: BrickIdentity): string {
   const text = JSON.stringify(identitySchema.parse(identity));
   return crc32(text).toString(16).padStart(8, "0");

@@ -57,7 +57,7 @@ test("a damaged or truncated identity is refused, unless its content is intact",
     const path = join(folder, identityFileName);
     const bytes = readFileSync(path);
     let refused = 0;
-    const look = (damaged: Buffer) => {
+    const check = (damaged: Buffer) => {
       writeFileSync(path, damaged);
       try {
         assert.deepEqual(readIdentity(folder), identity);
@@ -69,11 +69,11 @@ test("a damaged or truncated identity is refused, unless its content is intact",
     for (let bit = 0; bit < 8 * bytes.length; bit += 11) {
       const damaged = Buffer.from(bytes);
       damaged[bit >> 3]! ^= 1 << (bit & 7);
-      look(damaged);
+      check(damaged);
     }
     assert.ok(refused > bytes.length / 3, `only ${refused} flips were refused`);
-    for (let length = 0; length < bytes.length - 1; length += 7) look(bytes.subarray(0, length));
-    look(Buffer.alloc(bytes.length));
+    for (let length = 0; length < bytes.length - 1; length += 7) check(bytes.subarray(0, length));
+    check(Buffer.alloc(bytes.length));
   });
 });
 
@@ -85,12 +85,12 @@ interface Joining {
   readonly folder: string;
   /** The uuids with which the brick asked to join. */
   readonly asked: readonly string[];
-  /** The port at which it will serve initiators. */
+  /** The port of the joining brick's iSCSI portal. */
   readonly portal: number;
   joinIt(): ReturnType<typeof establishIdentity>;
 }
 
-/** A folder, and a cluster whose answers depend on how often it was asked. */
+/** Runs `action` with an empty folder and a fake cluster that answers by the attempt's number. */
 async function joining(
   answer: (times: number) => Awaited<ReturnType<Join>>,
   action: (joining: Joining) => Promise<void>,
@@ -162,7 +162,7 @@ test("a joining brick takes the cluster's secret over one left by an interrupted
   );
 });
 
-test("a brick that missed the answer asks again with the same uuid", async () => {
+test("a joining brick that got no answer retries with the same uuid", async () => {
   const away = { code: "unavailable", message: "no leader" } as const;
   const answer = (times: number) => (times === 1 ? ({ ok: false, fault: away } as const) : taken);
   await joining(answer, async ({ folder, asked, joinIt }) => {
@@ -175,7 +175,7 @@ test("a brick that missed the answer asks again with the same uuid", async () =>
   });
 });
 
-test("a brick whose old uuid is refused asks once more with a new one", async () => {
+test("a joining brick whose old uuid is refused retries once with a new one", async () => {
   const answer = (times: number) => {
     const code = times === 1 ? "unavailable" : "conflict";
     return { ok: false, fault: { code, message: "it is brick 4 already" } } as const;
@@ -204,7 +204,7 @@ test("a brick whose port is taken does not use up its token", async () => {
   );
 });
 
-test("an incomplete uuid is replaced", async () => {
+test("a truncated uuid from an interrupted join is replaced", async () => {
   await joining(
     () => taken,
     async ({ folder, asked, joinIt }) => {
@@ -215,7 +215,7 @@ test("an incomplete uuid is replaced", async () => {
   );
 });
 
-test("an invalid secret is refused", () => {
+test("a damaged cluster secret file is refused", () => {
   inFolder((folder) => {
     writeSecret(folder, secret);
     assert.deepEqual(readSecret(folder), secret);

@@ -5,20 +5,21 @@ import { KiB } from "../../../brick/sizes.ts";
 import { syncFolder } from "./sync-folder-io.ts";
 
 /**
- * What a new brick writes before it asks to join. The cluster assigns a number and accepts the
- * token only once. If a power cut hides the answer, the brick asks again with the same uuid and
- * gets the same answer.
+ * A new brick writes its uuid to this file before it asks to join, because the cluster accepts a
+ * token only once. If the answer is lost in a power failure, the brick retries with the same uuid
+ * and gets the same number.
  */
 export const joiningFileName = "joining";
 
-/** More than the identity and the secret need. */
+/** The space to reserve: more than the identity and secret files need. */
 const heldBytes = 64 * KiB;
 const uuidPattern = /^[0-9a-f]{32}\n/;
 const uuidLineBytes = 33;
 
 /**
- * Makes the brick's uuid durable, and reserves space for its other small files, because free bytes
- * do not show quotas. `hasAsked` is true if an earlier start may have used the uuid.
+ * Makes the brick's uuid durable, and reserves space for its other small files, because the
+ * reported free space ignores quotas. `hasAsked` is true if an earlier start may have used the
+ * uuid.
  */
 export function beginJoining(folder: string): { uuid: string; hasAsked: boolean } {
   const known = readUuid(folder);

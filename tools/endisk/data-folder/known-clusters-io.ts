@@ -3,8 +3,8 @@ import { homedir } from "node:os";
 import { join, resolve } from "node:path";
 
 /**
- * A folder of the user with one file for each API address, which holds the path of that brick's
- * folder. No secrets.
+ * The user's state folder. It has one file for each API address, which holds the path of that
+ * brick's data folder and no secrets.
  */
 function stateFolder(): string {
   const base = process.env.XDG_STATE_HOME ?? join(homedir(), ".local", "state");

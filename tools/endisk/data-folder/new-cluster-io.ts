@@ -3,8 +3,8 @@ import { join } from "node:path";
 import { syncFolder } from "./sync-folder-io.ts";
 
 /**
- * An empty file in the first brick's folder while `endisk up` makes a cluster. If that start is cut
- * short, the next one knows that the cluster never got its first volumes.
+ * An empty marker file in the first brick's folder while `endisk up` creates a cluster. If that
+ * start is interrupted, the next one knows that the initial volumes are still missing.
  */
 const fileName = "new-cluster";
 

@@ -1,8 +1,7 @@
 import type { FileHandle } from "node:fs/promises";
 
 /**
- * Writes all of the bytes. A single call may write only a part of them, as on a disk that has just
- * become full; the next one then says why.
+ * Retries short writes, which happen when a disk has just become full. The next call then throws.
  */
 export async function writeAll(
   file: FileHandle,

@@ -17,13 +17,13 @@ export interface RescueFolder {
   readonly path: string;
   readonly files: RealStoppedFiles;
   readonly identity: StoreIdentity | null;
-  /** The brick's own master key; null: it is kept elsewhere, or lost. */
+  /** The brick's master key, or null if it is kept elsewhere or lost. */
   readonly masterKey: Buffer | null;
 }
 
 /**
- * The bricks in the given folders: each may be that of one brick or of `endisk up`, or a brick's
- * store alone. No brick can start there while this process runs.
+ * Opens the bricks in the given folders, each of which may be a brick's data folder, a folder of
+ * `endisk up`, or a bare store. No brick can start there while this process runs.
  */
 export function openFolders(given: readonly string[], workFolder: string): RescueFolder[] {
   const bricks = [...new Set(given.flatMap(bricksIn))];
@@ -58,7 +58,7 @@ function isStore(path: string): boolean {
   return [...superblockPaths, logFolder].some((name) => existsSync(join(path, name)));
 }
 
-/** A damaged file counts as none: the store says the same. */
+/** Returns null for a damaged identity file, because the store records the same identity. */
 function identityIn(path: string): StoreIdentity | null {
   try {
     const identity = readIdentity(path);

@@ -6,8 +6,8 @@ import { writeAll } from "../data-folder/write-all-io.ts";
 import { type Findings, walkVolume } from "./rescue-walk.ts";
 
 /**
- * Writes the volume to a new file. Zeros, and what is missing, take no space in it. `findings` is
- * filled while the work goes on.
+ * Writes the volume to a new sparse file, with holes for zeros and missing data. `findings` is
+ * updated during the copy.
  */
 export async function writeImage(
   volume: StoppedVolume,
@@ -15,7 +15,7 @@ export async function writeImage(
   findings: Findings,
 ): Promise<void> {
   const file = await fs.open(path, "wx", 0o600);
-  // Nobody shall take a part of it for the whole.
+  // Remove an incomplete image on exit, so that nobody mistakes it for a complete one.
   const removePart = () => rmSync(path, { force: true });
   process.on("exit", removePart);
   try {

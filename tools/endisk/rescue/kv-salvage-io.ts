@@ -9,10 +9,10 @@ import { openQuietly } from "./quiet-file-io.ts";
 import { type BlockPlace, changesIn, salvageTable, type TableChange } from "./rocks-table.ts";
 
 const batchPairs = 4096;
-/** What a disk reads at once: the rest of a damaged place can still be read. */
+/** Files are read in pieces of one disk block, so that an I/O error loses only that block. */
 const pieceBytes = 4 * KiB;
 
-/** Puts what is left of RocksDB's tables in the folder into another store. */
+/** Copies the readable contents of the folder's RocksDB tables into another store. */
 export async function salvageTables(
   folder: string,
   wanted: KeyRange,
@@ -42,7 +42,7 @@ export async function salvageTables(
   }
 }
 
-/** What cannot be read is zeros. */
+/** Reads a whole file. Unreadable blocks are returned as zeros. */
 function readAll(fd: number): Buffer {
   const bytes = Buffer.alloc(fs.fstatSync(fd).size);
   for (let at = 0; at < bytes.length; at += pieceBytes) {
@@ -83,7 +83,7 @@ function* newestIn(tables: TableReader[]): IterableIterator<TableChange> {
       left.shift();
       continue;
     }
-    // Few tables overlap, so it seldom moves far.
+    // Insertion sort: few tables overlap, so the table seldom moves far.
     for (let at = 1; at < left.length && byChange(table, left[at]!) > 0; at += 1) {
       left[at - 1] = left[at]!;
       left[at] = table;
@@ -91,7 +91,7 @@ function* newestIn(tables: TableReader[]): IterableIterator<TableChange> {
   }
 }
 
-/** The newest change of a key comes first. The oldest ones have no number, only a table. */
+/** Orders by key, then newest first. The oldest changes have no sequence, so the table decides. */
 function byChange(a: TableReader, b: TableReader): number {
   const [first, second] = [a.change!, b.change!];
   return first.key.compare(second.key) || second.sequence - first.sequence || b.number - a.number;
@@ -101,7 +101,7 @@ class TableReader {
   /** Newer tables have higher numbers. */
   readonly number: number;
   readonly #changes: Iterator<TableChange>;
-  /** The one that comes next; null: there are no more. */
+  /** The next change, or null at the end of the table. */
   change: TableChange | null = null;
 
   constructor(fd: number, blocks: readonly BlockPlace[], number: number) {

@@ -1,18 +1,18 @@
 import fs from "node:fs/promises";
 
-/** Opens a file for reading, if possible without a trace in its time of access. */
+/** Opens a file for reading, if possible without updating its access time. */
 export async function openQuietly(file: string): Promise<fs.FileHandle> {
   const { O_RDONLY, O_NOATIME } = fs.constants;
   try {
     return await fs.open(file, O_RDONLY | O_NOATIME);
   } catch (error) {
-    // Only the owner may ask for that.
+    // Only the file's owner may use O_NOATIME.
     if ((error as NodeJS.ErrnoException).code !== "EPERM") throw error;
     return fs.open(file, O_RDONLY);
   }
 }
 
-/** Copies as much as can be read. */
+/** Copies the file up to the first I/O error. */
 export async function copyQuietly(from: string, to: string): Promise<void> {
   const file = await openQuietly(from);
   try {

@@ -26,7 +26,7 @@ import {
 export const targetPort = 1;
 const zeros = Buffer.alloc(grainBytes);
 
-/** A rescued volume for initiators: they see a disk that is write-protected. */
+/** Presents a rescued volume to initiators as a write-protected disk. */
 export class ReadOnlyVolume extends VolumeCommands<unknown> implements Volume {
   readonly #volume: StoppedVolume;
   readonly #watchers = new Set<UnitWatcher>();
@@ -42,7 +42,7 @@ export class ReadOnlyVolume extends VolumeCommands<unknown> implements Volume {
     return { ...record, sizeBytes };
   }
 
-  /** The target refuses every change before it comes here. */
+  /** The target refuses all writes before they get here. */
   async run(command: VolumeCommand): Promise<VolumeResult> {
     const { sizeBytes } = this.info;
     const { type, offsetBytes } = command;
@@ -65,7 +65,7 @@ export class ReadOnlyVolume extends VolumeCommands<unknown> implements Volume {
     };
     for (const grain of this.#grainsIn(offsetBytes, endBytes)) {
       for (const { content, ...sectors } of await this.#volume.read(grain)) {
-        const { fromBytes, toBytes } = placeOf(grain, sectors);
+        const { fromBytes, toBytes } = byteRangeOf(grain, sectors);
         const first = Math.max(fromBytes, offsetBytes);
         const end = Math.min(toBytes, endBytes);
         if (first >= end) continue;
@@ -78,7 +78,7 @@ export class ReadOnlyVolume extends VolumeCommands<unknown> implements Volume {
     return { ok: true, buffers };
   }
 
-  /** What cannot be read counts as mapped, so that nobody takes it for zeros. */
+  /** Unreadable ranges are reported as mapped, so that no host mistakes them for zeros. */
   #allocation(offsetBytes: number, endBytes: number, runsMax: number): VolumeAllocation {
     const runs: { lengthBytes: number; mapped: boolean }[] = [];
     let at = offsetBytes;
@@ -93,7 +93,7 @@ export class ReadOnlyVolume extends VolumeCommands<unknown> implements Volume {
     for (const grain of this.#grainsIn(offsetBytes, endBytes)) {
       if (runs.length > runsMax) break;
       for (const sectors of this.#volume.look(grain)) {
-        const { fromBytes, toBytes } = placeOf(grain, sectors);
+        const { fromBytes, toBytes } = byteRangeOf(grain, sectors);
         addTo(fromBytes, false);
         addTo(toBytes, true);
       }
@@ -115,7 +115,7 @@ export class ReadOnlyVolume extends VolumeCommands<unknown> implements Volume {
     return this.#unit;
   }
 
-  /** Reservations and the like last as long as the program. The unit stays write-protected. */
+  /** Reservations and mode pages are kept in memory only. The unit stays write-protected. */
   async changeUnit(change: UnitChange): Promise<UnitChanged> {
     const { record, outcome } = changeUnit(this.#unit, change, [targetPort]);
     if (record !== this.#unit) {
@@ -151,7 +151,7 @@ function protectedUnit(record: UnitRecord): UnitRecord {
   return { ...record, mode: { ...record.mode, writeProtected: true } };
 }
 
-function placeOf(
+function byteRangeOf(
   { grain }: StoppedGrain,
   { firstSector, sectorCount }: { firstSector: number; sectorCount: number },
 ) {

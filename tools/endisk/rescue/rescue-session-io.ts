@@ -14,14 +14,14 @@ import type { FolderSummary, TimeRange } from "./rescue-text.ts";
 import { type KnownState, StoppedBricks } from "./stopped-bricks.ts";
 import { findCipher } from "./volume-key.ts";
 
-/** The folders that a rescue was given, opened. */
+/** The opened brick folders of one run of `endisk rescue`. */
 export class RescueSession {
   readonly folders: readonly FolderSummary[];
   readonly bricks: StoppedBricks;
   readonly #opened: readonly RescueFolder[];
   readonly #masterKeys: readonly Buffer[];
 
-  /** `masterKeys` are those that no folder has. */
+  /** `masterKeys` are keys that the operator supplies in addition to those in the folders. */
   static async open(
     given: readonly string[],
     masterKeys: readonly Buffer[],
@@ -51,7 +51,7 @@ export class RescueSession {
     this.#masterKeys = masterKeys;
   }
 
-  /** When the last of the bricks wrote last. */
+  /** The time of the latest write by any of the bricks. */
   get written(): TimeRange {
     const times = this.folders.map(({ written }) => written);
     const fromMs = Math.max(0, ...times.map((time) => time.fromMs));
@@ -85,7 +85,7 @@ export class RescueSession {
     return own.sort((a, b) => b.takenMs - a.takenMs);
   }
 
-  /** `snapshot`: its name or id; null: the volume as it was at the end. */
+  /** `snapshot` is a name or id. Null opens the volume's latest state. */
   async openVolume(record: VolumeRecord, snapshot: string | null): Promise<StoppedVolume> {
     const cipher = await this.#findCipher(record);
     if (snapshot === null) return this.bricks.volume(record, null, cipher);
@@ -123,7 +123,7 @@ export class RescueSession {
   }
 }
 
-/** Refuses a file that exists, and one in a folder that is only to be read. */
+/** Refuses a path that exists, or that lies inside a folder being rescued. */
 export function requireNewFile(path: string, given: readonly string[]): void {
   if (existsSync(path)) {
     throw new CommandError(exitCode.conflict, `--to ${path} exists: choose another name`);
@@ -159,7 +159,7 @@ async function summary(
   return { brick: superblock.brick, folder, written, faults, isStateWhole, refusal: "" };
 }
 
-/** Folders of one cluster, and each brick once. */
+/** Refuses folders of different clusters, and two folders of the same brick. */
 function refuseMixture({ stores, state }: StoppedBricks, folders: readonly FolderSummary[]): void {
   const strange = stores.find(({ superblock }) => superblock.clusterId !== state.clusterId);
   if (strange !== undefined) {

@@ -24,7 +24,7 @@ const whole: VolumeFindings = {
 const unknown = { fromMs: 0, toMs: 0 };
 const incomplete = { code: "incomplete", changes: 0, isOutdated: false, absent: [2] } as const;
 
-test("nothing is missing only if nothing may be old either", () => {
+test("the report says that nothing is missing only if no data can be stale", () => {
   assert.ok(isAllThere(whole));
   assert.match(
     findingsText(whole, unknown),
@@ -44,7 +44,7 @@ test("nothing is missing only if nothing may be old either", () => {
   }
 });
 
-test("a folder without anything of the volume says so", () => {
+test("the report says so if the folders hold nothing of a volume", () => {
   const missing = [{ offsetBytes: 0, lengthBytes: 64 * MiB, loss: "unmapped" }] as const;
   const nowhere: VolumeFindings = { ...whole, dataBytes: 0, missing, freshness: incomplete };
   assert.ok(!isAllThere(nowhere));
@@ -55,7 +55,7 @@ test("a folder without anything of the volume says so", () => {
   assert.match(second!, /^disk1: Every write that was acknowledged/);
 });
 
-test("one brick that is not here is named in the singular", () => {
+test("a single absent brick is named in the singular", () => {
   const volume: VolumeFindings = { ...whole, freshness: { code: "may_be_older", absent: [1] } };
   assert.match(
     findingsText(volume, unknown),
@@ -63,7 +63,7 @@ test("one brick that is not here is named in the singular", () => {
   );
 });
 
-test("a time of files, which may be that of a copy, only says that nothing is newer", () => {
+test("a file's modification time is reported only as an upper bound of the last write", () => {
   const volume: VolumeFindings = { ...whole, freshness: { code: "may_be_older", absent: [1] } };
   const hourMs = 3_600_000;
   const cases = [

@@ -8,26 +8,26 @@ import { timeText } from "../command-line/health-text.ts";
 import type { MissingRange } from "./rescue-walk.ts";
 import type { Freshness } from "./stopped-bricks.ts";
 
-/** What a rescue says to people. */
+/** The reports that `endisk rescue` prints. */
 
-/** Some time between these two of the wall clock, in ms since 1970; 0: not known. */
+/** Bounds on a wall-clock time, in ms since 1970. 0 means unknown. */
 export interface TimeRange {
-  /** By the brick's own records. */
+  /** The lower bound, from the brick's own records. */
   readonly fromMs: number;
-  /** By its files, which may have been copied since. */
+  /** The upper bound, from the modification times of files, which may have been copied since. */
   readonly toMs: number;
 }
 
 export interface FolderSummary {
-  /** 0: not known. */
+  /** The brick's number, or 0 if unknown. */
   readonly brick: number;
   readonly folder: string;
-  /** When the brick wrote last. */
+  /** When the brick last wrote. */
   readonly written: TimeRange;
   readonly faults: readonly StoreFault[];
-  /** It has all that the brick knew of the cluster state. */
+  /** Whether the brick's copy of the cluster state is intact. */
   readonly isStateWhole: boolean;
-  /** Why nothing of its store can be read; "": it can. */
+  /** Why the store cannot be read at all, or "" if it can. */
   readonly refusal: string;
 }
 
@@ -38,7 +38,7 @@ export interface VolumeFindings {
   /** A deleted volume that could still have been restored. */
   readonly isDeleted: boolean;
   readonly isEncrypted: boolean;
-  /** Only the address map still knows it, under the number of its branch. */
+  /** The volume's record is lost. It was found in the address map, by its branch number. */
   readonly isLost: boolean;
   /** The newest first. */
   readonly snapshots: readonly { readonly name: string; readonly id: string; takenMs: number }[];
@@ -122,7 +122,7 @@ function snapshotsText({ name, snapshots }: VolumeFindings): string {
   return [table([`snapshot of ${name}`, "taken"], rows), ...rest].join("\n");
 }
 
-/** Whether nothing is known to be missing, or to be older than what these bricks acknowledged. */
+/** Whether no data is known to be missing, or older than what these bricks acknowledged. */
 export function isAllThere({ missing, freshness }: VolumeFindings): boolean {
   return missing.length === 0 && freshness.code !== "incomplete";
 }
@@ -136,7 +136,7 @@ export function findingsText(volume: VolumeFindings, written: TimeRange): string
   return `${missingText(missing)}\n${fresh}`;
 }
 
-/** Whether no folder has anything of it, not even whether it was ever written. */
+/** Whether the folders hold nothing of the volume, not even its address map. */
 function isUnknown({ sizeBytes, dataBytes, missing }: VolumeFindings): boolean {
   return dataBytes === 0 && bytesOf(missing) >= sizeBytes;
 }
@@ -188,7 +188,7 @@ function rangeText({ fromMs, toMs }: TimeRange): string {
   return from === to ? to : `${from} or later, before ${to}`;
 }
 
-/** How much may be old, in words that fit the loss. */
+/** Describes how much of the data may be stale. */
 function lossText({ changes, isOutdated }: Freshness & { code: "incomplete" }): string {
   if (isOutdated) return "There may be newer data than these, so any part may be old.";
   if (changes === 0) {
@@ -203,7 +203,7 @@ function placesText(freshness: Freshness): string {
   return absent.length === 0 ? "" : ` Try to add ${bricksText(absent)}.`;
 }
 
-/** One sentence for all volumes to which it applies; for the list, which reads no data. */
+/** Describes how recent the volumes are, with one sentence for all that have the same result. */
 export function freshnessTexts(volumes: readonly VolumeFindings[], written: TimeRange): string[] {
   const unknown = volumes.filter(isUnknown);
   const texts = unknown.length === 0 ? [] : [unknownText(unknown)];

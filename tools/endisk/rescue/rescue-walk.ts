@@ -9,7 +9,7 @@ import { grainBytes, sectorBytes } from "../../../brick/sizes.ts";
 /** Grains that are visited at the same time. */
 const inFlightMax = 16;
 
-/** Bytes of a volume that cannot be given back. */
+/** A range of a volume that cannot be recovered. */
 export interface MissingRange {
   readonly offsetBytes: number;
   lengthBytes: number;
@@ -18,9 +18,9 @@ export interface MissingRange {
 
 /** What a walk through a volume has found so far. */
 export interface Findings {
-  /** Data that are there. Parts that were never written, or unmapped, do not count. */
+  /** The bytes found. Ranges that were never written, or were unmapped, do not count. */
   foundBytes: number;
-  /** In order; neighbours with the same loss are one range. */
+  /** Sorted by offset. Adjacent ranges with the same kind of loss are merged. */
   readonly missing: MissingRange[];
 }
 

@@ -23,6 +23,12 @@ import {
 } from "./rescue-text.ts";
 import { type Findings, walkVolume } from "./rescue-walk.ts";
 
+/**
+ * When a cluster can no longer start, its data must still be recoverable. `endisk rescue` reads the
+ * folders of stopped bricks without changing them. It lists their volumes, and copies one to an
+ * image file or serves it read-only over iSCSI.
+ */
+
 export interface RescueSources {
   /** Data directories of stopped bricks, or of `endisk up`. */
   readonly data: readonly string[];
@@ -30,21 +36,21 @@ export interface RescueSources {
   readonly json: boolean;
 }
 
-/** What is wanted, and where it goes: to a new file, or to initiators. */
+/** The volume to rescue, and its destination: a new file or an iSCSI portal. */
 export interface RescueWish {
   /** Name or uuid. */
   readonly volume: string;
-  /** Name or id; null: the volume as it was at the end. */
+  /** A snapshot's name or id, or null for the volume's latest state. */
   readonly snapshot: string | null;
   readonly target: { readonly to: string } | { readonly portal: string };
 }
 
 const progressEveryMs = 5_000;
 
-/** What SIGINT and the like do. What the program has begun is removed when it ends. */
+/** The handler for SIGINT, SIGTERM and SIGHUP. Exit handlers remove temporary and partial files. */
 let onStop = (): void => process.exit(exitCode.failed);
 
-/** `endisk rescue`: gives back one volume; null: shows all. */
+/** Recovers one volume, or lists all volumes if `wish` is null. */
 export async function rescue(
   { data, masterKeyFiles, json }: RescueSources,
   wish: RescueWish | null,
@@ -67,9 +73,9 @@ async function list(session: RescueSession, json: boolean): Promise<void> {
   const { bricks, folders } = session;
   const volumes: VolumeFindings[] = [];
   for (const record of bricks.volumes) {
-    // Keys are not needed to see what is there.
+    // Listing a volume needs no key.
     const volume = bricks.volume(record);
-    volumes.push(findingsOf(session, volume, await look(volume)));
+    volumes.push(findingsOf(session, volume, await scan(volume)));
   }
   const { stateFault } = bricks;
   if (stateFault !== null || !volumes.every(isAllThere)) process.exitCode = exitCode.unhealthy;
@@ -92,7 +98,7 @@ async function copy(
   json: boolean,
 ): Promise<void> {
   const { record } = volume;
-  const { foundBytes: totalBytes } = await look(volume);
+  const { foundBytes: totalBytes } = await scan(volume);
   const findings: Findings = { foundBytes: 0, missing: [] };
   let beforeBytes = 0;
   const timer = setInterval(() => {
@@ -118,10 +124,10 @@ async function copy(
   if (!isAllThere(found)) process.exitCode = exitCode.unhealthy;
 }
 
-/** Offers the volume until the program is asked to stop. */
+/** Serves the volume over iSCSI until the program is stopped. */
 async function serve(session: RescueSession, volume: StoppedVolume, listen: string): Promise<void> {
   const { record } = volume;
-  const found = findingsOf(session, volume, await look(volume));
+  const found = findingsOf(session, volume, await scan(volume));
   if (!isAllThere(found)) process.exitCode = exitCode.unhealthy;
   const served = new ReadOnlyVolume(volume);
   const directory = {
@@ -157,7 +163,7 @@ function completenessOf({ bricks, written }: RescueSession, found: VolumeFinding
 }
 
 /** Looks up which data should be there, without reading them. */
-function look(volume: StoppedVolume): Promise<Findings> {
+function scan(volume: StoppedVolume): Promise<Findings> {
   return walkVolume(volume, async (grain) => volume.look(grain));
 }
 
@@ -176,8 +182,8 @@ function findingsOf(
     return { name, id, takenMs };
   });
   const isLost = bricks.isLost(volume.record);
-  const facts = { name, uuid, sizeBytes, isDeleted, isEncrypted, isLost, snapshots };
-  return { ...facts, dataBytes, missing, freshness };
+  const described = { name, uuid, sizeBytes, isDeleted, isEncrypted, isLost, snapshots };
+  return { ...described, dataBytes, missing, freshness };
 }
 
 function printJson(value: unknown): void {

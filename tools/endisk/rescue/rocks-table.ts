@@ -15,12 +15,12 @@ import { zstdDecompressSync } from "node:zlib";
  * A key ends in 8 bytes: type[1] and sequence[7]. All numbers are little-endian.
  */
 
-/** What a table says of a key. */
+/** One put or delete in a table. */
 export interface TableChange {
   readonly key: Buffer;
-  /** null: the key was removed. */
+  /** Null if the key was deleted. */
   readonly value: Buffer | null;
-  /** The change with the highest number is what counts for a key. */
+  /** For each key, the change with the highest sequence wins. */
   readonly sequence: number;
 }
 
@@ -30,11 +30,11 @@ export interface BlockPlace {
   readonly endBytes: number;
 }
 
-/** What is left of a table. */
+/** The readable parts of a table. */
 export interface SalvagedTable {
-  /** The data blocks that are whole, in order. */
+  /** The intact data blocks, in order. */
   readonly blocks: readonly BlockPlace[];
-  /** Between these keys a block is damaged; `end` null: the table went on, nobody knows how far. */
+  /** The key ranges of damaged blocks. `end` is null if the damage reaches the table's end. */
   readonly gaps: readonly { readonly first: Buffer; readonly end: Buffer | null }[];
 }
 
@@ -43,22 +43,22 @@ export type Hash = (bytes: Buffer) => number;
 
 interface FoundBlock extends BlockPlace {
   /**
-   * By how much the stored checksum differs from the right one, less what the block's place adds.
-   * It is the same in all blocks of a file, by which they know each other.
+   * The stored checksum minus the computed one, with the block's offset factored out. It is the
+   * same for all blocks of a file, which tells real blocks from chance matches.
    */
   readonly context: number;
 }
 
 const trailerBytes = 5;
 const compressions = { none: 0, zstd: 7 } as const;
-/** What the kind of compression adds to a checksum. */
+/** RocksDB multiplies the compression type by this factor, and mixes it into the checksum. */
 const compressionFactor = 0x6b9083d9;
 const zstdMagic = 0xfd2fb528;
 const changeBytes = 8;
 const changeTypes = { removed: 0, put: 1, removedOnce: 7 } as const;
-/** END has no longer keys. */
+/** The longest key that END stores. */
 const keyBytesMax = 128;
-/** How all names of properties begin, and the one that says how long the data are. */
+/** The prefix of all table properties, and the property that holds the size of the data blocks. */
 const propertyStart = "rocksdb.";
 const sizeProperty = Buffer.from("rocksdb.data.size");
 
@@ -74,23 +74,23 @@ export function salvageTable(bytes: Buffer, hash: Hash): SalvagedTable {
     const changes = blocks.slice(-1).flatMap((last) => [...changesIn(contentOf(last))]);
     gaps.push({ first: changes.at(-1)?.key ?? Buffer.alloc(0), end });
   };
-  let behindBytes = 0;
+  let nextBytes = 0;
   let before = Buffer.alloc(0);
   for (const block of whole) {
     // The table's own index and its properties follow the data.
     if (dataBytes !== undefined && block.atBytes >= dataBytes) break;
     const first = changesIn(contentOf(block)).next().value;
     if (first === undefined || first.key.compare(before) <= 0) continue;
-    if (block.atBytes > behindBytes) noteGap(first.key);
+    if (block.atBytes > nextBytes) noteGap(first.key);
     blocks.push(block);
-    behindBytes = block.endBytes + trailerBytes;
+    nextBytes = block.endBytes + trailerBytes;
     before = first.key;
   }
-  if (behindBytes !== dataBytes) noteGap(null);
+  if (nextBytes !== dataBytes) noteGap(null);
   return { blocks, gaps };
 }
 
-/** How long the data of a table are, if this block has its properties. */
+/** The size of the table's data blocks, or null if this is not the properties block. */
 function dataSizeIn(block: Buffer): number | null {
   if (!block.includes(propertyStart)) return null;
   for (const { key, value } of pairsIn(block)) {
@@ -99,7 +99,7 @@ function dataSizeIn(block: Buffer): number | null {
   return null;
 }
 
-/** The blocks that are whole, in order, also those behind the data. */
+/** Finds all intact blocks in order, including the metadata blocks after the data. */
 function blocksIn(bytes: Buffer, hash: Hash): FoundBlock[] {
   const byContext = new Map<number, FoundBlock[]>();
   let most: FoundBlock[] = [];
@@ -107,7 +107,7 @@ function blocksIn(bytes: Buffer, hash: Hash): FoundBlock[] {
     const endBytes = endOfPairs(bytes, at) ?? endOfFrame(bytes, at);
     const block = endBytes === null ? null : blockAt(bytes, at, endBytes, hash);
     const alike = block === null ? [] : (byContext.get(block.context) ?? []);
-    // What looks like a block by chance is the only one with its context.
+    // Bytes that resemble a block by chance share their context with no other block.
     if (block === null || (most.length > 1 && alike !== most)) {
       at += 1;
       continue;
@@ -125,13 +125,13 @@ function blockAt(bytes: Buffer, atBytes: number, endBytes: number, hash: Hash): 
   const sum = hash(bytes.subarray(atBytes, endBytes));
   const computed = sum ^ Math.imul(bytes[endBytes]!, compressionFactor);
   const difference = bytes.readUInt32LE(endBytes + 1) - computed;
-  // No table has 4 GiB.
+  // No table reaches 4 GiB, so the offset's upper half can be ignored.
   return { atBytes, endBytes, context: (difference ^ atBytes) >>> 0 };
 }
 
-/** Where the uncompressed block ends that begins here; null: none does. */
+/** The end of the uncompressed block that starts at `atBytes`, or null if none starts there. */
 function endOfPairs(bytes: Buffer, atBytes: number): number | null {
-  // The first key has all its bytes.
+  // The first key of a block shares no prefix, and is not empty.
   if (bytes[atBytes] !== 0 || bytes[atBytes + 1] === 0) return null;
   const varints = new Varints(bytes, atBytes);
   let keyBytes = 0;
@@ -154,7 +154,7 @@ function endOfPairs(bytes: Buffer, atBytes: number): number | null {
   return null;
 }
 
-/** Where the compressed block ends that begins here; null: none does. RFC 8878 has the format. */
+/** The end of the Zstandard block (RFC 8878) that starts at `atBytes`, or null if there is none. */
 function endOfFrame(bytes: Buffer, atBytes: number): number | null {
   const varints = new Varints(bytes, atBytes);
   varints.next();
@@ -176,7 +176,7 @@ function endOfFrame(bytes: Buffer, atBytes: number): number | null {
   return null;
 }
 
-/** What a data block says, in the order of its keys; of each key the newest comes first. */
+/** The changes in a data block, sorted by key, then newest first. */
 export function* changesIn(block: Buffer): IterableIterator<TableChange> {
   for (const { key, value } of pairsIn(block)) {
     const keyEnd = key.length - changeBytes;
@@ -221,7 +221,7 @@ class Varints {
     this.at = at;
   }
 
-  /** Behind the end of the bytes there are only zeros. */
+  /** Reads the next varint. Bytes beyond the end of the buffer count as zeros. */
   next(): number {
     let value = 0;
     for (let factor = 1; factor <= 2 ** 28; factor *= 128) {

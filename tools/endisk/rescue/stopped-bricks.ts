@@ -29,15 +29,15 @@ import {
 /** The folder of one stopped brick. */
 export interface StoppedBrick {
   readonly files: StoppedFiles;
-  /** What the folder says besides its store; null: it says nothing. */
+  /** The identity from the folder's brick.json, or null if that is missing or damaged. */
   readonly identity: StoreIdentity | null;
 }
 
-/** What a brick's folder has of the cluster state. */
+/** The condition of one brick's copy of the cluster state. */
 export interface KnownState {
-  /** It is all that the brick knew. */
+  /** Whether the brick's Raft log is intact. */
   readonly isWhole: boolean;
-  /** The brick ran at least until this time of the wall clock; 0: not known. */
+  /** The brick ran at least until this wall-clock time. 0 if unknown. */
   readonly lastCommandMs: number;
 }
 
@@ -45,32 +45,32 @@ export interface KnownState {
 export type Freshness =
   /** Everything that was ever acknowledged is in these folders. */
   | { readonly code: "newest" }
-  /** Nothing is known to be missing, but these bricks may have gone on without the others. */
+  /** Nothing is known to be missing, but the absent bricks may have continued without these. */
   | { readonly code: "may_be_older"; readonly absent: readonly BrickNumber[] }
   /** Acknowledged changes may be missing. */
   | {
       readonly code: "incomplete";
-      /** So many are missing for certain. */
+      /** The number of changes that are certainly missing. */
       readonly changes: number;
       /** Other bricks went on without these, so there may be any number of newer changes. */
       readonly isOutdated: boolean;
       readonly absent: readonly BrickNumber[];
     };
 
-/** The stopped bricks whose folders there are, and what they have together. */
+/** The combined contents of the given stopped bricks. */
 export class StoppedBricks {
-  /** In the order of the folders; an error: that store cannot be read at all. */
+  /** One entry for each folder: its store, or the error that makes it unreadable. */
   readonly opened: readonly (StoppedStore | StoreOpenError)[];
   readonly stores: readonly StoppedStore[];
   readonly cluster: StoppedCluster;
   /** For each folder, what it has of the cluster state. */
   readonly known: readonly KnownState[];
-  /** Why the cluster state may be older than the data; null: nothing says that it is. */
+  /** Why the cluster state may be older than the data, or null if nothing suggests that. */
   readonly stateFault: string | null;
-  /** Most voters have told all that they knew of the cluster state, so it is the newest. */
+  /** True if a majority of voters have intact Raft logs here, so the state is the newest. */
   readonly #isStateNewest: boolean;
   readonly #shards = new Map<number, MergedShard | null>();
-  /** Volumes that the cluster state does not know, if it may be too old. */
+  /** Volumes that only the address map knows. They are searched for if the state may be stale. */
   readonly #lost: readonly LostVolume[];
 
   static async open(
@@ -108,7 +108,7 @@ export class StoppedBricks {
     this.#lost = this.stateFault === null ? [] : this.#findLost();
   }
 
-  /** A branch number is never used again, so what has a later one is newer than the state. */
+  /** Branch numbers are never reused, so a branch from `branchNext` on is newer than the state. */
   #findLost(): LostVolume[] {
     const numbers = this.stores.flatMap(({ maps }) => maps.flatMap(({ shards }) => shards));
     const merged = new Map<number, MergedShard>();
@@ -139,7 +139,7 @@ export class StoppedBricks {
   }
 
   #shardsOf(record: VolumeRecord): VolumeShards {
-    const lost = this.#lost.find((one) => one.record === record);
+    const lost = this.#lost.find((volume) => volume.record === record);
     if (lost !== undefined) return lost.shards;
     const { state } = this;
     const { family } = record;
@@ -149,7 +149,7 @@ export class StoppedBricks {
     };
   }
 
-  /** `snapshot`: the volume as it was then. `cipher` is not needed to see what is there. */
+  /** Opens the volume, or one of its snapshots. Without `cipher`, only its map can be examined. */
   volume(
     record: VolumeRecord,
     snapshot: SnapshotVolume | null = null,
@@ -169,12 +169,12 @@ export class StoppedBricks {
     const isComplete = merged.every((shard) => shard?.isComplete === true);
     if (!isComplete || this.stateFault !== null) {
       const changes = merged.reduce((sum, shard) => sum + (shard?.missingOps ?? 0), 0);
-      // An old cluster state does not know in which views the shards went on.
+      // A stale cluster state does not know the shards' later views.
       const isOutdated =
         this.stateFault !== null || merged.some((shard) => shard?.isOutdated !== false);
       return { code: "incomplete", changes, isOutdated, absent };
     }
-    // Whatever changed the shards' views was committed by most voters, so one of these knows of it.
+    // A majority of voters committed every view change, so a majority here has seen them all.
     return this.#isStateNewest ? { code: "newest" } : { code: "may_be_older", absent };
   }
 
@@ -199,7 +199,7 @@ export class StoppedBricks {
   }
 }
 
-/** Stands for the cluster state when no folder has any of it. */
+/** An empty cluster state, for when no folder has a readable one. */
 function lostCluster(opened: StoppedBricks["opened"]): StoppedCluster {
   const store = opened.find((found) => found instanceof StoppedStore);
   const clusterId = store?.superblock.clusterId ?? "";

@@ -9,11 +9,13 @@ import type { SalvagedKv, StoppedFiles } from "../../../brick/rescue/stopped-dis
 import { salvageTables } from "./kv-salvage-io.ts";
 import { copyQuietly, openQuietly } from "./quiet-file-io.ts";
 
-/** Everything happens on the program's own thread, which has nothing else to do. */
+/** RocksDB is called on the main thread, which has nothing else to do. */
 const kvMemory = { ...memoryPartsDefault, kvThreads: 0 } as const;
 const manifestName = /^MANIFEST-\d+$/;
 const journalName = /^(\d+)\.log$/;
-/** A new store's own files have lower numbers. */
+/**
+ * Added to the numbers of salvaged write-ahead logs, so that they follow a new store's own files.
+ */
 const salvagedJournals = 1e6;
 
 /** The files of a stopped brick on this machine. */
@@ -23,7 +25,7 @@ export class RealStoppedFiles implements StoppedFiles {
   readonly #kvs: Kv[] = [];
   #folderCount = 0;
 
-  /** `store`: the brick's store. `work`: a folder that does not exist, for what is written. */
+  /** `store` is the brick's store folder. `work` is a new scratch folder, which gets all writes. */
   constructor(store: string, work: string) {
     this.#store = store;
     this.#work = work;
@@ -49,20 +51,20 @@ export class RealStoppedFiles implements StoppedFiles {
   }
 
   /**
-   * RocksDB never changes a table file, so links to them do. It writes to all the others, and
-   * whatever it makes or removes is in the working folder.
+   * Opens a scratch copy of a RocksDB. Table files are immutable, so they are only linked. The
+   * manifests and write-ahead logs are copied, because RocksDB writes to them.
    */
   async copyKv(folder: string): Promise<Kv> {
     const from = path.resolve(this.#store, folder);
     const to = await this.#newFolder();
     const names = await withDiskErrors(() => fs.readdir(from));
     for (const name of names) {
-      const place = path.join(from, name);
+      const original = path.join(from, name);
       const copy = path.join(to, name);
-      if (name.endsWith(".sst")) await fs.symlink(place, copy);
-      else if (manifestName.test(name) || name.endsWith(".log")) await copyQuietly(place, copy);
+      if (name.endsWith(".sst")) await fs.symlink(original, copy);
+      else if (manifestName.test(name) || name.endsWith(".log")) await copyQuietly(original, copy);
     }
-    // The file `CURRENT` names the newest manifest, and is as easily damaged as any other.
+    // Rebuild `CURRENT`, which names the newest manifest, because the original may be damaged.
     const manifest = names
       .filter((name) => manifestName.test(name))
       .sort(byNumber)
@@ -72,7 +74,7 @@ export class RealStoppedFiles implements StoppedFiles {
     return this.#open(to);
   }
 
-  /** RocksDB itself reads its journals, which have what came after the tables. */
+  /** Salvages the tables, and lets RocksDB replay its write-ahead logs on top of them. */
   async salvageKv(folder: string, wanted: KeyRange): Promise<SalvagedKv> {
     const from = path.resolve(this.#store, folder);
     const to = await this.#newFolder();
@@ -120,7 +122,7 @@ function byNumber(a: string, b: string): number {
   return Number(a.slice(a.indexOf("-") + 1)) - Number(b.slice(b.indexOf("-") + 1));
 }
 
-/** Fewer bytes only at the end of the file. */
+/** Returns fewer bytes than requested only at the end of the file. */
 async function readFully(
   file: fs.FileHandle,
   offsetBytes: number,
@@ -141,7 +143,7 @@ async function withDiskErrors<T>(act: () => Promise<T>): Promise<T> {
   try {
     return await act();
   } catch (error) {
-    // Anything else is a mistake in this program.
+    // An error without a code is a bug in this program, not a disk error.
     if ((error as NodeJS.ErrnoException).code === undefined) throw error;
     throw toDiskError(error as NodeJS.ErrnoException);
   }

@@ -17,7 +17,7 @@ const batchKeys = 20;
 const wanted = { first: Buffer.from([2]), end: Buffer.from([3]) };
 const root = mkdtempSync(path.join(tmpdir(), "endisk-salvage-"));
 const store = path.join(root, "store");
-/** Every value that a key ever had, the newest last; "" is none. */
+/** Every value that each key ever had, the newest last. "" stands for a delete. */
 const history = new Map<number, string[]>();
 
 /** Every key once in order, so that later changes are merged into what RocksDB compresses. */
@@ -28,7 +28,7 @@ const inOrder = Array.from({ length: keyCount / batchKeys }, (_, batch) =>
 before(async () => {
   const prng = new Prng(1);
   const anyKeys = () => Array.from({ length: batchKeys }, () => prng.between(0, keyCount - 1));
-  // What the last life writes at its end is only in the journal.
+  // The last writes before the final close stay in the write-ahead log only.
   for (const batches of [inOrder, Array.from({ length: 1600 }, anyKeys)]) {
     const kv = await openRealKv(path.join(store, "index"), kvMemory);
     for (const [nth, keys] of batches.entries()) {
@@ -58,7 +58,7 @@ function filesIn(folder: string, kind: RegExp): string[] {
   return names.sort().map((name) => path.join(index, name));
 }
 
-/** How many keys do not have their newest value; all of them are in a gap. */
+/** Counts the keys that lack their newest value, and checks that each lies in a reported gap. */
 function countStale({ kv, gaps }: SalvagedKv): number {
   let count = 0;
   for (const [key, values] of history) {
@@ -75,7 +75,7 @@ function countStale({ kv, gaps }: SalvagedKv): number {
   return count;
 }
 
-test("an index without its list of files is salvaged as a whole", async () => {
+test("an index without its manifest is salvaged completely", async () => {
   const tables = filesIn(store, /\.sst$/).map((file) => readFileSync(file));
   const zstdMagic = Buffer.from([0x28, 0xb5, 0x2f, 0xfd]);
   assert.ok(
@@ -92,7 +92,7 @@ test("an index without its list of files is salvaged as a whole", async () => {
   await files.close();
 });
 
-test("a damaged table of the index loses only what was hit", async () => {
+test("a damaged table of the index loses only the keys in the damaged blocks", async () => {
   const prng = new Prng(2);
   for (const [nth, how] of pageDamages.entries()) {
     const copy = path.join(root, `damaged-${nth}`);

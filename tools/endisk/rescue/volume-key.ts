@@ -12,12 +12,12 @@ import type { StoppedFiles } from "../../../brick/rescue/stopped-disk.ts";
 
 export type FoundCipher =
   | { readonly ok: true; readonly cipher: VolumeCipher | null }
-  /** No folder has the volume's key file whole, or each is sealed under a master key not given. */
+  /** No folder has an intact key file for the volume, or none of the master keys opens one. */
   | { readonly ok: false; readonly fault: "no_key_file" | "no_master_key" };
 
 /**
- * What decrypts the volume; null if it is not encrypted. Every brick has the key, sealed under its
- * own master key.
+ * Finds the volume's cipher, which is null if it is not encrypted. Every brick stores the key,
+ * sealed under its own master key.
  */
 export async function findCipher(
   { keyDomain: domain }: VolumeRecord,

@@ -25,7 +25,7 @@ test("XDG_CACHE_HOME selects the cache folder", (t) => {
 });
 
 for (const level of ["", "endisk", "endisk/code"]) {
-  test(`nothing is cached where others may write: .cache/${level}`, (t) => {
+  test(`no code is cached if other users can write to .cache/${level}`, (t) => {
     const { home, folder } = scene(t);
     mkdirSync(folder, { recursive: true, mode: 0o700 });
     for (const mode of [0o720, 0o702]) {

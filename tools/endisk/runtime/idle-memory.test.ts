@@ -20,7 +20,7 @@ test("an idle process collects its garbage, a busy one does not", async (t) => {
   assert.equal(isThere(left), false);
 });
 
-test("a longer idle process returns free memory between blocks in use", async (t) => {
+test("a process that stays idle returns fragmented heap memory to the system", async (t) => {
   await delay(1);
   t.mock.timers.enable({ apis: ["setInterval"] });
   collectWhenIdle();
@@ -30,7 +30,7 @@ test("a longer idle process returns free memory between blocks in use", async (t
     t.mock.timers.tick(lookEveryMs);
   };
   // The first check still sees the work.
-  for (let look = 0; look < idleLooksToTrim; look += 1) await rest();
+  for (let check = 0; check < idleLooksToTrim; check += 1) await rest();
   const beforeBytes = process.memoryUsage.rss();
   await rest();
   const freedBytes = beforeBytes - process.memoryUsage.rss();

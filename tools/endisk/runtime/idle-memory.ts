@@ -23,16 +23,16 @@ export function collectWhenIdle(): void {
   setFlagsFromString("--expose-gc");
   const collect = runInNewContext("gc") as (how: Readonly<Record<string, string>>) => void;
   let before = performance.eventLoopUtilization();
-  let idleLooks = 0;
-  const look = () => {
+  let idleChecks = 0;
+  const check = () => {
     const isIdle = performance.eventLoopUtilization(before).utilization <= idleShareMax;
-    idleLooks = isIdle ? idleLooks + 1 : 0;
-    if (idleLooks === 1) {
+    idleChecks = isIdle ? idleChecks + 1 : 0;
+    if (idleChecks === 1) {
       dropSpareMemory();
       collect({ type: "major", execution: "sync", flavor: "last-resort" });
     }
-    if (idleLooks === idleLooksToTrim) trimHeap();
+    if (idleChecks === idleLooksToTrim) trimHeap();
     before = performance.eventLoopUtilization();
   };
-  setInterval(look, lookEveryMs).unref();
+  setInterval(check, lookEveryMs).unref();
 }

@@ -6,8 +6,8 @@ import type { MachineFacts } from "../../../brick/cluster/machine-record.ts";
 const bootIdPath = "/proc/sys/kernel/random/boot_id";
 
 /**
- * The machine that this process runs on (brick/cluster/machines.ts). A name that the operator has
- * `given` decides alone. So does the host name where there is no boot id.
+ * Identifies this machine (brick/cluster/machines.ts) by the name that the operator has `given`, or
+ * else by the kernel's boot id, or else by the host name.
  */
 export function ownMachine(given: string): MachineFacts {
   const name =

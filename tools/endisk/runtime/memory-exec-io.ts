@@ -14,7 +14,7 @@ export function beginWithin(memoryBytes: number): void {
   replaceProcess(flags, { ...environment, ...env });
 }
 
-/** Runs this program anew, with the same arguments. Nothing is closed in order, as in a crash. */
+/** Re-executes this program with the same arguments. As in a crash, nothing is closed cleanly. */
 export function replaceProcess(flags = process.execArgv, env = process.env): never {
   const { execPath, argv } = process;
   return process.execve!(execPath, [execPath, ...flags, ...argv.slice(1)], env);

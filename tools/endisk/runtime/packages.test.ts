@@ -25,7 +25,7 @@ test("docs/dependencies.md names every dependency with its version", () => {
   const all = Object.entries({ ...dependencies, ...optionalDependencies, ...devDependencies });
   assert.ok(all.length > 0);
   for (const [name, version] of all) {
-    const line = text.split("\n").find((one) => one.includes(`\`${name}\``));
+    const line = text.split("\n").find((row) => row.includes(`\`${name}\``));
     assert.ok(line?.includes(`${version}`), `${name} ${version}`);
   }
 });

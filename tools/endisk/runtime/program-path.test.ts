@@ -51,7 +51,7 @@ test("no document uses npx, which elsewhere runs whatever is published as `endis
   const top = fileURLToPath(new URL("../../..", import.meta.url));
   const documents = readdirSync(join(top, "docs")).filter((name) => name.endsWith(".md"));
   assert.ok(documents.length > 0);
-  for (const name of ["README.md", ...documents.map((one) => `docs/${one}`)]) {
+  for (const name of ["README.md", ...documents.map((file) => `docs/${file}`)]) {
     assert.doesNotMatch(readFileSync(join(top, name), "utf8"), /\bnpx\b/, name);
   }
 });
