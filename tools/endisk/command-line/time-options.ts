@@ -19,7 +19,7 @@ const unitsMs: Readonly<Record<string, number>> = {
 };
 const durationPart = /(\d{1,7}) ?(min|[smhdw]) ?/g;
 
-/** One part or several, as END prints them: "90m", "1 h 30 min". null: not a duration. */
+/** Parses a duration such as "90m" or "1 h 30 min". Returns null if the text is not one. */
 function durationMs(text: string): number | null {
   const parts = [...text.matchAll(durationPart)];
   if (parts.length === 0 || parts.map(([whole]) => whole).join("") !== text) return null;
