@@ -27,16 +27,16 @@ test("a cluster in order has no jobs", () => {
 test("a drain tells its progress, once every primary has counted what there is", () => {
   const draining = moving(healthyInput(), { status: "draining" });
   const [job] = jobsOf(draining);
-  assert.deepEqual([job!.kind, job!.brick, job!.waitsFor], ["drain", 3, ""]);
-  assert.deepEqual(job!.progress, {
+  assert.deepEqual([job!.kind, job!.brick, job!.waitsFor], ["drain", 3, undefined]);
+  assert.partialDeepStrictEqual(job, {
     doneBytes: MiB,
     totalBytes: 4 * MiB,
     bytesPerSecond: 2 ** 16,
-    leftMs: 48_000,
+    leftSeconds: 48,
   });
   for (const counting of [{ uncountedShards: 1 }, { shardsLed: 1 }]) {
     const [unknown] = jobsOf(withStats(draining, 2, counting));
-    assert.equal(unknown!.progress.totalBytes, 0);
+    assert.equal(unknown!.totalBytes, undefined);
   }
 });
 
@@ -49,7 +49,7 @@ test("a backup of several volumes tells which one it is at, and how far", () => 
     backupRuns: { [run.id]: { ...run, begunMs: 1, fault: "it is full", faultSinceMs: 2 } },
   });
   const [waiting] = jobsOf(running);
-  assert.deepEqual([waiting!.progress.totalBytes, waiting!.waitsFor], [0, "it is full"]);
+  assert.deepEqual([waiting!.totalBytes, waiting!.waitsFor], [undefined, "it is full"]);
   const report = (volume: string, doneBytes: number) => ({
     repository: run.repository,
     uuid: volume,
@@ -59,14 +59,14 @@ test("a backup of several volumes tells which one it is at, and how far", () => 
   const backups = [report(uuids[0]!, 4 * MiB), report(uuids[1]!, MiB)];
   const [job] = jobsOf(withStats(running, 2, { backups }));
   assert.match(job!.what, /^backing up volumes a+, disk0 to offsite, number 2 of 2$/);
-  assert.deepEqual([job!.progress.doneBytes, job!.progress.totalBytes], [MiB, 2 * MiB]);
+  assert.deepEqual([job!.doneBytes, job!.totalBytes], [MiB, 2 * MiB]);
 });
 
 test("a repair that nothing can go on with says so", () => {
   const lost = withBrick(healthyInput(), 3, { status: "removed", reachable: false, moving: true });
   const [job] = jobsOf(withStats(lost, 1, { repairStuck: 2 }));
   assert.equal(job!.kind, "repair");
-  assert.match(job!.waitsFor, /^no running brick has the data, or space for it/);
+  assert.match(job!.waitsFor!, /^no running brick has the data, or space for it/);
 });
 
 /** Brick 3 is new: the others have used half of their space. */
@@ -82,12 +82,12 @@ function filling(): HealthInput {
 test("a new brick is filled until it has its share, if it may be", () => {
   const moves = withStats(filling(), 1, { fillBytesPerSecond: MiB });
   const [job] = jobsOf(moves);
-  assert.deepEqual([job!.kind, job!.brick, job!.waitsFor], ["fill", 3, ""]);
+  assert.deepEqual([job!.kind, job!.brick, job!.waitsFor], ["rebalance", 3, undefined]);
   // 5 % of the capacity less than the others.
-  assert.equal(job!.progress.totalBytes, Math.round(0.45 * GiB));
-  assert.equal(job!.progress.doneBytes, 100 * MiB);
-  const waits = (facts: HealthInput) => jobsOf(facts)[0]!.waitsFor;
-  assert.match(waits(filling()), /initiators must be quiet/);
+  assert.equal(job!.totalBytes, Math.round(0.45 * GiB));
+  assert.equal(job!.doneBytes, 100 * MiB);
+  const waits = (facts: HealthInput) => jobsOf(facts)[0]!.waitsFor!;
+  assert.match(waits(filling()), /hosts must be quiet/);
   assert.match(waits(withState(filling(), { rebalance: "off" })), /endisk rebalance idle/);
   assert.match(waits(withStats(filling(), 1, { repairPending: 1 })), /missing copies come first/);
 });
@@ -105,10 +105,13 @@ test("an erased volume waits for bricks that still have its old key", () => {
   const units = { [uuid]: { ...newUnit, sanitize } };
   const facts = noted(withState(well, { units }), "sanitize_begun", "volume disk0", 10_000);
   const [job] = jobsOf(facts);
-  assert.deepEqual([job!.kind, job!.what, job!.waitsFor], ["erase", "erasing volume disk0", ""]);
-  const { doneBytes, totalBytes, leftMs } = job!.progress;
-  assert.deepEqual([doneBytes / totalBytes, leftMs], [1 / 4, 30_000]);
-  assert.match(jobsOf(downFor(facts, 5000))[0]!.waitsFor, /^brick 3 must be up/);
+  assert.deepEqual(
+    [job!.kind, job!.what, job!.waitsFor],
+    ["erase", "erasing volume disk0", undefined],
+  );
+  const { doneBytes, totalBytes, leftSeconds } = job!;
+  assert.deepEqual([doneBytes! / totalBytes!, leftSeconds], [1 / 4, 30]);
+  assert.match(jobsOf(downFor(facts, 5000))[0]!.waitsFor!, /^brick 3 must be up/);
 });
 
 test("a volume that gets more copies is a job with its progress, not a problem", () => {
@@ -120,13 +123,13 @@ test("a volume that gets more copies is a job with its progress, not a problem",
   });
   const [job, ...others] = jobsOf(facts);
   assert.deepEqual(others, []);
-  assert.equal(job!.kind, "protect");
+  assert.equal(job!.kind, "replicate");
   assert.equal(job!.what, "making 3 copies of volume disk0, which had 2");
-  assert.deepEqual(job!.progress, {
+  assert.partialDeepStrictEqual(job, {
     doneBytes: 2 ** 20,
     totalBytes: 4 * 2 ** 20,
     bytesPerSecond: 2 ** 20,
-    leftMs: 3000,
+    leftSeconds: 3,
   });
   assert.ok(!problemsOf(facts).some(({ code }) => code === "copies_missing"));
 });

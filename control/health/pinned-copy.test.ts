@@ -21,13 +21,13 @@ function factsWith(...pins: Partial<BrickStats["pins"][number]>[]) {
 }
 
 test("a pinned brick is complete only if the primary of every shard says so", () => {
-  assert.equal(pinnedCopyOf(well, well.state.volumes.disk0!), null);
+  assert.equal(pinnedCopyOf(well, well.state.volumes.disk0!), undefined);
   const all = factsWith({ doneBytes: 900, counted: shards, complete: shards });
   assert.equal(pinnedCopyOf(all, disk0)!.complete, true);
   assert.deepEqual(jobsOf(all), []);
   const some = factsWith({ doneBytes: 900, counted: shards.slice(1), complete: shards.slice(1) });
-  const { complete, progress } = pinnedCopyOf(some, disk0)!;
-  assert.deepEqual([complete, progress.totalBytes], [false, 0], "it is not known yet");
+  const { complete, totalBytes } = pinnedCopyOf(some, disk0)!;
+  assert.deepEqual([complete, totalBytes], [false, undefined], "it is not known yet");
 });
 
 test("the copying to a pinned brick is a job with progress, and says what it waits for", () => {
@@ -35,9 +35,9 @@ test("the copying to a pinned brick is a job with progress, and says what it wai
   const [job] = jobsOf(facts);
   assert.equal(job!.kind, "pin");
   assert.equal(job!.what, "copying to brick 3 what it lacks of volume disk0");
-  assert.deepEqual([job!.progress.doneBytes, job!.progress.totalBytes], [700, 1000]);
-  assert.equal(job!.progress.leftMs, 6000);
-  assert.equal(job!.waitsFor, "");
+  assert.deepEqual([job!.doneBytes, job!.totalBytes], [700, 1000]);
+  assert.equal(job!.leftSeconds, 6);
+  assert.equal(job!.waitsFor, undefined);
   const cases = [
     [{ full: true }, /^brick 3 is full: make space there, or choose another one/],
     [{ status: "down", reachable: false }, /^brick 3 must be up/],
@@ -45,6 +45,6 @@ test("the copying to a pinned brick is a job with progress, and says what it wai
     [{ status: "failed", reachable: false }, /^brick 3 counts as lost/],
   ] as const;
   for (const [change, text] of cases) {
-    assert.match(pinnedCopyOf(withBrick(facts, 3, change), disk0)!.waitsFor, text);
+    assert.match(pinnedCopyOf(withBrick(facts, 3, change), disk0)!.waitsFor!, text);
   }
 });

@@ -534,7 +534,7 @@ for (const { code, severity = "warning", broken, healed, agoMs, what, doing, adv
     assert.match(problem.what, what);
     assert.match(problem.doing, doing);
     assert.match(problem.advice, advice);
-    if (agoMs !== undefined) assert.equal(problem.sinceMs, wallMs - agoMs);
+    if (agoMs !== undefined) assert.equal(problem.since, new Date(wallMs - agoMs).toISOString());
     const well = healed === undefined ? healthyInput() : healed(facts);
     assert.deepEqual(
       problemsOf(well).filter((one) => one.code === code),
@@ -573,7 +573,7 @@ test("the start of a problem is given in wall time, even if the cluster was off 
   const stamp = { clusterMs: clusterMs - 5000, wallMs: wallMs - 24 * hourMs };
   const events = withEvents(emptyEventLog, [draft], stamp);
   const down = problemsOf({ ...facts, events }).find(({ code }) => code === "brick_down")!;
-  assert.equal(down.sinceMs, wallMs - 24 * hourMs);
+  assert.equal(down.since, new Date(wallMs - 24 * hourMs).toISOString());
   assert.match(
     healthText([down], wallMs),
     /^health {2}1 problem\n\n {2}warning: brick 3 is down, since 2026-\S+ \S+Z \(for 1 d\)\n {4}so: /,

@@ -34,6 +34,6 @@ test("a stored cluster state of version 1 is decoded, and is encoded to the same
   for (const volume of Object.values(volumes)) assert.equal(volume.pin, 2);
   assert.equal(accounts.users.score?.role, "admin");
   assert.equal(repositories.archive?.address, "servers:friends");
-  assert.equal(typeof Object.values(journals)[0]?.recoveryPoints, "string");
+  assert.equal(typeof Object.values(journals)[0]?.lines[0]?.recoveryPoints, "string");
   assert.equal(Object.keys(backupRuns).length, 1);
 });

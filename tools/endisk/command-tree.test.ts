@@ -10,7 +10,7 @@ const local: ReadonlySet<string> = new Set([
   "init",
   "brick",
   "rescue",
-  "backup server open",
+  "backup-server open",
   "completion",
   "complete",
 ]);
@@ -26,7 +26,7 @@ function namesUnder(command: Command, before = ""): string[] {
 
 test("the HTTP API can do whatever the command line can", () => {
   const names = namesUnder(endiskCommands());
-  const done = new Set(routes.flatMap(({ commands }) => commands));
+  const done = new Set(Object.values(routes).flatMap(({ commands = [] }) => commands));
   assert.deepEqual(
     names.filter((name) => !done.has(name) && !local.has(name)),
     [],

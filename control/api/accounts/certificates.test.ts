@@ -1,16 +1,15 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { RouteContext } from "../admin/route.ts";
+import type { Admin } from "../admin/admin.ts";
 import { makeCertificate } from "./certificates.ts";
 
 test("a certificate is made for bricks that have only loopback addresses", async () => {
-  const context = {
-    caller: { by: "ada" },
+  const admin = {
+    state: { bricks: { 1: { status: "up", apiAddress: "127.0.0.1:3280" } } },
     wallMs: () => Date.UTC(2027, 0),
-    random: (bytes: number) => Buffer.alloc(bytes, 1),
-    clusterSecret: Buffer.alloc(32, 7),
-    accounts: { submit: async () => ({ ok: true, value: null }) },
+    deps: { random: (bytes: number) => Buffer.alloc(bytes, 1), clusterSecret: Buffer.alloc(32, 7) },
+    change: async () => ({}),
   };
-  const reply = await makeCertificate(context as unknown as RouteContext, []);
-  assert.deepEqual(reply.ok && reply.value.names, ["localhost"]);
+  const { names } = await makeCertificate(admin as unknown as Admin, []);
+  assert.deepEqual(names, ["localhost"]);
 });

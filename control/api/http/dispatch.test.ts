@@ -1,7 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { z } from "zod";
-import { type RouteContext, route } from "../admin/route.ts";
+import type { Admin } from "../admin/admin.ts";
+import { route } from "../admin/route.ts";
 import { carryOut, findRoute, type HttpAnswer } from "./dispatch.ts";
 
 /** Routes that answer with what they were given. */
@@ -11,29 +12,25 @@ const echo = {
   commands: [],
   reply: z.object({ got: z.any() }),
 } as const;
-const routes = [
-  route({
+const routes = {
+  "GET /v1/things": route({
     ...echo,
-    method: "GET",
-    path: "/v1/things",
-    input: z.object({ limit: z.coerce.number().int().default(5) }),
-    act: async (_context, got) => ({ ok: true, value: { got } }),
+    input: z.object({ limit: z.int().default(5), all: z.boolean().optional() }),
+    act: async (_admin, got) => ({ got }),
   }),
-  route({
+  "POST /v1/things/{name}/paint": route({
     ...echo,
-    method: "POST",
-    path: "/v1/things/{name}/paint",
     input: z.object({ name: z.string().max(20), colour: z.string(), secret: z.int().optional() }),
-    act: async (_context, got) => ({ ok: true, value: { got } }),
+    act: async (_admin, got) => ({ got }),
   }),
-];
+};
 
 async function ask(method: string, url: string, body = ""): Promise<HttpAnswer> {
   const [path, query] = url.split("?");
   const found = findRoute(routes, { method, path: path! });
   if ("status" in found) return found;
   const request = { method, path: path!, query: new URLSearchParams(query), body };
-  return carryOut(found, { ...request, body: Buffer.from(body) }, {} as RouteContext);
+  return carryOut(found, { ...request, body: Buffer.from(body) }, {} as Admin);
 }
 
 const fault = async (method: string, url: string, body?: string) => {
@@ -45,6 +42,10 @@ const fault = async (method: string, url: string, body?: string) => {
 test("fields come from the path, the query of a GET and the body of a POST", async () => {
   assert.deepEqual((await ask("GET", "/v1/things")).body, { got: { limit: 5 } });
   assert.deepEqual((await ask("GET", "/v1/things?limit=7")).body, { got: { limit: 7 } });
+  assert.deepEqual((await ask("GET", "/v1/things?all=true")).body, {
+    got: { limit: 5, all: true },
+  });
+  assert.match(await fault("GET", "/v1/things?limit=7x"), /^400 invalid: limit is "7x"/);
   const painted = await ask("POST", "/v1/things/a%2Fb/paint", '{"colour": "red"}');
   assert.deepEqual(painted.body, { got: { name: "a/b", colour: "red" } });
 });

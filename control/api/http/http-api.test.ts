@@ -4,9 +4,8 @@ import type { AddressInfo } from "node:net";
 import { test } from "node:test";
 import { type Accounts, noAccounts, sessionIdleMsMax } from "../../../brick/cluster/accounts.ts";
 import { hashPassword, secretHash } from "../accounts/secrets.ts";
-import type { AccountCommand, ClusterWatch } from "../admin/route.ts";
-import type { AdminBackend } from "../backend.ts";
 import { requestBytesMax } from "../call-limits.ts";
+import { StubNode } from "../testing/stub-node.ts";
 import { httpApi } from "./http-api-io.ts";
 
 const password = "correct horse";
@@ -16,37 +15,16 @@ async function withApi(
   accounts: Accounts,
   run: (api: {
     ask(path: string, init?: RequestInit): Promise<Response>;
-    commands: AccountCommand[];
-    clock: { ms: number };
+    stub: StubNode;
   }) => Promise<void>,
-  backend: object = {},
+  stub = new StubNode(),
 ): Promise<void> {
-  const commands: AccountCommand[] = [];
-  const clock = { ms: 1_790_000_000_000 };
-  let now = accounts;
+  stub.cluster.state = { ...stub.cluster.state, accounts };
   const serve = httpApi({
-    backendFor: () => backend as AdminBackend,
-    watch: {} as ClusterWatch,
-    accounts: {
-      now: () => now,
-      certificate: () => null,
-      submit: async (command) => {
-        commands.push(command);
-        if (command.type === "addSession") {
-          const session = { user: command.user, usedMs: command.nowMs };
-          now = { ...now, sessions: { ...now.sessions, [command.hash]: session } };
-        }
-        return { ok: true, value: null };
-      },
-    },
-    brick: 1,
-    build: "test",
-    clusterId: "0123456789abcdef".repeat(2),
+    node: stub.node,
     clusterSecret: Buffer.alloc(32),
     random: (bytes) => Buffer.alloc(bytes, 9),
-    wallMs: () => clock.ms,
     isOurName: () => false,
-    log: () => {},
   });
   const server = createServer(serve);
   await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
@@ -54,8 +32,7 @@ async function withApi(
   try {
     await run({
       ask: (path, init) => fetch(`http://127.0.0.1:${port}${path}`, init),
-      commands,
-      clock,
+      stub,
     });
   } finally {
     server.closeAllConnections();
@@ -75,13 +52,16 @@ const users = {
 } as const;
 
 test("the cookie is for this site and its server alone, and wrong passwords slow down", async () => {
-  await withApi({ ...noAccounts, users }, async ({ ask, commands }) => {
+  await withApi({ ...noAccounts, users }, async ({ ask, stub }) => {
     const signIn = (given: string) => ask("/v1/session", post({ name: "ada", password: given }));
     const right = await signIn(password);
     assert.deepEqual(await right.json(), { user: "ada", role: "viewer" });
     const cookie = right.headers.get("set-cookie")!;
     assert.match(cookie, /^endisk-01234567=[\w-]{43}; Path=\/; HttpOnly; SameSite=Strict$/);
-    assert.ok(!JSON.stringify(commands).includes(cookie.slice(16, 59)), "only its hash is kept");
+    assert.ok(
+      !JSON.stringify(stub.submitted).includes(cookie.slice(16, 59)),
+      "only its hash is kept",
+    );
     const statuses: number[] = [];
     for (let at = 0; at < 6; at += 1) statuses.push((await signIn("wrong horse")).status);
     assert.deepEqual(statuses, [401, 401, 401, 401, 401, 429]);
@@ -92,17 +72,21 @@ test("the cookie is for this site and its server alone, and wrong passwords slow
 test("the use of a session is noted now and then, not for each request", async () => {
   const usedMs = 1_790_000_000_000;
   const sessions = { [secretHash("secret")]: { user: "ada", usedMs } };
-  await withApi({ ...noAccounts, users, sessions }, async ({ ask, commands, clock }) => {
+  await withApi({ ...noAccounts, users, sessions }, async ({ ask, stub }) => {
     const look = async () =>
       (await ask("/v1/session", { headers: { cookie: "endisk-01234567=secret" } })).status;
     for (let at = 0; at < 5; at += 1) assert.equal(await look(), 200);
-    assert.deepEqual(commands, []);
-    clock.ms += sessionIdleMsMax / 2;
+    assert.deepEqual(
+      stub.submitted.map(({ command }) => command),
+      [],
+    );
+    stub.wallMs += sessionIdleMsMax / 2;
     assert.equal(await look(), 200);
-    assert.deepEqual(commands, [
-      { type: "noteSession", hash: secretHash("secret"), nowMs: clock.ms },
-    ]);
-    clock.ms = usedMs + sessionIdleMsMax + 1;
+    assert.deepEqual(
+      stub.submitted.map(({ command }) => command),
+      [{ type: "noteSession", hash: secretHash("secret"), nowMs: stub.wallMs }],
+    );
+    stub.wallMs = stub.wallMs + sessionIdleMsMax + 1;
     assert.equal(await look(), 401);
   });
 });
@@ -115,9 +99,11 @@ test("a body that is too large is refused, and the refusal arrives", async () =>
   });
 });
 
-test("data of a snapshot come as they are, and not to callers who may only look", async () => {
+test("data of a snapshot come as they are, and not to viewers", async () => {
   const data = Buffer.from([...new Array(3000).keys()]);
-  const read = async () => ({ ok: true, value: data });
+  const reader = { sizeBytes: 2 ** 20, read: async () => [data], confirm: async () => true };
+  const snapshots = [{ id: "1", name: "monday", volumes: { a: {} } }] as never;
+  const stub = new StubNode({ snapshots }, { volumes: { openSnapshot: () => reader } });
   const roles = ["viewer", "admin"] as const;
   const tokens = Object.fromEntries(
     roles.map((role) => [secretHash(role), { name: role, role, madeMs: 1, endsMs: 2e12 }]),
@@ -133,7 +119,7 @@ test("data of a snapshot come as they are, and not to callers who may only look"
       assert.equal(reply.headers.get("content-type"), "application/octet-stream");
       assert.deepEqual(Buffer.from(await reply.arrayBuffer()), data);
     },
-    { snapshots: { read } },
+    stub,
   );
 });
 

@@ -3,10 +3,15 @@ import { test } from "node:test";
 import fc from "fast-check";
 import type { z } from "zod";
 import { parseAddress } from "../../../brick/rpc/address.ts";
-import { checkVolume } from "../../../control/api/api.ts";
 import { type Command, decodeEnvelope, encodeEnvelope } from "../../../control/state/commands.ts";
 import { exampleCommands } from "../../../control/state/testing/any-command.ts";
-import { chapUser, failureDomain, volumeName } from "../../../control/state/values.ts";
+import {
+  chapUser,
+  failureDomain,
+  volumeName,
+  wrongCopies,
+  wrongVolumeSize,
+} from "../../../control/state/values.ts";
 import {
   addressSchema,
   capacitySchema,
@@ -69,17 +74,15 @@ test("the cluster accepts every address that the command line accepts", () => {
 
 test("the cluster accepts every volume name, size and copy count that the CLI accepts", () => {
   const createVolume = exampleOf("createVolume");
-  const { sizeBytes, copies } = createVolume;
   check(textOf("a", "0", "-", ".", "A", "_", "x".repeat(30)), volumeName, (name) => {
-    assert.equal(checkVolume(name, sizeBytes, copies), null);
     assertTaken({ ...createVolume, name });
   });
   check(textOf("1", "0", "5", ".", "M", "G", "T", "iB", "B", " "), volumeSizeSchema, (bytes) => {
-    assert.equal(checkVolume("disk0", bytes, copies), null);
+    assert.equal(wrongVolumeSize(bytes), null);
     assertTaken({ ...createVolume, sizeBytes: bytes });
   });
   check(textOf("1", "2", "4", "5", "0"), copiesSchema, (count) => {
-    assert.equal(checkVolume("disk0", sizeBytes, count), null);
+    assert.equal(wrongCopies(count), null);
   });
 });
 

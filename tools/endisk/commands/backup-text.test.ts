@@ -1,29 +1,33 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { BackupStatusSummary } from "../../../control/api/backup-api.ts";
+import type { BackupStatus } from "../../../control/api/resources/backup-resources.ts";
+import { timeOf } from "../../../control/api/resources/fields.ts";
 import { backupStatusText, backupsText } from "./backup-text.ts";
 
 const wallMs = Date.UTC(2026, 11, 24, 12);
 const hour = 3_600_000;
 const gib = 1024 ** 3;
 
-const backupStatus: BackupStatusSummary = {
+const backupStatus: BackupStatus = {
   volume: "disk0",
   repository: "offsite",
-  lastGoodMs: wallMs - 52 * 60_000,
+  lastGoodAt: timeOf(wallMs - 52 * 60_000),
   digest: "60".repeat(32),
-  progress: null,
-  fault: "",
-  faultSinceMs: 0,
 };
 
 test("the status says how old each backup is, how far a run is, and what is wrong", () => {
-  const progress = { doneBytes: gib, totalBytes: 4 * gib, bytesPerSecond: gib, leftMs: 3000 };
+  const run = { doneBytes: gib, totalBytes: 4 * gib, bytesPerSecond: gib };
   const fault = "access denied; check the credentials";
   const text = backupStatusText(
     [
-      { ...backupStatus, progress },
-      { ...backupStatus, volume: "mail", lastGoodMs: 0, fault, faultSinceMs: wallMs - 2 * hour },
+      { ...backupStatus, run },
+      {
+        ...backupStatus,
+        volume: "mail",
+        lastGoodAt: undefined,
+        fault,
+        faultSince: timeOf(wallMs - 2 * hour),
+      },
       { ...backupStatus, volume: "web" },
     ],
     wallMs,
@@ -41,9 +45,8 @@ test("digests are as short as they can be without naming two backups", () => {
     repository: "offsite",
     volume: "disk0",
     sizeBytes: gib,
-    takenMs: wallMs,
+    takenAt: timeOf(wallMs),
     clusterId: "",
-    lockedUntilMs: 0,
   };
   const digests = [`${"a".repeat(10)}b`, `${"a".repeat(10)}c`, "d"].map((one) =>
     one.padEnd(64, "0"),

@@ -4,7 +4,7 @@ import type { Brick } from "../../../control/api/resources/cluster-resources.ts"
 import { levelText, reclaimableLine } from "./status.ts";
 import { deletionText } from "./volume.ts";
 
-const brick = (number: number, levelNewest: number) => ({ number, levelNewest }) as Brick;
+const brick = (number: number, level: number) => ({ number, level: level || undefined }) as Brick;
 
 test("the status names the bricks that keep the feature level from rising", () => {
   const text = (level: number, ...newest: number[]) =>
@@ -26,6 +26,6 @@ test("garbage is said to count as free only if that much is free", () => {
 });
 
 test("a deletion that a full cluster made final says why", () => {
-  assert.equal(deletionText("db", null, true), "volume db is destroyed");
-  assert.match(deletionText("db", null, false), /nearly full; it cannot be restored$/);
+  assert.equal(deletionText("db", undefined, true), "volume db is destroyed");
+  assert.match(deletionText("db", undefined, false), /nearly full; it cannot be restored$/);
 });

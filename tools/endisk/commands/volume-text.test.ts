@@ -1,23 +1,25 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { volumeSummary } from "../../../control/api/admin/cluster-status.ts";
+import { volumeViews } from "../../../control/api/admin/views.ts";
 import { healthyInput } from "../../../control/health/testing/well-facts.ts";
+import type { BrickNode } from "../../../control/node/brick-node.ts";
 import { volumesText } from "./status.ts";
-import { singleCopyText } from "./volume.ts";
+import { protectionText } from "./volume.ts";
 import { pinsEndedText } from "./volume-pin.ts";
 
 const { state, stats } = healthyInput();
 const disk0 = state.volumes.disk0!;
-const mapped = new Map<number, number>();
+const node = { control: { state: () => state } } as BrickNode;
+const activity = { traffic: new Map(), connected: new Map() };
 
-function summary(change: { pin?: number; copies?: number }) {
-  return volumeSummary(state, { ...disk0, ...change }, { stats, mapped });
+function summary(change: { pin?: number; copies?: number }, reports = stats) {
+  return volumeViews({ node, stats: reports, activity }, [{ ...disk0, ...change }])[0]!;
 }
 
 test("the list of volumes names their pinned bricks if there are any", () => {
   assert.doesNotMatch(volumesText([summary({})]), /pinned/);
   const [heads, withPin, without] = volumesText([summary({ pin: 3 }), summary({})]).split("\n");
-  assert.match(heads!, / copies +pinned brick +encrypted/);
+  assert.match(heads!, / copies +pinned +encrypted/);
   assert.match(withPin!, / 2 +brick 3, incomplete +no/);
   assert.match(without!, / 2 +- +no/);
 });
@@ -27,16 +29,14 @@ test("how much a volume has is not told before it is counted", () => {
   assert.match(known!, /^disk0 +\S+ +0B /);
   for (const change of [{ mappedGuesses: [disk0.branch] }, { mappedShards: 0 }]) {
     const early = new Map([...stats].map(([number, one]) => [number, { ...one, ...change }]));
-    const [, unknown] = volumesText([volumeSummary(state, disk0, { stats: early, mapped })]).split(
-      "\n",
-    );
+    const [, unknown] = volumesText([summary({}, early)]).split("\n");
     assert.match(unknown!, /^disk0 +\S+ +unknown +unknown /);
   }
 });
 
 test("a volume with a single copy comes with a warning", () => {
-  assert.equal(singleCopyText(summary({ copies: 2 })), "");
-  assert.match(singleCopyText(summary({ copies: 1 })), /disk0 has one copy.*loses data for good/);
+  assert.doesNotMatch(protectionText(summary({ copies: 2 })), /one copy/);
+  assert.match(protectionText(summary({ copies: 1 })), /disk0 has one copy.*loses data for good/);
 });
 
 test("who removes a brick learns which volumes had their pinned brick there", () => {
@@ -45,6 +45,6 @@ test("who removes a brick learns which volumes had their pinned brick there", ()
   assert.equal(pinsEndedText(volumes, 3).trim().split("\n").length, 1);
   assert.match(
     pinsEndedText(volumes, 3),
-    /volume disk0 had its pinned brick there, and has none now/,
+    /volume disk0 had its pinned copy there, and has none now/,
   );
 });

@@ -1,20 +1,12 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { BackupStatusSummary } from "../../../control/api/backup-api.ts";
+import type { BackupStatus } from "../../../control/api/resources/backup-resources.ts";
+import { knownTime } from "../../../control/api/resources/fields.ts";
 import { runOf } from "./wait-for-backup.ts";
 
-const progress = { doneBytes: 1, totalBytes: 2, bytesPerSecond: 1, leftMs: 1000 };
-
-function backupStatus(volume: string, lastGoodMs: number, isRunning = false): BackupStatusSummary {
-  return {
-    volume,
-    repository: "offsite",
-    lastGoodMs,
-    digest: lastGoodMs === 0 ? "" : "60".repeat(32),
-    progress: isRunning ? progress : null,
-    fault: "",
-    faultSinceMs: 0,
-  };
+function backupStatus(volume: string, lastGoodMs: number, isRunning = false): BackupStatus {
+  const run = isRunning ? { doneBytes: 1, totalBytes: 2 } : undefined;
+  return { volume, repository: "offsite", lastGoodAt: knownTime(lastGoodMs), run };
 }
 
 test("a run is over when nothing goes on, and has made what is newer than before", () => {

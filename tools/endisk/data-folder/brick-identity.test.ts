@@ -11,8 +11,7 @@ import {
   secretFileName,
   writeSecret,
 } from "../../../control/api/api-secret-io.ts";
-import { startApiServer } from "../../../control/api/api-server-io.ts";
-import type { AdminBackend } from "../../../control/api/backend.ts";
+import { type Joining, startApiServer } from "../../../control/api/api-server-io.ts";
 import { joinTokenText, tokenHash } from "../../../control/api/join-token.ts";
 import { freePort } from "../../harness/free-port-io.ts";
 import { BrickStartError } from "../command-line/brick-options.ts";
@@ -77,7 +76,7 @@ test("a damaged or truncated identity is refused, unless its content is intact",
   });
 });
 
-type Join = AdminBackend["join"];
+type Join = Joining["join"];
 
 const secret = Buffer.alloc(32, 0x5a);
 
@@ -98,14 +97,14 @@ async function joining(
   const asked: string[] = [];
   const folder = mkdtempSync(join(tmpdir(), "end-identity-"));
   const [tokenId, tokenSecret] = [Buffer.alloc(8, 1), Buffer.alloc(32, 2)];
-  const backend: Pick<AdminBackend, "join" | "tokenHash"> = {
+  const joining: Joining = {
     tokenHash: async () => ({ ok: true, value: tokenHash(tokenSecret) }),
     join: async (_, { uuid }) => answer(asked.push(uuid)),
   };
   const server = await startApiServer({
     host: "127.0.0.1",
     port: 0,
-    backendFor: () => backend as AdminBackend,
+    joining,
     secret,
     metrics: async () => "",
     health: () => ({ ready: true, facts: {} }),

@@ -1,8 +1,19 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { GiB } from "../../../brick/sizes.ts";
+import { apiOver } from "../../../control/api/client/api-call.ts";
 import type { Volume } from "../../../control/api/resources/cluster-resources.ts";
 import { patiently, provideVolumes } from "./wanted-volumes-io.ts";
+
+/** A cluster with these volumes. `onChange` gets the route and body of each POST. */
+function apiWith(volumes: readonly Volume[], onChange: (request: string) => void = () => {}) {
+  return apiOver(async ({ method, route, body }) => {
+    if (method === "POST") onChange(`${route} ${body}`);
+    const value =
+      route === "GET /v1/volumes" ? { items: volumes } : { volumes, deletedVolumes: [] };
+    return { ok: true, value };
+  });
+}
 
 async function linesOf(
   there: Partial<Volume>,
@@ -10,13 +21,7 @@ async function linesOf(
 ): Promise<string[]> {
   const lines: string[] = [];
   const volume = { name: "disk0", encrypted: false, ...there } as Volume;
-  const answer = async () => ({ ok: true as const, value: volume });
-  const client = {
-    volumeList: async () => ({ ok: true as const, value: { volumes: [volume], deleted: [] } }),
-    volumeCreate: answer,
-    volumeShow: answer,
-    volumeResize: answer,
-  };
+  const client = apiWith([volume]);
   const { isDefault = false, encrypt = false, sizeBytes } = wanted;
   await provideVolumes(client, {
     volumes: [{ name: "disk0", sizeBytes }],
@@ -55,22 +60,12 @@ test("an existing default volume may have any size", async () => {
 
 test("the default volume is created only in a new cluster without volumes", async () => {
   for (const [isNewCluster, volumes, expected] of [
-    [true, [], ["disk0"]],
+    [true, [], [`POST /v1/volumes {"name":"disk0","sizeBytes":${GiB},"copies":2,"encrypt":false}`]],
     [false, [], []],
     [true, [{ name: "db" } as Volume], []],
   ] as const) {
     const created: string[] = [];
-    const there = { ok: true as const, value: { volumes: [...volumes], deleted: [] } };
-    const unexpected = () => assert.fail("only a missing volume is wanted");
-    const client = {
-      volumeList: async () => there,
-      volumeCreate: async (name: string) => {
-        created.push(name);
-        return { ok: true as const, value: { name } as Volume };
-      },
-      volumeShow: unexpected,
-      volumeResize: unexpected,
-    };
+    const client = apiWith(volumes, (request) => created.push(request));
     await provideVolumes(client, {
       volumes: [{ name: "disk0", sizeBytes: GiB }],
       isDefault: true,

@@ -1,0 +1,43 @@
+import type { ClusterState } from "../../../brick/cluster/cluster-state.ts";
+import type { BrickNode } from "../../node/brick-node.ts";
+import type { Command } from "../../state/commands.ts";
+import { emptyEventLog } from "../../state/events.ts";
+import { TestCluster } from "../../state/testing/test-cluster.ts";
+
+/** A brick for tests of HTTP. Commands change a real cluster state, but no other brick answers. */
+export class StubNode {
+  readonly cluster = new TestCluster(3);
+  readonly submitted: { command: Command; by: string | undefined }[] = [];
+  wallMs = 1_790_000_000_000;
+  hasQuorum = true;
+  /** Runs before each command is applied. */
+  beforeSubmit = async () => {};
+  readonly node: BrickNode;
+
+  constructor(change: Partial<ClusterState> = {}, parts: object = {}) {
+    const { cluster } = this;
+    cluster.state = { ...cluster.state, ...change };
+    const control = {
+      state: () => cluster.state,
+      loggedState: () => cluster.state,
+      events: () => emptyEventLog,
+      leader: () => 1,
+      peers: () => new Map(),
+      members: () => ({ voters: [1] }),
+      leaseValid: () => this.hasQuorum,
+      refresh: async () => this.hasQuorum,
+      submit: async (command: Command, by?: string) => {
+        await this.beforeSubmit();
+        this.submitted.push({ command, by });
+        return cluster.run(command);
+      },
+    };
+    const calls = {
+      request: async () => null,
+      call: (...values: unknown[]) => (values.at(-1) as (reply: object) => void)({ ok: false }),
+    };
+    const host = { clock: { nowMs: () => 0, wallMs: () => this.wallMs }, log: () => {} };
+    const store = { superblock: { clusterId: "0123456789abcdef".repeat(2) } };
+    this.node = { number: 1, control, calls, host, store, ...parts } as unknown as BrickNode;
+  }
+}
