@@ -84,7 +84,7 @@ export const moduleMutants: readonly Mutant[] = [
     {
       name: "an outdated place of a moved chunk stays valid",
       file: "brick/store/index/chunk-index.ts",
-      text: "      else this.#places.put(keyName(key), entry);\n",
+      text: "      else this.#cache.put(keyName(key), entry);\n",
       instead: "",
       scenario: "a stale cached location is not returned after a checkpoint",
     },
