@@ -113,7 +113,7 @@ describe("a repository in 16 backup servers", () => {
     for (const { bytes } of damaged) bytes.fill(7, 64);
     await servers.store.tend();
     await expectRanges();
-    // Of the 8 servers that stay up, 7 hold rebuilt fragments.
+    // Seven of the 8 servers that stay up hold rebuilt fragments.
     await servers.setAway(servers.servers.slice(8));
     assert.ok((await servers.time.until(servers.store.get("a")))?.bytes.equals(object));
   });

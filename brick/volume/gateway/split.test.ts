@@ -107,7 +107,7 @@ test("pieces whose chunks are stored first are grouped, others stay alone", () =
     shape(groupStored(splitWrite(offsetBytes, [bytes]), grainBytes / 2));
   assert.deepEqual(cut(0, data(16)), [[0, 16, 16 * grainBytes]]);
   assert.deepEqual(cut(5 * grainBytes, data(1)), [[5, 1, grainBytes]]);
-  // Of the two partial grains, the long one is grouped and the short one is sent inline.
+  // The long partial grain is grouped, and the short one is sent inline.
   const most = grainBytes - 4096;
   assert.deepEqual(cut(4096, data(2)), [
     [0, 2, most + grainBytes],
