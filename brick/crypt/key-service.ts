@@ -7,7 +7,7 @@ import {
   type VolumeRecord,
 } from "../cluster/cluster-state.ts";
 import { areTogether } from "../cluster/failure-domain.ts";
-import { DiskError, type Host } from "../host/host.ts";
+import { isNoSpace, type Host } from "../host/host.ts";
 import { pauseFor } from "../host/pause.ts";
 import type { Calls } from "../rpc/calls.ts";
 import { messageType } from "../rpc/message-types.ts";
@@ -318,7 +318,7 @@ export class KeyService implements CipherSource {
       try {
         return await action();
       } catch (error) {
-        if (error instanceof DiskError && error.code === "ENOSPC") return false;
+        if (isNoSpace(error)) return false;
         return this.#deps.host.crash(error);
       }
     };

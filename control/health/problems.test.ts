@@ -77,7 +77,7 @@ const backedUpAgo = (well: HealthInput, agoMs: number): HealthInput => {
 };
 const stuckRun = (well: HealthInput, fault: string, brick = 0): HealthInput => {
   const times = { takenMs: wallMs - 2 * hourMs, lockedUntilMs: 0 };
-  const snapshot = { id: uuid(64), name: "backup-1", scheduled: false, ...times, volumes: {} };
+  const snapshot = { id: uuid(64), name: "archive-1", scheduled: false, ...times, volumes: {} };
   const run = { id: uuid(63), repository: offsite.id, snapshot: uuid(64), uuids: [uuid(50)] };
   const since = { begunMs: wallMs - 2 * hourMs, faultSinceMs: fault === "" ? 0 : wallMs - hourMs };
   return withState(well, {

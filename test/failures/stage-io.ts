@@ -162,10 +162,10 @@ export class Stage {
   }
 
   /** Calls `end` to end the fault, and waits until the bricks serve again. */
-  async rejoin(bricks: readonly number[], end: () => void): Promise<void> {
+  async rejoin(bricks: readonly number[], end: () => unknown): Promise<void> {
     this.#awayPauseMs = Math.max(this.#awayPauseMs ?? 0, this.#load.takePauseMs());
     this.#startedMs = performance.now();
-    end();
+    await end();
     for (const number of bricks) await this.cluster.waitHealthy(number, hangMsMax);
     this.#rejoinMs = performance.now() - this.#startedMs;
   }

@@ -172,7 +172,7 @@ function checkSense(data: Buffer): void {
   demand(code === 0x70 || code === 0x72, `sense response code ${code.toString(16)}`);
   demand(sense[7] === sense.length - 8, "additional sense length is not what follows");
   const key = code === 0x70 ? sense[2]! & 0x0f : sense[1]! & 0x0f;
-  demand(key !== 0 || code === 0x72 || sense[12] !== undefined, "sense without a key");
+  demand(key !== 0 || sense[code === 0x70 ? 12 : 2] !== 0, "sense with neither a key nor a code");
 }
 
 /** Returns the check for a response's task, which must be outstanding. */

@@ -34,7 +34,7 @@ test("stamps match a simple model as epochs advance and segments are recycled", 
       const target = anyLocation();
       const epoch = expected(nameOf(location));
       stamps.copy(location, target);
-      if (epoch !== null) model.set(nameOf(target), epoch);
+      if (epoch !== null) model.set(nameOf(target), Math.max(epoch, expected(nameOf(target)) ?? 0));
     } else if (dice < 0.605) stamps.advanceTo(stamps.newestEpoch + prng.between(-2, 4));
     else if (dice < 0.606) {
       stamps.forget(location.segment);
@@ -90,4 +90,15 @@ test("small chunks that share a slot all get the newest stamp among them", () =>
   assert.equal(stamps.epochOf(at(8 * KiB)), null);
   stamps.stamp(at(64 * 1024 * KiB - 512));
   assert.equal(stamps.memoryBytes, 4096);
+});
+
+test("copying an old chunk next to a new one in the same slot keeps the newer stamp", () => {
+  const stamps = new Stamps(64 * 1024 * KiB, 4 * KiB);
+  const at = (segment: number, offsetBytes: number) => ({ segment, epoch: 1, offsetBytes });
+  stamps.advanceTo(5);
+  stamps.stamp(at(1, 0));
+  stamps.advanceTo(7);
+  stamps.stamp(at(2, 0));
+  stamps.copy(at(1, 0), at(2, KiB));
+  assert.equal(stamps.epochOf(at(2, 0)), 7);
 });

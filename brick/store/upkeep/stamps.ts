@@ -75,7 +75,8 @@ export class Stamps {
   /** Carries a chunk's stamp over to the location of its copy. */
   copy(from: StampLocation, to: StampLocation): void {
     const epoch = this.epochOf(from);
-    if (epoch !== null) this.#setStamp(to, epoch);
+    // The slot may also hold a small chunk that was just written, whose stamp must not get older.
+    if (epoch !== null && !this.isProtectedSince(epoch, to)) this.#setStamp(to, epoch);
   }
 
   /** The epoch of the last stamp, or null if it is older than `epochsKept`. */

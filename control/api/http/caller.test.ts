@@ -41,7 +41,7 @@ function ask(headers: Headers, changed: Partial<RequestFacts & CallerDeps> = {})
 }
 
 test("a cookie stands for its user, until 12 idle hours have passed", () => {
-  assert.equal(ask({ cookie: "a=1; c=fresh; d=old" }), "change: ada from 10.0.0.5");
+  assert.equal(ask({ cookie: "a=1; c=fresh; d=old" }), "admin: ada from 10.0.0.5");
   for (const cookie of ["c=old", "c=widowed", "c=guessed", "x=fresh", "cc=fresh", "c="]) {
     assert.equal(ask({ cookie }), "nobody", cookie);
   }
@@ -49,8 +49,8 @@ test("a cookie stands for its user, until 12 idle hours have passed", () => {
 
 test("an API token stands for its program, whatever name the program calls us by", () => {
   const authorization = "Bearer lasting";
-  assert.equal(ask({ authorization }), "look: API token backup from 10.0.0.5");
-  assert.equal(ask({ authorization, host: "storage" }), "look: API token backup from 10.0.0.5");
+  assert.equal(ask({ authorization }), "viewer: API token backup from 10.0.0.5");
+  assert.equal(ask({ authorization, host: "storage" }), "viewer: API token backup from 10.0.0.5");
   for (const text of ["Bearer ended", "Bearer guessed"]) {
     assert.match(
       ask({ authorization: text, cookie: "c=fresh" }),
@@ -63,7 +63,7 @@ test("a cookie is of no use to pages of other sites", () => {
   const cookie = "c=fresh";
   const post = { cookie, "content-type": "application/json; charset=utf-8" };
   const own = "https://10.0.0.1:3280";
-  const yes = "change: ada from 10.0.0.5";
+  const yes = "admin: ada from 10.0.0.5";
   const no = "pages of other sites may not use this API";
   assert.equal(ask({ ...post, origin: own }, { method: "POST" }), yes);
   assert.equal(ask({ ...post, "sec-fetch-site": "same-origin" }, { method: "POST" }), yes);
@@ -97,7 +97,7 @@ test("without users, only the owner's own browser on this machine needs no passw
     isFromOwner: () => true,
   };
   const host = "localhost:3280";
-  assert.equal(ask({ host }, here), "change: this machine");
+  assert.equal(ask({ host }, here), "admin: this machine");
   const others: [string, Headers, Partial<RequestFacts & CallerDeps>][] = [
     ["there are users", { host }, { ...here, accounts }],
     ["another user's program", { host }, { ...here, isFromOwner: () => false }],

@@ -217,7 +217,7 @@ const examples: Examples = {
     {
       type: "beginSnapshot",
       id: uuid(62),
-      name: "backup-1",
+      name: "archive-1",
       kind: "backup",
       uuids: [exampleVolume.uuid],
       by,
