@@ -41,7 +41,8 @@ function findDomains(bricks: readonly BrickRecord[]): Domains {
   const rack = (brick: BrickRecord) => {
     // All bricks of a machine are in the same rack, even if it was set for only one of them.
     const isNeighbour = (other: BrickRecord) => machine(other) === machine(brick);
-    const name = brick.domain || members.find((member) => member.domain && isNeighbour(member))?.domain;
+    const name =
+      brick.domain || members.find((member) => member.domain && isNeighbour(member))?.domain;
     return name === undefined ? machine(brick) : `domain ${name}`;
   };
   const level = (textOf: (brick: BrickRecord) => string): DomainOf => {

@@ -13,7 +13,9 @@ export function workerBrickOf(
   { id, brick }: Pick<RepositoryRecord, "id" | "brick">,
 ): BrickNumber | null {
   if (brick !== 0) return isReachable(brickOf(state, brick)) ? brick : null;
-  const up = Object.values(state.bricks).filter((record) => record.status === "up" && record.reachable);
+  const up = Object.values(state.bricks).filter(
+    (record) => record.status === "up" && record.reachable,
+  );
   const equal = up.map(({ number }) => ({ number, weight: 1, domain: "" }));
   return new Placement(equal).order(Buffer.from(id, "hex"))[0] ?? null;
 }

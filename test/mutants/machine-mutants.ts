@@ -103,8 +103,7 @@ export const machineMutants: readonly Mutant[] = [
       file: "brick/upkeep/gc/mark-page.ts",
       text: "if (full.length === 0 ||",
       instead: "if (full.length >= 0 ||",
-      scenario:
-        "a full brick that lacks a chunk is unlisted, so that repair copies it elsewhere",
+      scenario: "a full brick that lacks a chunk is unlisted, so that repair copies it elsewhere",
     },
     {
       name: "machines: the copy on a machine that is away counts as surplus",

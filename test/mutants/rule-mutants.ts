@@ -369,8 +369,8 @@ const defragmenting = inFile("test/sim/defrag.test.ts", [
   {
     name: "a rewritten chunk counts as protected when it is mapped, not when it was stored",
     file: "brick/upkeep/rewrite/grain-rewriter.ts",
-    text: "this.#name(task.at, stored, gcEpoch)",
-    instead: "this.#name(task.at, stored, Math.max(gcEpoch, this.#deps.state().gcEpoch))",
+    text: "this.#updateMap(task.at, stored, gcEpoch)",
+    instead: "this.#updateMap(task.at, stored, Math.max(gcEpoch, this.#deps.state().gcEpoch))",
     scenario: "a defragmented chunk that took two epochs to store is stored again",
   },
   {

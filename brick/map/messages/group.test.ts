@@ -192,7 +192,10 @@ test("a group entry lists every part as a change, and the chunk of every written
   const write = { ...entry, ...written, kind: "write" as const, parts: [] };
   assert.deepEqual(changesOf(write), [write]);
   const secondKey = Buffer.alloc(32, 0xef);
-  const two = { ...entry, parts: [written, unmapped, { ...handoff, key: secondKey, holders: [3] }] };
+  const two = {
+    ...entry,
+    parts: [written, unmapped, { ...handoff, key: secondKey, holders: [3] }],
+  };
   assert.deepEqual(chunksOf(two), [
     { key, holders: [1, 2] },
     { key: secondKey, holders: [3] },

@@ -150,7 +150,12 @@ function applyWrite(
   noteGarbage(replica, branch, sectorCount - more + covered, moreHidden);
 }
 
-function applyUnmap(replica: Replica, target: RecordTarget, kind: TableKind, change: MapChange): void {
+function applyUnmap(
+  replica: Replica,
+  target: RecordTarget,
+  kind: TableKind,
+  change: MapChange,
+): void {
   const { grain: first, grainCount } = change;
   if (grainCount === 0) {
     unmapGrain(replica, target, kind, first, change, hidesOrigin(change, first));

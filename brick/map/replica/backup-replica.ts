@@ -12,8 +12,8 @@ import {
   send,
   truncate,
 } from "./replica.ts";
-import { emptyMetadata, overlaysMax, sharedTo } from "./replica-metadata.ts";
 import { decodeOverlay, decodePrepare, decodeStart, encodeJson } from "./replica-messages.ts";
+import { emptyMetadata, overlaysMax, sharedTo } from "./replica-metadata.ts";
 import type { Backup, Replica } from "./replica-state.ts";
 import { receiveRecords } from "./transfer.ts";
 

@@ -1,6 +1,6 @@
 import { z } from "zod";
 import { decodeEntry, type Entry, encodeEntryHead } from "../messages/entry.ts";
-import { imageOf, DedupWindows, windowsFrom } from "./windows.ts";
+import { DedupWindows, imageOf, windowsFrom } from "./windows.ts";
 
 /** A view began with its primary's log ending at `lastOp`. No later op had committed. */
 export interface ViewStart {

@@ -8,6 +8,7 @@ import { holdersMax } from "../table/grain.ts";
 import type { MapTable } from "../table/map-table.ts";
 import { applyEntry } from "./apply-entry.ts";
 import { isOwnChange } from "./pending-changes.ts";
+import { encodeReplicaHead, type ReplicaKind } from "./replica-messages.ts";
 import {
   emptyMetadata,
   encodeMetadata,
@@ -15,7 +16,6 @@ import {
   type ReplicaMetadata,
   viewStartsMax,
 } from "./replica-metadata.ts";
-import { encodeReplicaHead, type ReplicaKind } from "./replica-messages.ts";
 import type { Replica, ReplicaEffects } from "./replica-state.ts";
 
 /** Logging and committing entries, shared by primaries and backup replicas. */

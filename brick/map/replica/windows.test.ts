@@ -6,9 +6,9 @@ import { recordBodyBytesMax } from "../../log/segments.ts";
 import { emptyMetadata, encodeMetadata } from "./replica-metadata.ts";
 import {
   changedRunsMax,
+  DedupWindows,
   imageOf,
   settledRunsMax,
-  DedupWindows,
   windowSpanMax,
   windowsFrom,
   windowsMax,

@@ -26,7 +26,9 @@ function stateOf(count: number, away: readonly number[] = []): ClusterState {
       marked: 1,
       begunMs: 0,
       steady: Object.fromEntries(
-        numbers.filter((brickNumber) => !away.includes(brickNumber)).map((number) => [number, steady]),
+        numbers
+          .filter((brickNumber) => !away.includes(brickNumber))
+          .map((number) => [number, steady]),
       ),
     },
   } as unknown as ClusterState;
@@ -36,7 +38,9 @@ const key = (seed: number) => Buffer.alloc(32, seed);
 
 /** The keys to send to each brick, as text. */
 function shown(questions: Map<number, Buffer[]>): string[] {
-  return [...questions].map(([brick, keys]) => `${brick}: ${keys.map((chunkKey) => chunkKey[0]).join(" ")}`);
+  return [...questions].map(
+    ([brick, keys]) => `${brick}: ${keys.map((chunkKey) => chunkKey[0]).join(" ")}`,
+  );
 }
 
 test("each holder is asked once for each chunk, and no other brick if all have it", () => {

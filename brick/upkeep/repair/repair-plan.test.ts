@@ -156,7 +156,9 @@ test("repair targets are eligible, distinct, and no more than the missing copies
           extentAt(held, seed),
         );
         const statusOf = (number: BrickNumber) => state.bricks[number]?.status ?? "removed";
-        const staying = held.filter((holder) => ["up", "down", "joining"].includes(statusOf(holder)));
+        const staying = held.filter((holder) =>
+          ["up", "down", "joining"].includes(statusOf(holder)),
+        );
         const open = Object.values(state.bricks)
           .filter(({ number, status, full }) => status === "up" && !full && !held.includes(number))
           .map(({ number }) => number);

@@ -80,7 +80,9 @@ export function maySpread(
   if (!domainsOf(state).isShared) return false;
   const staying = holders.filter((brick) => stays(state, brick));
   if (!areTogether(state, staying, copies)) return false;
-  const open = Object.values(state.bricks).flatMap((brick) => (takesNew(brick) ? brick.number : []));
+  const open = Object.values(state.bricks).flatMap((brick) =>
+    takesNew(brick) ? brick.number : [],
+  );
   return inOtherDomains(state, staying, open).length > 0;
 }
 

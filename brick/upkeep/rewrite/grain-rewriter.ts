@@ -225,7 +225,11 @@ export class GrainRewriter {
   }
 
   /** Step 3: points the map at the new chunks, and waits for the commit. */
-  async #updateMap(at: GrainInShard, chunks: readonly StoredChunk[], gcEpoch: number): Promise<Outcome> {
+  async #updateMap(
+    at: GrainInShard,
+    chunks: readonly StoredChunk[],
+    gcEpoch: number,
+  ): Promise<Outcome> {
     const { clock } = this.#deps.host;
     const { replica, branch, grain } = at;
     for (let tries = 1; tries <= namingTriesMax && isLeadConfirmed(replica); tries += 1) {
