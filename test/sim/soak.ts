@@ -108,7 +108,7 @@ export interface SoakRun {
 
 /** `given` holds the options common to all runs; the rest is drawn from the seed. */
 export function drawRun(seed: number, given: Partial<SoakRun>): SoakRun {
-  const prng = new Prng(seed + 0.125 * 2 ** 32);
+  const prng = new Prng(seed + 0.1875 * 2 ** 32);
   const bricks = prng.between(3, 8);
   const hours = prng.pick([0.02, 0.05, 0.1, 0.2]);
   const pauseMsMax = prng.pick([200, 1_000, 2_000]);

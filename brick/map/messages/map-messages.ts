@@ -357,7 +357,7 @@ function readAttachment(body: Buffer): FromAttachment | null {
 /**
  * New holder hints, 80 bytes:
  *
- *     version[1] = 1, zero[1], shard[2], view[8], branch[6], grain[6], generation[4], zero[4],
+ *     version[1] = 1, zero[1], shard[2], view[8], branch[6], grain[6], generation[4], gcEpoch[4],
  *     holders[8 x 2] (0 after the last), key[32]
  */
 const rehintBytes = 80;
