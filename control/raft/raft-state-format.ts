@@ -75,7 +75,8 @@ export function decodeSnapshotFile(bytes: Buffer): Snapshot | null {
   if (bytes.readUInt32BE(0) !== snapshotMagic || bytes[4] !== 1) return null;
   const membersLength = bytes.readUInt32BE(24);
   const dataLength = readUint64(bytes, 28);
-  if (membersLength > 6 + 2 * raftLimits.membersMax) return null;
+  // Two bytes for each member, and for as many expelled bricks.
+  if (membersLength > 6 + 4 * raftLimits.membersMax) return null;
   if (bytes.length !== snapshotHeaderBytes + membersLength + dataLength) return null;
   const members = bytes.subarray(snapshotHeaderBytes, snapshotHeaderBytes + membersLength);
   if (bytes.readUInt32BE(44) !== crc32(members, crc32(bytes.subarray(0, 44)))) return null;
