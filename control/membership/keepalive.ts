@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { brickHealth, spacePressure } from "../state/commands.ts";
+import { brickHealth, spacePressure } from "../state/brick-commands.ts";
 import { journalsMax } from "../state/snapshot-schema.ts";
 import type { PeerPlace } from "./peers.ts";
 

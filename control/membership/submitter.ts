@@ -1,3 +1,4 @@
+import { commandTable } from "../state/cluster-machine.ts";
 import type { Host } from "../../brick/host/host.ts";
 import { pauseFor } from "../../brick/host/pause.ts";
 import { durationText } from "../../brick/metrics/duration-text.ts";
@@ -12,7 +13,6 @@ import {
   decodeEnvelope,
   type Envelope,
   encodeEnvelope,
-  leaderOnly,
 } from "../state/commands.ts";
 import { submitWindowMax } from "../state/replicated-machine.ts";
 import type { Proposals } from "./proposals.ts";
@@ -143,7 +143,7 @@ export class Submitter {
     if (id === null || id.brick !== from) {
       return { type: "result", result: fault("bad_value", "a submission needs its own id") };
     }
-    if (leaderOnly.has(command.type)) {
+    if (commandTable[command.type].isLeaderOnly) {
       const message = `${command.type} is decided by the leader alone`;
       return { type: "result", result: fault("leader_only", message) };
     }

@@ -2,7 +2,7 @@ import { z } from "zod";
 import type { Calls } from "../../brick/rpc/calls.ts";
 import { messageType } from "../../brick/rpc/message-types.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
-import { orphansPerVolumeMax } from "../state/commands.ts";
+import { orphansPerVolumeMax } from "../state/deletion-commands.ts";
 
 /** Asks the portals of all bricks which initiators use a volume; sent as JSON. */
 

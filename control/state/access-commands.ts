@@ -1,3 +1,7 @@
+import { z } from "zod";
+import { chap, initiatorName, lun } from "./access-schema.ts";
+import { volumeName } from "./values.ts";
+import { addingCommand, plainCommand, logOnly, type CommandIn } from "./command-row.ts";
 import {
   type ClusterState,
   type VolumeRecord,
@@ -5,7 +9,7 @@ import {
 } from "../../brick/cluster/cluster-state.ts";
 import type { ChapRecord, InitiatorRecord } from "../../brick/cluster/initiator-records.ts";
 import { type Applied, done, refuse } from "./command-result.ts";
-import type { CommandOf } from "./commands.ts";
+import { counted } from "./counted-text.ts";
 import { unknownVolume, withVolume } from "./volume-commands.ts";
 
 /** Commands that decide which hosts may use a volume, and how hosts authenticate. */
@@ -14,19 +18,46 @@ export const initiatorsMax = 8192;
 /** The most hosts on one volume's access list. */
 const accessMax = 256;
 
-export function setInitiator(state: ClusterState, command: CommandOf<"setInitiator">): Applied {
+export const accessCommands = {
+  /** Adds a host or replaces its credentials. The secrets are already encrypted. */
+  setInitiator: addingCommand(setInitiator, {
+    name: initiatorName,
+    chap: chap.nullable(),
+    /** Must be true to replace the credentials of an existing host. */
+    replace: z.boolean().optional(),
+ }),
+  removeInitiator: plainCommand(removeInitiator, { name: initiatorName }),
+  allowVolume: addingCommand(allowVolume, {
+    name: volumeName,
+    initiator: initiatorName,
+    /** The volume's LUN at the cluster's common target, or null if it has none there. */
+    lun: lun.nullable(),
+ }),
+  denyVolume: plainCommand(denyVolume, { name: volumeName, initiator: initiatorName }),
+  /** Sets whether every host may use the volume without authentication. */
+  openVolume: plainCommand(openVolume, { name: volumeName, open: z.boolean() }),
+  /** Opens a volume with an empty access list to all hosts at loopback portals, like a new one. */
+  allowLoopback: plainCommand(allowLoopback, { name: volumeName }),
+  /** Null removes the CHAP credentials for discovery. */
+  setDiscoveryChap: plainCommand(setDiscoveryChap, { chap: chap.nullable() }),
+  /** Logs that a login replaced a session that had the same initiator name but another address. */
+  noteSharedName: plainCommand(logOnly, { initiator: initiatorName, oldAddress: z.string().max(64), newAddress: z.string().max(64) }),
+};
+type CommandOf<Type> = CommandIn<typeof accessCommands, Type>;
+
+function setInitiator(state: ClusterState, command: CommandOf<"setInitiator">): Applied {
   const { name, chap, replace = false } = command;
   const { initiators } = state;
   if (initiators[name] !== undefined && !replace) {
-    const message = `cannot add initiator ${name}: it is known already, and would lose its secret; say so with --replace`;
+    const message = `cannot add host ${name}: it exists already, and would lose its secret; use --replace to confirm`;
     return refuse(state, "taken", message);
   }
   if (initiators[name] === undefined && Object.keys(initiators).length >= initiatorsMax) {
-    const message = `cannot add initiator ${name}: there are ${initiatorsMax}, which is the most; remove one`;
+    const message = `cannot add host ${name}: the limit is ${initiatorsMax} hosts; remove one`;
     return refuse(state, "limit", message);
   }
   const reused = chap === null ? null : reusedSecret(state, name, chap);
-  if (reused !== null) return refuse(state, "bad_value", `cannot add initiator ${name}: ${reused}`);
+  if (reused !== null) return refuse(state, "bad_value", `cannot add host ${name}: ${reused}`);
   const record: InitiatorRecord = { name, chap };
   return done({ ...state, initiators: { ...initiators, [name]: record } });
 }
@@ -35,7 +66,7 @@ export function setInitiator(state: ClusterState, command: CommandOf<"setInitiat
  * A host must first be denied each of its volumes, so that it loses no access by accident. Its
  * access to deleted volumes is dropped here, and does not return if the host is added again.
  */
-export function removeInitiator(
+function removeInitiator(
   state: ClusterState,
   { name }: CommandOf<"removeInitiator">,
 ): Applied {
@@ -45,7 +76,7 @@ export function removeInitiator(
   );
   if (volumes.length > 0) {
     const some = volumes.slice(0, 5).map((volume) => volume.name);
-    const message = `cannot remove initiator ${name}: it is allowed ${volumes.length} volumes (${some.join(", ")}); deny it those first`;
+    const message = `cannot remove host ${name}: it has access to ${counted(volumes.length, "volume")} (${some.join(", ")}); deny that access first`;
     return refuse(state, "not_now", message);
   }
   const { [name]: _removed, ...initiators } = state.initiators;
@@ -56,7 +87,7 @@ export function removeInitiator(
   return done({ ...state, initiators, deleted: Object.fromEntries(deleted) });
 }
 
-export function allowVolume(state: ClusterState, command: CommandOf<"allowVolume">): Applied {
+function allowVolume(state: ClusterState, command: CommandOf<"allowVolume">): Applied {
   const { name, initiator, lun } = command;
   const volume = volumeCalled(state, name);
   if (volume === undefined) return unknownVolume(state, "allow", name);
@@ -65,12 +96,12 @@ export function allowVolume(state: ClusterState, command: CommandOf<"allowVolume
   }
   const { access } = volume;
   if (access[initiator] === undefined && Object.keys(access).length >= accessMax) {
-    const message = `cannot allow volume ${name} to ${initiator}: it is allowed to ${accessMax}, which is the most`;
+    const message = `cannot allow volume ${name} to ${initiator}: the limit is ${accessMax} hosts per volume`;
     return refuse(state, "limit", message);
   }
   const other = lun === null ? undefined : volumeAt(state, initiator, lun);
   if (other !== undefined && other !== volume) {
-    const message = `cannot allow volume ${name} to ${initiator} as LUN ${lun}: that is volume ${other.name}; choose another number`;
+    const message = `cannot allow volume ${name} to ${initiator} as LUN ${lun}: volume ${other.name} has that LUN; choose another number`;
     return refuse(state, "taken", message);
   }
   if (access[initiator]?.lun === lun) {
@@ -80,31 +111,28 @@ export function allowVolume(state: ClusterState, command: CommandOf<"allowVolume
   return done(withVolume(state, { ...volume, access: named, loopback: false }));
 }
 
-export function denyVolume(state: ClusterState, command: CommandOf<"denyVolume">): Applied {
-  const { name, initiator } = command;
+function denyVolume(state: ClusterState, { name, initiator }: CommandOf<"denyVolume">): Applied {
   const volume = volumeCalled(state, name);
   if (volume === undefined) return unknownVolume(state, "deny", name);
   if (volume.access[initiator] === undefined) {
-    const message = `cannot deny volume ${name} to ${initiator}: it is not allowed to it`;
+    const message = `cannot deny volume ${name} to ${initiator}: that host is not on its access list`;
     return refuse(state, "unknown", message);
   }
   const { [initiator]: _denied, ...access } = volume.access;
   return done(withVolume(state, { ...volume, access }));
 }
 
-export function openVolume(state: ClusterState, command: CommandOf<"openVolume">): Applied {
-  const { name, open } = command;
+function openVolume(state: ClusterState, { name, open }: CommandOf<"openVolume">): Applied {
   const volume = volumeCalled(state, name);
   if (volume === undefined) return unknownVolume(state, open ? "open" : "close", name);
   if (volume.open === open) {
-    const message = `volume ${name} is ${open ? "" : "not "}open to everyone already`;
+    const message = `volume ${name} is already ${open ? "open" : "closed"} to unlisted hosts`;
     return refuse(state, "no_change", message);
   }
   return done(withVolume(state, { ...volume, open }));
 }
 
-export function allowLoopback(state: ClusterState, command: CommandOf<"allowLoopback">): Applied {
-  const { name } = command;
+function allowLoopback(state: ClusterState, { name }: CommandOf<"allowLoopback">): Applied {
   const volume = volumeCalled(state, name);
   if (volume === undefined) return unknownVolume(state, "allow", name);
   if (volume.loopback) {
@@ -112,19 +140,19 @@ export function allowLoopback(state: ClusterState, command: CommandOf<"allowLoop
   }
   const named = Object.keys(volume.access);
   if (named.length > 0) {
-    const message = `cannot open volume ${name} at loopback portals: it is for ${named.length} named initiators alone; deny it those first`;
+    const message = `cannot open volume ${name} at loopback portals: its access list has ${counted(named.length, "host")}; deny that access first`;
     return refuse(state, "not_now", message);
   }
   return done(withVolume(state, { ...volume, loopback: true }));
 }
 
-export function setDiscoveryChap(
+function setDiscoveryChap(
   state: ClusterState,
   { chap }: CommandOf<"setDiscoveryChap">,
 ): Applied {
   if (chap === null) {
     if (state.discoveryChap === null) {
-      return refuse(state, "no_change", "discovery has no credentials of its own already");
+      return refuse(state, "no_change", "discovery has no credentials to remove");
     }
     return done({ ...state, discoveryChap: null });
   }
@@ -147,12 +175,12 @@ function volumeAt(state: ClusterState, initiator: string, lun: number): VolumeRe
 function reusedSecret(state: ClusterState, owner: string | null, chap: ChapRecord): string | null {
   const { secret, mutual } = chap;
   if (mutual !== null && mutual.secret.fingerprint === secret.fingerprint) {
-    return "the target would prove itself by the initiator's own secret; give it another";
+    return "the target would authenticate with the host's own secret; give it another";
   }
   const given = fingerprintsOf(chap);
   const others: [string, ChapRecord | null][] = Object.values(state.initiators)
     .filter((initiator) => initiator.name !== owner)
-    .map((initiator) => [`initiator ${initiator.name}`, initiator.chap]);
+    .map((initiator) => [`host ${initiator.name}`, initiator.chap]);
   if (owner !== null) others.push(["discovery", state.discoveryChap]);
   for (const [whose, other] of others) {
     if (
@@ -170,6 +198,6 @@ function fingerprintsOf({ secret, mutual }: ChapRecord): string[] {
 }
 
 function unknownInitiator(state: ClusterState, action: string, name: string): Applied {
-  const message = `cannot ${action} initiator ${name}: it is not known; add it with \`endisk host add\``;
+  const message = `cannot ${action} host ${name}: it is not known; add it with \`endisk host add\``;
   return refuse(state, "unknown", message);
 }

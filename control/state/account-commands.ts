@@ -1,13 +1,9 @@
-import {
-  type Accounts,
-  hasEnded,
-  linkOf,
-  own,
-  sessionIdleMsMax,
-} from "../../brick/cluster/accounts.ts";
+import { z } from "zod";
+import { userName, apiTokenName, certificateCharactersMax } from "./account-schema.ts";
+import { plainCommand, type CommandIn } from "./command-row.ts";
+import { type Accounts, hasEnded, linkOf, own, sessionIdleMsMax, roles } from "../../brick/cluster/accounts.ts";
 import type { ClusterState } from "../../brick/cluster/cluster-state.ts";
 import { type Applied, done, refuse } from "./command-result.ts";
-import type { CommandOf } from "./commands.ts";
 
 /** Commands for users, their sessions, API tokens, and one-time links for setting a password. */
 
@@ -17,19 +13,50 @@ const apiTokensMax = 1024;
 const sessionsMax = 1024;
 const linksMax = 64;
 
-export function addLoginLink(state: ClusterState, command: CommandOf<"addLoginLink">): Applied {
+const counter = z.int().min(0);
+/** SHA-256 of a secret. */
+const hash = z.string().regex(/^[0-9a-f]{64}$/, "64 lower-case hex digits");
+const password = z.object({ salt: z.string().regex(/^[0-9a-f]{32}$/), hash });
+const role = z.enum(roles);
+
+/** `nowMs` is the submitting brick's wall clock. Records that have expired by then are dropped. */
+export const accountCommands = {
+  addLoginLink: plainCommand(addLoginLink, { hash, role, endsMs: counter, nowMs: counter }),
+  /** Creates the user or replaces the password, and starts a session. */
+  useLoginLink: plainCommand(useLoginLink, { hash, user: userName, password, session: hash, nowMs: counter }),
+  /** Also revokes all of the user's sessions except `session`. */
+  setPassword: plainCommand(setPassword, { user: userName, password, session: hash }),
+  removeUser: plainCommand(removeUser, { user: userName }),
+  addSession: plainCommand(addSession, { hash, user: userName, nowMs: counter }),
+  /** Records that the session was used. Bricks send it periodically, not for each request. */
+  noteSession: plainCommand(noteSession, { hash, nowMs: counter }),
+  endSession: plainCommand(endSession, { hash }),
+  addApiToken: plainCommand(addApiToken, { hash, name: apiTokenName, role, endsMs: counter, nowMs: counter }),
+  removeApiToken: plainCommand(removeApiToken, { name: apiTokenName }),
+  /** Sets the TLS certificate that every brick presents to browsers. */
+  setCertificate: plainCommand(setCertificate, {
+    chain: z.string().max(certificateCharactersMax),
+    sealedKey: z
+      .string()
+      .max(2 * certificateCharactersMax)
+      .regex(/^(?:[0-9a-f]{2})+$/, "lower-case hex digits"),
+ }),
+};
+type CommandOf<Type> = CommandIn<typeof accountCommands, Type>;
+
+function addLoginLink(state: ClusterState, command: CommandOf<"addLoginLink">): Applied {
   const { hash, role, endsMs, nowMs } = command;
   const live = Object.entries(state.accounts.links).filter(([, link]) => !hasEnded(link, nowMs));
   const links = Object.fromEntries([...live.slice(1 - linksMax), [hash, { role, endsMs }]]);
   return done(withAccounts(state, { links }));
 }
 
-export function useLoginLink(state: ClusterState, command: CommandOf<"useLoginLink">): Applied {
+function useLoginLink(state: ClusterState, command: CommandOf<"useLoginLink">): Applied {
   const { hash, user, password, session, nowMs } = command;
   const { accounts } = state;
   const link = linkOf(accounts, hash, nowMs);
   if (link === null) {
-    const message = "this link was used already, or is too old; `endisk login` prints a new one";
+    const message = "this link was used already, or has expired; `endisk login` prints a new one";
     return refuse(state, "token_refused", message);
   }
   const { role } = link;
@@ -39,7 +66,7 @@ export function useLoginLink(state: ClusterState, command: CommandOf<"useLoginLi
     return refuse(state, "taken", `there is a user ${user} already: choose another name`);
   }
   if (known === undefined && Object.keys(accounts.users).length >= usersMax) {
-    return refuse(state, "limit", `cannot add user ${user}: there are ${usersMax}; remove one`);
+    return refuse(state, "limit", `cannot add user ${user}: the limit is ${usersMax}; remove one`);
   }
   const { [hash]: _used, ...links } = accounts.links;
   const madeMs = known?.madeMs ?? nowMs;
@@ -50,7 +77,7 @@ export function useLoginLink(state: ClusterState, command: CommandOf<"useLoginLi
   return done(withAccounts(state, { users, links, sessions }));
 }
 
-export function setPassword(state: ClusterState, command: CommandOf<"setPassword">): Applied {
+function setPassword(state: ClusterState, command: CommandOf<"setPassword">): Applied {
   const { user, password, session } = command;
   const { users, sessions } = state.accounts;
   const record = own(users, user);
@@ -66,7 +93,7 @@ export function setPassword(state: ClusterState, command: CommandOf<"setPassword
   );
 }
 
-export function removeUser(state: ClusterState, { user }: CommandOf<"removeUser">): Applied {
+function removeUser(state: ClusterState, { user }: CommandOf<"removeUser">): Applied {
   const { users, sessions } = state.accounts;
   if (own(users, user) === undefined) return unknownUser(state, user);
   const { [user]: _removed, ...others } = users;
@@ -74,8 +101,7 @@ export function removeUser(state: ClusterState, { user }: CommandOf<"removeUser"
   return done(withAccounts(state, { users: others, sessions: Object.fromEntries(left) }));
 }
 
-export function addSession(state: ClusterState, command: CommandOf<"addSession">): Applied {
-  const { hash, user, nowMs } = command;
+function addSession(state: ClusterState, { hash, user, nowMs }: CommandOf<"addSession">): Applied {
   const { users, sessions } = state.accounts;
   if (own(users, user) === undefined) return unknownUser(state, user);
   const live = Object.entries(sessions)
@@ -85,24 +111,23 @@ export function addSession(state: ClusterState, command: CommandOf<"addSession">
   return done(withAccounts(state, { sessions: Object.fromEntries(all) }));
 }
 
-export function noteSession(state: ClusterState, command: CommandOf<"noteSession">): Applied {
-  const { hash, nowMs } = command;
+function noteSession(state: ClusterState, { hash, nowMs }: CommandOf<"noteSession">): Applied {
   const { sessions } = state.accounts;
   const session = own(sessions, hash);
   if (session === undefined) return refuse(state, "unknown", "this session has ended");
-  if (nowMs <= session.usedMs) return refuse(state, "no_change", "a later use is noted already");
+  if (nowMs <= session.usedMs) return refuse(state, "no_change", "a later use is on record");
   const noted = { ...sessions, [hash]: { ...session, usedMs: nowMs } };
   return done(withAccounts(state, { sessions: noted }));
 }
 
-export function endSession(state: ClusterState, { hash }: CommandOf<"endSession">): Applied {
+function endSession(state: ClusterState, { hash }: CommandOf<"endSession">): Applied {
   const { sessions } = state.accounts;
   if (own(sessions, hash) === undefined) return refuse(state, "unknown", "this session has ended");
   const { [hash]: _ended, ...others } = sessions;
   return done(withAccounts(state, { sessions: others }));
 }
 
-export function addApiToken(state: ClusterState, command: CommandOf<"addApiToken">): Applied {
+function addApiToken(state: ClusterState, command: CommandOf<"addApiToken">): Applied {
   const { hash, name, role, endsMs, nowMs } = command;
   const { tokens } = state.accounts;
   if (Object.values(tokens).some((token) => token.name === name)) {
@@ -110,14 +135,14 @@ export function addApiToken(state: ClusterState, command: CommandOf<"addApiToken
     return refuse(state, "taken", message);
   }
   if (Object.keys(tokens).length >= apiTokensMax) {
-    const message = `cannot add API token ${name}: there are ${apiTokensMax}; remove one`;
+    const message = `cannot add API token ${name}: the limit is ${apiTokensMax} tokens; remove one`;
     return refuse(state, "limit", message);
   }
   const added = { ...tokens, [hash]: { name, role, madeMs: nowMs, endsMs } };
   return done(withAccounts(state, { tokens: added }));
 }
 
-export function removeApiToken(
+function removeApiToken(
   state: ClusterState,
   { name }: CommandOf<"removeApiToken">,
 ): Applied {
@@ -129,7 +154,7 @@ export function removeApiToken(
   return done(withAccounts(state, { tokens: Object.fromEntries(others) }));
 }
 
-export function setCertificate(
+function setCertificate(
   state: ClusterState,
   { chain, sealedKey }: CommandOf<"setCertificate">,
 ): Applied {

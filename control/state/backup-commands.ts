@@ -1,3 +1,7 @@
+import { z } from "zod";
+import { keepRule, snapshotVolumesMax } from "./snapshot-schema.ts";
+import { clientId } from "./values.ts";
+import { addingCommand, plainCommand, counter, keyDomain, type CommandIn } from "./command-row.ts";
 import { isDeepStrictEqual } from "node:util";
 import {
   type BackupRunRecord,
@@ -15,15 +19,9 @@ import {
   volumeByUuid,
 } from "../../brick/cluster/cluster-state.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
-import {
-  backedUpMax,
-  backupRunsMax,
-  backupSchedulesMax,
-  repositoriesMax,
-} from "./backup-schema.ts";
+import { backedUpMax, backupRunsMax, backupSchedulesMax, repositoriesMax, backupDigest, backupEveryMs, backupFaultMax, backupRate, repositoryAddress, repositoryName, storeEndpoint, storeRegion } from "./backup-schema.ts";
 import { runReading, withoutIdleSnapshots } from "./backup-snapshots.ts";
 import { type Applied, type CommandFault, done, refuse } from "./command-result.ts";
-import type { CommandOf } from "./commands.ts";
 import { takePending } from "./pending-keys.ts";
 import { withoutVolumes } from "./schedule-commands.ts";
 
@@ -34,9 +32,73 @@ import { withoutVolumes } from "./schedule-commands.ts";
  * The record of a run outlives every brick that works on it, so each run ends exactly once.
  */
 
-export function createRepository(
-  state: ClusterState,
-  command: CommandOf<"createRepository">,
+/** Base64 of a few KiB of credentials. */
+const sealedMax = 16_384;
+const uuids = z.array(clientId).min(1).max(snapshotVolumesMax).readonly();
+
+/** The settings for connecting to a repository. */
+const reach = {
+  endpoint: storeEndpoint,
+  region: storeRegion,
+  rateBytes: backupRate,
+  /** The only brick that can reach the repository, or 0 if every brick can. */
+  brick: z.number().int().min(0).max(65_535),
+  /** The repository's secrets, encrypted with the key of its key domain. */
+  sealed: z
+    .string()
+    .max(sealedMax)
+    .regex(/^[A-Za-z0-9+/]+={0,2}$/, "base64"),
+};
+
+export const backupCommands = {
+  createRepository: addingCommand(createRepository, {
+    name: repositoryName,
+    id: clientId,
+    address: repositoryAddress,
+    ...reach,
+    isEncrypted: z.boolean(),
+    /** True if the repository needs no recovery key, or the operator has already retyped it. */
+    isConfirmed: z.boolean(),
+    /** The key domain that was reserved for `id`. */
+    keyDomain,
+ }),
+  /** Records that the operator has retyped the recovery key, which shows that it was saved. */
+  confirmRepository: plainCommand(confirmRepository, { id: clientId }),
+  /** Replaces the repository's connection settings and credentials. */
+  changeRepository: plainCommand(changeRepository, { id: clientId, ...reach }),
+  /** Records that the repository was maintained, and how many of its backups are damaged. */
+  noteRepository: plainCommand(noteRepository, { id: clientId, damagedCount: counter }),
+  /** Removes the repository and its runs from the state. Its contents are not touched. */
+  forgetRepository: plainCommand(forgetRepository, { id: clientId }),
+  /**
+   * Backs the volumes up on a schedule, from one common snapshot. Replaces their earlier schedules
+   * for this repository. A null rule only removes those.
+   */
+  setBackupSchedule: addingCommand(setBackupSchedule, { uuids, repository: clientId, rule: z.object({ everyMs: backupEveryMs, keep: keepRule }).nullable() }),
+  /** Starts a backup run. The leader then takes a snapshot with the id `snapshot`. */
+  beginBackup: addingCommand(beginBackup, {
+    id: clientId,
+    repository: clientId,
+    snapshot: clientId,
+    uuids,
+    /** True if the leader started the run on a schedule. */
+    scheduled: z.boolean(),
+ }),
+  /** Records why the run is stuck. "" means that it has resumed. */
+  noteBackupFault: plainCommand(noteBackupFault, { id: clientId, fault: z.string().max(backupFaultMax) }),
+  /** Completes a run whose backups are durable. An empty `backups` means that it was abandoned. */
+  endBackup: plainCommand(endBackup, {
+    id: clientId,
+    backups: z
+      .array(z.object({ uuid: clientId, digest: backupDigest }))
+      .max(snapshotVolumesMax)
+      .readonly(),
+    sentBytes: counter,
+ }),
+};
+type CommandOf<Type> = CommandIn<typeof backupCommands, Type>;
+
+function createRepository(state: ClusterState, command: CommandOf<"createRepository">,
 ): Applied {
   const { type: _type, ...values } = command;
   const { name, id, brick, address, endpoint, keyDomain } = values;
@@ -51,18 +113,18 @@ export function createRepository(
   );
   if (twin !== undefined) return refused("taken", `${address} is repository ${twin.name} already`);
   if (others.length >= repositoriesMax) {
-    return refused("limit", `there are ${repositoriesMax}, which is the most; forget another one`);
+    return refused("limit", `the limit is ${repositoriesMax} repositories; forget another one`);
   }
   const fault = brickFault(state, brick);
   if (fault !== null) return refused("unknown", fault);
   const taken = takePending(state, id, keyDomain);
-  if (taken === null) return refused("stale", `key ${keyDomain} is not meant for it; try again`);
+  if (taken === null) return refused("stale", `key ${keyDomain} is not reserved for it; try again`);
   const keyCheck = taken.pending.check;
   const news = { tendedMs: state.wallTimeMs, damagedCount: 0 };
   return done(withRepository(taken.state, { ...values, keyCheck, ...news }));
 }
 
-export function confirmRepository(
+function confirmRepository(
   state: ClusterState,
   { id }: CommandOf<"confirmRepository">,
 ): Applied {
@@ -75,7 +137,7 @@ export function confirmRepository(
   return done(withRepository(state, { ...repository, isConfirmed: true }));
 }
 
-export function changeRepository(
+function changeRepository(
   state: ClusterState,
   { type: _type, ...reach }: CommandOf<"changeRepository">,
 ): Applied {
@@ -88,7 +150,7 @@ export function changeRepository(
   return done(withRepository(state, { ...repository, ...reach }));
 }
 
-export function noteRepository(
+function noteRepository(
   state: ClusterState,
   { id, damagedCount }: CommandOf<"noteRepository">,
 ): Applied {
@@ -98,7 +160,7 @@ export function noteRepository(
   return done(withRepository(state, { ...repository, tendedMs, damagedCount }));
 }
 
-export function forgetRepository(
+function forgetRepository(
   state: ClusterState,
   { id }: CommandOf<"forgetRepository">,
 ): Applied {
@@ -106,15 +168,15 @@ export function forgetRepository(
   if (repository === undefined) return noRepository(state, id);
   const [waiting] = backupsInUse(state, id).values();
   if (waiting !== undefined) {
-    const message = `cannot forget repository ${repository.name}: volume ${waiting.name} is being restored from it; wait, or delete the volume for good`;
+    const message = `cannot forget repository ${repository.name}: volume ${waiting.name} is being restored from it; wait, or destroy the volume`;
     return refuse(state, "not_now", message);
   }
   const scheduled = state.backupSchedules.filter((schedule) => schedule.repository === id);
   if (scheduled.length > 0) {
     const { name } = repository;
     const volumes = scheduled.flatMap(({ uuids }) => uuids.map((uuid) => nameOf(state, uuid)));
-    const advice = `end that first: \`endisk backup schedule ${volumes.join(" ")} --to ${name} --off\``;
-    const message = `cannot forget repository ${name}: volumes are backed up there by schedule; ${advice}`;
+    const advice = `remove the schedule first: \`endisk backup schedule ${volumes.join(" ")} --to ${name} --off\``;
+    const message = `cannot forget repository ${name}: volumes are backed up to it on a schedule; ${advice}`;
     return refuse(state, "not_now", message);
   }
   const { [repository.name]: _forgotten, ...repositories } = state.repositories;
@@ -129,15 +191,13 @@ export function forgetRepository(
   return done(withoutIdleSnapshots(state, after));
 }
 
-export function setBackupSchedule(
-  state: ClusterState,
-  command: CommandOf<"setBackupSchedule">,
+function setBackupSchedule(state: ClusterState, command: CommandOf<"setBackupSchedule">,
 ): Applied {
   const { repository, rule } = command;
   const uuids = [...new Set(command.uuids)].sort();
   const obstacle = obstacleTo(state, repository, uuids);
   if (obstacle !== null) {
-    return refuse(state, obstacle.code, `cannot set the schedule for backups: ${obstacle.why}`);
+    return refuse(state, obstacle.code, `cannot set the backup schedule: ${obstacle.why}`);
   }
   const isOther = (schedule: { readonly repository: string }) => schedule.repository !== repository;
   const ours = state.backupSchedules.filter((schedule) => !isOther(schedule));
@@ -159,7 +219,7 @@ export function setBackupSchedule(
   ];
   if (rule === null) return done({ ...state, backupSchedules: others });
   if (others.length >= backupSchedulesMax) {
-    const message = `cannot set the schedule for backups: there are ${backupSchedulesMax}, which is the most; give several volumes one schedule`;
+    const message = `cannot set the backup schedule: the limit is ${backupSchedulesMax} schedules; give several volumes one schedule`;
     return refuse(state, "limit", message);
   }
   // If these volumes had no common schedule before, the first run is due at once.
@@ -168,11 +228,11 @@ export function setBackupSchedule(
   return done({ ...state, backupSchedules: [...others, schedule] });
 }
 
-export function beginBackup(state: ClusterState, command: CommandOf<"beginBackup">): Applied {
+function beginBackup(state: ClusterState, command: CommandOf<"beginBackup">): Applied {
   const { id, repository, snapshot, scheduled } = command;
   const uuids = [...new Set(command.uuids)].sort();
   const refused = (code: CommandFault["code"], why: string) =>
-    refuse(state, code, `cannot begin a backup: ${why}`);
+    refuse(state, code, `cannot start a backup: ${why}`);
   const known = state.backupRuns[id];
   if (known !== undefined) {
     const isSame = known.repository === repository && isDeepStrictEqual(known.uuids, uuids);
@@ -197,7 +257,7 @@ export function beginBackup(state: ClusterState, command: CommandOf<"beginBackup
   if (isTaken) return refused("taken", `there is a snapshot ${snapshot} already`);
   const running = runs.reduce((sum, run) => sum + run.uuids.length, uuids.length);
   if (runs.length >= backupRunsMax || state.backedUp.length + running > backedUpMax) {
-    return refused("limit", "there are too many; wait until others are finished");
+    return refused("limit", "there are too many backups; wait until others have finished");
   }
   const begunMs = state.wallTimeMs;
   const named = { id, repository, snapshot, uuids, scheduled };
@@ -211,19 +271,19 @@ export function beginBackup(state: ClusterState, command: CommandOf<"beginBackup
   return done({ ...state, backupSchedules, backupRuns: { ...state.backupRuns, [id]: run } });
 }
 
-export function noteBackupFault(
+function noteBackupFault(
   state: ClusterState,
   { id, fault }: CommandOf<"noteBackupFault">,
 ): Applied {
   const run = state.backupRuns[id];
   if (run === undefined) return noRun(state, id);
-  if (run.fault === fault) return refuse(state, "no_change", `backup run ${id} is known to be so`);
+  if (run.fault === fault) return refuse(state, "no_change", `backup run ${id} has this status`);
   const sinceMs = run.fault === "" ? state.wallTimeMs : run.faultSinceMs;
   const noted = { ...run, fault, faultSinceMs: fault === "" ? 0 : sinceMs };
   return done({ ...state, backupRuns: { ...state.backupRuns, [id]: noted } });
 }
 
-export function endBackup(state: ClusterState, command: CommandOf<"endBackup">): Applied {
+function endBackup(state: ClusterState, command: CommandOf<"endBackup">): Applied {
   const { id } = command;
   const { [id]: run, ...backupRuns } = state.backupRuns;
   if (run === undefined) return noRun(state, id);

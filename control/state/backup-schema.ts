@@ -1,7 +1,4 @@
 import { z } from "zod";
-import { keyDomainMax } from "../../brick/crypt/key-file.ts";
-import { keepRule, snapshotVolumesMax } from "./snapshot-schema.ts";
-import { clientId } from "./values.ts";
 
 /** Schemas and limits for repositories and backups. */
 
@@ -11,8 +8,6 @@ export const backupRunsMax = 1024;
 /** The most records of latest backups. There is one for each pair of volume and repository. */
 export const backedUpMax = 16_384;
 export const backupFaultMax = 300;
-/** Base64 of a few KiB of credentials. */
-const sealedMax = 16_384;
 const minute = 60_000;
 const day = 24 * 3_600_000;
 
@@ -64,79 +59,3 @@ export const backupEveryMs = z
 export const backupDigest = z
   .string()
   .regex(/^[0-9a-f]{64}$/, "is not a digest: 64 lower-case hex digits");
-
-const counter = z.number().int().min(0).max(Number.MAX_SAFE_INTEGER);
-const uuids = z.array(clientId).min(1).max(snapshotVolumesMax).readonly();
-
-/** The settings for connecting to a repository. */
-const reach = {
-  endpoint: storeEndpoint,
-  region: storeRegion,
-  rateBytes: backupRate,
-  /** The only brick that can reach the repository, or 0 if every brick can. */
-  brick: z.number().int().min(0).max(65_535),
-  /** The repository's secrets, encrypted with the key of its key domain. */
-  sealed: z
-    .string()
-    .max(sealedMax)
-    .regex(/^[A-Za-z0-9+/]+={0,2}$/, "base64"),
-};
-
-export const backupCommands = [
-  z.object({
-    type: z.literal("createRepository"),
-    name: repositoryName,
-    id: clientId,
-    address: repositoryAddress,
-    ...reach,
-    isEncrypted: z.boolean(),
-    /** True if the repository needs no recovery key, or the operator has already retyped it. */
-    isConfirmed: z.boolean(),
-    /** The key domain that was reserved for `id`. */
-    keyDomain: z.number().int().min(1).max(keyDomainMax),
-  }),
-  /** Records that the operator has retyped the recovery key, which shows that it was saved. */
-  z.object({ type: z.literal("confirmRepository"), id: clientId }),
-  /** Removes the repository and its runs from the state. Its contents are not touched. */
-  z.object({ type: z.literal("forgetRepository"), id: clientId }),
-  /** Replaces the repository's connection settings and credentials. */
-  z.object({ type: z.literal("changeRepository"), id: clientId, ...reach }),
-  /** Records that the repository was maintained, and how many of its backups are damaged. */
-  z.object({ type: z.literal("noteRepository"), id: clientId, damagedCount: counter }),
-  /**
-   * Backs the volumes up on a schedule, from one common snapshot. Replaces their earlier schedules
-   * for this repository. A null rule only removes those.
-   */
-  z.object({
-    type: z.literal("setBackupSchedule"),
-    uuids,
-    repository: clientId,
-    rule: z.object({ everyMs: backupEveryMs, keep: keepRule }).nullable(),
-  }),
-  /** Starts a backup run. The leader then takes a snapshot with the id `snapshot`. */
-  z.object({
-    type: z.literal("beginBackup"),
-    id: clientId,
-    repository: clientId,
-    snapshot: clientId,
-    uuids,
-    /** True if the leader started the run on a schedule. */
-    scheduled: z.boolean(),
-  }),
-  /** Records why the run is stuck. "" means that it has resumed. */
-  z.object({
-    type: z.literal("noteBackupFault"),
-    id: clientId,
-    fault: z.string().max(backupFaultMax),
-  }),
-  /** Completes a run whose backups are durable. An empty `backups` means that it was abandoned. */
-  z.object({
-    type: z.literal("endBackup"),
-    id: clientId,
-    backups: z
-      .array(z.object({ uuid: clientId, digest: backupDigest }))
-      .max(snapshotVolumesMax)
-      .readonly(),
-    sentBytes: counter,
-  }),
-] as const;

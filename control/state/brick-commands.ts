@@ -1,3 +1,7 @@
+import { z } from "zod";
+import { brokenLinksMax } from "../../brick/cluster/broken-links.ts";
+import { address, failureDomain, machineName, reachableAddress } from "./values.ts";
+import { addingCommand, leaderCommand, plainCommand, logOnly, brickNumber, counter, id128, type CommandIn } from "./command-row.ts";
 import { isDeepStrictEqual } from "node:util";
 import {
   type BrickHealth,
@@ -13,7 +17,6 @@ import {
 import { machineAtStart } from "../../brick/cluster/machines.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 import { type Applied, done, refuse } from "./command-result.ts";
-import type { CommandOf } from "./commands.ts";
 import { counted } from "./counted-text.ts";
 import { withGrowth, withSubstitute } from "./growth.ts";
 import { withAuditDue } from "./loss-commands.ts";
@@ -32,6 +35,101 @@ export const noHealth: BrickHealth = {
   isStarved: false,
 };
 const brickNumberMax = 65_535;
+
+/** What a brick reports about itself. */
+export const brickFacts = {
+  uuid: id128,
+  boot: counter,
+  /** Random for each start. Two running copies of one store share the boot number, but not this. */
+  incarnation: z.string().max(64),
+  peerAddress: reachableAddress,
+  portalAddress: address,
+  apiAddress: reachableAddress,
+  domain: failureDomain,
+  machine: z.object({ name: machineName, kernel: id128 }).optional(),
+  capacityBytes: counter,
+};
+
+export const spacePressure = z.object({
+  reserveBytes: counter,
+  storedBytes: counter,
+  releasedBytes: counter,
+  hiddenBytes: counter,
+  lastSweptBytes: counter,
+  short: z.boolean(),
+  throttled: z.boolean(),
+  reclaiming: z.boolean(),
+  outOfSpace: z.boolean(),
+  counting: z.boolean().optional(),
+});
+
+/** A brick's health since its start. */
+export const brickHealth = z.object({
+  /** The number of corrupt chunks that the brick has found. */
+  corruptChunks: counter,
+  /** The number of shards that the brick leads in which lost copies are still to be rebuilt. */
+  repairPending: counter,
+  /** The number of encrypted volumes whose keys the brick lacks. */
+  keysLacking: counter,
+  brokenLinks: z.array(brickNumber).max(brokenLinksMax).readonly(),
+  isStarved: z.boolean(),
+});
+
+export const brickCommands = {
+  /** Assigns the brick its number. `tokenHash` is the SHA-256 of the token that it presented. */
+  joinBrick: addingCommand(joinBrick, {
+    tokenId: z.string().max(64),
+    tokenHash: z.string().max(64),
+    uuid: id128,
+    peerAddress: reachableAddress,
+    portalAddress: address,
+    apiAddress: reachableAddress,
+    domain: failureDomain,
+    capacityBytes: counter,
+    /** A spare stores no data until another brick is lost. */
+    spare: z.boolean(),
+ }),
+  /** Records that a brick has started and is up. Its earlier boots no longer count. */
+  announceBrick: leaderCommand(announceBrick, {
+    number: brickNumber,
+    ...brickFacts,
+    /** The brick's log lost its tail: its replicas may lack entries that they acknowledged. */
+    cut: z.boolean(),
+    /** See `setBackBoot` of Lineage. Absent if the brick never started from an older copy. */
+    setBackBoot: counter.optional(),
+    /** The brick was `failed`, and has durably dropped its replicas of the map. */
+    discarded: z.boolean(),
+    /**
+     * True if the leader has since heard a brick that kept running, which rules out a power loss.
+     */
+    witnessed: z.boolean(),
+ }),
+  /** A brick that started from an older copy of its folder has all its chunks again. */
+  noteRefilled: plainCommand(noteRefilled, { number: brickNumber, boot: counter }),
+  brickUp: leaderCommand(brickUp, { number: brickNumber, boot: counter }),
+  /** The brick's lease under this boot has expired. */
+  brickDown: leaderCommand(brickDown, { number: brickNumber, boot: counter }),
+  /** Declares the brick lost. Any brick may submit it, because the state records the downtime. */
+  brickFailed: plainCommand(brickFailed, { number: brickNumber }),
+  drainBrick: plainCommand(drainBrick, { number: brickNumber, drain: z.boolean() }),
+  /** All data of a drained or lost brick is fully replicated on other bricks. */
+  dataMoved: leaderCommand(dataMoved, { number: brickNumber }),
+  removeBrick: plainCommand(removeBrick, {
+    number: brickNumber,
+    /** The repair planner found all of the brick's chunks on enough other bricks. */
+    drained: z.boolean(),
+    /** The brick will not return, so its copies are rebuilt from the other bricks. */
+    force: z.boolean(),
+    /** Removes the brick even if it holds the last replica of a shard. */
+    acceptLoss: z.boolean().optional(),
+ }),
+  brickSpace: leaderCommand(brickSpace, { number: brickNumber, capacityBytes: counter, usedBytes: counter, full: z.boolean(), pressure: spacePressure.optional(), health: brickHealth }),
+  /** Copies a change of Raft's membership into the state. Raft uses only its own configuration. */
+  setVoter: leaderCommand(setVoter, { number: brickNumber, voter: z.boolean() }),
+  /** Logs that a second copy of the brick was started at `address`, and refused. */
+  noteClone: plainCommand(logOnly, { number: brickNumber, address: reachableAddress }),
+};
+type CommandOf<Type> = CommandIn<typeof brickCommands, Type>;
 
 /** What a new brick reports when it creates or joins a cluster. */
 type NewBrickReport = Pick<
@@ -66,11 +164,11 @@ export function newBrick(number: BrickNumber, report: NewBrickReport): BrickReco
 }
 
 /** A token works once. A brick that retries with the same token gets the same number. */
-export function joinBrick(state: ClusterState, command: CommandOf<"joinBrick">): Applied {
+function joinBrick(state: ClusterState, command: CommandOf<"joinBrick">): Applied {
   const { tokenId, tokenHash, uuid } = command;
   const token = state.joinTokens[tokenId];
   if (token === undefined || token.hash !== tokenHash || token.endsMs <= state.clusterTimeMs) {
-    const message = `brick ${uuid} cannot join with token ${tokenId}: it is unknown, wrong or has ended; make a new one`;
+    const message = `brick ${uuid} cannot join with token ${tokenId}: it is unknown, wrong or has expired; make a new one with \`endisk join-token\``;
     return refuse(state, "token_refused", message);
   }
   const known = Object.values(state.bricks).find((brick) => brick.uuid === uuid);
@@ -121,14 +219,14 @@ function withFreeSlot(state: ClusterState): ClusterState["bricks"] | null {
   return others;
 }
 
-export function announceBrick(state: ClusterState, command: CommandOf<"announceBrick">): Applied {
+function announceBrick(state: ClusterState, command: CommandOf<"announceBrick">): Applied {
   const { number, boot } = command;
   const brick = brickOf(state, number);
   if (brick === undefined) return unknownBrick(state, "announce", number);
   const stale = storeRefusal(brick, command);
   if (stale !== null) return refuse(state, "store_refused", stale);
   if (brick.status === "failed" && !command.discarded) {
-    const message = `brick ${number} cannot return as it is: it was given up; it must drop its replicas of the map first`;
+    const message = `brick ${number} cannot return as it is: it was declared lost; it must drop its map replicas first`;
     return refuse(state, "given_up", message);
   }
   if (boot === brick.boot && isReachable(brick)) {
@@ -164,8 +262,7 @@ export function announceBrick(state: ClusterState, command: CommandOf<"announceB
   return done({ ...after, shards: after.shards.map((shard) => withDamaged(shard, number)) });
 }
 
-export function noteRefilled(state: ClusterState, command: CommandOf<"noteRefilled">): Applied {
-  const { number, boot } = command;
+function noteRefilled(state: ClusterState, { number, boot }: CommandOf<"noteRefilled">): Applied {
   const brick = brickOf(state, number);
   if (brick === undefined) return unknownBrick(state, "note the repair of", number);
   if (boot !== brick.boot) return otherBoot(state, brick, boot);
@@ -204,13 +301,12 @@ export function storeRefusal(
     return `brick ${number} is refused: boot ${boot} was announced by another start; only one copy of a store may run`;
   }
   if (isReachable(brick) && peerAddress !== brick.peerAddress) {
-    return `brick ${number} is up at ${brick.peerAddress}; it can move to ${peerAddress} once its lease there has ended`;
+    return `brick ${number} is up at ${brick.peerAddress}; it can move to ${peerAddress} once its lease there has expired`;
   }
   return null;
 }
 
-export function brickUp(state: ClusterState, command: CommandOf<"brickUp">): Applied {
-  const { number, boot } = command;
+function brickUp(state: ClusterState, { number, boot }: CommandOf<"brickUp">): Applied {
   const brick = brickOf(state, number);
   if (brick === undefined) return unknownBrick(state, "mark up", number);
   if (boot !== brick.boot) return otherBoot(state, brick, boot);
@@ -240,18 +336,18 @@ export function brickDown(state: ClusterState, command: CommandOf<"brickDown">):
   return done({ ...after, shards: after.shards.map((shard) => withInterruption(shard, number)) });
 }
 
-export function brickFailed(state: ClusterState, command: CommandOf<"brickFailed">): Applied {
+function brickFailed(state: ClusterState, command: CommandOf<"brickFailed">): Applied {
   const brick = brickOf(state, command.number);
-  if (brick === undefined) return unknownBrick(state, "give up", command.number);
+  if (brick === undefined) return unknownBrick(state, "fail", command.number);
   if (brick.status === "failed" || brick.status === "removed") {
     return refuse(state, "no_change", `brick ${brick.number} is ${brick.status} already`);
   }
   if (isReachable(brick)) {
-    const message = `cannot give up brick ${brick.number}: it is ${brick.status} and answers; drain it instead`;
+    const message = `cannot declare brick ${brick.number} lost: it is ${brick.status} and reachable; drain it instead`;
     return refuse(state, "not_now", message);
   }
   if (isAwaited(state, brick.number)) {
-    const message = `cannot give up brick ${brick.number}: an unavailable map shard may need its replica`;
+    const message = `cannot declare brick ${brick.number} lost: an unavailable map shard may need its replica`;
     return refuse(state, "not_now", message);
   }
   const gone = { reachable: false, downSinceMs: 0, moving: leavesData(brick) } as const;
@@ -274,8 +370,7 @@ function leavesData({ status, spare, moving }: BrickRecord): boolean {
   return status === "up" || status === "down" ? !spare : moving;
 }
 
-export function drainBrick(state: ClusterState, command: CommandOf<"drainBrick">): Applied {
-  const { number, drain } = command;
+function drainBrick(state: ClusterState, { number, drain }: CommandOf<"drainBrick">): Applied {
   const brick = brickOf(state, number);
   if (brick === undefined) return unknownBrick(state, "drain", number);
   if (!drain) return cancelDrain(state, brick);
@@ -308,7 +403,7 @@ function cancelDrain(state: ClusterState, brick: BrickRecord): Applied {
   return done(withBrick(state, withGrowth(state, back)));
 }
 
-export function dataMoved(state: ClusterState, { number }: CommandOf<"dataMoved">): Applied {
+function dataMoved(state: ClusterState, { number }: CommandOf<"dataMoved">): Applied {
   const brick = brickOf(state, number);
   if (brick === undefined) return unknownBrick(state, "end the move of", number);
   if (!brick.moving) return refuse(state, "no_change", `no data of brick ${number} is moving`);
@@ -344,24 +439,24 @@ function neededBy(
   // `force` risks data, never consistency: a brick that may still act under a lease is not removed.
   // A lost brick's vote is removed by a Raft membership change, which is always safe.
   if (brick.voter && (isReachable(brick) || !force)) {
-    return "it votes in the control plane until it was drained and is empty; drain it, or wait";
+    return "it votes in the control plane until it is drained; drain it, or wait";
   }
   if (isReachable(brick)) {
     const led = state.shards.filter((shard) => shard.primary === number).length;
-    if (led > 0) return `it answers and leads ${led} map shards; drain it, or stop it first`;
+    if (led > 0) return `it is up and leads ${counted(led, "map shard")}; drain it, or stop it first`;
     // A volume that an earlier boot served has no gateway until it is used again.
     const attachments = Object.values(state.attachments).filter(
       (attachment) => attachment.brick === number,
     );
     const held = attachments.filter((attachment) => isHeld(state, attachment)).length;
-    if (held > 0) return `it answers and serves ${held} volumes; drain it, or stop it first`;
+    if (held > 0) return `it is up and serves ${counted(held, "volume")}; drain it, or stop it first`;
   }
   if (force && isReachable(brick))
-    return "it answers, so it is not lost; drain it, or stop it first";
+    return "it is up, so it is not lost; drain it, or stop it first";
   if (force && !acceptLoss) {
     const alone = state.shards.filter((shard) => isLastOf(state, shard, number)).length;
     if (alone > 0) {
-      return `no other brick has a replica of ${counted(alone, "map shard")}, and without it all data there is lost for good; start it once more, or say so with --accept-loss`;
+      return `no other brick has a replica of ${counted(alone, "map shard")}, and without it all data there is lost permanently; start it again, or confirm with --accept-loss`;
     }
   }
   if (force || (brick.status === "joining" && !brick.reachable)) return null;
@@ -370,7 +465,7 @@ function neededBy(
   }
   const kept = state.shards.filter((shard) => holdsReplica(shard, number)).length;
   if (kept > 0)
-    return `${kept} map shards still need it; wait, or stop it and remove it with --lost`;
+    return `it is still needed by ${counted(kept, "map shard")}; wait, or stop it and remove it with --lost`;
   // `drained` is stale if the drain was cancelled and restarted since. `moving` is current.
   if (!drained || brick.moving)
     return "its chunks are not yet all on other bricks; wait, or stop it and remove it with --lost";
@@ -394,7 +489,7 @@ export const spaceThresholds = [80, 90] as const;
  */
 const spaceHysteresis = 10;
 
-export function brickSpace(state: ClusterState, command: CommandOf<"brickSpace">): Applied {
+function brickSpace(state: ClusterState, command: CommandOf<"brickSpace">): Applied {
   const { number, capacityBytes, usedBytes, full, pressure, health } = command;
   const brick = brickOf(state, number);
   if (brick === undefined) return unknownBrick(state, "note the space of", number);
@@ -404,7 +499,7 @@ export function brickSpace(state: ClusterState, command: CommandOf<"brickSpace">
     brick.full === full &&
     (pressure === undefined || isDeepStrictEqual(brick.pressure, pressure)) &&
     isDeepStrictEqual(brick.health, health);
-  if (same) return refuse(state, "no_change", `brick ${number}: the same space is noted already`);
+  if (same) return refuse(state, "no_change", `brick ${number}: its space is unchanged`);
   const { warnedPercent: before = 0, ...rest } = brick;
   const noted = { ...rest, capacityBytes, usedBytes, full, ...(pressure && { pressure }), health };
   const percent = 100 * usedShareOf([noted]);
@@ -421,7 +516,7 @@ export function setVoter(state: ClusterState, command: CommandOf<"setVoter">): A
   const brick = brickOf(state, number);
   if (brick === undefined) return unknownBrick(state, "set the vote of", number);
   if (brick.voter === voter) {
-    return refuse(state, "no_change", `brick ${number} is ${voter ? "" : "not "}a voter already`);
+    return refuse(state, "no_change", `brick ${number} is already a ${voter ? "voter" : "non-voter"}`);
   }
   return done(withBrick(state, { ...brick, voter }));
 }

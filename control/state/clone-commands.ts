@@ -1,3 +1,7 @@
+import { z } from "zod";
+import { point } from "./snapshot-schema.ts";
+import { volumeName } from "./values.ts";
+import { addingCommand, plainCommand, id128, type CommandIn } from "./command-row.ts";
 import {
   type ClusterState,
   type Point,
@@ -8,7 +12,6 @@ import {
 } from "../../brick/cluster/cluster-state.ts";
 import { lineSummary } from "../../brick/cluster/recovery-points.ts";
 import { type Applied, done, refuse } from "./command-result.ts";
-import type { CommandOf } from "./commands.ts";
 import { restoreObstacle } from "./restore-commands.ts";
 import { cutObstacle, snapshotsOf, withoutCutsOf } from "./snapshot-commands.ts";
 import { rolledBackUnit } from "./unit-commands.ts";
@@ -25,14 +28,27 @@ import { newVolumeFault, nextWwn, withVolume } from "./volume-commands.ts";
  */
 export const originsMax = 64;
 
-export function cloneVolume(state: ClusterState, command: CommandOf<"cloneVolume">): Applied {
+export const cloneCommands = {
+  /** Creates a volume from a snapshot or recovery point of another volume. */
+  cloneVolume: addingCommand(cloneVolume, { uuid: id128, name: volumeName, from: point.extend({ uuid: id128 }), readOnly: z.boolean() }),
+  /** Reverts the volume to one of its snapshots or recovery points. */
+  rollbackVolume: plainCommand(rollbackVolume, {
+    uuid: id128,
+    to: point,
+    /** A snapshot that was taken right before, so that the rollback can be undone. */
+    undo: id128,
+ }),
+};
+type CommandOf<Type> = CommandIn<typeof cloneCommands, Type>;
+
+function cloneVolume(state: ClusterState, command: CommandOf<"cloneVolume">): Applied {
   const { uuid, name, from, readOnly } = command;
   const fault = newVolumeFault(state, name, uuid);
   if (fault !== null) return refuse(state, fault.code, fault.message);
   const source = volumeByUuid(state, from.uuid);
   const past = source && pastOf(state, source, from);
   if (!past) {
-    const message = `cannot create volume ${name}: what it is to begin with is gone; choose another snapshot or time`;
+    const message = `cannot create volume ${name}: its source no longer exists; choose another snapshot or time`;
     return refuse(state, "unknown", message);
   }
   // No gateway would fetch the data that is not yet restored on behalf of the clone.
@@ -64,7 +80,7 @@ export function cloneVolume(state: ClusterState, command: CommandOf<"cloneVolume
 }
 
 /** The attachment is kept. Its gateway stops when it sees the new branch. */
-export function rollbackVolume(state: ClusterState, command: CommandOf<"rollbackVolume">): Applied {
+function rollbackVolume(state: ClusterState, command: CommandOf<"rollbackVolume">): Applied {
   const { uuid, to, undo } = command;
   const volume = volumeByUuid(state, uuid);
   if (volume === undefined) {
@@ -73,7 +89,7 @@ export function rollbackVolume(state: ClusterState, command: CommandOf<"rollback
   const action = `cannot roll back volume ${volume.name}`;
   const past = pastOf(state, volume, to);
   if (past === null) {
-    const message = `${action}: that state of it is gone; choose another snapshot or time`;
+    const message = `${action}: that snapshot or recovery point no longer exists; choose another snapshot or time`;
     return refuse(state, "unknown", message);
   }
   if (snapshotById(state, undo)?.volumes[uuid]?.branch !== volume.branch) {
@@ -120,6 +136,6 @@ function originsFrom(
 }
 
 function tooDeep(state: ClusterState, action: string): Applied {
-  const message = `cannot ${action}: it would be the clone of a clone for more than ${originsMax} times; choose an older snapshot, or make a read-only clone and copy it to a new volume`;
+  const message = `cannot ${action}: clones would be nested more than ${originsMax} deep; choose an older snapshot, or make a read-only clone and copy it to a new volume`;
   return refuse(state, "limit", message);
 }

@@ -1,3 +1,5 @@
+import { z } from "zod";
+import { plainCommand, counter, id128, type CommandIn } from "./command-row.ts";
 import {
   type ClusterState,
   type DeletedVolume,
@@ -12,12 +14,11 @@ import { destroyedForSpace, isSpaceComing } from "../../brick/cluster/space-free
 import { initiatorNameOf } from "../../brick/logical-unit/iscsi-name.ts";
 import { epochsToWait } from "../../brick/upkeep/gc/epoch-demand.ts";
 import { type Applied, done, refuse } from "./command-result.ts";
-import type { CommandOf } from "./commands.ts";
 import { counted } from "./counted-text.ts";
 import { isShortageCertain, isShortOfSpace } from "./free-space.ts";
 import { lockText, snapshotsOf, withoutCutsOf, withoutPastOf } from "./snapshot-commands.ts";
 import { restoredUnit } from "./unit-commands.ts";
-import { backupPrefix } from "./values.ts";
+import { backupPrefix, volumeName } from "./values.ts";
 import { takenName, volumesMax, withVolume } from "./volume-commands.ts";
 
 /**
@@ -35,11 +36,36 @@ export const deletedMax = 1024;
 /** Most orphaned sessions over all volumes; the oldest are forgotten first. */
 export const orphansMax = 1024;
 
-export function deleteVolume(state: ClusterState, command: CommandOf<"deleteVolume">): Applied {
+const keepDeletedMsMax = 365 * 24 * 3_600_000;
+/** Most sessions that are remembered for one deleted volume. */
+export const orphansPerVolumeMax = 256;
+/** Why a deleted volume is destroyed: on request, after its retention time, or for free space. */
+const destroyReasons = ["asked", "expired", "space"] as const;
+const sessions = z.array(z.string().max(255)).max(orphansPerVolumeMax);
+
+export const deletionCommands = {
+  /** Takes the volume away from all hosts. */
+  deleteVolume: plainCommand(deleteVolume, {
+    uuid: id128,
+    /** How long the volume and its snapshots can be restored. 0 destroys it at once. */
+    keepMs: counter.max(keepDeletedMsMax),
+    /** The initiator ports that use the volume, and will try to reconnect. */
+    sessions,
+ }),
+  /** Renames the volume, and so its target. `sessions` is as in `deleteVolume`. */
+  renameVolume: plainCommand(renameVolume, { uuid: id128, name: volumeName, sessions }),
+  /** Undeletes a volume under this name. */
+  restoreVolume: plainCommand(restoreVolume, { uuid: id128, name: volumeName }),
+  /** Destroys a deleted volume permanently. Its data becomes garbage, and its key is retired. */
+  destroyVolume: plainCommand(destroyVolume, { uuid: id128, why: z.enum(destroyReasons) }),
+};
+type CommandOf<Type> = CommandIn<typeof deletionCommands, Type>;
+
+function deleteVolume(state: ClusterState, command: CommandOf<"deleteVolume">): Applied {
   const { uuid, keepMs } = command;
   const volume = volumeByUuid(state, uuid);
   if (volume === undefined) {
-    return refuse(state, "unknown", `cannot delete volume ${uuid}: there is none, or no more`);
+    return refuse(state, "unknown", `cannot delete volume ${uuid}: it does not exist`);
   }
   const kept = snapshotsInTheWay(state, uuid, keepMs);
   if (kept !== null) {
@@ -78,11 +104,11 @@ function snapshotsInTheWay(state: ClusterState, uuid: string, keepMs: number): s
  * Hosts that use the old target see a rename as a deletion. Everything else refers to the volume by
  * uuid and is unaffected: WWN, access, reservations, snapshots, schedules, journal and backups.
  */
-export function renameVolume(state: ClusterState, command: CommandOf<"renameVolume">): Applied {
+function renameVolume(state: ClusterState, command: CommandOf<"renameVolume">): Applied {
   const { uuid, name, sessions } = command;
   const volume = volumeByUuid(state, uuid);
   if (volume === undefined) {
-    return refuse(state, "unknown", `cannot rename volume ${uuid}: there is none, or no more`);
+    return refuse(state, "unknown", `cannot rename volume ${uuid}: it does not exist`);
   }
   if (volume.name === name) return refuse(state, "no_change", `volume ${name} has that name`);
   const taken = takenName(state, name);
@@ -94,18 +120,17 @@ export function renameVolume(state: ClusterState, command: CommandOf<"renameVolu
   return done(withOrphans(renamed, volume, sessions));
 }
 
-export function restoreVolume(state: ClusterState, command: CommandOf<"restoreVolume">): Applied {
-  const { uuid, name } = command;
+function restoreVolume(state: ClusterState, { uuid, name }: CommandOf<"restoreVolume">): Applied {
   const { [uuid]: record, ...deleted } = state.deleted;
   if (record === undefined) {
-    return refuse(state, "unknown", `cannot restore volume ${uuid}: it is not, or no more, kept`);
+    return refuse(state, "unknown", `cannot restore volume ${uuid}: it is not deleted, or was destroyed`);
   }
   const taken = takenName(state, name);
   if (taken !== null) {
     return refuse(state, "taken", `cannot restore volume ${record.name} as ${name}: ${taken}`);
   }
   if (Object.keys(state.volumes).length >= volumesMax) {
-    const message = `cannot restore volume ${name}: there are ${volumesMax} volumes, which is the most`;
+    const message = `cannot restore volume ${name}: the limit is ${volumesMax} volumes`;
     return refuse(state, "limit", message);
   }
   const { deletedMs: _deleted, endsMs: _ends, attachment, ...volume } = record;
@@ -123,17 +148,16 @@ export function restoreVolume(state: ClusterState, command: CommandOf<"restoreVo
   return done({ ...after, attachments, attachmentEpochNext: epoch + 1 });
 }
 
-export function destroyVolume(state: ClusterState, command: CommandOf<"destroyVolume">): Applied {
-  const { uuid, why } = command;
+function destroyVolume(state: ClusterState, { uuid, why }: CommandOf<"destroyVolume">): Applied {
   const record = state.deleted[uuid];
   if (record === undefined) {
-    return refuse(state, "unknown", `cannot destroy volume ${uuid}: it is not deleted, or gone`);
+    return refuse(state, "unknown", `cannot destroy volume ${uuid}: it is live, or already destroyed`);
   }
   if (why === "expired" && state.clusterTimeMs < record.endsMs) {
     return refuse(state, "not_now", `volume ${record.name} can still be restored`);
   }
   if (why === "space" && !isShortOfSpace(state)) {
-    return refuse(state, "not_now", `volume ${record.name} is in nobody's way: there is space`);
+    return refuse(state, "not_now", `volume ${record.name} is kept: there is enough free space`);
   }
   const after = destroyed(state, uuid);
   if (why !== "space") return done(after);

@@ -11,7 +11,7 @@ export function accountEvents(
   command: Command,
 ): EventDraft[] {
   if (command.type === "setCertificate" && before.certificate !== after.certificate) {
-    const text = "browsers are shown a new certificate";
+    const text = "a new TLS certificate is installed for browsers";
     return [{ severity: "info", kind: "certificate_set", subject: "cluster", text }];
   }
   if (before.accounts === after.accounts) return [];
@@ -22,7 +22,7 @@ export function accountEvents(
 function eventOf({ accounts }: ClusterState, command: Command): EventDraft | null {
   switch (command.type) {
     case "addLoginLink": {
-      const text = `a link was made with which one person can sign in, with role ${command.role}`;
+      const text = `a one-time login link was created, with role ${command.role}`;
       return { severity: "info", kind: "login_link_made", subject: "cluster", text };
     }
     case "useLoginLink": {
@@ -44,7 +44,7 @@ function eventOf({ accounts }: ClusterState, command: Command): EventDraft | nul
       return onUser(command.user, "signed_in", `user ${command.user} signed in`);
     case "addApiToken": {
       const { name, role } = command;
-      return onToken(name, "api_token_added", `API token ${name} was made, with role ${role}`);
+      return onToken(name, "api_token_added", `API token ${name} created, with role ${role}`);
     }
     case "removeApiToken":
       return onToken(command.name, "api_token_removed", `API token ${command.name} was removed`);

@@ -20,17 +20,17 @@ test("changes to a repository and its schedules are logged", () => {
     "backup_schedule_changed/info: volume red to offsite: backed up every 1 h, keeping hourly=24,daily=7",
   ]);
   assert.deepEqual(said(cluster, { ...schedule, rule: null }), [
-    "backup_schedule_changed/info: volume red to offsite: not backed up by themselves any more",
+    "backup_schedule_changed/info: volume red to offsite: no longer backed up on a schedule",
   ]);
   const reach = { endpoint: "", region: "", rateBytes: 2 ** 20, brick: 0, sealed: "bmV3" };
   assert.deepEqual(said(cluster, { type: "changeRepository", id: offsite, ...reach }), [
     "repository_changed/info: repository offsite has new credentials or another address, and 1MiB/s at most",
   ]);
   assert.deepEqual(said(cluster, { type: "confirmRepository", id: offsite }), [
-    "repository_confirmed/info: the recovery key of repository offsite was typed in again, so it is written down",
+    "repository_confirmed/info: the recovery key of repository offsite was confirmed",
   ]);
   assert.deepEqual(said(cluster, { type: "forgetRepository", id: offsite }), [
-    "repository_forgotten/info: the cluster has forgotten repository offsite; what is in it stays",
+    "repository_forgotten/info: the cluster has forgotten repository offsite; its backups are kept",
   ]);
 });
 
@@ -66,13 +66,13 @@ test("routine scheduled backups log nothing, and a stuck run is logged once", ()
   const id = begin();
   const note = (fault: string) => said(cluster, { type: "noteBackupFault", id, fault });
   assert.deepEqual(note("access denied"), [
-    "backup_stuck/warning: backup of volume red to offsite cannot go on: access denied",
+    "backup_stuck/warning: backup of volume red to offsite is stuck: access denied",
   ]);
   assert.deepEqual(note("the store is full"), []);
-  assert.deepEqual(note(""), ["backup_resumed/info: backup of volume red to offsite goes on"]);
+  assert.deepEqual(note(""), ["backup_resumed/info: backup of volume red to offsite has resumed"]);
   note("access denied");
   assert.equal(said(cluster, endOf(id, red)).length, 1, "all is well again");
   assert.deepEqual(said(cluster, endOf(begin())), [
-    "backup_given_up/warning: backup of volume red to offsite was given up",
+    "backup_given_up/warning: backup of volume red to offsite was abandoned",
   ]);
 });

@@ -22,7 +22,7 @@ export function backupEvents(
     }
     case "confirmRepository": {
       const repository = repositoryById(after, command.id)!;
-      const text = `the recovery key of repository ${repository.name} was typed in again, so it is written down`;
+      const text = `the recovery key of repository ${repository.name} was confirmed`;
       return [onRepository(repository, "repository_confirmed", text)];
     }
     case "changeRepository": {
@@ -41,7 +41,7 @@ export function backupEvents(
     }
     case "forgetRepository": {
       const repository = repositoryById(before, command.id)!;
-      const text = `the cluster has forgotten repository ${repository.name}; what is in it stays`;
+      const text = `the cluster has forgotten repository ${repository.name}; its backups are kept`;
       return [onRepository(repository, "repository_forgotten", text)];
     }
     case "setBackupSchedule": {
@@ -49,7 +49,7 @@ export function backupEvents(
       const repository = repositoryById(after, command.repository)!;
       const when =
         rule === null
-          ? "not backed up by themselves any more"
+          ? "no longer backed up on a schedule"
           : `backed up every ${exactDurationText(rule.everyMs)}, keeping ${keepText(rule.keep)}`;
       const text = `${volumesText(after, uuids)} to ${repository.name}: ${when}`;
       return [onRepository(repository, "backup_schedule_changed", text)];
@@ -73,8 +73,8 @@ function faultEvents(
   if (was.fault !== "" && fault !== "") return [];
   const repository = repositoryById(after, was.repository)!;
   const what = `backup of ${volumesText(after, was.uuids)} to ${repository.name}`;
-  if (fault === "") return [onRepository(repository, "backup_resumed", `${what} goes on`)];
-  const text = `${what} cannot go on: ${fault}`;
+  if (fault === "") return [onRepository(repository, "backup_resumed", `${what} has resumed`)];
+  const text = `${what} is stuck: ${fault}`;
   return [{ ...onRepository(repository, "backup_stuck", text), severity: "warning" }];
 }
 
@@ -88,7 +88,7 @@ function endEvents(
   const repository = repositoryById(after, to)!;
   const what = `backup of ${volumesText(after, uuids)} to ${repository.name}`;
   if (backups.length === 0) {
-    const text = `${what} was given up${fault === "" ? "" : `: ${fault}`}`;
+    const text = `${what} was abandoned${fault === "" ? "" : `: ${fault}`}`;
     return [{ ...onRepository(repository, "backup_given_up", text), severity: "warning" }];
   }
   const hadBackup = (uuid: string) =>

@@ -26,7 +26,7 @@ export function brickEvents(
   if (before.bricks === after.bricks) return [];
   const events: EventDraft[] = [];
   if (command.type === "initCluster") {
-    const text = `cluster ${after.clusterId} begins with brick 1`;
+    const text = `cluster ${after.clusterId} was created with brick 1`;
     events.push({ severity: "info", kind: "cluster_begun", subject: "cluster", text });
   }
   for (const brick of Object.values(after.bricks)) {
@@ -42,12 +42,12 @@ export function brickEvents(
     command.cut &&
     isOrdinaryStart(before, after, command.number)
   ) {
-    const text = `brick ${command.number} lost the end of its log: its map replicas count as damaged until another has vouched for them`;
+    const text = `brick ${command.number} lost the end of its log: its map replicas count as damaged until they have caught up`;
     events.push(onBrick(command.number, "log_damaged", text, "warning"));
   }
   if (wereAllOff(before, after, command)) {
     // END cannot tell a power loss from an operator who stopped all bricks, so this is no warning.
-    const text = "all bricks were off at once: the cluster has started anew";
+    const text = "all bricks were off at once: the cluster has restarted";
     events.push({ severity: "info", kind: "cold_start", subject: "cluster", text });
   }
   return events;
@@ -90,7 +90,7 @@ function presenceEvents(old: BrickRecord, brick: BrickRecord, after: ClusterStat
   if (status !== old.status) {
     if (status === "failed") {
       const downtime = downtimeText(old, after);
-      const text = `brick ${number} counts as lost${downtime}: its copies are made again on other bricks`;
+      const text = `brick ${number} counts as lost${downtime}: its copies are being rebuilt on other bricks`;
       events.push(onBrick(number, "brick_failed", text, "critical"));
     } else if (status === "draining") {
       events.push(onBrick(number, "brick_draining", `brick ${number} is being drained`));
@@ -101,32 +101,32 @@ function presenceEvents(old: BrickRecord, brick: BrickRecord, after: ClusterStat
     }
   }
   if (isReachable(old) && !isReachable(brick) && status !== "removed") {
-    const text = `brick ${number} is down: it has not been heard, and its lease has ended`;
+    const text = `brick ${number} is down: it does not respond, and its lease has expired`;
     events.push(onBrick(number, "brick_down", text, "warning"));
   } else if (!isReachable(old) && isReachable(brick)) {
     const first = old.status === "joining";
     const text = first
-      ? `brick ${number} takes part now`
+      ? `brick ${number} is up`
       : `brick ${number} is back${downtimeText(old, after)}`;
     events.push(onBrick(number, first ? "brick_up" : "brick_returned", text));
   } else if (isReachable(brick) && old.boot !== brick.boot) {
-    const text = `brick ${number} has started anew (boot ${brick.boot})`;
+    const text = `brick ${number} has restarted (boot ${brick.boot})`;
     events.push(onBrick(number, "brick_restarted", text));
   }
   if (old.setBack?.boot !== brick.setBack?.boot) {
     const text = `brick ${number} was started from an older copy of its folder: what it lacks is copied from the other bricks`;
     events.push(onBrick(number, "brick_set_back", text, "critical"));
   } else if (old.setBack?.isRefilled !== brick.setBack?.isRefilled) {
-    const text = `brick ${number} has again all that its older copy lacked and other bricks have`;
+    const text = `brick ${number} has caught up with the other bricks after starting from an older copy`;
     events.push(onBrick(number, "brick_refilled", text));
   }
   if (old.spare && !brick.spare) {
     events.push(
-      onBrick(number, "spare_used", `brick ${number} is no spare any more: it takes data`),
+      onBrick(number, "spare_used", `brick ${number} is no longer a spare: it stores data`),
     );
   }
   if (old.growing && !brick.growing) {
-    events.push(onBrick(number, "brick_grown", `brick ${number} has its share of the data`));
+    events.push(onBrick(number, "brick_grown", `brick ${number} has finished rebalancing`));
   }
   if (old.voter !== brick.voter) {
     const text = `brick ${number} is ${brick.voter ? "now" : "no longer"} a voter of the control plane`;
@@ -148,7 +148,7 @@ function spaceEvents(old: BrickRecord, brick: BrickRecord): EventDraft[] {
   if (old.full !== brick.full) {
     const text = brick.full
       ? `brick ${number} is full: new data goes to others`
-      : `brick ${number} has space again`;
+      : `brick ${number} has free space again`;
     const kind = brick.full ? "brick_full" : "brick_has_space";
     events.push(onBrick(number, kind, text, brick.full ? "critical" : "info"));
   }
@@ -176,7 +176,7 @@ function healthEvents(old: BrickRecord, brick: BrickRecord): EventDraft[] {
   const lacked = was.keysLacking;
   const lacking = is.keysLacking;
   if (lacking > lacked) {
-    const text = `brick ${number} lacks the keys of ${counted(lacking, "encrypted volume")}: others serve them, and it asks them for the keys`;
+    const text = `brick ${number} lacks the keys of ${counted(lacking, "encrypted volume")}: it requests them from the other bricks, which serve in its place`;
     events.push(onBrick(number, "key_missing", text, "warning"));
   } else if (lacked > 0 && lacking === 0 && old.boot === brick.boot) {
     const text = `brick ${number} has the keys of all encrypted volumes again`;
@@ -184,13 +184,13 @@ function healthEvents(old: BrickRecord, brick: BrickRecord): EventDraft[] {
   }
   const shards = counted(is.repairPending, "map shard");
   if (was.repairPending === 0 && is.repairPending > 0) {
-    const text = `brick ${number} looks through ${shards} for missing copies`;
+    const text = `brick ${number} is scanning ${shards} for missing copies`;
     events.push(onBrick(number, "repair_begun", text));
   } else if (was.repairPending > 0 && is.repairPending === 0 && old.boot === brick.boot) {
     const text = `brick ${number} has every copy in place again in the map shards that it leads`;
     events.push(onBrick(number, "repair_done", text));
   } else if (was.repairPending > 0 && is.repairPending < was.repairPending) {
-    const text = `brick ${number} restores copies: ${shards} left`;
+    const text = `brick ${number} is rebuilding copies: ${shards} left`;
     events.push(onBrick(number, "repair_progress", text));
   }
   return events;

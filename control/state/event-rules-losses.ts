@@ -23,7 +23,7 @@ export function lossEvents(
   const had = new Set(volumesWithLoss(before));
   const more = volumesWithLoss(after).filter((name) => !had.has(name));
   const events = more.slice(0, volumesNamedMax).map((name): EventDraft => {
-    const text = `volume ${name}, or its past, has lost data: \`endisk status\` says which`;
+    const text = `volume ${name} or its history has lost data: \`endisk status\` shows the details`;
     return { severity: "critical", kind: "data_lost", subject: `volume ${name}`, text };
   });
   if (!hasLoss(before) || hasLoss(after)) return events;

@@ -85,11 +85,11 @@ class Counts {
 const available = onMap("shards_available", "available again");
 const whole = onMap("shards_whole", "with enough complete replicas again");
 const short = onMap("shards_short", "with fewer complete replicas up than wanted", "warning");
-const recovered = onMap("shards_recovered", "recovered from what the bricks hold together");
+const recovered = onMap("shards_recovered", "recovered by merging the remaining replicas");
 
 function unavailable(after: ClusterState, shard: ShardRecord): ShardEvent {
   const away = shard.members.filter((number) => !isReachable(brickOf(after, number)));
-  const why = away.length === 0 ? "" : `, because ${bricksText(away)} ${isAre(away.length)} away`;
+  const why = away.length === 0 ? "" : `, because ${bricksText(away)} ${isAre(away.length)} down`;
   return onMap("shards_unavailable", `unavailable${why}`, "critical");
 }
 
@@ -100,7 +100,7 @@ function led(before: ClusterState, old: ShardRecord, now: ShardRecord): ShardEve
     const status = brick?.status === "draining" ? "down" : (brick?.status ?? "gone");
     why = `, because brick ${old.primary} is ${status}`;
   } else if (brick!.boot !== old.primaryBoot) {
-    why = `, because brick ${old.primary} started anew`;
+    why = `, because brick ${old.primary} restarted`;
   } else if (brick!.status === "draining") {
     why = `, because brick ${old.primary} is being drained`;
   }

@@ -24,7 +24,7 @@ test("manual snapshot actions are logged, and a rollback names its undo snapshot
     "volume_created/info: volume copy created as a clone of volume red: 1GiB in 2 copies",
   ]);
   assert.deepEqual(said(cluster, { type: "rollbackVolume", uuid: red, to, undo: id }), [
-    "volume_rolled_back/warning: volume red rolled back; snapshot monday has what it held until now",
+    "volume_rolled_back/warning: volume red rolled back; snapshot monday holds its previous content",
   ]);
   const friday = cluster.take("friday", [green]);
   assert.deepEqual(said(cluster, { type: "deleteSnapshots", ids: [friday], why: "asked" }), [
@@ -32,7 +32,7 @@ test("manual snapshot actions are logged, and a rollback names its undo snapshot
   ]);
   cluster.wait(3 * day);
   assert.deepEqual(said(cluster, deletion(green, day)), [
-    "volume_deleted/info: volume green deleted with 1 snapshot, it can be restored for 1 d",
+    "volume_deleted/info: volume green deleted with 1 snapshot; it can be restored for 1 d",
   ]);
 });
 
@@ -40,7 +40,7 @@ test("schedules and journals log changed settings and lack of space, but no rout
   const cluster = new SnapshotScene();
   const schedule = { type: "setSchedule", uuids: [green, red] } as const;
   assert.deepEqual(said(cluster, { ...schedule, keep: { hourly: 48, daily: 14 } }), [
-    "schedule_changed/info: volumes green, red have a schedule: hourly=48,daily=14",
+    "schedule_changed/info: volumes green, red have a snapshot schedule: hourly=48,daily=14",
   ]);
   const id = cluster.begin("auto-1", [red, green], "scheduled");
   assert.deepEqual(said(cluster, { type: "endSnapshot", id, ok: true }), []);

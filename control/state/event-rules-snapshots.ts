@@ -47,13 +47,13 @@ export function snapshotEvents(
     case "rollbackVolume": {
       const { name } = volumeByUuid(after, command.uuid)!;
       const undo = snapshotById(after, command.undo)!.name;
-      const text = `volume ${name} rolled back; snapshot ${undo} has what it held until now`;
+      const text = `volume ${name} rolled back; snapshot ${undo} holds its previous content`;
       return [event("volume_rolled_back", `volume ${name}`, text, "warning")];
     }
     case "setSchedule": {
       const { uuids, keep } = command;
       const subject = uuids.length === 1 ? volumesText(after, uuids) : "cluster";
-      const what = keep === null ? "no schedule for snapshots" : `a schedule: ${keepText(keep)}`;
+      const what = keep === null ? "no snapshot schedule" : `a snapshot schedule: ${keepText(keep)}`;
       const text = `${volumesText(after, uuids)} ${uuids.length === 1 ? "has" : "have"} ${what}`;
       return [event("schedule_changed", subject, text)];
     }

@@ -58,7 +58,7 @@ test("each step of a brick's life is logged, from joining to removal", () => {
   const cluster = new TestCluster(2);
   const token = { type: "addJoinToken", id: "t", hash: "a".repeat(64), lifeMs: 1000 } as const;
   assert.deepEqual(said(cluster, token), [
-    "token_made/info: a token was made with which one brick may join",
+    "token_made/info: a join token was created for one brick",
   ]);
   const join = {
     type: "joinBrick",
@@ -70,16 +70,16 @@ test("each step of a brick's life is logged, from joining to removal", () => {
   assert.deepEqual(said(cluster, join), [
     "brick_joined/info: brick 3 joined from 10.0.0.3:1, with 1GiB",
   ]);
-  assert.deepEqual(said(cluster, announcement(3, 1)), ["brick_up/info: brick 3 takes part now"]);
+  assert.deepEqual(said(cluster, announcement(3, 1)), ["brick_up/info: brick 3 is up"]);
   assert.deepEqual(said(cluster, down(3, cluster)), [
-    "brick_down/warning: brick 3 is down: it has not been heard, and its lease has ended",
+    "brick_down/warning: brick 3 is down: it does not respond, and its lease has expired",
   ]);
   cluster.ok({ type: "advanceTime", toMs: 125_000 });
   assert.deepEqual(said(cluster, announcement(3, 2)), [
     "brick_returned/info: brick 3 is back, 2 min after it went down",
   ]);
   assert.deepEqual(said(cluster, announcement(3, 3)), [
-    "brick_restarted/info: brick 3 has started anew (boot 3)",
+    "brick_restarted/info: brick 3 has restarted (boot 3)",
   ]);
   assert.deepEqual(said(cluster, { type: "drainBrick", number: 3, drain: true }), [
     "brick_draining/info: brick 3 is being drained",
@@ -93,7 +93,7 @@ test("each step of a brick's life is logged, from joining to removal", () => {
   cluster.down(3);
   cluster.ok({ type: "advanceTime", toMs: 125_000 + 26 * 3_600_000 });
   assert.deepEqual(said(cluster, { type: "brickFailed", number: 3 }), [
-    "brick_failed/critical: brick 3 counts as lost, 1 d 2 h after it went down: its copies are made again on other bricks",
+    "brick_failed/critical: brick 3 counts as lost, 1 d 2 h after it went down: its copies are being rebuilt on other bricks",
   ]);
   const remove = { type: "removeBrick", number: 3, drained: true, force: true } as const;
   assert.deepEqual(said(cluster, remove), ["brick_removed/info: brick 3 was removed"]);
@@ -115,10 +115,10 @@ test("a lost log tail and a change of voters are logged", () => {
 test("a cold start is logged once, when the last brick has restarted", () => {
   const cluster = new TestCluster(2);
   const first = said(cluster, announcement(1, 2, { witnessed: false }));
-  assert.deepEqual(first, ["brick_restarted/info: brick 1 has started anew (boot 2)"]);
+  assert.deepEqual(first, ["brick_restarted/info: brick 1 has restarted (boot 2)"]);
   const last = said(cluster, announcement(2, 2, { witnessed: false }));
   assert.deepEqual(last.slice(1), [
-    "cold_start/info: all bricks were off at once: the cluster has started anew",
+    "cold_start/info: all bricks were off at once: the cluster has restarted",
   ]);
 });
 
@@ -161,7 +161,7 @@ test("space thresholds are logged with hysteresis, and so is a full brick", () =
   assert.deepEqual(said(cluster, space(0.5, false)), [
     "space_threshold/info: brick 1 is less than 80 % full again",
     "space_threshold/info: brick 1 is less than 90 % full again",
-    "brick_has_space/info: brick 1 has space again",
+    "brick_has_space/info: brick 1 has free space again",
   ]);
 });
 
@@ -186,7 +186,7 @@ test("missing keys are logged when their number rises, and when all are back", (
     health: { ...noHealth, keysLacking },
   });
   assert.deepEqual(said(cluster, health(1)), [
-    "key_missing/warning: brick 1 lacks the keys of 1 encrypted volume: others serve them, and it asks them for the keys",
+    "key_missing/warning: brick 1 lacks the keys of 1 encrypted volume: it requests them from the other bricks, which serve in its place",
   ]);
   assert.equal(cluster.refused(health(1)), "no_change");
   assert.match(said(cluster, health(3))[0]!, /lacks the keys of 3 encrypted volumes/);
@@ -213,7 +213,7 @@ test("a cryptographic erase logs when the old key is retired, and when it is des
   } as const;
   said(cluster, unit({ ...start, method: "crypto" }));
   assert.deepEqual(said(cluster, { type: "rekeyVolume", uuid: volume.uuid, keyDomain: 2 }), [
-    "key_retired/warning: volume disk0 has a new key: its old one is destroyed, and what was written with it is lost for good",
+    "key_retired/warning: volume disk0 has a new key: its old one is destroyed, and what was written with it is lost permanently",
   ]);
   assert.deepEqual(said(cluster, unit({ type: "sanitizeProgress", progress: 9 })), []);
   assert.deepEqual(said(cluster, unit({ type: "sanitizeEnd", ok: true })), [
@@ -238,7 +238,7 @@ test("corrupt chunks and the progress of repair are logged", () => {
     "damage_found/critical: brick 1 found 2 damaged chunks: they are read from other bricks",
   ]);
   assert.equal(cluster.refused(health(2, 0)), "no_change");
-  assert.match(said(cluster, health(2, 40))[0]!, /^repair_begun\/info: .* through 40 map shards/);
+  assert.match(said(cluster, health(2, 40))[0]!, /^repair_begun\/info: .* scanning 40 map shards/);
   assert.match(said(cluster, health(2, 1))[0]!, /^repair_progress\/info: .* 1 map shard left/);
   assert.match(said(cluster, health(2, 0))[0]!, /^repair_done\/info/);
   // A restart resets the brick's counters.
@@ -261,7 +261,7 @@ test("a lost brick makes one event of each kind for all map shards together", ()
   ]);
   assert.deepEqual(said(cluster, down(2, cluster)).slice(1), [
     "shards_short/warning: 1 map shard with fewer complete replicas up than wanted",
-    "shards_unavailable/critical: 3 map shards unavailable, because bricks 1, 2 are away",
+    "shards_unavailable/critical: 3 map shards unavailable, because bricks 1, 2 are down",
   ]);
   assert.deepEqual(said(cluster, announcement(1, 2)).slice(1), [
     "shards_available/info: 3 map shards available again",
@@ -277,7 +277,7 @@ test("the recovery of a shard from its earlier views is logged", () => {
   const recovery = { expect: 4, primary: 3, members: [3], recovery: true };
   assert.deepEqual(said(cluster, viewOf(0, recovery)), [
     "shards_led/info: 1 map shard led by brick 3 now, because brick 2 is down",
-    "shards_recovered/info: 1 map shard recovered from what the bricks hold together",
+    "shards_recovered/info: 1 map shard recovered by merging the remaining replicas",
   ]);
 });
 
@@ -307,7 +307,7 @@ test("each step of a volume's life is logged, from creation to destruction", () 
     "volume_protected/info: volume disk0 keeps its data on 3 bricks instead of 2",
   ]);
   assert.deepEqual(said(cluster, { type: "copiesMade", uuid: uuid(50), copies: 3 }), [
-    "copies_made/info: all data of volume disk0 are on 3 bricks now",
+    "copies_made/info: all data of volume disk0 is on 3 bricks now",
   ]);
   const attach = (brick: number, by: number, expectEpoch: number): Command => ({
     type: "attach",
@@ -321,19 +321,19 @@ test("each step of a volume's life is logged, from creation to destruction", () 
     "volume_attached/info: volume disk0 is served by brick 1 now",
   ]);
   assert.deepEqual(said(cluster, attach(2, 1, 1)), [
-    "volume_moved/info: volume disk0 is served by brick 2 now, by brick 1 before",
+    "volume_moved/info: volume disk0 is served by brick 2 now, instead of brick 1",
   ]);
   assert.deepEqual(said(cluster, { type: "detach", uuid: uuid(50), epoch: 2 }), [
-    "volume_detached/info: volume disk0 is served by no brick now; brick 2 gave it up",
+    "volume_detached/info: volume disk0 is no longer served by brick 2",
   ]);
   assert.deepEqual(said(cluster, deletion(uuid(50), 3_600_000)), [
-    "volume_deleted/info: volume disk0 deleted, it can be restored for 1 h",
+    "volume_deleted/info: volume disk0 deleted; it can be restored for 1 h",
   ]);
   assert.deepEqual(said(cluster, { type: "restoreVolume", uuid: uuid(50), name: "old" }), [
     "volume_restored/info: deleted volume disk0 is restored as old",
   ]);
   assert.deepEqual(said(cluster, deletion(uuid(50))), [
-    "volume_deleted/info: volume old deleted, and destroyed",
+    "volume_deleted/info: volume old deleted and destroyed",
   ]);
 });
 
@@ -361,14 +361,14 @@ test("changes of access are logged without secrets", () => {
   ];
   const lines = steps.flatMap((command) => said(cluster, command));
   assert.deepEqual(lines, [
-    `access_changed/info: initiator ${initiator} added, which proves itself by CHAP`,
-    `access_changed/info: initiator ${initiator} replaced, known by its name alone`,
+    `access_changed/info: host ${initiator} added, with CHAP`,
+    `access_changed/info: host ${initiator} replaced, without CHAP`,
     `access_changed/info: volume disk0 allowed to ${initiator} as LUN 3`,
-    "access_changed/info: volume disk0 is open to everyone, unproven",
-    "access_changed/info: volume disk0 is open to everyone no more",
+    "access_changed/info: volume disk0 is open to all hosts, without authentication",
+    "access_changed/info: volume disk0 is no longer open to all hosts",
     `access_changed/info: volume disk0 denied to ${initiator}`,
-    "access_changed/info: volume disk0 is open to everyone at loopback portals",
-    `access_changed/info: initiator ${initiator} removed`,
+    "access_changed/info: volume disk0 is open to all hosts at loopback portals",
+    `access_changed/info: host ${initiator} removed`,
     "access_changed/info: discovery has new credentials of its own",
     "access_changed/info: discovery has no credentials of its own",
   ]);

@@ -59,33 +59,33 @@ export function leaderEvent(before: number, leader: number): EventDraft {
 
 function levelEvents(before: ClusterState, after: ClusterState): EventDraft[] {
   if (before.level === after.level) return [];
-  const text = `every brick knows feature level ${after.level}: the cluster uses it from now on`;
+  const text = `every brick supports feature level ${after.level}: the cluster uses it from now on`;
   return [{ severity: "info", kind: "level_raised", subject: "cluster", text }];
 }
 
 function forceEvents(before: ClusterState, command: Command): EventDraft[] {
   if (command.type === "expelBricks") {
     const lost = command.bricks.filter((number) => before.bricks[number] && !isRemoved(before, number));
-    const text = `the quorum was forced: the cluster goes on without ${bricksText(lost)}`;
+    const text = `the quorum was forced: the cluster continues without ${bricksText(lost)}`;
     return [{ severity: "critical", kind: "quorum_forced", subject: "cluster", text }];
   }
   if (command.type !== "noteExpelled") return [];
   const subject = `brick ${command.number}`;
-  const text = `${subject} has run again, though it was given up when the quorum was forced`;
+  const text = `${subject} has run again, though it was removed when the quorum was forced`;
   return [{ severity: "critical", kind: "split_brain", subject, text }];
 }
 
 function sharedNameEvents(command: Command): EventDraft[] {
   if (command.type !== "noteSharedName") return [];
   const { initiator, oldAddress, newAddress } = command;
-  const text = `initiator ${initiator} logged in from ${newAddress}, which ended its session from ${oldAddress}: if these are two hosts, give each a name of its own`;
-  const subject = `initiator ${initiator}`;
+  const text = `host ${initiator} logged in from ${newAddress}, which ended its session from ${oldAddress}: if these are two machines, give each its own initiator name`;
+  const subject = `host ${initiator}`;
   return [{ severity: "warning", kind: "initiator_name_shared", subject, text }];
 }
 
 function tokenEvents(before: ClusterState, after: ClusterState, command: Command): EventDraft[] {
   if (command.type !== "addJoinToken" || before.joinTokens === after.joinTokens) return [];
-  const text = "a token was made with which one brick may join";
+  const text = "a join token was created for one brick";
   return [{ severity: "info", kind: "token_made", subject: "cluster", text }];
 }
 
@@ -121,11 +121,11 @@ function deletionEvents(before: ClusterState, after: ClusterState, command: Comm
     const record = after.deleted[volume.uuid];
     const fate =
       record === undefined
-        ? "and destroyed"
-        : `it can be restored for ${durationText(record.endsMs - record.deletedMs)}`;
+        ? " and destroyed"
+        : `; it can be restored for ${durationText(record.endsMs - record.deletedMs)}`;
     const count = snapshotsOf(after, volume.uuid).length;
     const what = count === 0 ? "" : ` with ${counted(count, "snapshot")}`;
-    const text = `volume ${volume.name} deleted${what}, ${fate}`;
+    const text = `volume ${volume.name} deleted${what}${fate}`;
     events.push(onVolume(volume, "volume_deleted", text));
   }
   for (const volume of Object.values(before.deleted)) {
@@ -140,9 +140,9 @@ function deletionEvents(before: ClusterState, after: ClusterState, command: Comm
 
 const destroyedBecause = {
   asked: "",
-  expired: ": its time is over",
-  space: " before its time, because the bricks are nearly full",
-  limit: ` before its time, because more than ${deletedMax} volumes were deleted`,
+  expired: ": its retention has expired",
+  space: " early, because the bricks are nearly full",
+  limit: ` early, because more than ${deletedMax} volumes were deleted`,
 } as const;
 
 function changedVolume(old: VolumeRecord, volume: VolumeRecord): EventDraft[] {
@@ -159,28 +159,28 @@ function changedVolume(old: VolumeRecord, volume: VolumeRecord): EventDraft[] {
     const text = `volume ${name} keeps its data on ${counted(volume.copies, "brick")} instead of ${old.copies}`;
     events.push(onVolume(volume, "volume_protected", text));
   } else if (old.copiesMade !== undefined && volume.copiesMade === undefined) {
-    const text = `all data of volume ${name} are on ${counted(volume.copies, "brick")} now`;
+    const text = `all data of volume ${name} is on ${counted(volume.copies, "brick")} now`;
     events.push(onVolume(volume, "copies_made", text));
   }
   if (old.pin !== volume.pin) {
     const text =
       volume.pin === undefined
-        ? `brick ${old.pin} keeps no full copy of volume ${name} any more`
-        : `brick ${volume.pin} keeps a full copy of volume ${name} from now on`;
+        ? `volume ${name} no longer has a pinned copy on brick ${old.pin}`
+        : `volume ${name} now has a pinned copy on brick ${volume.pin}`;
     events.push(onVolume(volume, "pin_changed", text));
   }
   if (old.restore !== undefined && volume.restore === undefined) {
-    const text = `volume ${name} has all data of backup ${old.restore.digest.slice(0, 8)} now`;
+    const text = `volume ${name} is fully restored from backup ${old.restore.digest.slice(0, 8)}`;
     events.push(onVolume(volume, "backup_restored", text));
   }
   if (old.open !== volume.open) {
     const text = volume.open
-      ? `volume ${name} is open to everyone, unproven`
-      : `volume ${name} is open to everyone no more`;
+      ? `volume ${name} is open to all hosts, without authentication`
+      : `volume ${name} is no longer open to all hosts`;
     events.push(onVolume(volume, "access_changed", text));
   }
   if (!old.loopback && volume.loopback) {
-    const text = `volume ${name} is open to everyone at loopback portals`;
+    const text = `volume ${name} is open to all hosts at loopback portals`;
     events.push(onVolume(volume, "access_changed", text));
   }
   if (old.access === volume.access) return events;
@@ -208,13 +208,13 @@ function attachmentEvents(before: ClusterState, after: ClusterState): EventDraft
     if (old === now) continue;
     const { name } = volume;
     if (now === undefined) {
-      const text = `volume ${name} is served by no brick now; brick ${old!.brick} gave it up`;
+      const text = `volume ${name} is no longer served by brick ${old!.brick}`;
       events.push(onVolume(volume, "volume_detached", text));
     } else if (old === undefined) {
       const text = `volume ${name} is served by brick ${now.brick} now`;
       events.push(onVolume(volume, "volume_attached", text));
     } else if (old.brick !== now.brick) {
-      const text = `volume ${name} is served by brick ${now.brick} now, by brick ${old.brick} before`;
+      const text = `volume ${name} is served by brick ${now.brick} now, instead of brick ${old.brick}`;
       events.push(onVolume(volume, "volume_moved", text));
     }
   }
@@ -227,11 +227,11 @@ function accessEvents(before: ClusterState, after: ClusterState, command: Comman
       if (before.initiators === after.initiators) return [];
       const { name, chap } = command;
       const done = before.initiators[name] === undefined ? "added" : "replaced";
-      const how = chap === null ? "known by its name alone" : "which proves itself by CHAP";
-      return [onInitiator(name, `initiator ${name} ${done}, ${how}`)];
+      const how = chap === null ? "without CHAP" : "with CHAP";
+      return [onInitiator(name, `host ${name} ${done}, ${how}`)];
     }
     case "removeInitiator":
-      return [onInitiator(command.name, `initiator ${command.name} removed`)];
+      return [onInitiator(command.name, `host ${command.name} removed`)];
     case "setDiscoveryChap": {
       const done = command.chap === null ? "no" : "new";
       const text = `discovery has ${done} credentials of its own`;
@@ -274,7 +274,7 @@ function eraseEvents(before: ClusterState, after: ClusterState, command: Command
   const was = before.units[uuid]?.sanitize ?? null;
   const is = after.units[uuid]?.sanitize ?? null;
   if (was?.retiredKey === undefined && is?.retiredKey !== undefined) {
-    const text = `volume ${name} has a new key: its old one is destroyed, and what was written with it is lost for good`;
+    const text = `volume ${name} has a new key: its old one is destroyed, and what was written with it is lost permanently`;
     return [onVolume(volume, "key_retired", text, "warning")];
   }
   if (was?.retiredKey === undefined || is !== null) return [];
@@ -290,7 +290,7 @@ function unitChangeText(
     case "reset":
       return { kind: "unit_reset", text: `volume ${volume} reset by ${hostOf(change.nexus)}` };
     case "clearTaskSet": {
-      const text = `all commands of volume ${volume} ended by ${hostOf(change.nexus)}`;
+      const text = `all commands of volume ${volume} aborted by ${hostOf(change.nexus)}`;
       return { kind: "tasks_cleared", text };
     }
     case "reserveOut": {
@@ -320,5 +320,5 @@ function onVolume(
 }
 
 function onInitiator(name: string, text: string): EventDraft {
-  return { severity: "info", kind: "access_changed", subject: `initiator ${name}`, text };
+  return { severity: "info", kind: "access_changed", subject: `host ${name}`, text };
 }

@@ -1,3 +1,5 @@
+import { z } from "zod";
+import { leaderCommand, plainCommand, logOnly, brickNumber, type CommandIn } from "./command-row.ts";
 import {
   brickOf,
   type ClusterState,
@@ -8,7 +10,6 @@ import {
 import { keyDomainMax } from "../../brick/crypt/key-file.ts";
 import { brickDown, removeBrick, setVoter } from "./brick-commands.ts";
 import { type Applied, done, refuse } from "./command-result.ts";
-import type { CommandOf } from "./commands.ts";
 
 /**
  * The lost voters may have committed a few commands that no survivor's log has, and acted on them.
@@ -19,8 +20,16 @@ const counterLeap = 1024;
 /** There are only 65,535 key domains. */
 const keyDomainLeap = 64;
 
+export const forceCommands = {
+  /** Removes the bricks that a forced quorum has left out. */
+  expelBricks: leaderCommand(expelBricks, { bricks: z.array(brickNumber).max(1024).readonly() }),
+  /** Logs that an expelled brick has run again. */
+  noteExpelled: plainCommand(logOnly, { number: brickNumber }),
+};
+type CommandOf<Type> = CommandIn<typeof forceCommands, Type>;
+
 /** The first command after a forced quorum (raft/force.ts): the expelled bricks are removed. */
-export function expelBricks(state: ClusterState, { bricks }: CommandOf<"expelBricks">): Applied {
+function expelBricks(state: ClusterState, { bricks }: CommandOf<"expelBricks">): Applied {
   const left = bricks.filter((number) => !isRemoved(state, number));
   if (left.length === 0) return refuse(state, "no_change", "these bricks are removed already");
   let after = state;

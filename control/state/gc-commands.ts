@@ -1,3 +1,4 @@
+import { leaderCommand, counter, type CommandIn } from "./command-row.ts";
 import {
   type ClusterState,
   isReachable,
@@ -5,14 +6,21 @@ import {
 } from "../../brick/cluster/cluster-state.ts";
 import { isSteady } from "../../brick/cluster/epochs.ts";
 import { type Applied, done, refuse } from "./command-result.ts";
-import type { CommandOf } from "./commands.ts";
+
+export const gcCommands = {
+  /** Starts epoch `expect + 1` of garbage collection, in which the shards mark live chunks. */
+  beginGc: leaderCommand(beginGc, { expect: counter }),
+  /** Every shard has finished marking in that epoch: the bricks may sweep. */
+  finishGc: leaderCommand(finishGc, { epoch: counter }),
+};
+type CommandOf<Type> = CommandIn<typeof gcCommands, Type>;
 
 /**
  * The previous epoch must be marked. A steady brick has been up without interruption since some
  * epoch. Steady bricks keep that epoch, and the other bricks that are up become steady with this
  * one.
  */
-export function beginGc(state: ClusterState, { expect }: CommandOf<"beginGc">): Applied {
+function beginGc(state: ClusterState, { expect }: CommandOf<"beginGc">): Applied {
   const { marked } = state.gc;
   if (state.gcEpoch !== expect) return stale(state, expect);
   if (marked !== expect) {
@@ -34,7 +42,7 @@ export function beginGc(state: ClusterState, { expect }: CommandOf<"beginGc">): 
  * A brick that was down during marking may have missed marks. It is no longer steady, and does not
  * sweep.
  */
-export function finishGc(state: ClusterState, { epoch }: CommandOf<"finishGc">): Applied {
+function finishGc(state: ClusterState, { epoch }: CommandOf<"finishGc">): Applied {
   const { begunMs, steady, marked } = state.gc;
   if (state.gcEpoch !== epoch) return stale(state, epoch);
   if (marked === epoch) {
@@ -55,6 +63,6 @@ export function finishGc(state: ClusterState, { epoch }: CommandOf<"finishGc">):
 }
 
 function stale(state: ClusterState, expect: number): Applied {
-  const message = `garbage collection is in epoch ${state.gcEpoch}, not ${expect}; look again`;
+  const message = `garbage collection is in epoch ${state.gcEpoch}, not ${expect}; try again`;
   return refuse(state, "stale", message);
 }

@@ -1,3 +1,5 @@
+import { z } from "zod";
+import { addingCommand, leaderCommand, counter, id128, type CommandIn } from "./command-row.ts";
 import {
   type ClusterState,
   type CutRecord,
@@ -16,8 +18,7 @@ import {
 import { isSpaceComing } from "../../brick/cluster/space-freed.ts";
 import { epochsToWait } from "../../brick/upkeep/gc/epoch-demand.ts";
 import { type Applied, done, refuse } from "./command-result.ts";
-import type { CommandOf } from "./commands.ts";
-import { journalsMax } from "./snapshot-schema.ts";
+import { journalsMax, journalRule } from "./snapshot-schema.ts";
 
 /**
  * A journal provides point-in-time recovery of a volume. Its recovery points are unnamed snapshots
@@ -34,8 +35,18 @@ const thinning = [
   { ageS: hourS, slotS: minuteS },
 ] as const;
 
-export function setJournal(state: ClusterState, command: CommandOf<"setJournal">): Applied {
-  const { uuid, journal } = command;
+export const journalCommands = {
+  /** A null rule removes the volume's journal with all its recovery points. */
+  setJournal: addingCommand(setJournal, { uuid: id128, journal: journalRule.nullable() }),
+  /**
+   * Drops expired recovery points. When free space is low, it also drops those older than
+   * `beforeMs` (cluster time). Otherwise `beforeMs` is 0.
+   */
+  trimJournals: leaderCommand(trimJournals, { uuids: z.array(id128).min(1).max(journalsMax).readonly(), beforeMs: counter }),
+};
+type CommandOf<Type> = CommandIn<typeof journalCommands, Type>;
+
+function setJournal(state: ClusterState, { uuid, journal }: CommandOf<"setJournal">): Applied {
   const volume = volumeByUuid(state, uuid);
   if (volume === undefined) {
     return refuse(state, "unknown", `cannot set the journal of volume ${uuid}: there is none`);
@@ -49,7 +60,7 @@ export function setJournal(state: ClusterState, command: CommandOf<"setJournal">
     return refuse(state, "no_change", `volume ${volume.name} has this journal already`);
   }
   if (known === undefined && Object.keys(others).length >= journalsMax) {
-    const message = `cannot keep a journal of volume ${volume.name}: there are ${journalsMax}, which is the most; end another one`;
+    const message = `cannot keep a journal of volume ${volume.name}: the limit is ${journalsMax} journals; turn another one off`;
     return refuse(state, "limit", message);
   }
   const { clusterTimeMs } = state;
@@ -57,7 +68,7 @@ export function setJournal(state: ClusterState, command: CommandOf<"setJournal">
   return done({ ...state, journals: { ...others, [uuid]: changed } });
 }
 
-export function trimJournals(state: ClusterState, command: CommandOf<"trimJournals">): Applied {
+function trimJournals(state: ClusterState, command: CommandOf<"trimJournals">): Applied {
   const { uuids, beforeMs } = command;
   const nowMs = state.clusterTimeMs;
   const changed = uuids.flatMap((uuid) => {
@@ -66,7 +77,7 @@ export function trimJournals(state: ClusterState, command: CommandOf<"trimJourna
     return after === journal ? [] : [[uuid, after!] as const];
   });
   if (changed.length === 0) {
-    return refuse(state, "no_change", "the journals have nothing that is not to be kept");
+    return refuse(state, "no_change", "the journals have no expired recovery points");
   }
   const after = { ...state, journals: { ...state.journals, ...Object.fromEntries(changed) } };
   // If an earlier trim is still waiting for garbage collection, do not restart that wait.

@@ -1,27 +1,35 @@
+import { addingCommand, plainCommand, id128, keyDomain, type CommandIn } from "./command-row.ts";
 import { type ClusterState, volumeByUuid } from "../../brick/cluster/cluster-state.ts";
 import { keyDomainMax } from "../../brick/crypt/key-file.ts";
 import { isRekeyWanted } from "../../brick/logical-unit/sanitize.ts";
 import { changeUnit } from "../../brick/logical-unit/unit-changes.ts";
 import { type Applied, done, refuse } from "./command-result.ts";
-import type { CommandOf } from "./commands.ts";
 import { pendingKeyLifeMs, pendingKeysMax, pendingUnknown, takePending } from "./pending-keys.ts";
 import { withVolume } from "./volume-commands.ts";
 
 /** The state holds only the numbers and check values of keys (brick/crypt/key-domains.ts). */
 
-export function reserveKeyDomain(
-  state: ClusterState,
-  command: CommandOf<"reserveKeyDomain">,
+export const keyCommands = {
+  /**
+   * Reserves the number of a key. The key itself is then sent to the bricks, never through Raft.
+   */
+  reserveKeyDomain: addingCommand(reserveKeyDomain, { uuid: id128, check: id128 }),
+  /** Gives the volume a new key during a cryptographic erase, and retires the old key. */
+  rekeyVolume: plainCommand(rekeyVolume, { uuid: id128, keyDomain }),
+};
+type CommandOf<Type> = CommandIn<typeof keyCommands, Type>;
+
+function reserveKeyDomain(state: ClusterState, command: CommandOf<"reserveKeyDomain">,
 ): Applied {
   const { uuid, check } = command;
   const domain = state.keyDomainNext;
   if (domain > keyDomainMax) {
-    const message = `cannot make another key: this cluster has given out all ${keyDomainMax} numbers for them`;
+    const message = `cannot create another key: this cluster has used all ${keyDomainMax} key numbers`;
     return refuse(state, "limit", message);
   }
   const pending = state.pendingKeys;
   if (Object.keys(pending).length >= pendingKeysMax) {
-    const message = `cannot make another key now: ${pendingKeysMax} are being made; try again in a minute`;
+    const message = `cannot create another key now: ${pendingKeysMax} are being created; try again in a minute`;
     return refuse(state, "limit", message);
   }
   const endsMs = state.clusterTimeMs + pendingKeyLifeMs;
@@ -29,8 +37,7 @@ export function reserveKeyDomain(
   return done({ ...state, pendingKeys, keyDomainNext: domain + 1 }, domain);
 }
 
-export function rekeyVolume(state: ClusterState, command: CommandOf<"rekeyVolume">): Applied {
-  const { uuid, keyDomain } = command;
+function rekeyVolume(state: ClusterState, { uuid, keyDomain }: CommandOf<"rekeyVolume">): Applied {
   const volume = volumeByUuid(state, uuid);
   const unit = state.units[uuid];
   const old = volume?.keyDomain;

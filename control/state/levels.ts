@@ -1,13 +1,19 @@
+import { leaderCommand, counter, type CommandIn } from "./command-row.ts";
 import { type ClusterState, isReachable } from "../../brick/cluster/cluster-state.ts";
 import type { FeatureLevels, LevelRange } from "../../brick/rpc/feature-level.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 import { type Applied, done, refuse } from "./command-result.ts";
-import type { Command, CommandOf } from "./commands.ts";
+
+export const levelCommands = {
+  /** Raises the feature level to `expect + 1`, which every brick has reported that it supports. */
+  raiseLevel: leaderCommand(raiseLevel, { expect: counter }),
+};
+type CommandOf<Type> = CommandIn<typeof levelCommands, Type>;
 
 /** Returns why the cluster's feature level is too low for the command, or null if it is not. */
 export function levelTooLow(
   { level }: ClusterState,
-  { type }: Command,
+  { type }: { readonly type: string },
   commands: FeatureLevels["commands"],
 ): string | null {
   const needed = commands.get(type) ?? 1;
@@ -15,7 +21,7 @@ export function levelTooLow(
   return `${type} needs feature level ${needed}, and the cluster is at ${level}: upgrade every brick first`;
 }
 
-export function raiseLevel(state: ClusterState, { expect }: CommandOf<"raiseLevel">): Applied {
+function raiseLevel(state: ClusterState, { expect }: CommandOf<"raiseLevel">): Applied {
   const { level } = state;
   if (level !== expect) return refuse(state, "stale", `the feature level is ${level} already`);
   return done({ ...state, level: level + 1 });

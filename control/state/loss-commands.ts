@@ -1,17 +1,56 @@
+import { z } from "zod";
+import { leaderCommand, plainCommand, type CommandIn } from "./command-row.ts";
 import {
   brickOf,
   type ClusterState,
   isReachable,
   type ShardRecord,
 } from "../../brick/cluster/cluster-state.ts";
-import type { ShardLoss } from "../../brick/cluster/loss-records.ts";
+import { type ShardLoss, lostBranchesMax, lostGenerationsMax, lostRangesMax } from "../../brick/cluster/loss-records.ts";
 import { auditOf, isGone, volumesIn } from "../../brick/cluster/losses.ts";
 import { type Applied, done, refuse } from "./command-result.ts";
-import type { CommandOf } from "./commands.ts";
 import { chainBricks, liveMembers } from "./shard-commands.ts";
 
 /** A power loss may leave every replica of a shard damaged. The shard recovers within this time. */
 const recoveryMsMax = 60_000;
+
+const counter = z.int().min(0);
+const lostBytes = z.object({
+  bytes: counter,
+  ranges: z
+    .array(z.tuple([counter, counter]).readonly())
+    .max(lostRangesMax)
+    .readonly(),
+});
+const branchLoss = z.object({
+  branch: counter,
+  present: lostBytes,
+  past: lostBytes,
+  generations: z.array(counter).max(lostGenerationsMax).readonly(),
+  isInJournal: z.boolean(),
+});
+
+/** Commands about lost data (brick/cluster/loss-records.ts). */
+export const lossCommands = {
+  /** The result of a primary's audit. `loss` is null if nothing is lost. */
+  noteAudit: plainCommand(noteAudit, {
+    shard: counter,
+    view: counter,
+    round: counter,
+    loss: z
+      .object({
+        chunks: counter,
+        branches: z.array(branchLoss).max(lostBranchesMax).readonly(),
+        isPartial: z.boolean(),
+      })
+      .nullable(),
+ }),
+  /** Restarts an unrecoverable shard empty, once no volume uses it. */
+  restartShard: leaderCommand(restartShard, { shard: counter }),
+  /** A chunk may be lost: every shard is to be audited. */
+  beginAudit: plainCommand(beginAudit, { }),
+};
+type CommandOf<Type> = CommandIn<typeof lossCommands, Type>;
 
 /** Requests an audit of every shard, which searches for lost chunks. */
 export function withAuditDue(state: ClusterState): ClusterState {
@@ -19,7 +58,11 @@ export function withAuditDue(state: ClusterState): ClusterState {
   return { ...state, audit: { ...audit, round: audit.round + 1 } };
 }
 
-export function noteAudit(state: ClusterState, command: CommandOf<"noteAudit">): Applied {
+function beginAudit(state: ClusterState): Applied {
+  return done(withAuditDue(state));
+}
+
+function noteAudit(state: ClusterState, command: CommandOf<"noteAudit">): Applied {
   const { shard, view, round, loss } = command;
   const audit = auditOf(state);
   const known = audit.shards[shard];
@@ -62,7 +105,7 @@ export function restartsDue(state: ClusterState): CommandOf<"restartShard">[] {
  * A lost shard would block garbage collection and repair forever. It must not restart empty while a
  * volume uses it, because the volume's lost data would read as zeros.
  */
-export function restartShard(state: ClusterState, { shard }: CommandOf<"restartShard">): Applied {
+function restartShard(state: ClusterState, { shard }: CommandOf<"restartShard">): Applied {
   const old = state.shards[shard];
   const takers = Object.values(state.bricks).filter(
     (brick) => brick.status === "up" && !brick.spare,

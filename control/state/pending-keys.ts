@@ -19,7 +19,7 @@ export function takePending(
 }
 
 export function pendingUnknown(state: ClusterState, name: string, domain: number): Applied {
-  const message = `key ${domain} is not, or not any more, meant for volume ${name}; try again`;
+  const message = `key ${domain} is not, or no longer, reserved for volume ${name}; try again`;
   return refuse(state, "stale", message);
 }
 

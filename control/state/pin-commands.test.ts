@@ -34,7 +34,7 @@ test("removing a brick unpins its volumes, including deleted ones", () => {
   const cluster = new SnapshotScene();
   for (const name of ["red", "green"]) cluster.ok(pin(3, name));
   cluster.ok(deletion(red, 60_000));
-  assert.deepEqual(pinsOf(cluster), [3], "a deleted volume keeps its pinned brick");
+  assert.deepEqual(pinsOf(cluster), [3], "a deleted volume keeps its pinned copy");
   cluster.down(3);
   assert.deepEqual(pinsOf(cluster), [3], "it is expected back");
   cluster.ok({ type: "removeBrick", number: 3, drained: false, force: true, acceptLoss: true });

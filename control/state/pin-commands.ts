@@ -1,3 +1,5 @@
+import { volumeName } from "./values.ts";
+import { plainCommand, brickNumber, type CommandIn } from "./command-row.ts";
 import {
   brickOf,
   type ClusterState,
@@ -10,7 +12,6 @@ import {
 import { pinsOfShard } from "../../brick/cluster/pins.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 import { type Applied, done, refuse } from "./command-result.ts";
-import type { CommandOf } from "./commands.ts";
 import { bricksText } from "./counted-text.ts";
 import { unknownVolume, withOtherKeeping } from "./volume-commands.ts";
 
@@ -20,24 +21,29 @@ import { unknownVolume, withOtherKeeping } from "./volume-commands.ts";
  */
 export const pinsPerShardMax = 8;
 
-export function pinVolume(state: ClusterState, command: CommandOf<"pinVolume">): Applied {
-  const { name, brick: number } = command;
+export const pinCommands = {
+  /** Pins a full copy of the volume to the brick. Null removes the pin. */
+  pinVolume: plainCommand(pinVolume, { name: volumeName, brick: brickNumber.nullable() }),
+};
+type CommandOf<Type> = CommandIn<typeof pinCommands, Type>;
+
+function pinVolume(state: ClusterState, { name, brick: number }: CommandOf<"pinVolume">): Applied {
   const volume = volumeCalled(state, name);
-  if (volume === undefined) return unknownVolume(state, "change the pinned brick of", name);
+  if (volume === undefined) return unknownVolume(state, number === null ? "unpin" : "pin", name);
   if (number === null) {
     if (volume.pin !== undefined) return done(withOtherKeeping(state, withoutPin(volume)));
-    return refuse(state, "no_change", `volume ${name} has no pinned brick`);
+    return refuse(state, "no_change", `volume ${name} has no pinned copy`);
   }
   if (volume.pin === number) {
     return refuse(
       state,
       "no_change",
-      `volume ${name} has its pinned brick on brick ${number} already`,
+      `volume ${name} is already pinned to brick ${number}`,
     );
   }
   const wrong = wrongPin(state, volume, number);
   if (wrong === null) return done(withOtherKeeping(state, { ...volume, pin: number }));
-  const message = `volume ${name} cannot have its pinned brick on brick ${number}: ${wrong}`;
+  const message = `cannot pin volume ${name} to brick ${number}: ${wrong}`;
   return refuse(state, isThere(state, number) ? "bad_value" : "unknown", message);
 }
 
@@ -62,7 +68,7 @@ function wrongPin(
   for (const shard of shardsOfFamily(state, family)) {
     const pins = pinsOfShard(state, shard);
     if (pins.includes(number) || pins.length < pinsPerShardMax) continue;
-    return `volumes that share its part of the address map have ${pins.length} pinned bricks already, which is the most; choose one of ${bricksText(pins)}`;
+    return `volumes that share its part of the address map are already pinned to ${pins.length} bricks, which is the limit; choose one of ${bricksText(pins)}`;
   }
   return null;
 }

@@ -1,9 +1,17 @@
+import { z } from "zod";
+import { restoreFaultMax } from "../../brick/cluster/restore.ts";
+import { plainCommand, counter, id128, type CommandIn } from "./command-row.ts";
 import { type ClusterState, volumeByUuid } from "../../brick/cluster/cluster-state.ts";
 import { type Applied, done, refuse } from "./command-result.ts";
-import type { CommandOf } from "./commands.ts";
 import { withVolume } from "./volume-commands.ts";
 
 /** The progress of restoring a backup into a volume. See brick/cluster/restore.ts. */
+
+export const restoreCommands = {
+  /** The gateway reports the progress of a restore from a backup. */
+  noteRestore: plainCommand(noteRestore, { uuid: id128, epoch: counter, doneBytes: counter, fault: z.string().max(restoreFaultMax) }),
+};
+type CommandOf<Type> = CommandIn<typeof restoreCommands, Type>;
 
 /**
  * The restore is complete once all data has arrived.
@@ -11,7 +19,7 @@ import { withVolume } from "./volume-commands.ts";
  * A gateway with a stale attachment is refused. Its successor may have looked up a grain before the
  * old gateway's last data arrived there, and would read that grain as zeros from then on.
  */
-export function noteRestore(state: ClusterState, command: CommandOf<"noteRestore">): Applied {
+function noteRestore(state: ClusterState, command: CommandOf<"noteRestore">): Applied {
   const { uuid, epoch, doneBytes, fault } = command;
   const volume = volumeByUuid(state, uuid);
   if (volume?.restore === undefined) {

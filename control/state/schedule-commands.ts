@@ -1,10 +1,20 @@
+import { keepRule } from "./snapshot-schema.ts";
+import { addingCommand, uuids, type CommandIn } from "./command-row.ts";
 import { isDeepStrictEqual } from "node:util";
 import { type ClusterState, volumeByUuid } from "../../brick/cluster/cluster-state.ts";
 import { type Applied, done, refuse } from "./command-result.ts";
-import type { CommandOf } from "./commands.ts";
+
+export const scheduleCommands = {
+  /**
+   * Snapshots the volumes together on a schedule, which replaces their earlier schedules. A null
+   * rule only removes those. Existing snapshots are kept.
+   */
+  setSchedule: addingCommand(setSchedule, { uuids, keep: keepRule.nullable() }),
+};
+type CommandOf<Type> = CommandIn<typeof scheduleCommands, Type>;
 
 /** Other volumes that shared a schedule with these volumes keep that schedule. */
-export function setSchedule(state: ClusterState, command: CommandOf<"setSchedule">): Applied {
+function setSchedule(state: ClusterState, command: CommandOf<"setSchedule">): Applied {
   const { keep } = command;
   const uuids = [...new Set(command.uuids)].sort();
   const unknown = uuids.find((uuid) => volumeByUuid(state, uuid) === undefined);

@@ -1,3 +1,5 @@
+import { z } from "zod";
+import { leaderCommand, brickNumber, counter, type CommandIn } from "./command-row.ts";
 import {
   type AwaitedReplica,
   brickOf,
@@ -13,13 +15,38 @@ import { pinsOfShard, replicasWithPins } from "../../brick/cluster/pins.ts";
 import { isLasting } from "../../brick/cluster/placement.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 import { type Applied, done, refuse } from "./command-result.ts";
-import { type CommandOf, replicasMax } from "./commands.ts";
 
 /**
  * A shard's chain lists its earlier views, whose replicas recovery may need. Beyond this length the
  * second oldest is dropped. Recovery may then find a gap in the log, and waits; it never skips one.
  */
 export const chainViewsMax = 16;
+
+/** Replicas of a shard in one view, candidates included. */
+export const replicasMax = 16;
+const replicas = z.array(brickNumber).max(replicasMax);
+
+export const shardCommands = {
+  /** Starts view `expect + 1` of a shard, if its current view is `expect`. */
+  changeView: leaderCommand(changeView, {
+    shard: counter,
+    expect: counter,
+    primary: brickNumber,
+    members: replicas,
+    candidates: replicas,
+    transfer: z.boolean(),
+    /** The candidates that reported in view `expect` that they have caught up. */
+    completed: replicas,
+    /** The old primary is up, and reported that it no longer answers in view `expect`. */
+    released: z.boolean(),
+    /** The primary has durably stored the merged log of the earlier views, under the new view. */
+    recovery: z.boolean(),
+ }),
+  setTransfer: leaderCommand(setTransfer, { shard: counter, view: counter, transfer: z.boolean() }),
+  /** A brick found that its replica of the shard is damaged. */
+  markDamaged: leaderCommand(markDamaged, { shard: counter, view: counter, brick: brickNumber }),
+};
+type CommandOf<Type> = CommandIn<typeof shardCommands, Type>;
 
 /**
  * How many replicas each shard should have now: as many as wanted, but no more than there are
@@ -84,7 +111,7 @@ export function withShortage(state: ClusterState): ClusterState {
   return changed ? { ...state, shards } : state;
 }
 
-export function changeView(state: ClusterState, command: CommandOf<"changeView">): Applied {
+function changeView(state: ClusterState, command: CommandOf<"changeView">): Applied {
   const shard = state.shards[command.shard];
   if (shard === undefined) return unknownShard(state, command.shard);
   if (shard.view !== command.expect) return staleView(state, command.shard, shard, command.expect);
@@ -119,7 +146,7 @@ export function changeView(state: ClusterState, command: CommandOf<"changeView">
   return done(withShard(state, command.shard, record), view);
 }
 
-export function setTransfer(state: ClusterState, command: CommandOf<"setTransfer">): Applied {
+function setTransfer(state: ClusterState, command: CommandOf<"setTransfer">): Applied {
   const { shard: number, view, transfer } = command;
   const shard = state.shards[number];
   if (shard === undefined) return unknownShard(state, number);
@@ -134,7 +161,7 @@ export function setTransfer(state: ClusterState, command: CommandOf<"setTransfer
   return done(withShard(state, number, { ...shard, transfer }));
 }
 
-export function markDamaged(state: ClusterState, command: CommandOf<"markDamaged">): Applied {
+function markDamaged(state: ClusterState, command: CommandOf<"markDamaged">): Applied {
   const { shard: number, view, brick } = command;
   const shard = state.shards[number];
   if (shard === undefined) return unknownShard(state, number);
@@ -301,6 +328,6 @@ function unknownShard(state: ClusterState, shard: number): Applied {
 }
 
 function staleView(state: ClusterState, number: number, shard: ShardRecord, expect: number) {
-  const message = `shard ${number} is in view ${shard.view}, not ${expect}; look again`;
+  const message = `shard ${number} is in view ${shard.view}, not ${expect}; try again`;
   return refuse(state, "stale", message);
 }

@@ -1,24 +1,15 @@
+import { z } from "zod";
+import { snapshotIdsMax } from "./snapshot-schema.ts";
+import { addingCommand, plainCommand, asker, counter, id128, uuids, type CommandIn } from "./command-row.ts";
 import { liveGeneration } from "../../brick/cluster/branches.ts";
-import {
-  type ClusterState,
-  type CutRecord,
-  isHeld,
-  type SnapshotKind,
-  type SnapshotRecord,
-  type SnapshotVolume,
-  snapshotById,
-  snapshotKinds,
-  type VolumeRecord,
-  volumeByUuid,
-} from "../../brick/cluster/cluster-state.ts";
+import { type ClusterState, type CutRecord, isHeld, type SnapshotKind, type SnapshotRecord, type SnapshotVolume, snapshotById, snapshotKinds, type VolumeRecord, volumeByUuid } from "../../brick/cluster/cluster-state.ts";
 import { durationText } from "../../brick/metrics/duration-text.ts";
 import { runReading, withoutBackupsOf } from "./backup-snapshots.ts";
 import { type Applied, done, refuse } from "./command-result.ts";
-import type { CommandOf } from "./commands.ts";
 import { counted } from "./counted-text.ts";
 import { withRecoveryPoints } from "./journal-commands.ts";
 import { withoutVolumes } from "./schedule-commands.ts";
-import { backupPrefix, scheduledPrefix } from "./values.ts";
+import { backupPrefix, scheduledPrefix, snapshotName } from "./values.ts";
 
 /**
  * A snapshot takes two commands. `beginSnapshot` records a pending snapshot in `cuts`, and the
@@ -37,7 +28,38 @@ const cutMsMax = 60_000;
 /** Clocks drift, so locks that expire within this time of each other count as the same. */
 const lockSlackMs = 60_000;
 
-export function beginSnapshot(state: ClusterState, command: CommandOf<"beginSnapshot">): Applied {
+export const snapshotCommands = {
+  /**
+   * Starts a snapshot of the volumes under one new generation, which it returns. It is idempotent
+   * by id, except that a pending snapshot starts again with another generation.
+   */
+  beginSnapshot: addingCommand(beginSnapshot, {
+    id: id128,
+    /** "" for a recovery point. */
+    name: snapshotName.or(z.literal("")),
+    /** Absent means "named": a snapshot that a user took. */
+    kind: z.enum(snapshotKinds).optional(),
+    uuids,
+    by: asker,
+ }),
+  /** All shards have started the new generation at one point in time. If not `ok`, it aborts. */
+  endSnapshot: plainCommand(endSnapshot, {
+    id: id128,
+    /** The generation of the attempt to end. Absent means the latest attempt. */
+    generation: counter.optional(),
+    ok: z.boolean(),
+ }),
+  deleteSnapshots: plainCommand(deleteSnapshots, {
+    ids: z.array(id128).min(1).max(snapshotIdsMax).readonly(),
+    /** On request, by the schedule's retention rule, or for free space. */
+    why: z.enum(["asked", "expired", "space"]),
+ }),
+  /** Forbids deleting the snapshot before `untilMs` on the leader's wall clock (ms since 1970). */
+  lockSnapshot: plainCommand(lockSnapshot, { id: id128, untilMs: counter }),
+};
+type CommandOf<Type> = CommandIn<typeof snapshotCommands, Type>;
+
+function beginSnapshot(state: ClusterState, command: CommandOf<"beginSnapshot">): Applied {
   const { id, name, kind = "named", uuids, by } = command;
   const what = kind === "recoveryPoint" ? "a recovery point" : `snapshot ${name}`;
   const refused = (code: "not_now" | "unknown" | "taken" | "bad_value" | "limit", why: string) =>
@@ -101,13 +123,13 @@ export function beginSnapshot(state: ClusterState, command: CommandOf<"beginSnap
   );
 }
 
-export function endSnapshot(state: ClusterState, command: CommandOf<"endSnapshot">): Applied {
+function endSnapshot(state: ClusterState, command: CommandOf<"endSnapshot">): Applied {
   const { id, generation, ok } = command;
   const { [id]: cut, ...cuts } = state.cuts;
   const isOther = ({ generation: its }: SnapshotVolume) => its !== (generation ?? its);
   if (cut === undefined || Object.values(cut.volumes).some(isOther)) {
     if (ok && snapshotById(state, id) !== undefined) return done(state);
-    const message = `snapshot ${id} is not being taken, or was given up; take another one`;
+    const message = `snapshot ${id} is not being taken, or was aborted; take another one`;
     return refuse(state, "unknown", message);
   }
   const after = { ...state, cuts };
@@ -129,7 +151,7 @@ export function endSnapshot(state: ClusterState, command: CommandOf<"endSnapshot
   return done({ ...after, schedules, snapshots: [...state.snapshots, snapshot] });
 }
 
-export function deleteSnapshots(
+function deleteSnapshots(
   state: ClusterState,
   { ids, why }: CommandOf<"deleteSnapshots">,
 ): Applied {
@@ -143,7 +165,7 @@ export function deleteSnapshots(
     const isTheirs = why !== "asked" && !isOwn;
     const isRead = runReading(state, id) !== undefined;
     const inUse = isRead ? "it is being backed up" : lockText(state, snapshot);
-    const kept = isTheirs ? "a person took it" : inUse;
+    const kept = isTheirs ? "it was taken manually" : inUse;
     if (kept !== null) {
       return refuse(state, "not_now", `cannot delete snapshot ${snapshot.name}: ${kept}`);
     }
@@ -155,8 +177,7 @@ export function deleteSnapshots(
  * A lock expires by cluster time, which nobody can set forward. Cluster time stands still while the
  * whole cluster is off, which extends the lock by as much.
  */
-export function lockSnapshot(state: ClusterState, command: CommandOf<"lockSnapshot">): Applied {
-  const { id, untilMs } = command;
+function lockSnapshot(state: ClusterState, { id, untilMs }: CommandOf<"lockSnapshot">): Applied {
   const snapshot = snapshotById(state, id);
   if (snapshot === undefined) {
     return refuse(state, "unknown", `cannot lock snapshot ${id}: there is none`);
@@ -165,7 +186,7 @@ export function lockSnapshot(state: ClusterState, command: CommandOf<"lockSnapsh
     refuse(state, code, `cannot lock snapshot ${snapshot.name}: ${why}`);
   if (state.wallTimeMs === 0) return refused("not_now", "the cluster does not know the date yet");
   const forMs = untilMs - state.wallTimeMs;
-  if (forMs <= 0) return refused("bad_value", "that time is past; give a later one");
+  if (forMs <= 0) return refused("bad_value", "that time is in the past; give a later one");
   if (forMs > lockMsMax) {
     return refused("bad_value", `a lock lasts at most ${durationText(lockMsMax)}`);
   }
@@ -182,7 +203,7 @@ export function lockSnapshot(state: ClusterState, command: CommandOf<"lockSnapsh
     return refused("no_change", "it is locked until then already");
   }
   if (locked !== null && lockedUntilMs < snapshot.lockedUntilMs) {
-    return refused("not_now", `${locked}, and a lock is never made shorter`);
+    return refused("not_now", `${locked}, and a lock cannot be shortened`);
   }
   const longer = { ...snapshot, lockedUntilMs };
   const snapshots = state.snapshots.map((known) => (known === snapshot ? longer : known));
@@ -266,7 +287,7 @@ function wrongName(name: string, kind: SnapshotKind): string | null {
   const owners = { [scheduledPrefix]: "scheduled", [backupPrefix]: "backup" } as const;
   const reserved = Object.entries(owners).find(([prefix]) => name.startsWith(prefix));
   if ((reserved?.[1] ?? "named") === kind) return null;
-  return `names that begin with ${Object.keys(owners).join(" or ")} are END's own; choose another`;
+  return `names that begin with ${Object.keys(owners).join(" or ")} are reserved; choose another`;
 }
 
 function limitReached(state: ClusterState, volumes: readonly VolumeRecord[]): string | null {
@@ -280,9 +301,9 @@ function limitReached(state: ClusterState, volumes: readonly VolumeRecord[]): st
     }
   }
   if (all > snapshotsMax) {
-    return `there are ${counted(snapshotsMax, "snapshot")} of volumes, which is the most; delete some`;
+    return `the cluster's limit is ${counted(snapshotsMax, "snapshot")}; delete some`;
   }
   const full = volumes.find(({ uuid }) => counts.get(uuid)! >= snapshotsPerVolumeMax);
   if (full === undefined) return null;
-  return `volume ${full.name} has ${snapshotsPerVolumeMax}, which is the most; delete some`;
+  return `volume ${full.name} has ${snapshotsPerVolumeMax} snapshots, which is the limit; delete some`;
 }

@@ -1,3 +1,4 @@
+import { commandTable } from "./cluster-machine.ts";
 import { assert } from "../../brick/assert.ts";
 import { MiB } from "../../brick/sizes.ts";
 import { raftLimits } from "../raft/raft-limits.ts";
@@ -16,22 +17,6 @@ assert(commandBytesMax <= raftLimits.payloadBytesMax);
 /** Commands between two snapshots may add this much before the next one is measured. */
 assert(stateBytesMax + 4 * raftLimits.snapshotEveryLogBytes <= raftLimits.snapshotBytesMax);
 
-const adding: ReadonlySet<Command["type"]> = new Set([
-  "addJoinToken",
-  "joinBrick",
-  "createVolume",
-  "cloneVolume",
-  "beginSnapshot",
-  "setSchedule",
-  "setJournal",
-  "createRepository",
-  "setBackupSchedule",
-  "beginBackup",
-  "reserveKeyDomain",
-  "setInitiator",
-  "allowVolume",
-]);
-
 /**
  * Returns why the state is too large for the command, or null if it is not. `stateBytes` is the
  * size of the last Raft snapshot.
@@ -42,12 +27,12 @@ export function spaceRefusal(stateBytes: number, command: Command): CommandFault
   if (stateBytes <= bytesMax || !isAdding(command)) return null;
   const [size, most] = [stateBytes, bytesMax].map((bytes) => Math.floor(bytes / MiB));
   const what = isAutomatic ? "schedules and journals add nothing" : "nothing is added";
-  const message = `cannot ${command.type}: the cluster state has ${size} MiB, and from ${most} MiB on ${what}; delete volumes, snapshots, initiators or rights that are not needed`;
+  const message = `cannot ${command.type}: the cluster state has ${size} MiB, and from ${most} MiB on ${what}; delete volumes, snapshots, hosts or access rules that are not needed`;
   return { code: "limit", message };
 }
 
 function isAdding(command: Command): boolean {
-  if (command.type !== "changeUnit") return adding.has(command.type);
+  if (command.type !== "changeUnit") return commandTable[command.type].isAdding;
   const { change } = command;
   if (change.type !== "reserveOut") return false;
   const registers = ["register", "registerAndIgnore", "registerAndMove"].includes(change.action);

@@ -1,3 +1,4 @@
+import { commandTable } from "./cluster-machine.ts";
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { UnitChange } from "../../brick/logical-unit/unit-changes.ts";
@@ -12,7 +13,7 @@ import {
   recordKeepalive,
 } from "../membership/membership.ts";
 import { noHealth } from "./brick-commands.ts";
-import { decodeEnvelope, encodeEnvelope, leaderOnly } from "./commands.ts";
+import { decodeEnvelope, encodeEnvelope } from "./commands.ts";
 import { applyEnvelope, emptyMachine } from "./replicated-machine.ts";
 import { deletion, facts, TestCluster, uuid } from "./testing/test-cluster.ts";
 import { earlyRefusal, mayHaveLostPower } from "./unit-commands.ts";
@@ -273,7 +274,7 @@ test("a brick may change a unit only while it is up and its boot is announced", 
   const cluster = clusterWithDisk(2);
   const ask = (boot: number) => {
     const command = { type: "changeUnit", uuid: disk, change: register(false) } as const;
-    return earlyRefusal(cluster.state, { brick: 2, boot, sequence: 1, settled: 1 }, command);
+    return earlyRefusal(cluster.state, { brick: 2, boot }, command);
   };
   assert.equal(ask(1), null);
   assert.equal(ask(2)?.code, "not_now");
@@ -284,7 +285,7 @@ test("a brick may change a unit only while it is up and its boot is announced", 
 });
 
 test("only the leader may report a witness", () => {
-  assert.ok(leaderOnly.has("witness"));
+  assert.ok(commandTable.witness.isLeaderOnly);
   const cluster = new TestCluster(2);
   assert.equal(cluster.refused({ type: "witness" }), "no_change");
 });

@@ -1,3 +1,5 @@
+import { unitChange } from "./unit-change-schema.ts";
+import { leaderCommand, plainCommand, id128, type CommandIn } from "./command-row.ts";
 import {
   brickOf,
   type ClusterState,
@@ -15,12 +17,20 @@ import {
 import { newUnit, type UnitRecord } from "../../brick/logical-unit/unit-record.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 import { type Applied, answer, type CommandFault, done, refuse } from "./command-result.ts";
-import type { Command, CommandId, CommandOf } from "./commands.ts";
 
 /** Changes to the SCSI state of volumes, caused by initiators, brick failures and power loss. */
 
-export function changeUnit(state: ClusterState, command: CommandOf<"changeUnit">): Applied {
-  const { uuid, change } = command;
+export const unitCommands = {
+  /**
+   * Changes the SCSI state that all portals share, such as reservations, and returns an outcome.
+   */
+  changeUnit: plainCommand(changeUnit, { uuid: id128, change: unitChange }),
+  /** The leader has heard a brick that kept running, so the cluster did not lose power. */
+  witness: leaderCommand(witness, { }),
+};
+type CommandOf<Type> = CommandIn<typeof unitCommands, Type>;
+
+function changeUnit(state: ClusterState, { uuid, change }: CommandOf<"changeUnit">): Applied {
   const volume = volumeByUuid(state, uuid);
   if (volume === undefined) {
     const message = `cannot change the unit of volume ${uuid}: there is none, or it was deleted`;
@@ -68,8 +78,8 @@ function isCryptoErase(change: UnitChange): boolean {
  */
 export function earlyRefusal(
   state: ClusterState,
-  { brick: number, boot }: CommandId,
-  command: Command,
+  { brick: number, boot }: { readonly brick: BrickNumber; readonly boot: number },
+  command: { readonly type: string },
 ): CommandFault | null {
   if (command.type !== "changeUnit") return null;
   const brick = brickOf(state, number);
@@ -93,7 +103,7 @@ export function afterPowerLoss(state: ClusterState): ClusterState {
   return withEach(witnessed(state), { type: "powerLost" });
 }
 
-export function witness(state: ClusterState): Applied {
+function witness(state: ClusterState): Applied {
   if (!mayHaveLostPower(state)) {
     return refuse(state, "no_change", "every brick that runs has been witnessed already");
   }

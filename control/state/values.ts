@@ -43,7 +43,7 @@ export const recoveryKey = z
       .string()
       .regex(
         /^AGE-SECRET-KEY-1[02-9AC-HJ-NP-Z]{58}$/,
-        "must be the key on the recovery file: AGE-SECRET-KEY-1 and 58 letters and digits",
+        "must be the key in the recovery file: AGE-SECRET-KEY-1 and 58 letters and digits",
       ),
   );
 

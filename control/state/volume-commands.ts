@@ -1,3 +1,6 @@
+import { z } from "zod";
+import { backupDigest } from "./backup-schema.ts";
+import { addingCommand, leaderCommand, plainCommand, asker, brickNumber, counter, id128, keyDomain, type CommandIn } from "./command-row.ts";
 import {
   type AttachmentRecord,
   brickOf,
@@ -15,15 +18,53 @@ import { backedUpPoint } from "../../brick/cluster/restore.ts";
 import { newWwn } from "../../brick/cluster/wwn.ts";
 import { commonName } from "./access.ts";
 import { type Applied, type CommandFault, done, refuse } from "./command-result.ts";
-import type { CommandOf } from "./commands.ts";
 import { counted } from "./counted-text.ts";
 import { awaitsNobody } from "./loss-commands.ts";
 import { pendingUnknown, takePending } from "./pending-keys.ts";
-import { clientId, wrongCopies, wrongVolumeSize } from "./values.ts";
+import { clientId, wrongCopies, wrongVolumeSize, volumeName } from "./values.ts";
 
 export const volumesMax = 16_384;
 
-export function createVolume(state: ClusterState, command: CommandOf<"createVolume">): Applied {
+export const volumeCommands = {
+  createVolume: addingCommand(createVolume, {
+    name: volumeName,
+    uuid: id128,
+    sizeBytes: counter,
+    copies: z.number().int(),
+    degradedWrites: z.boolean(),
+    /** The key domain that was reserved for the volume. Absent if the volume is not encrypted. */
+    keyDomain: keyDomain.optional(),
+    /** The backup to restore into the volume. Absent for an empty volume. */
+    restore: z
+      .object({ repository: id128, digest: backupDigest, backup: z.string().min(1).max(1024) })
+      .optional(),
+ }),
+  resizeVolume: plainCommand(resizeVolume, {
+    name: volumeName,
+    sizeBytes: counter,
+    /** Must be true for a smaller size, because the data beyond the new end is lost. */
+    shrink: z.boolean(),
+    /** The volume that was prepared for the shrink. Another volume may have its name by now. */
+    uuid: id128.optional(),
+ }),
+  /** Changes how many bricks keep a copy of the volume's data. */
+  protectVolume: plainCommand(protectVolume, { name: volumeName, copies: z.number().int() }),
+  /** All of the volume's data now has this many copies. */
+  copiesMade: leaderCommand(copiesMade, { uuid: id128, copies: counter }),
+  /** Attaches the volume to a brick, if its attachment epoch is `expectEpoch` (0 if detached). */
+  attach: plainCommand(attach, {
+    uuid: id128,
+    brick: brickNumber,
+    boot: counter,
+    expectEpoch: counter,
+    /** The submitter. The current holder may hand its attachment to another brick. */
+    by: asker,
+ }),
+  detach: plainCommand(detach, { uuid: id128, epoch: counter }),
+};
+type CommandOf<Type> = CommandIn<typeof volumeCommands, Type>;
+
+function createVolume(state: ClusterState, command: CommandOf<"createVolume">): Applied {
   const { name, uuid, sizeBytes, copies } = command;
   const fault = newVolumeFault(state, name, uuid);
   if (fault !== null) return refuse(state, fault.code, fault.message);
@@ -83,7 +124,7 @@ function newBranchOf(branchNext: number, { restore, sizeBytes }: CommandOf<"crea
   };
 }
 
-export function resizeVolume(state: ClusterState, command: CommandOf<"resizeVolume">): Applied {
+function resizeVolume(state: ClusterState, command: CommandOf<"resizeVolume">): Applied {
   const { name, sizeBytes, shrink } = command;
   const volume = volumeCalled(state, name);
   if (volume === undefined) return unknownVolume(state, "resize", name);
@@ -96,18 +137,17 @@ export function resizeVolume(state: ClusterState, command: CommandOf<"resizeVolu
     return refuse(state, "no_change", `volume ${name} has ${sizeBytes} bytes already`);
   }
   if (sizeBytes < volume.sizeBytes && !shrink) {
-    const message = `cannot shrink volume ${name} from ${volume.sizeBytes} to ${sizeBytes} bytes: what lies beyond would be lost; say --shrink if that is meant, or give a larger size`;
+    const message = `cannot shrink volume ${name} from ${volume.sizeBytes} to ${sizeBytes} bytes: the data beyond the new end would be lost; confirm with --shrink, or give a larger size`;
     return refuse(state, "bad_value", message);
   }
   return done(withVolume(state, { ...volume, sizeBytes }));
 }
 
-export function protectVolume(state: ClusterState, command: CommandOf<"protectVolume">): Applied {
-  const { name, copies } = command;
+function protectVolume(state: ClusterState, { name, copies }: CommandOf<"protectVolume">): Applied {
   const volume = volumeCalled(state, name);
-  if (volume === undefined) return unknownVolume(state, "protect", name);
+  if (volume === undefined) return unknownVolume(state, "change", name);
   const wrong = wrongCopies(copies);
-  if (wrong !== null) return refuse(state, "bad_value", `cannot protect volume ${name}: ${wrong}`);
+  if (wrong !== null) return refuse(state, "bad_value", `cannot change volume ${name}: ${wrong}`);
   if (copies === volume.copies) {
     return refuse(
       state,
@@ -137,8 +177,7 @@ export function withOtherKeeping(state: ClusterState, volume: VolumeRecord): Clu
   return { ...after, snapshots, cuts: { ...state.cuts }, journals: { ...state.journals } };
 }
 
-export function copiesMade(state: ClusterState, command: CommandOf<"copiesMade">): Applied {
-  const { uuid, copies } = command;
+function copiesMade(state: ClusterState, { uuid, copies }: CommandOf<"copiesMade">): Applied {
   const volume = volumeByUuid(state, uuid);
   if (volume?.copiesMade === undefined || volume.copies !== copies) {
     const message = `no copies are being made until volume ${uuid} has ${copies}`;
@@ -148,7 +187,7 @@ export function copiesMade(state: ClusterState, command: CommandOf<"copiesMade">
   return done(withVolume(state, rest));
 }
 
-export function attach(state: ClusterState, command: CommandOf<"attach">): Applied {
+function attach(state: ClusterState, command: CommandOf<"attach">): Applied {
   const { uuid, brick: number, boot, expectEpoch } = command;
   const volume = volumeByUuid(state, uuid);
   if (volume === undefined) {
@@ -163,11 +202,11 @@ export function attach(state: ClusterState, command: CommandOf<"attach">): Appli
   const held = state.attachments[uuid];
   const heldEpoch = held?.epoch ?? 0;
   if (heldEpoch !== expectEpoch) {
-    const message = `volume ${volume.name} is attached under epoch ${heldEpoch}, not ${expectEpoch}; look again`;
+    const message = `volume ${volume.name} is attached under epoch ${heldEpoch}, not ${expectEpoch}; try again`;
     return refuse(state, "stale", message);
   }
   if (held !== undefined && mayServe(state, held) && !isAskedByHolder(held, command)) {
-    const message = `volume ${volume.name} is attached to brick ${held.brick}, which answers; ask it to give way`;
+    const message = `volume ${volume.name} is attached to brick ${held.brick}, which is up; ask it to hand the volume over`;
     return refuse(state, "not_now", message);
   }
   const epoch = state.attachmentEpochNext;
@@ -175,11 +214,10 @@ export function attach(state: ClusterState, command: CommandOf<"attach">): Appli
   return done({ ...state, attachments, attachmentEpochNext: epoch + 1 }, epoch);
 }
 
-export function detach(state: ClusterState, command: CommandOf<"detach">): Applied {
-  const { uuid, epoch } = command;
+function detach(state: ClusterState, { uuid, epoch }: CommandOf<"detach">): Applied {
   const held = state.attachments[uuid];
   if (held?.epoch !== epoch) {
-    const message = `volume ${uuid} is attached under epoch ${held?.epoch ?? 0}, not ${epoch}; look again`;
+    const message = `volume ${uuid} is attached under epoch ${held?.epoch ?? 0}, not ${epoch}; try again`;
     return refuse(state, "stale", message);
   }
   const { [uuid]: _detached, ...attachments } = state.attachments;
@@ -225,11 +263,11 @@ export function newVolumeFault(
   // Such a host would reconnect to any volume with this uuid, with the old file system mounted.
   const orphan = state.orphans.find((session) => session.uuid === uuid);
   if (orphan !== undefined) {
-    const why = `uuid ${uuid} was that of volume ${orphan.volume}, which ${orphan.initiatorPort} still looks for`;
+    const why = `uuid ${uuid} was that of volume ${orphan.volume}, which ${orphan.initiatorPort} may still reconnect to`;
     return { code: "taken", message: `${action}: ${why}; choose another uuid` };
   }
   if (Object.keys(state.volumes).length < volumesMax) return null;
-  const message = `${action}: there are ${volumesMax} volumes, which is the most`;
+  const message = `${action}: the limit is ${volumesMax} volumes`;
   return { code: "limit", message };
 }
 

@@ -140,10 +140,10 @@ test("one secret is not taken for two initiators, nor for both directions", asyn
     secrets.host,
   );
   assert.equal(twice.code, 2, twice.output);
-  assert.match(twice.output, /initiator iqn.2026-11.test:host has the same secret/);
+  assert.match(twice.output, /host iqn.2026-11.test:host has the same secret/);
   const known = await endisk(["host", "add", other, "--secret-file", "-"], secrets.other);
   assert.equal(known.code, 5, known.output);
-  assert.match(known.output, /would lose its secret; say so with --replace/);
+  assert.match(known.output, /would lose its secret; use --replace to confirm/);
   const file = secretFile("same", secrets.other);
   const mutual = ["--mutual-user", "disks", "--mutual-secret-file", file];
   const both = await endisk(
@@ -254,7 +254,7 @@ test("the command that brings a secret does not show it while it runs", async ()
   while (!ended) {
     for (const line of commandLines()) {
       assert.equal(line.includes(secrets.host), false, line);
-      if (line.includes("initiator") && line.includes(host)) seen += 1;
+      if (line.includes("--replace") && line.includes(host)) seen += 1;
     }
     await new Promise((resolve) => setTimeout(resolve, 5));
   }

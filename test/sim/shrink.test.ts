@@ -25,7 +25,7 @@ test("a shrunk volume keeps its remaining data, and grows again with zeros", asy
   }
 
   const refused = await resize(32 * MiB, false);
-  assert.match(refused.ok ? "" : refused.fault.message, /would be lost; say --shrink/);
+  assert.match(refused.ok ? "" : refused.fault.message, /would be lost; confirm with --shrink/);
   const shrunk = await resize(32 * MiB, true);
   assert.ok(shrunk.ok);
   assert.equal(shrunk.value.sizeBytes, 32 * MiB);

@@ -1,6 +1,7 @@
 import type { z } from "zod";
 import type { Accounts, Role } from "../../../brick/cluster/accounts.ts";
-import type { accountCommands } from "../../state/account-schema.ts";
+import type { accountCommands } from "../../state/account-commands.ts";
+import type { CommandOf } from "../../state/commands.ts";
 import type { Attempts } from "../accounts/attempts.ts";
 import type {
   AdminFaultCode,
@@ -67,7 +68,7 @@ export interface RouteContext {
   random(bytes: number): Buffer;
 }
 
-export type AccountCommand = z.output<(typeof accountCommands)[number]>;
+export type AccountCommand = CommandOf<keyof typeof accountCommands>;
 
 export interface AccountStore {
   now(): Accounts;

@@ -138,7 +138,7 @@ const examples: Examples = {
       sizeBytes: 2 ** 30,
       copies: 2,
       degradedWrites: true,
-      restore: { repository: uuid(90), digest: digest, backup: "backup" },
+      restore: { repository: uuid(90), digest, backup: "backup" },
     },
   ],
   noteRestore: [
@@ -217,7 +217,7 @@ const examples: Examples = {
     {
       type: "beginSnapshot",
       id: uuid(62),
-      name: "backup-1",
+      name: "archive-1",
       kind: "backup",
       uuids: [exampleVolume.uuid],
       by,
@@ -232,7 +232,7 @@ const examples: Examples = {
     {
       type: "endBackup",
       id: uuid(61),
-      backups: [{ uuid: exampleVolume.uuid, digest: digest }],
+      backups: [{ uuid: exampleVolume.uuid, digest }],
       sentBytes: 2 ** 30,
     },
   ],

@@ -161,7 +161,7 @@ test("an old majority that returns is stopped for good, and reported", async () 
   await scene.run(2000);
   assert.equal(await scene.read(2, 1), "after");
   const problem = (await problemsAt(scene, 2)).find(({ code }) => code === "split_brain");
-  assert.match(problem!.what, /^brick [13] has run again, though it was given up/);
+  assert.match(problem!.what, /^brick [13] has run again, though it was removed/);
 
   scene.isolate(2);
   const failures: unknown[] = [];

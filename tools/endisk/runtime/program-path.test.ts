@@ -39,7 +39,7 @@ test("the printed command runs this program from any folder", () => {
 });
 
 test("any path is quoted as one word for the shell", () => {
-  for (const text of ["/srv/endisk", "/a b", "it's", "$Pinned brick;`id`"]) {
+  for (const text of ["/srv/endisk", "/a b", "it's", "$HOME;`id`"]) {
     assert.equal(
       execFileSync("sh", ["-c", `printf %s ${shellWord(text)}`], { encoding: "utf8" }),
       text,
