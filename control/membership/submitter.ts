@@ -1,4 +1,3 @@
-import { commandTable } from "../state/cluster-machine.ts";
 import type { Host } from "../../brick/host/host.ts";
 import { pauseFor } from "../../brick/host/pause.ts";
 import { durationText } from "../../brick/metrics/duration-text.ts";
@@ -6,6 +5,7 @@ import type { CallReply, Calls } from "../../brick/rpc/calls.ts";
 import { messageType } from "../../brick/rpc/message-types.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 import type { RaftPort } from "../raft/raft-port.ts";
+import { commandTable } from "../state/cluster-machine.ts";
 import type { CommandFault, CommandResult } from "../state/command-result.ts";
 import {
   type Command,

@@ -18,7 +18,14 @@ import { pinsWithSpace } from "../../brick/cluster/pins.ts";
 import { isLasting } from "../../brick/cluster/placement.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 import type { CommandOf } from "../state/commands.ts";
-import { awaitsInVain, chainBricks, isDamaged, liveMembers, replicasNow, replicasMax } from "../state/shard-commands.ts";
+import {
+  awaitsInVain,
+  chainBricks,
+  isDamaged,
+  liveMembers,
+  replicasMax,
+  replicasNow,
+} from "../state/shard-commands.ts";
 import { BackupSpread } from "./backup-spread.ts";
 import { shardOrders } from "./balanced-orders.ts";
 import { LeadCounts } from "./lead-counts.ts";

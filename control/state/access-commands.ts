@@ -1,15 +1,15 @@
 import { z } from "zod";
-import { chap, initiatorName, lun } from "./access-schema.ts";
-import { volumeName } from "./values.ts";
-import { addingCommand, plainCommand, logOnly, type CommandIn } from "./command-row.ts";
 import {
   type ClusterState,
   type VolumeRecord,
   volumeCalled,
 } from "../../brick/cluster/cluster-state.ts";
 import type { ChapRecord, InitiatorRecord } from "../../brick/cluster/initiator-records.ts";
+import { chap, initiatorName, lun } from "./access-schema.ts";
 import { type Applied, done, refuse } from "./command-result.ts";
+import { addingCommand, type CommandIn, logOnly, plainCommand } from "./command-row.ts";
 import { counted } from "./counted-text.ts";
+import { volumeName } from "./values.ts";
 import { unknownVolume, withVolume } from "./volume-commands.ts";
 
 /** Commands that decide which hosts may use a volume, and how hosts authenticate. */
@@ -25,14 +25,14 @@ export const accessCommands = {
     chap: chap.nullable(),
     /** Must be true to replace the credentials of an existing host. */
     replace: z.boolean().optional(),
- }),
+  }),
   removeInitiator: plainCommand(removeInitiator, { name: initiatorName }),
   allowVolume: addingCommand(allowVolume, {
     name: volumeName,
     initiator: initiatorName,
     /** The volume's LUN at the cluster's common target, or null if it has none there. */
     lun: lun.nullable(),
- }),
+  }),
   denyVolume: plainCommand(denyVolume, { name: volumeName, initiator: initiatorName }),
   /** Sets whether every host may use the volume without authentication. */
   openVolume: plainCommand(openVolume, { name: volumeName, open: z.boolean() }),
@@ -41,7 +41,11 @@ export const accessCommands = {
   /** Null removes the CHAP credentials for discovery. */
   setDiscoveryChap: plainCommand(setDiscoveryChap, { chap: chap.nullable() }),
   /** Logs that a login replaced a session that had the same initiator name but another address. */
-  noteSharedName: plainCommand(logOnly, { initiator: initiatorName, oldAddress: z.string().max(64), newAddress: z.string().max(64) }),
+  noteSharedName: plainCommand(logOnly, {
+    initiator: initiatorName,
+    oldAddress: z.string().max(64),
+    newAddress: z.string().max(64),
+  }),
 };
 type CommandOf<Type> = CommandIn<typeof accessCommands, Type>;
 
@@ -66,10 +70,7 @@ function setInitiator(state: ClusterState, command: CommandOf<"setInitiator">): 
  * A host must first be denied each of its volumes, so that it loses no access by accident. Its
  * access to deleted volumes is dropped here, and does not return if the host is added again.
  */
-function removeInitiator(
-  state: ClusterState,
-  { name }: CommandOf<"removeInitiator">,
-): Applied {
+function removeInitiator(state: ClusterState, { name }: CommandOf<"removeInitiator">): Applied {
   if (state.initiators[name] === undefined) return unknownInitiator(state, "remove", name);
   const volumes = Object.values(state.volumes).filter(
     (volume) => volume.access[name] !== undefined,
@@ -146,10 +147,7 @@ function allowLoopback(state: ClusterState, { name }: CommandOf<"allowLoopback">
   return done(withVolume(state, { ...volume, loopback: true }));
 }
 
-function setDiscoveryChap(
-  state: ClusterState,
-  { chap }: CommandOf<"setDiscoveryChap">,
-): Applied {
+function setDiscoveryChap(state: ClusterState, { chap }: CommandOf<"setDiscoveryChap">): Applied {
   if (chap === null) {
     if (state.discoveryChap === null) {
       return refuse(state, "no_change", "discovery has no credentials to remove");

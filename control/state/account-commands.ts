@@ -1,9 +1,16 @@
 import { z } from "zod";
-import { userName, apiTokenName, certificateCharactersMax } from "./account-schema.ts";
-import { plainCommand, type CommandIn } from "./command-row.ts";
-import { type Accounts, hasEnded, linkOf, own, sessionIdleMsMax, roles } from "../../brick/cluster/accounts.ts";
+import {
+  type Accounts,
+  hasEnded,
+  linkOf,
+  own,
+  roles,
+  sessionIdleMsMax,
+} from "../../brick/cluster/accounts.ts";
 import type { ClusterState } from "../../brick/cluster/cluster-state.ts";
+import { apiTokenName, certificateCharactersMax, userName } from "./account-schema.ts";
 import { type Applied, done, refuse } from "./command-result.ts";
+import { type CommandIn, plainCommand } from "./command-row.ts";
 
 /** Commands for users, their sessions, API tokens, and one-time links for setting a password. */
 
@@ -23,7 +30,13 @@ const role = z.enum(roles);
 export const accountCommands = {
   addLoginLink: plainCommand(addLoginLink, { hash, role, endsMs: counter, nowMs: counter }),
   /** Creates the user or replaces the password, and starts a session. */
-  useLoginLink: plainCommand(useLoginLink, { hash, user: userName, password, session: hash, nowMs: counter }),
+  useLoginLink: plainCommand(useLoginLink, {
+    hash,
+    user: userName,
+    password,
+    session: hash,
+    nowMs: counter,
+  }),
   /** Also revokes all of the user's sessions except `session`. */
   setPassword: plainCommand(setPassword, { user: userName, password, session: hash }),
   removeUser: plainCommand(removeUser, { user: userName }),
@@ -31,7 +44,13 @@ export const accountCommands = {
   /** Records that the session was used. Bricks send it periodically, not for each request. */
   noteSession: plainCommand(noteSession, { hash, nowMs: counter }),
   endSession: plainCommand(endSession, { hash }),
-  addApiToken: plainCommand(addApiToken, { hash, name: apiTokenName, role, endsMs: counter, nowMs: counter }),
+  addApiToken: plainCommand(addApiToken, {
+    hash,
+    name: apiTokenName,
+    role,
+    endsMs: counter,
+    nowMs: counter,
+  }),
   removeApiToken: plainCommand(removeApiToken, { name: apiTokenName }),
   /** Sets the TLS certificate that every brick presents to browsers. */
   setCertificate: plainCommand(setCertificate, {
@@ -40,7 +59,7 @@ export const accountCommands = {
       .string()
       .max(2 * certificateCharactersMax)
       .regex(/^(?:[0-9a-f]{2})+$/, "lower-case hex digits"),
- }),
+  }),
 };
 type CommandOf<Type> = CommandIn<typeof accountCommands, Type>;
 
@@ -142,10 +161,7 @@ function addApiToken(state: ClusterState, command: CommandOf<"addApiToken">): Ap
   return done(withAccounts(state, { tokens: added }));
 }
 
-function removeApiToken(
-  state: ClusterState,
-  { name }: CommandOf<"removeApiToken">,
-): Applied {
+function removeApiToken(state: ClusterState, { name }: CommandOf<"removeApiToken">): Applied {
   const { tokens } = state.accounts;
   const others = Object.entries(tokens).filter(([, token]) => token.name !== name);
   if (others.length === Object.keys(tokens).length) {

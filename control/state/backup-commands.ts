@@ -1,8 +1,5 @@
-import { z } from "zod";
-import { keepRule, snapshotVolumesMax } from "./snapshot-schema.ts";
-import { clientId } from "./values.ts";
-import { addingCommand, plainCommand, counter, keyDomain, type CommandIn } from "./command-row.ts";
 import { isDeepStrictEqual } from "node:util";
+import { z } from "zod";
 import {
   type BackupRunRecord,
   type GivenUpRecord,
@@ -19,11 +16,27 @@ import {
   volumeByUuid,
 } from "../../brick/cluster/cluster-state.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
-import { backedUpMax, backupRunsMax, backupSchedulesMax, repositoriesMax, backupDigest, backupEveryMs, backupFaultMax, backupRate, repositoryAddress, repositoryName, storeEndpoint, storeRegion } from "./backup-schema.ts";
+import {
+  backedUpMax,
+  backupDigest,
+  backupEveryMs,
+  backupFaultMax,
+  backupRate,
+  backupRunsMax,
+  backupSchedulesMax,
+  repositoriesMax,
+  repositoryAddress,
+  repositoryName,
+  storeEndpoint,
+  storeRegion,
+} from "./backup-schema.ts";
 import { runReading, withoutIdleSnapshots } from "./backup-snapshots.ts";
 import { type Applied, type CommandFault, done, refuse } from "./command-result.ts";
+import { addingCommand, type CommandIn, counter, keyDomain, plainCommand } from "./command-row.ts";
 import { takePending } from "./pending-keys.ts";
 import { withoutVolumes } from "./schedule-commands.ts";
+import { keepRule, snapshotVolumesMax } from "./snapshot-schema.ts";
+import { clientId } from "./values.ts";
 
 /**
  * Commands for repositories and backup runs. After `beginBackup`, the leader takes a snapshot and a
@@ -61,7 +74,7 @@ export const backupCommands = {
     isConfirmed: z.boolean(),
     /** The key domain that was reserved for `id`. */
     keyDomain,
- }),
+  }),
   /** Records that the operator has retyped the recovery key, which shows that it was saved. */
   confirmRepository: plainCommand(confirmRepository, { id: clientId }),
   /** Replaces the repository's connection settings and credentials. */
@@ -74,7 +87,11 @@ export const backupCommands = {
    * Backs the volumes up on a schedule, from one common snapshot. Replaces their earlier schedules
    * for this repository. A null rule only removes those.
    */
-  setBackupSchedule: addingCommand(setBackupSchedule, { uuids, repository: clientId, rule: z.object({ everyMs: backupEveryMs, keep: keepRule }).nullable() }),
+  setBackupSchedule: addingCommand(setBackupSchedule, {
+    uuids,
+    repository: clientId,
+    rule: z.object({ everyMs: backupEveryMs, keep: keepRule }).nullable(),
+  }),
   /** Starts a backup run. The leader then takes a snapshot with the id `snapshot`. */
   beginBackup: addingCommand(beginBackup, {
     id: clientId,
@@ -83,9 +100,12 @@ export const backupCommands = {
     uuids,
     /** True if the leader started the run on a schedule. */
     scheduled: z.boolean(),
- }),
+  }),
   /** Records why the run is stuck. "" means that it has resumed. */
-  noteBackupFault: plainCommand(noteBackupFault, { id: clientId, fault: z.string().max(backupFaultMax) }),
+  noteBackupFault: plainCommand(noteBackupFault, {
+    id: clientId,
+    fault: z.string().max(backupFaultMax),
+  }),
   /** Completes a run whose backups are durable. An empty `backups` means that it was abandoned. */
   endBackup: plainCommand(endBackup, {
     id: clientId,
@@ -94,12 +114,11 @@ export const backupCommands = {
       .max(snapshotVolumesMax)
       .readonly(),
     sentBytes: counter,
- }),
+  }),
 };
 type CommandOf<Type> = CommandIn<typeof backupCommands, Type>;
 
-function createRepository(state: ClusterState, command: CommandOf<"createRepository">,
-): Applied {
+function createRepository(state: ClusterState, command: CommandOf<"createRepository">): Applied {
   const { type: _type, ...values } = command;
   const { name, id, brick, address, endpoint, keyDomain } = values;
   const refused = (code: CommandFault["code"], why: string) =>
@@ -124,10 +143,7 @@ function createRepository(state: ClusterState, command: CommandOf<"createReposit
   return done(withRepository(taken.state, { ...values, keyCheck, ...news }));
 }
 
-function confirmRepository(
-  state: ClusterState,
-  { id }: CommandOf<"confirmRepository">,
-): Applied {
+function confirmRepository(state: ClusterState, { id }: CommandOf<"confirmRepository">): Applied {
   const repository = repositoryById(state, id);
   if (repository === undefined) return noRepository(state, id);
   if (repository.isConfirmed) {
@@ -160,10 +176,7 @@ function noteRepository(
   return done(withRepository(state, { ...repository, tendedMs, damagedCount }));
 }
 
-function forgetRepository(
-  state: ClusterState,
-  { id }: CommandOf<"forgetRepository">,
-): Applied {
+function forgetRepository(state: ClusterState, { id }: CommandOf<"forgetRepository">): Applied {
   const repository = repositoryById(state, id);
   if (repository === undefined) return noRepository(state, id);
   const [waiting] = backupsInUse(state, id).values();
@@ -191,8 +204,7 @@ function forgetRepository(
   return done(withoutIdleSnapshots(state, after));
 }
 
-function setBackupSchedule(state: ClusterState, command: CommandOf<"setBackupSchedule">,
-): Applied {
+function setBackupSchedule(state: ClusterState, command: CommandOf<"setBackupSchedule">): Applied {
   const { repository, rule } = command;
   const uuids = [...new Set(command.uuids)].sort();
   const obstacle = obstacleTo(state, repository, uuids);
@@ -313,7 +325,8 @@ function givenUpAfter(state: ClusterState, run: BackupRunRecord, isDone: boolean
     (record) => volumeByUuid(state, record.uuid) && repositoryById(state, record.repository),
   );
   if (!isDone && fault === "") return known;
-  const isOurs = (record: GivenUpRecord) => record.repository === repository && uuids.includes(record.uuid);
+  const isOurs = (record: GivenUpRecord) =>
+    record.repository === repository && uuids.includes(record.uuid);
   const sinceMs = known.find(isOurs)?.sinceMs ?? state.wallTimeMs;
   const ours = isDone ? [] : uuids.map((uuid) => ({ uuid, repository, fault, sinceMs }));
   return [...known.filter((record) => !isOurs(record)), ...ours].slice(-backedUpMax);

@@ -1,8 +1,6 @@
+import { isDeepStrictEqual } from "node:util";
 import { z } from "zod";
 import { brokenLinksMax } from "../../brick/cluster/broken-links.ts";
-import { address, failureDomain, machineName, reachableAddress } from "./values.ts";
-import { addingCommand, leaderCommand, plainCommand, logOnly, brickNumber, counter, id128, type CommandIn } from "./command-row.ts";
-import { isDeepStrictEqual } from "node:util";
 import {
   type BrickHealth,
   type BrickRecord,
@@ -17,12 +15,23 @@ import {
 import { machineAtStart } from "../../brick/cluster/machines.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 import { type Applied, done, refuse } from "./command-result.ts";
+import {
+  addingCommand,
+  brickNumber,
+  type CommandIn,
+  counter,
+  id128,
+  leaderCommand,
+  logOnly,
+  plainCommand,
+} from "./command-row.ts";
 import { counted } from "./counted-text.ts";
 import { withGrowth, withSubstitute } from "./growth.ts";
 import { withAuditDue } from "./loss-commands.ts";
 import { withoutPinsOn } from "./pin-commands.ts";
 import { holdsReplica, liveMembers, withDamaged, withInterruption } from "./shard-commands.ts";
 import { withoutPort } from "./unit-commands.ts";
+import { address, failureDomain, machineName, reachableAddress } from "./values.ts";
 
 /** Removed bricks count towards this limit until a new brick needs their slot. */
 export const bricksMax = 1024;
@@ -88,7 +97,7 @@ export const brickCommands = {
     capacityBytes: counter,
     /** A spare stores no data until another brick is lost. */
     spare: z.boolean(),
- }),
+  }),
   /** Records that a brick has started and is up. Its earlier boots no longer count. */
   announceBrick: leaderCommand(announceBrick, {
     number: brickNumber,
@@ -103,7 +112,7 @@ export const brickCommands = {
      * True if the leader has since heard a brick that kept running, which rules out a power loss.
      */
     witnessed: z.boolean(),
- }),
+  }),
   /** A brick that started from an older copy of its folder has all its chunks again. */
   noteRefilled: plainCommand(noteRefilled, { number: brickNumber, boot: counter }),
   brickUp: leaderCommand(brickUp, { number: brickNumber, boot: counter }),
@@ -122,8 +131,15 @@ export const brickCommands = {
     force: z.boolean(),
     /** Removes the brick even if it holds the last replica of a shard. */
     acceptLoss: z.boolean().optional(),
- }),
-  brickSpace: leaderCommand(brickSpace, { number: brickNumber, capacityBytes: counter, usedBytes: counter, full: z.boolean(), pressure: spacePressure.optional(), health: brickHealth }),
+  }),
+  brickSpace: leaderCommand(brickSpace, {
+    number: brickNumber,
+    capacityBytes: counter,
+    usedBytes: counter,
+    full: z.boolean(),
+    pressure: spacePressure.optional(),
+    health: brickHealth,
+  }),
   /** Copies a change of Raft's membership into the state. Raft uses only its own configuration. */
   setVoter: leaderCommand(setVoter, { number: brickNumber, voter: z.boolean() }),
   /** Logs that a second copy of the brick was started at `address`, and refused. */
@@ -443,16 +459,17 @@ function neededBy(
   }
   if (isReachable(brick)) {
     const led = state.shards.filter((shard) => shard.primary === number).length;
-    if (led > 0) return `it is up and leads ${counted(led, "map shard")}; drain it, or stop it first`;
+    if (led > 0)
+      return `it is up and leads ${counted(led, "map shard")}; drain it, or stop it first`;
     // A volume that an earlier boot served has no gateway until it is used again.
     const attachments = Object.values(state.attachments).filter(
       (attachment) => attachment.brick === number,
     );
     const held = attachments.filter((attachment) => isHeld(state, attachment)).length;
-    if (held > 0) return `it is up and serves ${counted(held, "volume")}; drain it, or stop it first`;
+    if (held > 0)
+      return `it is up and serves ${counted(held, "volume")}; drain it, or stop it first`;
   }
-  if (force && isReachable(brick))
-    return "it is up, so it is not lost; drain it, or stop it first";
+  if (force && isReachable(brick)) return "it is up, so it is not lost; drain it, or stop it first";
   if (force && !acceptLoss) {
     const alone = state.shards.filter((shard) => isLastOf(state, shard, number)).length;
     if (alone > 0) {
@@ -516,7 +533,11 @@ export function setVoter(state: ClusterState, command: CommandOf<"setVoter">): A
   const brick = brickOf(state, number);
   if (brick === undefined) return unknownBrick(state, "set the vote of", number);
   if (brick.voter === voter) {
-    return refuse(state, "no_change", `brick ${number} is already a ${voter ? "voter" : "non-voter"}`);
+    return refuse(
+      state,
+      "no_change",
+      `brick ${number} is already a ${voter ? "voter" : "non-voter"}`,
+    );
   }
   return done(withBrick(state, { ...brick, voter }));
 }

@@ -1,7 +1,4 @@
 import { z } from "zod";
-import { point } from "./snapshot-schema.ts";
-import { volumeName } from "./values.ts";
-import { addingCommand, plainCommand, id128, type CommandIn } from "./command-row.ts";
 import {
   type ClusterState,
   type Point,
@@ -12,9 +9,12 @@ import {
 } from "../../brick/cluster/cluster-state.ts";
 import { lineSummary } from "../../brick/cluster/recovery-points.ts";
 import { type Applied, done, refuse } from "./command-result.ts";
+import { addingCommand, type CommandIn, id128, plainCommand } from "./command-row.ts";
 import { restoreObstacle } from "./restore-commands.ts";
 import { cutObstacle, snapshotsOf, withoutCutsOf } from "./snapshot-commands.ts";
+import { point } from "./snapshot-schema.ts";
 import { rolledBackUnit } from "./unit-commands.ts";
+import { volumeName } from "./values.ts";
 import { newVolumeFault, nextWwn, withVolume } from "./volume-commands.ts";
 
 /**
@@ -30,14 +30,19 @@ export const originsMax = 64;
 
 export const cloneCommands = {
   /** Creates a volume from a snapshot or recovery point of another volume. */
-  cloneVolume: addingCommand(cloneVolume, { uuid: id128, name: volumeName, from: point.extend({ uuid: id128 }), readOnly: z.boolean() }),
+  cloneVolume: addingCommand(cloneVolume, {
+    uuid: id128,
+    name: volumeName,
+    from: point.extend({ uuid: id128 }),
+    readOnly: z.boolean(),
+  }),
   /** Reverts the volume to one of its snapshots or recovery points. */
   rollbackVolume: plainCommand(rollbackVolume, {
     uuid: id128,
     to: point,
     /** A snapshot that was taken right before, so that the rollback can be undone. */
     undo: id128,
- }),
+  }),
 };
 type CommandOf<Type> = CommandIn<typeof cloneCommands, Type>;
 

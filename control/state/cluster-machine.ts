@@ -1,31 +1,31 @@
-import { levelCommands } from "./levels.ts";
-import { volumeCommands } from "./volume-commands.ts";
-import { unitCommands, afterPowerLoss } from "./unit-commands.ts";
-import { snapshotCommands } from "./snapshot-commands.ts";
-import { shardCommands, withShortage } from "./shard-commands.ts";
-import { scheduleCommands } from "./schedule-commands.ts";
-import { restoreCommands } from "./restore-commands.ts";
-import { pinCommands } from "./pin-commands.ts";
-import { lossCommands } from "./loss-commands.ts";
-import { keyCommands } from "./key-commands.ts";
-import { journalCommands } from "./journal-commands.ts";
-import { growthCommands } from "./growth-commands.ts";
-import { gcCommands } from "./gc-commands.ts";
-import { forceCommands } from "./force-commands.ts";
-import { deletionCommands, withoutStaleOrphans } from "./deletion-commands.ts";
-import { cloneCommands } from "./clone-commands.ts";
-import { backupCommands } from "./backup-commands.ts";
-import { accountCommands } from "./account-commands.ts";
-import { accessCommands } from "./access-commands.ts";
 import { z } from "zod";
-import { brickFacts, brickCommands, newBrick } from "./brick-commands.ts";
-import { addingCommand, leaderCommand, counter, id128, type CommandIn } from "./command-row.ts";
 import { assert } from "../../brick/assert.ts";
 import { noAccounts } from "../../brick/cluster/accounts.ts";
 import type { ClusterState, ShardRecord } from "../../brick/cluster/cluster-state.ts";
 import { machineAtStart } from "../../brick/cluster/machines.ts";
+import { accessCommands } from "./access-commands.ts";
+import { accountCommands } from "./account-commands.ts";
+import { backupCommands } from "./backup-commands.ts";
+import { brickCommands, brickFacts, newBrick } from "./brick-commands.ts";
+import { cloneCommands } from "./clone-commands.ts";
 import { type Applied, type CommandResult, done, refuse } from "./command-result.ts";
+import { addingCommand, type CommandIn, counter, id128, leaderCommand } from "./command-row.ts";
+import { deletionCommands, withoutStaleOrphans } from "./deletion-commands.ts";
+import { forceCommands } from "./force-commands.ts";
+import { gcCommands } from "./gc-commands.ts";
+import { growthCommands } from "./growth-commands.ts";
+import { journalCommands } from "./journal-commands.ts";
+import { keyCommands } from "./key-commands.ts";
+import { levelCommands } from "./levels.ts";
+import { lossCommands } from "./loss-commands.ts";
 import { withoutStaleKeys } from "./pending-keys.ts";
+import { pinCommands } from "./pin-commands.ts";
+import { restoreCommands } from "./restore-commands.ts";
+import { scheduleCommands } from "./schedule-commands.ts";
+import { shardCommands, withShortage } from "./shard-commands.ts";
+import { snapshotCommands } from "./snapshot-commands.ts";
+import { afterPowerLoss, unitCommands } from "./unit-commands.ts";
+import { volumeCommands } from "./volume-commands.ts";
 
 /**
  * All bricks must agree on the cluster's bricks, volumes and shards. They get the same state by
@@ -84,8 +84,12 @@ const clusterCommands = {
     /** The cluster's initial feature level. */
     level: z.number().int().min(1),
     ...brickFacts,
- }),
-  addJoinToken: addingCommand(addJoinToken, { id: z.string().min(1).max(64), hash: z.string().regex(/^[0-9a-f]{64}$/, "64 lower-case hex digits (SHA-256)"), lifeMs: counter.max(365 * 24 * 3600 * 1000) }),
+  }),
+  addJoinToken: addingCommand(addJoinToken, {
+    id: z.string().min(1).max(64),
+    hash: z.string().regex(/^[0-9a-f]{64}$/, "64 lower-case hex digits (SHA-256)"),
+    lifeMs: counter.max(365 * 24 * 3600 * 1000),
+  }),
 };
 type CommandOf<Type> = CommandIn<typeof clusterCommands, Type>;
 

@@ -24,7 +24,10 @@ export type CommandOf<Type extends Command["type"]> = Extract<Command, { type: T
 const [first, ...others] = Object.entries(commandTable).map(([type, { fields }]) =>
   z.object({ type: z.literal(type), ...fields }),
 );
-const command = z.discriminatedUnion("type", [first!, ...others]) as z.ZodType as z.ZodType<Command>;
+const command = z.discriminatedUnion("type", [
+  first!,
+  ...others,
+]) as z.ZodType as z.ZodType<Command>;
 
 /**
  * Identifies one submission. A retry carries the same id, and is applied only once. `settled` is

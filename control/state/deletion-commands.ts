@@ -1,5 +1,4 @@
 import { z } from "zod";
-import { plainCommand, counter, id128, type CommandIn } from "./command-row.ts";
 import {
   type ClusterState,
   type DeletedVolume,
@@ -14,6 +13,7 @@ import { destroyedForSpace, isSpaceComing } from "../../brick/cluster/space-free
 import { initiatorNameOf } from "../../brick/logical-unit/iscsi-name.ts";
 import { epochsToWait } from "../../brick/upkeep/gc/epoch-demand.ts";
 import { type Applied, done, refuse } from "./command-result.ts";
+import { type CommandIn, counter, id128, plainCommand } from "./command-row.ts";
 import { counted } from "./counted-text.ts";
 import { isShortageCertain, isShortOfSpace } from "./free-space.ts";
 import { lockText, snapshotsOf, withoutCutsOf, withoutPastOf } from "./snapshot-commands.ts";
@@ -51,7 +51,7 @@ export const deletionCommands = {
     keepMs: counter.max(keepDeletedMsMax),
     /** The initiator ports that use the volume, and will try to reconnect. */
     sessions,
- }),
+  }),
   /** Renames the volume, and so its target. `sessions` is as in `deleteVolume`. */
   renameVolume: plainCommand(renameVolume, { uuid: id128, name: volumeName, sessions }),
   /** Undeletes a volume under this name. */
@@ -123,7 +123,11 @@ function renameVolume(state: ClusterState, command: CommandOf<"renameVolume">): 
 function restoreVolume(state: ClusterState, { uuid, name }: CommandOf<"restoreVolume">): Applied {
   const { [uuid]: record, ...deleted } = state.deleted;
   if (record === undefined) {
-    return refuse(state, "unknown", `cannot restore volume ${uuid}: it is not deleted, or was destroyed`);
+    return refuse(
+      state,
+      "unknown",
+      `cannot restore volume ${uuid}: it is not deleted, or was destroyed`,
+    );
   }
   const taken = takenName(state, name);
   if (taken !== null) {
@@ -151,7 +155,11 @@ function restoreVolume(state: ClusterState, { uuid, name }: CommandOf<"restoreVo
 function destroyVolume(state: ClusterState, { uuid, why }: CommandOf<"destroyVolume">): Applied {
   const record = state.deleted[uuid];
   if (record === undefined) {
-    return refuse(state, "unknown", `cannot destroy volume ${uuid}: it is live, or already destroyed`);
+    return refuse(
+      state,
+      "unknown",
+      `cannot destroy volume ${uuid}: it is live, or already destroyed`,
+    );
   }
   if (why === "expired" && state.clusterTimeMs < record.endsMs) {
     return refuse(state, "not_now", `volume ${record.name} can still be restored`);

@@ -53,7 +53,8 @@ export function snapshotEvents(
     case "setSchedule": {
       const { uuids, keep } = command;
       const subject = uuids.length === 1 ? volumesText(after, uuids) : "cluster";
-      const what = keep === null ? "no snapshot schedule" : `a snapshot schedule: ${keepText(keep)}`;
+      const what =
+        keep === null ? "no snapshot schedule" : `a snapshot schedule: ${keepText(keep)}`;
       const text = `${volumesText(after, uuids)} ${uuids.length === 1 ? "has" : "have"} ${what}`;
       return [event("schedule_changed", subject, text)];
     }

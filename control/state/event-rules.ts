@@ -65,7 +65,9 @@ function levelEvents(before: ClusterState, after: ClusterState): EventDraft[] {
 
 function forceEvents(before: ClusterState, command: Command): EventDraft[] {
   if (command.type === "expelBricks") {
-    const lost = command.bricks.filter((number) => before.bricks[number] && !isRemoved(before, number));
+    const lost = command.bricks.filter(
+      (number) => before.bricks[number] && !isRemoved(before, number),
+    );
     const text = `the quorum was forced: the cluster continues without ${bricksText(lost)}`;
     return [{ severity: "critical", kind: "quorum_forced", subject: "cluster", text }];
   }

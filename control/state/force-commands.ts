@@ -1,5 +1,4 @@
 import { z } from "zod";
-import { leaderCommand, plainCommand, logOnly, brickNumber, type CommandIn } from "./command-row.ts";
 import {
   brickOf,
   type ClusterState,
@@ -10,6 +9,13 @@ import {
 import { keyDomainMax } from "../../brick/crypt/key-file.ts";
 import { brickDown, removeBrick, setVoter } from "./brick-commands.ts";
 import { type Applied, done, refuse } from "./command-result.ts";
+import {
+  brickNumber,
+  type CommandIn,
+  leaderCommand,
+  logOnly,
+  plainCommand,
+} from "./command-row.ts";
 
 /**
  * The lost voters may have committed a few commands that no survivor's log has, and acted on them.
@@ -51,7 +57,10 @@ function expelBricks(state: ClusterState, { bricks }: CommandOf<"expelBricks">):
     branchNext: branchNext + counterLeap,
     keyDomainNext: Math.min(keyDomainNext + keyDomainLeap, keyDomainMax + 1),
     volumes: withEach(after.volumes, inLaterGeneration),
-    deleted: withEach(after.deleted, (volume) => ({ ...inLaterGeneration(volume), attachment: null })),
+    deleted: withEach(after.deleted, (volume) => ({
+      ...inLaterGeneration(volume),
+      attachment: null,
+    })),
   });
 }
 

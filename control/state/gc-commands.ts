@@ -1,4 +1,3 @@
-import { leaderCommand, counter, type CommandIn } from "./command-row.ts";
 import {
   type ClusterState,
   isReachable,
@@ -6,6 +5,7 @@ import {
 } from "../../brick/cluster/cluster-state.ts";
 import { isSteady } from "../../brick/cluster/epochs.ts";
 import { type Applied, done, refuse } from "./command-result.ts";
+import { type CommandIn, counter, leaderCommand } from "./command-row.ts";
 
 export const gcCommands = {
   /** Starts epoch `expect + 1` of garbage collection, in which the shards mark live chunks. */

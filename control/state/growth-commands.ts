@@ -1,7 +1,7 @@
 import { z } from "zod";
-import { leaderCommand, plainCommand, brickNumber, type CommandIn } from "./command-row.ts";
 import { brickOf, type ClusterState, rebalanceModes } from "../../brick/cluster/cluster-state.ts";
 import { type Applied, done, refuse } from "./command-result.ts";
+import { brickNumber, type CommandIn, leaderCommand, plainCommand } from "./command-row.ts";
 import { withSpareUsed } from "./growth.ts";
 
 export const growthCommands = {

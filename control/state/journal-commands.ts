@@ -1,5 +1,4 @@
 import { z } from "zod";
-import { addingCommand, leaderCommand, counter, id128, type CommandIn } from "./command-row.ts";
 import {
   type ClusterState,
   type CutRecord,
@@ -18,7 +17,8 @@ import {
 import { isSpaceComing } from "../../brick/cluster/space-freed.ts";
 import { epochsToWait } from "../../brick/upkeep/gc/epoch-demand.ts";
 import { type Applied, done, refuse } from "./command-result.ts";
-import { journalsMax, journalRule } from "./snapshot-schema.ts";
+import { addingCommand, type CommandIn, counter, id128, leaderCommand } from "./command-row.ts";
+import { journalRule, journalsMax } from "./snapshot-schema.ts";
 
 /**
  * A journal provides point-in-time recovery of a volume. Its recovery points are unnamed snapshots
@@ -42,7 +42,10 @@ export const journalCommands = {
    * Drops expired recovery points. When free space is low, it also drops those older than
    * `beforeMs` (cluster time). Otherwise `beforeMs` is 0.
    */
-  trimJournals: leaderCommand(trimJournals, { uuids: z.array(id128).min(1).max(journalsMax).readonly(), beforeMs: counter }),
+  trimJournals: leaderCommand(trimJournals, {
+    uuids: z.array(id128).min(1).max(journalsMax).readonly(),
+    beforeMs: counter,
+  }),
 };
 type CommandOf<Type> = CommandIn<typeof journalCommands, Type>;
 

@@ -1,9 +1,9 @@
-import { addingCommand, plainCommand, id128, keyDomain, type CommandIn } from "./command-row.ts";
 import { type ClusterState, volumeByUuid } from "../../brick/cluster/cluster-state.ts";
 import { keyDomainMax } from "../../brick/crypt/key-file.ts";
 import { isRekeyWanted } from "../../brick/logical-unit/sanitize.ts";
 import { changeUnit } from "../../brick/logical-unit/unit-changes.ts";
 import { type Applied, done, refuse } from "./command-result.ts";
+import { addingCommand, type CommandIn, id128, keyDomain, plainCommand } from "./command-row.ts";
 import { pendingKeyLifeMs, pendingKeysMax, pendingUnknown, takePending } from "./pending-keys.ts";
 import { withVolume } from "./volume-commands.ts";
 
@@ -19,8 +19,7 @@ export const keyCommands = {
 };
 type CommandOf<Type> = CommandIn<typeof keyCommands, Type>;
 
-function reserveKeyDomain(state: ClusterState, command: CommandOf<"reserveKeyDomain">,
-): Applied {
+function reserveKeyDomain(state: ClusterState, command: CommandOf<"reserveKeyDomain">): Applied {
   const { uuid, check } = command;
   const domain = state.keyDomainNext;
   if (domain > keyDomainMax) {

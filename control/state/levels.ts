@@ -1,8 +1,8 @@
-import { leaderCommand, counter, type CommandIn } from "./command-row.ts";
 import { type ClusterState, isReachable } from "../../brick/cluster/cluster-state.ts";
 import type { FeatureLevels, LevelRange } from "../../brick/rpc/feature-level.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 import { type Applied, done, refuse } from "./command-result.ts";
+import { type CommandIn, counter, leaderCommand } from "./command-row.ts";
 
 export const levelCommands = {
   /** Raises the feature level to `expect + 1`, which every brick has reported that it supports. */

@@ -1,14 +1,19 @@
 import { z } from "zod";
-import { leaderCommand, plainCommand, type CommandIn } from "./command-row.ts";
 import {
   brickOf,
   type ClusterState,
   isReachable,
   type ShardRecord,
 } from "../../brick/cluster/cluster-state.ts";
-import { type ShardLoss, lostBranchesMax, lostGenerationsMax, lostRangesMax } from "../../brick/cluster/loss-records.ts";
+import {
+  lostBranchesMax,
+  lostGenerationsMax,
+  lostRangesMax,
+  type ShardLoss,
+} from "../../brick/cluster/loss-records.ts";
 import { auditOf, isGone, volumesIn } from "../../brick/cluster/losses.ts";
 import { type Applied, done, refuse } from "./command-result.ts";
+import { type CommandIn, leaderCommand, plainCommand } from "./command-row.ts";
 import { chainBricks, liveMembers } from "./shard-commands.ts";
 
 /** A power loss may leave every replica of a shard damaged. The shard recovers within this time. */
@@ -44,11 +49,11 @@ export const lossCommands = {
         isPartial: z.boolean(),
       })
       .nullable(),
- }),
+  }),
   /** Restarts an unrecoverable shard empty, once no volume uses it. */
   restartShard: leaderCommand(restartShard, { shard: counter }),
   /** A chunk may be lost: every shard is to be audited. */
-  beginAudit: plainCommand(beginAudit, { }),
+  beginAudit: plainCommand(beginAudit, {}),
 };
 type CommandOf<Type> = CommandIn<typeof lossCommands, Type>;
 

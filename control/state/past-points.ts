@@ -17,7 +17,8 @@ export function pastPointAt(state: ClusterState, uuid: string, wallMs: number): 
     const isBetter = best === null || point.takenMs > best.takenMs;
     if (point.takenMs <= wallMs && isBetter) best = point;
   };
-  for (const { takenMs, volumes } of snapshotsOf(state, uuid)) consider({ ...volumes[uuid]!, takenMs });
+  for (const { takenMs, volumes } of snapshotsOf(state, uuid))
+    consider({ ...volumes[uuid]!, takenMs });
   for (const { branch, recoveryPoints } of state.journals[uuid]?.lines ?? []) {
     for (const { generation, wallS } of decodeRecoveryPoints(recoveryPoints)) {
       consider({ branch, generation, takenMs: wallS * 1000 });

@@ -1,5 +1,3 @@
-import { volumeName } from "./values.ts";
-import { plainCommand, brickNumber, type CommandIn } from "./command-row.ts";
 import {
   brickOf,
   type ClusterState,
@@ -12,7 +10,9 @@ import {
 import { pinsOfShard } from "../../brick/cluster/pins.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 import { type Applied, done, refuse } from "./command-result.ts";
+import { brickNumber, type CommandIn, plainCommand } from "./command-row.ts";
 import { bricksText } from "./counted-text.ts";
+import { volumeName } from "./values.ts";
 import { unknownVolume, withOtherKeeping } from "./volume-commands.ts";
 
 /**
@@ -35,11 +35,7 @@ function pinVolume(state: ClusterState, { name, brick: number }: CommandOf<"pinV
     return refuse(state, "no_change", `volume ${name} has no pinned copy`);
   }
   if (volume.pin === number) {
-    return refuse(
-      state,
-      "no_change",
-      `volume ${name} is already pinned to brick ${number}`,
-    );
+    return refuse(state, "no_change", `volume ${name} is already pinned to brick ${number}`);
   }
   const wrong = wrongPin(state, volume, number);
   if (wrong === null) return done(withOtherKeeping(state, { ...volume, pin: number }));

@@ -1,15 +1,20 @@
 import { z } from "zod";
-import { restoreFaultMax } from "../../brick/cluster/restore.ts";
-import { plainCommand, counter, id128, type CommandIn } from "./command-row.ts";
 import { type ClusterState, volumeByUuid } from "../../brick/cluster/cluster-state.ts";
+import { restoreFaultMax } from "../../brick/cluster/restore.ts";
 import { type Applied, done, refuse } from "./command-result.ts";
+import { type CommandIn, counter, id128, plainCommand } from "./command-row.ts";
 import { withVolume } from "./volume-commands.ts";
 
 /** The progress of restoring a backup into a volume. See brick/cluster/restore.ts. */
 
 export const restoreCommands = {
   /** The gateway reports the progress of a restore from a backup. */
-  noteRestore: plainCommand(noteRestore, { uuid: id128, epoch: counter, doneBytes: counter, fault: z.string().max(restoreFaultMax) }),
+  noteRestore: plainCommand(noteRestore, {
+    uuid: id128,
+    epoch: counter,
+    doneBytes: counter,
+    fault: z.string().max(restoreFaultMax),
+  }),
 };
 type CommandOf<Type> = CommandIn<typeof restoreCommands, Type>;
 

@@ -1,8 +1,8 @@
-import { keepRule } from "./snapshot-schema.ts";
-import { addingCommand, uuids, type CommandIn } from "./command-row.ts";
 import { isDeepStrictEqual } from "node:util";
 import { type ClusterState, volumeByUuid } from "../../brick/cluster/cluster-state.ts";
 import { type Applied, done, refuse } from "./command-result.ts";
+import { addingCommand, type CommandIn, uuids } from "./command-row.ts";
+import { keepRule } from "./snapshot-schema.ts";
 
 export const scheduleCommands = {
   /**

@@ -1,5 +1,4 @@
 import { z } from "zod";
-import { leaderCommand, brickNumber, counter, type CommandIn } from "./command-row.ts";
 import {
   type AwaitedReplica,
   brickOf,
@@ -15,6 +14,7 @@ import { pinsOfShard, replicasWithPins } from "../../brick/cluster/pins.ts";
 import { isLasting } from "../../brick/cluster/placement.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 import { type Applied, done, refuse } from "./command-result.ts";
+import { brickNumber, type CommandIn, counter, leaderCommand } from "./command-row.ts";
 
 /**
  * A shard's chain lists its earlier views, whose replicas recovery may need. Beyond this length the
@@ -41,7 +41,7 @@ export const shardCommands = {
     released: z.boolean(),
     /** The primary has durably stored the merged log of the earlier views, under the new view. */
     recovery: z.boolean(),
- }),
+  }),
   setTransfer: leaderCommand(setTransfer, { shard: counter, view: counter, transfer: z.boolean() }),
   /** A brick found that its replica of the shard is damaged. */
   markDamaged: leaderCommand(markDamaged, { shard: counter, view: counter, brick: brickNumber }),

@@ -1,14 +1,33 @@
 import { z } from "zod";
-import { snapshotIdsMax } from "./snapshot-schema.ts";
-import { addingCommand, plainCommand, asker, counter, id128, uuids, type CommandIn } from "./command-row.ts";
 import { liveGeneration } from "../../brick/cluster/branches.ts";
-import { type ClusterState, type CutRecord, isHeld, type SnapshotKind, type SnapshotRecord, type SnapshotVolume, snapshotById, snapshotKinds, type VolumeRecord, volumeByUuid } from "../../brick/cluster/cluster-state.ts";
+import {
+  type ClusterState,
+  type CutRecord,
+  isHeld,
+  type SnapshotKind,
+  type SnapshotRecord,
+  type SnapshotVolume,
+  snapshotById,
+  snapshotKinds,
+  type VolumeRecord,
+  volumeByUuid,
+} from "../../brick/cluster/cluster-state.ts";
 import { durationText } from "../../brick/metrics/duration-text.ts";
 import { runReading, withoutBackupsOf } from "./backup-snapshots.ts";
 import { type Applied, done, refuse } from "./command-result.ts";
+import {
+  addingCommand,
+  asker,
+  type CommandIn,
+  counter,
+  id128,
+  plainCommand,
+  uuids,
+} from "./command-row.ts";
 import { counted } from "./counted-text.ts";
 import { withRecoveryPoints } from "./journal-commands.ts";
 import { withoutVolumes } from "./schedule-commands.ts";
+import { snapshotIdsMax } from "./snapshot-schema.ts";
 import { backupPrefix, scheduledPrefix, snapshotName } from "./values.ts";
 
 /**
@@ -41,19 +60,19 @@ export const snapshotCommands = {
     kind: z.enum(snapshotKinds).optional(),
     uuids,
     by: asker,
- }),
+  }),
   /** All shards have started the new generation at one point in time. If not `ok`, it aborts. */
   endSnapshot: plainCommand(endSnapshot, {
     id: id128,
     /** The generation of the attempt to end. Absent means the latest attempt. */
     generation: counter.optional(),
     ok: z.boolean(),
- }),
+  }),
   deleteSnapshots: plainCommand(deleteSnapshots, {
     ids: z.array(id128).min(1).max(snapshotIdsMax).readonly(),
     /** On request, by the schedule's retention rule, or for free space. */
     why: z.enum(["asked", "expired", "space"]),
- }),
+  }),
   /** Forbids deleting the snapshot before `untilMs` on the leader's wall clock (ms since 1970). */
   lockSnapshot: plainCommand(lockSnapshot, { id: id128, untilMs: counter }),
 };
@@ -151,10 +170,7 @@ function endSnapshot(state: ClusterState, command: CommandOf<"endSnapshot">): Ap
   return done({ ...after, schedules, snapshots: [...state.snapshots, snapshot] });
 }
 
-function deleteSnapshots(
-  state: ClusterState,
-  { ids, why }: CommandOf<"deleteSnapshots">,
-): Applied {
+function deleteSnapshots(state: ClusterState, { ids, why }: CommandOf<"deleteSnapshots">): Applied {
   const wanted = new Set(ids);
   for (const id of wanted) {
     const snapshot = snapshotById(state, id);

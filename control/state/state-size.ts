@@ -1,7 +1,7 @@
-import { commandTable } from "./cluster-machine.ts";
 import { assert } from "../../brick/assert.ts";
 import { MiB } from "../../brick/sizes.ts";
 import { raftLimits } from "../raft/raft-limits.ts";
+import { commandTable } from "./cluster-machine.ts";
 import type { CommandFault } from "./command-result.ts";
 import { type Command, commandBytesMax } from "./commands.ts";
 

@@ -1,4 +1,3 @@
-import { commandTable } from "./cluster-machine.ts";
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { UnitChange } from "../../brick/logical-unit/unit-changes.ts";
@@ -13,6 +12,7 @@ import {
   recordKeepalive,
 } from "../membership/membership.ts";
 import { noHealth } from "./brick-commands.ts";
+import { commandTable } from "./cluster-machine.ts";
 import { decodeEnvelope, encodeEnvelope } from "./commands.ts";
 import { applyEnvelope, emptyMachine } from "./replicated-machine.ts";
 import { deletion, facts, TestCluster, uuid } from "./testing/test-cluster.ts";

@@ -1,5 +1,3 @@
-import { unitChange } from "./unit-change-schema.ts";
-import { leaderCommand, plainCommand, id128, type CommandIn } from "./command-row.ts";
 import {
   brickOf,
   type ClusterState,
@@ -17,6 +15,8 @@ import {
 import { newUnit, type UnitRecord } from "../../brick/logical-unit/unit-record.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 import { type Applied, answer, type CommandFault, done, refuse } from "./command-result.ts";
+import { type CommandIn, id128, leaderCommand, plainCommand } from "./command-row.ts";
+import { unitChange } from "./unit-change-schema.ts";
 
 /** Changes to the SCSI state of volumes, caused by initiators, brick failures and power loss. */
 
@@ -26,7 +26,7 @@ export const unitCommands = {
    */
   changeUnit: plainCommand(changeUnit, { uuid: id128, change: unitChange }),
   /** The leader has heard a brick that kept running, so the cluster did not lose power. */
-  witness: leaderCommand(witness, { }),
+  witness: leaderCommand(witness, {}),
 };
 type CommandOf<Type> = CommandIn<typeof unitCommands, Type>;
 

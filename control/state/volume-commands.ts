@@ -1,6 +1,4 @@
 import { z } from "zod";
-import { backupDigest } from "./backup-schema.ts";
-import { addingCommand, leaderCommand, plainCommand, asker, brickNumber, counter, id128, keyDomain, type CommandIn } from "./command-row.ts";
 import {
   type AttachmentRecord,
   brickOf,
@@ -17,11 +15,23 @@ import {
 import { backedUpPoint } from "../../brick/cluster/restore.ts";
 import { newWwn } from "../../brick/cluster/wwn.ts";
 import { commonName } from "./access.ts";
+import { backupDigest } from "./backup-schema.ts";
 import { type Applied, type CommandFault, done, refuse } from "./command-result.ts";
+import {
+  addingCommand,
+  asker,
+  brickNumber,
+  type CommandIn,
+  counter,
+  id128,
+  keyDomain,
+  leaderCommand,
+  plainCommand,
+} from "./command-row.ts";
 import { counted } from "./counted-text.ts";
 import { awaitsNobody } from "./loss-commands.ts";
 import { pendingUnknown, takePending } from "./pending-keys.ts";
-import { clientId, wrongCopies, wrongVolumeSize, volumeName } from "./values.ts";
+import { clientId, volumeName, wrongCopies, wrongVolumeSize } from "./values.ts";
 
 export const volumesMax = 16_384;
 
@@ -38,7 +48,7 @@ export const volumeCommands = {
     restore: z
       .object({ repository: id128, digest: backupDigest, backup: z.string().min(1).max(1024) })
       .optional(),
- }),
+  }),
   resizeVolume: plainCommand(resizeVolume, {
     name: volumeName,
     sizeBytes: counter,
@@ -46,7 +56,7 @@ export const volumeCommands = {
     shrink: z.boolean(),
     /** The volume that was prepared for the shrink. Another volume may have its name by now. */
     uuid: id128.optional(),
- }),
+  }),
   /** Changes how many bricks keep a copy of the volume's data. */
   protectVolume: plainCommand(protectVolume, { name: volumeName, copies: z.number().int() }),
   /** All of the volume's data now has this many copies. */
@@ -59,7 +69,7 @@ export const volumeCommands = {
     expectEpoch: counter,
     /** The submitter. The current holder may hand its attachment to another brick. */
     by: asker,
- }),
+  }),
   detach: plainCommand(detach, { uuid: id128, epoch: counter }),
 };
 type CommandOf<Type> = CommandIn<typeof volumeCommands, Type>;

@@ -17,8 +17,7 @@ export const commandMutants: readonly Mutant[] = [
       file: "control/state/unit-change-schema.ts",
       text: "reservation !== null ||",
       instead: "reservation !== undefined ||",
-      scenario:
-        "a command with any edge value either fails validation or applies without error",
+      scenario: "a command with any edge value either fails validation or applies without error",
     },
   ]),
   ...inFile("control/state/committed-entry.test.ts", [

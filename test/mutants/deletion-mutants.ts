@@ -33,7 +33,8 @@ export const deletionMutants: readonly Mutant[] = [
       file: "control/state/deletion-commands.ts",
       text: "  return areRandom && initiatorNameOf(lostPort) === initiatorNameOf(port);",
       instead: "  return areRandom && lostPort === port;",
-      scenario: "a deleted volume's initiator is barred from its successor despite a new random ISID",
+      scenario:
+        "a deleted volume's initiator is barred from its successor despite a new random ISID",
     },
     {
       name: "a restored volume is served under its old epoch",

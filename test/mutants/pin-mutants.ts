@@ -73,8 +73,7 @@ export const pinMutants: readonly Mutant[] = [
       file: "control/state/brick-commands.ts",
       text: "const unpinned = withoutPinsOn(state, number);",
       instead: "const unpinned = number === 0 ? withoutPinsOn(state, number) : state;",
-      scenario:
-        "removing a brick unpins its volumes, including deleted ones",
+      scenario: "removing a brick unpins its volumes, including deleted ones",
     },
   ]),
   ...inFile("test/sim/defrag.test.ts", [

@@ -8,32 +8,28 @@ export const snapshotMutants: readonly Mutant[] = [
       file: "brick/cluster/branches.ts",
       text: "      else recoveryPoints.push(reader.recoveryPoints);\n",
       instead: "",
-      scenario:
-        "under random commands, snapshots and clones keep their content and nothing leaks",
+      scenario: "under random commands, snapshots and clones keep their content and nothing leaks",
     },
     {
       name: "a snapshot that is being taken keeps nothing yet",
       file: "brick/cluster/branches.ts",
       text: "      readersFrom(cuts, () => snapshotReaders(state, Object.values(cuts))),\n",
       instead: "",
-      scenario:
-        "under random commands, snapshots and clones keep their content and nothing leaks",
+      scenario: "under random commands, snapshots and clones keep their content and nothing leaks",
     },
     {
       name: "a clone of a clone reads only the nearer one",
       file: "control/state/clone-commands.ts",
       text: "[{ branch, generation }, ...origins]",
       instead: "[{ branch, generation }]",
-      scenario:
-        "under random commands, snapshots and clones keep their content and nothing leaks",
+      scenario: "under random commands, snapshots and clones keep their content and nothing leaks",
     },
     {
       name: "the recovery points of a destroyed volume are kept for ever",
       file: "control/state/snapshot-commands.ts",
       text: "journal === undefined ? state.journals : journals",
       instead: "state.journals",
-      scenario:
-        "under random commands, snapshots and clones keep their content and nothing leaks",
+      scenario: "under random commands, snapshots and clones keep their content and nothing leaks",
     },
   ]),
   ...inFile("control/state/clone-commands.test.ts", [
@@ -43,8 +39,7 @@ export const snapshotMutants: readonly Mutant[] = [
       text: "live.set(keyDomain, {",
       instead:
         "if (keptVolumes(state).some(({ uuid }) => uuid === keyUuid))\n      live.set(keyDomain, {",
-      scenario:
-        "a volume's key and its check value are kept until the last clone is destroyed",
+      scenario: "a volume's key and its check value are kept until the last clone is destroyed",
     },
     {
       name: "any snapshot counts as the one that undoes a rollback",

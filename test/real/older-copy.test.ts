@@ -56,7 +56,9 @@ test("a clone of a brick is refused, and an older copy in its place is repaired"
   rmSync(cluster.brickFolder(3), { recursive: true });
   renameSync(older, cluster.brickFolder(3));
   cluster.restartBrick(3);
-  await cluster.waitFor("its repair", 120_000, async () => /has caught up with/.test(await events()));
+  await cluster.waitFor("its repair", 120_000, async () =>
+    /has caught up with/.test(await events()),
+  );
   assert.match(await events(), /brick 3\b.* was started from an older copy/);
   await cluster.waitFullyReplicated();
   cluster.kill(1);

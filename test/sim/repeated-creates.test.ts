@@ -64,7 +64,10 @@ test("the uuid of a destroyed volume is refused while a host still looks for it"
   await done(api.volumeCreate("a", sizeBytes, 2, false, id(1)));
   const sessions = ["iqn.2026-11.test:host,i,0x800000000001"];
   await scene.cluster.submit({ type: "deleteVolume", uuid: id(1), keepMs: 0, sessions });
-  assert.match(await refusal(api.volumeCreate("a", sizeBytes, 2, false, id(1))), /may still reconnect/);
+  assert.match(
+    await refusal(api.volumeCreate("a", sizeBytes, 2, false, id(1))),
+    /may still reconnect/,
+  );
 });
 
 test("a repeated snapshot succeeds only if it names the same volumes", async () => {

@@ -3,8 +3,8 @@ import { pauseFor } from "../../../brick/host/pause.ts";
 import { initiatorNameOf } from "../../../brick/logical-unit/iscsi-name.ts";
 import type { BrickNode } from "../../node/brick-node.ts";
 import { askVolumeUsers, hostsReturnMs } from "../../node/volume-users.ts";
-import { orphansPerVolumeMax } from "../../state/deletion-commands.ts";
 import { bricksText, counted, listText } from "../../state/counted-text.ts";
+import { orphansPerVolumeMax } from "../../state/deletion-commands.ts";
 import { faultReply } from "../admin/faults.ts";
 import type { AdminReply } from "../api.ts";
 

@@ -320,7 +320,10 @@ export class SnapshotHistory {
     const kept = new Set(keptVolumes(state).map(({ uuid }) => uuid));
     const { backupRuns, backedUp } = state;
     const runs = Object.values(backupRuns);
-    const backedUpUuids = [...runs.flatMap((run) => run.uuids), ...backedUp.map((backup) => backup.uuid)];
+    const backedUpUuids = [
+      ...runs.flatMap((run) => run.uuids),
+      ...backedUp.map((backup) => backup.uuid),
+    ];
     assert.ok(backedUpUuids.every((uuid) => kept.has(uuid)));
     const needed = new Set([...runs, ...backedUp].map(({ snapshot }) => snapshot));
     const left = state.snapshots.filter(

@@ -123,7 +123,9 @@ export const reachedEndpointSchema = reachableAddress.transform((text) => readAd
 /** An address at which other machines reach this one, IPv4 if possible; null if there is none. */
 export function outerHost(): string | null {
   const all = Object.values(networkInterfaces()).flatMap((found) => found ?? []);
-  const outer = all.filter((candidate) => !candidate.internal && !candidate.address.startsWith("fe80"));
+  const outer = all.filter(
+    (candidate) => !candidate.internal && !candidate.address.startsWith("fe80"),
+  );
   return (outer.find(({ family }) => family === "IPv4") ?? outer[0])?.address ?? null;
 }
 

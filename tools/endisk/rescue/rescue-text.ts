@@ -3,8 +3,8 @@ import type { StoreFault } from "../../../brick/rescue/stopped-store.ts";
 import type { Loss } from "../../../brick/rescue/stopped-volume.ts";
 import { grainBytes } from "../../../brick/sizes.ts";
 import { bricksText, capital, counted, isAre } from "../../../control/state/counted-text.ts";
-import { table } from "../command-line/table.ts";
 import { timeText } from "../command-line/health-text.ts";
+import { table } from "../command-line/table.ts";
 import type { MissingRange } from "./rescue-walk.ts";
 import type { Freshness } from "./stopped-bricks.ts";
 
