@@ -221,8 +221,8 @@ export const moduleMutants: readonly Mutant[] = [
     {
       name: "a brick is removed while it serves a volume",
       file: "control/state/brick-commands.ts",
-      text: "    if (held > 0) return `it is up and serves",
-      instead: "    if (held < 0) return `it is up and serves",
+      text: "if (held > 0)",
+      instead: "if (held < 0)",
       scenario: "a drained brick can be removed although an earlier boot still has an attachment",
     },
     {

@@ -427,15 +427,15 @@ const levelling = [
     {
       name: "the level rises while a brick does not know it",
       file: "control/state/levels.ts",
-      text: "    if (news.keepalive.levels.newest <= level) return null;\n",
+      text: "    if (report.keepalive.levels.newest <= level) return null;\n",
       instead: "",
       scenario: "the feature level rises once every brick has reported support for the next",
     },
     {
       name: "the level rises while a brick is away",
       file: "control/state/levels.ts",
-      text: "if (!isReachable(brick) || news?.boot !== brick.boot) return null;",
-      instead: "if (news?.boot !== brick.boot) return null;",
+      text: "if (!isReachable(brick) || report?.boot !== brick.boot) return null;",
+      instead: "if (report?.boot !== brick.boot) return null;",
       scenario: "a down brick holds the feature level back until it is declared lost",
     },
   ]),
