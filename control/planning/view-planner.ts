@@ -17,12 +17,13 @@ import { isOutOfSpace, leavingForSpace } from "../../brick/cluster/full-bricks.t
 import { pinsWithSpace } from "../../brick/cluster/pins.ts";
 import { isLasting } from "../../brick/cluster/placement.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
-import { type CommandOf, replicasMax } from "../state/commands.ts";
+import type { CommandOf } from "../state/commands.ts";
 import {
   awaitsInVain,
   chainBricks,
   isDamaged,
   liveMembers,
+  replicasMax,
   replicasNow,
 } from "../state/shard-commands.ts";
 import { BackupSpread } from "./backup-spread.ts";

@@ -1,3 +1,4 @@
+import { z } from "zod";
 import {
   brickOf,
   type ClusterState,
@@ -8,7 +9,13 @@ import {
 import { keyDomainMax } from "../../brick/crypt/key-file.ts";
 import { brickDown, removeBrick, setVoter } from "./brick-commands.ts";
 import { type Applied, done, refuse } from "./command-result.ts";
-import type { CommandOf } from "./commands.ts";
+import {
+  brickNumber,
+  type CommandIn,
+  leaderCommand,
+  logOnly,
+  plainCommand,
+} from "./command-row.ts";
 
 /**
  * The lost voters may have committed a few commands that no survivor's log has, and acted on them.
@@ -19,8 +26,16 @@ const counterLeap = 1024;
 /** There are only 65,535 key domains. */
 const keyDomainLeap = 64;
 
+export const forceCommands = {
+  /** Removes the bricks that a forced quorum has left out. */
+  expelBricks: leaderCommand(expelBricks, { bricks: z.array(brickNumber).max(1024).readonly() }),
+  /** Logs that an expelled brick has run again. */
+  noteExpelled: plainCommand(logOnly, { number: brickNumber }),
+};
+type CommandOf<Type> = CommandIn<typeof forceCommands, Type>;
+
 /** The first command after a forced quorum (raft/force.ts): the expelled bricks are removed. */
-export function expelBricks(state: ClusterState, { bricks }: CommandOf<"expelBricks">): Applied {
+function expelBricks(state: ClusterState, { bricks }: CommandOf<"expelBricks">): Applied {
   const left = bricks.filter((number) => !isRemoved(state, number));
   if (left.length === 0) return refuse(state, "no_change", "these bricks are removed already");
   let after = state;
@@ -42,7 +57,10 @@ export function expelBricks(state: ClusterState, { bricks }: CommandOf<"expelBri
     branchNext: branchNext + counterLeap,
     keyDomainNext: Math.min(keyDomainNext + keyDomainLeap, keyDomainMax + 1),
     volumes: withEach(after.volumes, inLaterGeneration),
-    deleted: withEach(after.deleted, (volume) => ({ ...inLaterGeneration(volume), attachment: null })),
+    deleted: withEach(after.deleted, (volume) => ({
+      ...inLaterGeneration(volume),
+      attachment: null,
+    })),
   });
 }
 

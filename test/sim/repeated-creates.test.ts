@@ -64,7 +64,10 @@ test("a destroyed volume's uuid cannot be reused while a host still tries to rea
   await done(api("POST /v1/volumes", { name: "a", sizeBytes, copies: 2, uuid: id(1) }));
   const sessions = ["iqn.2026-11.test:host,i,0x800000000001"];
   await scene.cluster.submit({ type: "deleteVolume", uuid: id(1), keepMs: 0, sessions });
-  assert.match(await refusal(api("POST /v1/volumes", { name: "a", sizeBytes, copies: 2, uuid: id(1) })), /still looks for/);
+  assert.match(
+    await refusal(api("POST /v1/volumes", { name: "a", sizeBytes, copies: 2, uuid: id(1) })),
+    /may still reconnect/,
+  );
 });
 
 test("a repeated snapshot succeeds only if it names the same volumes", async () => {

@@ -3,9 +3,9 @@ import { pauseFor } from "../../../brick/host/pause.ts";
 import { initiatorNameOf } from "../../../brick/logical-unit/iscsi-name.ts";
 import type { BrickNode } from "../../node/brick-node.ts";
 import { askVolumeUsers, hostsReturnMs } from "../../node/volume-users.ts";
-import { orphansPerVolumeMax } from "../../state/commands.ts";
 import { bricksText, counted, listText } from "../../state/counted-text.ts";
 import { Refusal } from "../admin/refusal.ts";
+import { orphansPerVolumeMax } from "../../state/deletion-commands.ts";
 
 /**
  * Some commands take a volume or its data from the hosts that use it, and are refused while there
