@@ -1,7 +1,7 @@
-# Prometheus rules for END. Every brick serves /metrics on its api port; scrape all of them as one
-# job, here "endisk". What the whole cluster shares (endisk_bricks_down, endisk_shards_...) is told
-# by every brick as far as it knows: the rules take the largest. `endisk status` tells what to do,
-# under the code that the label `problem` names (docs/operations.md).
+# Prometheus alerting rules for END. Every brick serves /metrics on its API port; scrape them all as
+# one job, here "endisk". Each brick reports its own view of the cluster-wide metrics, such as
+# endisk_bricks_down, so the rules take the maximum. The label `problem` is the code under which
+# `endisk status` explains what to do (docs/operations.md).
 groups:
   - name: endisk
     rules:
@@ -13,7 +13,7 @@ groups:
           problem: brick_silent
         annotations:
           summary: "{{ $labels.instance }} does not answer"
-          action: "check that the brick runs; `endisk status` at another brick says more"
+          action: "check that the brick is running; run `endisk status` on another brick for details"
       - alert: EndiskBrickDown
         expr: max(endisk_bricks_down) > 0
         for: 1m
@@ -22,15 +22,15 @@ groups:
           problem: brick_down
         annotations:
           summary: "{{ $value }} bricks are down"
-          action: "start them again; nothing is copied for a day"
+          action: "restart them; the rebuild begins only after a day"
       - alert: EndiskBrickFailed
         expr: max(endisk_bricks_failed) > 0
         labels:
           severity: warning
           problem: brick_failed
         annotations:
-          summary: "{{ $value }} bricks count as lost; their copies are made again on other bricks"
-          action: "`endisk brick remove NUMBER` once `endisk status` says so"
+          summary: "{{ $value }} bricks are considered lost; their data is rebuilt on other bricks"
+          action: "run `endisk brick remove NUMBER` once `endisk status` recommends it"
       - alert: EndiskNoLease
         expr: endisk_lease_valid == 0
         for: 1m
@@ -38,7 +38,7 @@ groups:
           severity: critical
         annotations:
           summary: "brick {{ $labels.brick }} has no lease and serves nothing"
-          action: "check that most bricks run and reach each other"
+          action: "check that a majority of bricks are running and can reach each other"
       - alert: EndiskNoLeader
         expr: sum(endisk_raft_leader) == 0
         for: 1m
@@ -46,7 +46,7 @@ groups:
           severity: critical
         annotations:
           summary: "no brick leads the control plane"
-          action: "check that most voters run and reach each other"
+          action: "check that a majority of voters are running and can reach each other"
       - alert: EndiskLinkBroken
         expr: endisk_links_broken > 0
         for: 1m
@@ -54,7 +54,7 @@ groups:
           severity: warning
           problem: link_broken
         annotations:
-          summary: "brick {{ $labels.brick }} reaches {{ $value }} other bricks only through a third"
+          summary: "brick {{ $labels.brick }} reaches {{ $value }} other bricks only through a relay"
           action: "check the network between the bricks that `endisk status` names"
       - alert: EndiskStarved
         expr: endisk_starved > 0
@@ -63,8 +63,8 @@ groups:
           severity: warning
           problem: brick_starved
         annotations:
-          summary: "brick {{ $labels.brick }} gets too little processor time"
-          action: "look at the machine's load, CPU limits and swapping"
+          summary: "brick {{ $labels.brick }} gets too little CPU time"
+          action: "check the machine's load, CPU limits and swapping"
       - alert: EndiskShardsUnavailable
         expr: max(endisk_shards_unavailable) > 0
         for: 1m
@@ -72,7 +72,7 @@ groups:
           severity: critical
           problem: shards_unavailable
         annotations:
-          summary: "{{ $value }} map shards are unavailable: no complete replica is running, and initiators wait"
+          summary: "{{ $value }} map shards are unavailable: no complete replica is running, so hosts' I/O is stalled"
           action: "start the bricks that `endisk status` names"
       - alert: EndiskShardsWithoutPrimary
         expr: max(endisk_shards_unled) > 0
@@ -81,8 +81,8 @@ groups:
           severity: critical
           problem: shards_unled
         annotations:
-          summary: "{{ $value }} map shards are without a primary: initiators wait"
-          action: "check that most bricks run and reach each other"
+          summary: "{{ $value }} map shards have no primary, so hosts' I/O is stalled"
+          action: "check that a majority of bricks are running and can reach each other"
       - alert: EndiskReducedRedundancy
         expr: max(endisk_shards_short) > 0 or sum(endisk_repair_short_extents) > 0
         for: 15m
@@ -90,7 +90,7 @@ groups:
           severity: warning
           problem: shards_short
         annotations:
-          summary: "map shards or data have been short of copies for 15 minutes"
+          summary: "map shards or data have been under-replicated for 15 minutes"
           action: "start the bricks that are down, or add one"
       - alert: EndiskReplicasDamaged
         expr: max(endisk_replicas_damaged) > 0
@@ -108,7 +108,7 @@ groups:
           problem: chunks_damaged
         annotations:
           summary: "brick {{ $labels.brick }} has found damaged data on its disk"
-          action: "check its disk and memory; if more appears, drain the brick and replace it"
+          action: "check its disk and memory; if more damage appears, drain the brick and replace it"
       - alert: EndiskDataLost
         expr: max(endisk_lost_chunks) > 0
         labels:
@@ -116,7 +116,7 @@ groups:
           problem: data_lost
         annotations:
           summary: "{{ $value }} chunks that volumes or snapshots need have no good copy"
-          action: "`endisk status` names the volumes, snapshots and bytes, and what to do"
+          action: "`endisk status` lists the affected volumes, snapshots and ranges, and what to do"
       - alert: EndiskKeyMissing
         expr: endisk_keys_lacking > 0
         for: 1m
@@ -125,7 +125,7 @@ groups:
           problem: key_missing
         annotations:
           summary: "brick {{ $labels.brick }} does not have the keys of {{ $value }} encrypted volumes"
-          action: "leave the other bricks running; check that they reach this one"
+          action: "leave the other bricks running; check that they can reach this brick"
       - alert: EndiskRepairStalled
         expr: >-
           sum(endisk_repair_pending_shards) > 0
@@ -135,8 +135,8 @@ groups:
           severity: warning
           problem: copies_missing
         annotations:
-          summary: "copies are missing, but none was made for half an hour"
-          action: "`endisk status` says what the repair waits for"
+          summary: "data is under-replicated, but the rebuild has made no progress for 30 minutes"
+          action: "`endisk status` shows what the rebuild is waiting for"
       - alert: EndiskSpace80
         expr: sum(endisk_used_bytes) / (sum(endisk_used_bytes) + sum(endisk_free_bytes)) > 0.8
         for: 10m
@@ -179,8 +179,8 @@ groups:
           severity: warning
           problem: backup_old
         annotations:
-          summary: "the last good backup of a volume is older than twice the time between two"
-          action: "`endisk backup status` says which one, and why"
+          summary: "the last good backup of a volume is older than twice its backup interval"
+          action: "`endisk backup status` shows which volume, and why"
       - alert: EndiskFlushSlow
         expr: >-
           histogram_quantile(0.99, sum by (brick, le)
@@ -189,7 +189,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "one flush in a hundred takes brick {{ $labels.brick }} more than half a second"
+          summary: "the 99th percentile of flush latency on brick {{ $labels.brick }} is above 0.5 s"
           action: "check its disk; every write waits for the slowest of its bricks"
       - alert: EndiskRestarts
         expr: changes(endisk_boot[1h]) > 3

@@ -3,7 +3,7 @@ import { join, relative } from "node:path";
 import { test } from "node:test";
 import { codeFiles, root, type SourceFile } from "./testing/source-files.ts";
 
-/** Who may import whom, and what deciding code may not touch: read from the source itself. */
+/** Checks the source code against the architecture: layers, determinism and file conventions. */
 
 const fileLinesMax = 600;
 
@@ -13,7 +13,7 @@ interface Source extends SourceFile {
 
 const sources: readonly Source[] = codeFiles.map((file) => ({ ...file, imports: importsOf(file) }));
 
-/** Paths from the root for our own files, names for packages. */
+/** Returns paths from the root for our own files, and names for packages. */
 function importsOf({ path, text }: SourceFile): string[] {
   const found = [...text.matchAll(/(?:^|\s)(?:from|import)\s*\(?\s*"([^"\n]+)"/g)];
   return found.map(([, name]) => {
@@ -22,12 +22,9 @@ function importsOf({ path, text }: SourceFile): string[] {
   });
 }
 
-/** Tests and their fixtures may import anything below them, and touch the world. */
+/** Tests and their fixtures are exempt from the layers, and may do real I/O. */
 const isTest = (path: string) => /\.test\.ts$|\/testing\/|\.bench\.ts$/.test(path);
-/** What people run; test/ examines it. */
 const product = sources.filter(({ path }) => !isTest(path) && !path.startsWith("test/"));
-/** Simulator and fuzzer: what a seed did once, it does again. */
-const replayed = sources.filter(({ path }) => !isTest(path) && /^test\/(?:sim|fuzz)\//.test(path));
 
 /**
  * The folders of the product from the ground up. A folder imports from itself and from folders
@@ -162,7 +159,7 @@ test("imports point to lower layers", () => {
   assert.deepEqual(wrong, []);
 });
 
-test("no file imports itself in a circle", () => {
+test("there are no import cycles", () => {
   const importsByPath = new Map(product.map((source) => [source.path, ownImports(source)]));
   const finished = new Set<string>();
   const circles: string[] = [];
@@ -186,7 +183,7 @@ test("the product does not import its tests", () => {
   assert.deepEqual(wrong, []);
 });
 
-test("imports of our own files name the file, and every one exists", () => {
+test("every import of our own code names a file that exists", () => {
   const known = new Set(sources.map(({ path }) => path));
   const wrong = sources.flatMap(({ path, imports }) =>
     imports
@@ -196,64 +193,144 @@ test("imports of our own files name the file, and every one exists", () => {
   assert.deepEqual(wrong, []);
 });
 
-/** The files that act: the program and its measurements, and all that end in -io. */
-const isIo = (path: string) => /-io\.[jt]s$/.test(path) || path.startsWith("tools/");
-/** The dashboard's page runs in browsers, which have a clock and timers of their own. */
-const inBrowsers = (path: string) => path.startsWith("control/dashboard/page/");
-const pure = [...product, ...replayed].filter(({ path }) => !isIo(path) && !inBrowsers(path));
+const isIo = (path: string) => /-io\.[jt]s$/.test(path);
+const isUnder = (path: string, prefixes: readonly string[]) =>
+  prefixes.some((prefix) => path.startsWith(prefix));
 
-const inPureFiles: readonly (readonly [RegExp, string])[] = [
-  [/\bDate\.now\(|\bnew Date\(\)|\bperformance\.now\(/, "take the time from host.clock"],
-  [/\bMath\.random\(|\brandomBytes\(|\brandomUUID\(|\brandomInt\(/, "take chance from host.prng"],
+/** Node's I/O modules. The hashes of node:crypto and the checksums of node:zlib are pure. */
+const ioModules =
+  /^node:(?:fs|net|http|http2|https|tls|dgram|dns|timers|perf_hooks|worker_threads|child_process|os|process|readline)(?:\/promises)?$/;
+
+const nondeterministicCalls: readonly (readonly [RegExp, string])[] = [
+  [/\bDate\.now\b|\bnew Date\(\)|\bperformance\.now\b/, "take the time from host.clock"],
+  [/\bMath\.random\b|\brandom(?:Bytes|UUID|Int|Fill|FillSync)\b/, "take chance from host.prng"],
   [/\bset(?:Timeout|Interval|Immediate)\(/, "take timers from host.clock"],
-  [/\bprocess\.(?:nextTick|exit|on|hrtime)\(/, "the process belongs to tools/"],
+  [/\bprocess\.(?:nextTick|exit|on|hrtime|getBuiltinModule)\b/, "leave the process to tools/"],
 ];
 
-/** Modules of the world; node:crypto's hashes and node:zlib's sums are arithmetic. */
-const worldModules =
-  /^node:(?:fs|fs\/promises|net|http|http2|https|tls|dgram|dns|timers|timers\/promises|worker_threads|child_process|os|process|readline)$/;
+/** Lists each use of the real clock, randomness, timers, the process and Node's I/O modules. */
+function nondeterminismIn({ path, text, imports }: Source): string[] {
+  const calls = codeLines(text).flatMap(([line, number]) =>
+    nondeterministicCalls
+      .filter(([pattern]) => pattern.test(line))
+      .map(([, instead]) => `${path}:${number}: ${instead}`),
+  );
+  const modules = imports.filter((name) => ioModules.test(name));
+  return [...calls, ...modules.map((name) => `${path} imports ${name}`)];
+}
 
-/** The simulator itself drives the real event loop, and prints; so does the fuzzer. */
-const simDrivers = /^test\/(?:(?:sim|fuzz)\/(?:[a-z]+\/)?(?:main|gc-race-main|sim-clock))\.ts$/;
+/** The imports that remain when types are stripped. */
+function runtimeImports({ path, text }: Source): string[] {
+  return importsOf({ path, text: text.replaceAll(/^(?:import|export) type [^;=]*;/gm, "") });
+}
 
-test("only -io files and tools touch clock, chance, timers and the process", () => {
-  const wrong = pure
-    .filter(({ path }) => !simDrivers.test(path))
-    .flatMap(({ path, text }) =>
-      codeLines(text).flatMap(([line, number]) =>
-        inPureFiles
-          .filter(([pattern]) => pattern.test(line))
-          .map(([, instead]) => `${path}:${number}: ${instead}`),
+/** The programs that start the simulator and the fuzzer: they pick seeds, keep time and print. */
+const launchers = [
+  "test/sim/main.ts",
+  "test/sim/gc-race-main.ts",
+  "test/sim/verbs/main.ts",
+  "test/sim/soak-record-io.ts",
+  "test/fuzz/main.ts",
+];
+/** The simulated clock is the one part of a simulation that drives the real event loop. */
+const simClock = "test/sim/host/sim-clock.ts";
+/** The dashboard's page runs in browsers, which have their own clock and timers. */
+const browserCode = "control/dashboard/page/";
+
+test("everything that the simulator loads is deterministic, in any folder", () => {
+  const byPath = new Map(sources.map((source) => [source.path, source]));
+  const roots = sources.filter(
+    ({ path }) => path.startsWith("test/sim/") && !isTest(path) && !launchers.includes(path),
+  );
+  // A Map's iterator also visits the entries that are added on the way.
+  const importers = new Map(roots.map((source) => [source, "the simulator"]));
+  for (const [source] of importers) {
+    for (const name of runtimeImports(source)) {
+      const imported = byPath.get(name);
+      if (imported !== undefined && !importers.has(imported)) importers.set(imported, source.path);
+    }
+  }
+  assert.ok(importers.has(byPath.get("control/node/brick-node.ts")!));
+  const wrong = [...importers]
+    .filter(([{ path }]) => path !== simClock)
+    .flatMap(([source, importer]) =>
+      (isIo(source.path) ? [`${source.path} does I/O`] : nondeterminismIn(source)).map(
+        (finding) => `${finding} (loaded by ${importer})`,
       ),
     );
   assert.deepEqual(wrong, []);
 });
 
-test("only -io files and tools import files, sockets, timers and processes", () => {
-  const wrong = pure.flatMap(({ path, imports }) =>
-    imports.filter((name) => worldModules.test(name)).map((name) => `${path} imports ${name}`),
-  );
+test("outside tools/, only -io files use the real clock, randomness, timers and I/O", () => {
+  const fuzzer = sources.filter(({ path }) => path.startsWith("test/fuzz/") && !isTest(path));
+  const wrong = [...product, ...fuzzer]
+    .filter(({ path }) => !isIo(path) && !isUnder(path, ["tools/", browserCode, ...launchers]))
+    .flatMap(nondeterminismIn);
   assert.deepEqual(wrong, []);
 });
 
-test("deciding cores do not wait", () => {
-  const cores = [
-    /^control\/(?:raft|state|planning)\/(?!raft-(?:driver|folder|port|store))/,
-    /^control\/membership\/(?:lease|keepalive|membership|quiescence|drained)\.ts$/,
-    /^iscsi\/(?:wire|login)\//,
-    /^iscsi\/session\/(?:admission|command-order|session-state|text-exchange)\.ts$/,
-    /^control\/health\/(?!quorum)/,
-    /^brick\/map\/(?:replica\/(?!log-merges|recovery)|table\/|messages\/)/,
-    /^brick\/(?:cluster|logical-unit)\//,
-  ];
+test("every -io file does real I/O, itself or through another -io file", () => {
+  const doesIo = (source: Source) =>
+    nondeterminismIn(source).length > 0 ||
+    codeLines(source.text).some(([line]) => /\bprocess\.\w/.test(line)) ||
+    runtimeImports(source).some((name) => isIo(name) || name === "koffi");
+  const wrong = sources.filter((source) => isIo(source.path) && !doesIo(source));
+  assert.deepEqual(
+    wrong.map(({ path }) => path),
+    [],
+  );
+});
+
+/** The state machines, by path prefix. They take events and return effects, and never wait. */
+const cores = [
+  "brick/cluster/",
+  "brick/logical-unit/",
+  "brick/map/messages/",
+  "brick/map/replica/",
+  "brick/map/table/",
+  "control/health/",
+  "control/membership/drained.ts",
+  "control/membership/keepalive.ts",
+  "control/membership/lease.ts",
+  "control/membership/membership.ts",
+  "control/membership/quiescence.ts",
+  "control/planning/",
+  "control/raft/",
+  "control/state/",
+  "iscsi/login/",
+  "iscsi/session/admission.ts",
+  "iscsi/session/command-order.ts",
+  "iscsi/session/session-state.ts",
+  "iscsi/session/text-exchange.ts",
+  "iscsi/wire/",
+];
+/** The files in those folders that drive a state machine, and so may wait. */
+const coreDrivers = [
+  "brick/map/replica/log-merges",
+  "brick/map/replica/recovery",
+  "control/health/quorum",
+  "control/raft/raft-driver",
+  "control/raft/raft-folder",
+  "control/raft/raft-port",
+  "control/raft/raft-store",
+];
+
+test("state machines use no promises", () => {
   const wrong = product
-    .filter(({ path }) => cores.some((core) => core.test(path)))
+    .filter(({ path }) => isUnder(path, cores) && !isUnder(path, coreDrivers))
     .flatMap(({ path, text }) =>
       codeLines(text)
         .filter(([line]) => /\bawait\b|\basync\b|\bPromise\b/.test(line))
         .map(([line, number]) => `${path}:${number}: ${line.trim()}`),
     );
   assert.deepEqual(wrong, []);
+});
+
+test("every path that a rule or an exemption names matches a file", () => {
+  const stale = [...launchers, simClock, browserCode, ...cores, ...coreDrivers].filter(
+    (prefix) => !sources.some(({ path }) => path.startsWith(prefix) && !isTest(path)),
+  );
+  assert.deepEqual(stale, []);
 });
 
 test("no default exports, no barrels, no utils", () => {
@@ -274,7 +351,7 @@ test(`no file is longer than ${fileLinesMax} lines`, () => {
   assert.deepEqual(long, []);
 });
 
-test("a reminder left in the code names its owner", () => {
+test("every to-do comment names its owner", () => {
   const mark = new RegExp(`\\b(?:TO${"DO"}|FIX${"ME"}|XX${"X"})\\b(?!\\([a-z])`);
   const wrong = sources.flatMap(({ path, text }) =>
     text.split("\n").flatMap((line, index) => (mark.test(line) ? [`${path}:${index + 1}`] : [])),
@@ -282,7 +359,7 @@ test("a reminder left in the code names its owner", () => {
   assert.deepEqual(wrong, []);
 });
 
-/** Lines with their numbers, comments left out. */
+/** Returns the lines that are not comments, with their numbers. */
 function codeLines(text: string): [string, number][] {
   return text
     .split("\n")

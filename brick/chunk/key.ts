@@ -23,10 +23,6 @@ export function keyEquals(a: Buffer, b: Buffer): boolean {
   return a.equals(b);
 }
 
-export function keyHex(key: Buffer): string {
-  return key.toString("hex");
-}
-
 /** Where a chunk belongs, stored with it, so that a lost map could be rebuilt from chunks. */
 export interface ChunkOrigin {
   branch: number;

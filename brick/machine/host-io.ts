@@ -16,7 +16,7 @@ import { KiB } from "../sizes.ts";
 import { AlignedMemory } from "./aligned-memory-io.ts";
 import { BlockingPace } from "./blocking-pace.ts";
 import { reserveFileSpace } from "./c-library-io.ts";
-import { call, toDiskError } from "./disk-call-io.ts";
+import { call, toDiskError } from "./disk-call.ts";
 import { type KvMemory, openRealKv } from "./kv-io.ts";
 import { UncachedFile } from "./uncached-file-io.ts";
 

@@ -1,14 +1,8 @@
-import type { Message } from "../host/host.ts";
 import type { BrickNumber } from "../sizes.ts";
 import { parseAddress } from "./address.ts";
 import { Connection } from "./connection-io.ts";
 import type { HandshakeIdentity } from "./handshake.ts";
-import { messageType } from "./message-types.ts";
-
-/** The question of an inquiry, or its answer. */
-export function inquiryMessage(body: Buffer): Message {
-  return { type: messageType.lineage, request: 0, reply: false, boot: 0, body: [body] };
-}
+import { inquiryMessage } from "./message-types.ts";
 
 /** The asking side of `Inquiries` (host.ts): dials, asks, and hangs up. */
 export function inquire(

@@ -1,3 +1,5 @@
+import type { Message } from "../host/host.ts";
+
 /** All messages between bricks. Numbers are never reused. */
 export const messageType = {
   /** control/raft: one Raft message. */
@@ -94,3 +96,8 @@ export const messageType = {
 } as const;
 
 export type MessageType = (typeof messageType)[keyof typeof messageType];
+
+/** Wraps the question or the answer of an inquiry (`Inquiries` in host.ts) in a message. */
+export function inquiryMessage(body: Buffer): Message {
+  return { type: messageType.lineage, request: 0, reply: false, boot: 0, body: [body] };
+}

@@ -7,7 +7,8 @@ import { parseAddress } from "./address.ts";
 import { type CloseReason, Connection } from "./connection-io.ts";
 import { frameBodyBytesMax, frameHeaderBytes, messageBodyBytes, messageTypeMax } from "./frame.ts";
 import { type HandshakeIdentity, refusalTexts } from "./handshake.ts";
-import { inquire, inquiryMessage } from "./inquiry-io.ts";
+import { inquire } from "./inquiry-io.ts";
+import { inquiryMessage } from "./message-types.ts";
 
 /**
  * The network between bricks: one TCP connection for each pair, used in both directions.

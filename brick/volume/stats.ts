@@ -87,10 +87,8 @@ export class VolumeStats {
 export interface VolumeHooks {
   /** A command on a volume has ended after this long; `doneBytes` is 0 after a fault. */
   answered(kind: CommandKind, elapsedMs: number, volume: string, doneBytes: number): void;
-  /** A chunk lacks a good copy on this brick: something for repair. */
-  repairNote(key: Buffer, brick: number, what: "missing" | "damaged"): void;
   /** A read has failed because no brick has this chunk. */
   chunkLost?(key: Buffer): void;
 }
 
-export const noHooks: VolumeHooks = { answered: () => {}, repairNote: () => {} };
+export const noHooks: VolumeHooks = { answered: () => {} };

@@ -13,11 +13,12 @@ import type { BackupSource } from "../../brick/volume/restore/volume-restore.ts"
 import type { RepositoryKeys } from "./repository-keys.ts";
 
 /**
- * Reads backups for volumes that are being restored, wherever their gateways are: the brick that
- * serves the repository does it for all. Messages, big-endian:
+ * Reads backup data for volumes that are being restored. A gateway on any brick sends its reads to
+ * the one brick that serves the repository. Messages, big-endian:
+ *
  *
  *     backupRead: repository[16], first grain[8], count[4], name of the backup in UTF-8
- *     its answer: status[1] = 0, for each grain 1 if it has data, else 0[count], the data of those
+ *     its reply:  status[1] = 0, has data[count] (1 or 0 per grain), the data of those grains
  *                 status[1] = 1, the reason in UTF-8
  */
 
@@ -28,17 +29,17 @@ export interface BackupReadsDeps {
   state(): ClusterState;
 }
 
-/** A message holds this many, and a few bytes more. */
+/** Limits a reply to 1 MiB of data. */
 const grainsPerMessage = 16;
 const readTimeoutMs = 30_000;
-/** Backups that a brick keeps open. */
+/** A brick keeps at most this many backups open. */
 const openMax = 8;
 const headBytes = 28;
 const idBytes = 16;
 
 export class BackupReads implements BackupSource {
   readonly #deps: BackupReadsDeps;
-  /** By repository and name, the one that was read last at the end. */
+  /** An LRU cache of open backups by repository and name; the most recently read is last. */
   readonly #open = new Map<string, Promise<VolumeBackup>>();
 
   constructor(deps: BackupReadsDeps) {
@@ -56,7 +57,7 @@ export class BackupReads implements BackupSource {
     });
   }
 
-  /** The backup that a volume is made from. */
+  /** Opens the backup from which the volume is being restored. */
   async open({ restore }: VolumeRecord): Promise<VolumeBackup> {
     assert(restore !== undefined);
     const { repository, backup, sizeBytes } = restore;
@@ -99,7 +100,7 @@ export class BackupReads implements BackupSource {
     try {
       return await (await opened).read(firstGrain, count);
     } catch (error) {
-      // The worker may have ended, and then what it had open is gone.
+      // The worker process may have exited, so open the backup again on the next read.
       if (this.#open.get(name) === opened) this.#open.delete(name);
       throw error;
     }
@@ -118,7 +119,7 @@ export class BackupReads implements BackupSource {
 interface ReadRequest {
   /** The repository's id. */
   readonly repository: string;
-  /** How the worker finds the backup there. */
+  /** The backup's name in the repository. */
   readonly backup: string;
   readonly firstGrain: number;
   readonly count: number;
@@ -153,7 +154,7 @@ function encodeGrains(grains: readonly (Buffer | null)[]): Buffer[] {
   return [filled, ...grains.filter((grain) => grain !== null)];
 }
 
-/** The grains, or why there are none. */
+/** Returns the grains, or an error message. */
 function decodeGrains(body: Buffer, count: number): (Buffer | null)[] | string {
   if (body[0] !== 0) return body.toString("utf8", 1) || "it gave no reason";
   let at = 1 + count;

@@ -8,7 +8,11 @@ import { BackupRunner, type BackupRunnerDeps } from "./run-backups.ts";
 
 export type BackupsDeps = Omit<BackupRunnerDeps & RepositoryWorkDeps, "keys"> & RepositoryKeysDeps;
 
-/** A brick's part in backups: everything that it does on repositories, for itself and others. */
+/**
+ * Decides when and on which brick repositories are accessed; brick/backup/ reads and writes them.
+ * One brick serves each repository. It runs the backups that the cluster state lists, prunes and
+ * verifies daily, and answers the requests of the other bricks.
+ */
 export class Backups {
   readonly keys: RepositoryKeys;
   readonly work: RepositoryWork;
@@ -29,17 +33,17 @@ export class Backups {
     this.#openSnapshot = deps.openSnapshot;
   }
 
-  /** What this brick backups now. */
+  /** The progress of the backups that this brick is running. */
   get reports(): readonly (BackupReport & { readonly repository: string })[] {
     return this.#runner.reports;
   }
 
-  /** Bytes sent since the start, by volume uuid and repository id with a space between. */
+  /** Bytes sent since this brick started. The key is "VOLUME_UUID REPOSITORY_ID". */
   get sentBytes(): ReadonlyMap<string, number> {
     return this.#runner.sentBytes;
   }
 
-  /** The digest of a volume in a snapshot, by uuid and id; null: the snapshot is gone. */
+  /** Computes the digest of a volume (uuid) in a snapshot (id). Null if the snapshot is gone. */
   async digestOf(volume: string, snapshot: string): Promise<string | null> {
     const source = this.#openSnapshot({ snapshot, volume, older: "" });
     if (source === null) return null;

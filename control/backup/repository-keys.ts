@@ -12,11 +12,11 @@ import {
 export interface RepositoryKeysDeps {
   readonly keys: KeyService;
   state(): ClusterState;
-  /** Unpredictable bytes. */
+  /** Returns cryptographically secure random bytes. */
   random(bytes: number): Buffer;
 }
 
-/** Opens and closes the boxes of repositories with the data keys that this brick keeps. */
+/** Encrypts and decrypts the secrets of repositories with this brick's data keys. */
 export class RepositoryKeys {
   readonly #deps: RepositoryKeysDeps;
 
@@ -24,7 +24,7 @@ export class RepositoryKeys {
     this.#deps = deps;
   }
 
-  /** null: this brick lacks the key at present. */
+  /** Returns the address and the decrypted secrets, or null if this brick lacks the key. */
   accessTo(repository: SealedRepository): RepositoryAccess | null {
     const { address, endpoint, region, sealed } = repository;
     const key = this.#deps.keys.keyring.keyOf(repository.keyDomain);
@@ -32,7 +32,7 @@ export class RepositoryKeys {
     return secrets === null ? null : { address, endpoint, region, ...secrets };
   }
 
-  /** null: this brick lacks the key at present. */
+  /** Encrypts the secrets for the cluster state. Returns null if this brick lacks the key. */
   seal(
     repository: Pick<RepositoryRecord, "id" | "keyDomain">,
     secrets: RepositorySecrets,
@@ -47,7 +47,7 @@ export class RepositoryKeys {
   }
 }
 
-/** What is needed to open a repository with the key of its domain. */
+/** A repository's address and encrypted secrets: with the data key, enough to open it. */
 export type SealedRepository = Pick<
   RepositoryRecord,
   "id" | "address" | "endpoint" | "region" | "brick" | "keyDomain" | "sealed"

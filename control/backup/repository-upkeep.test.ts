@@ -9,7 +9,7 @@ import { RepositoryUpkeep } from "./repository-upkeep.ts";
 
 const hourMs = 3_600_000;
 
-test("the brick that serves a repository looks after it once a day, and tries again in an hour", async () => {
+test("a repository is pruned and verified daily, and an hour after a failure", async () => {
   const scene = new BackupScene();
   const time = new FakeTime();
   const begunMs = scene.state.wallTimeMs;
@@ -18,9 +18,9 @@ test("the brick that serves a repository looks after it once a day, and tries ag
   const host = { clock, log: (line: string) => void lines.push(line) } as Host;
   const prunedHours: number[] = [];
   const serving = workerBrickOf(scene.state, scene.state.repositories.offsite!)!;
-  let isAway = true;
+  let isDown = true;
   const answer = async <Value>(value: Value): Promise<Value> => {
-    if (isAway) throw new Error("the store is away");
+    if (isDown) throw new Error("the store is down");
     return value;
   };
   const upkeeps = Object.values(scene.state.bricks).map(
@@ -52,10 +52,10 @@ test("the brick that serves a repository looks after it once a day, and tries ag
   await sleep(24.5);
   assert.deepEqual(prunedHours, [24]);
   assert.deepEqual(lines, [
-    "backups: offsite cannot be pruned now: the store is away",
-    "backups: offsite cannot be verified now: the store is away",
+    "backups: offsite cannot be pruned now: the store is down",
+    "backups: offsite cannot be verified now: the store is down",
   ]);
-  isAway = false;
+  isDown = false;
   await sleep(50);
   assert.deepEqual(prunedHours, [24, 25, 49, 73]);
   assert.equal(scene.state.repositories.offsite!.damagedCount, 1);

@@ -21,18 +21,18 @@ export interface RepositoryUpkeepDeps {
   submit(command: NoteRepository): Promise<unknown>;
 }
 
-const lookEveryMs = 3_600_000;
-/** Repositories are looked after once a day. */
-const everyMs = 24 * lookEveryMs;
+const checkEveryMs = 3_600_000;
+/** Each repository is pruned and verified once a day. */
+const everyMs = 24 * checkEveryMs;
 /**
- * Reading costs money at many stores. All that says where the data are is read anyway, and every
- * pack must be there.
+ * The fraction of the data that the daily verification reads, because many stores charge for reads.
+ * It always reads all metadata, and checks that every pack exists.
  */
 const readShare = 1 / 100;
 
 /**
- * Once a day, the brick that serves a repository frees what no backup uses any more, and looks for
- * damage. The cluster state has the last time, so restarts and other bricks change nothing.
+ * Prunes and verifies, once a day, the repositories that this brick serves. The time of the last
+ * run is in the cluster state, so the schedule survives restarts and failover.
  */
 export class RepositoryUpkeep {
   readonly #deps: RepositoryUpkeepDeps;
@@ -41,7 +41,7 @@ export class RepositoryUpkeep {
 
   constructor(deps: RepositoryUpkeepDeps) {
     this.#deps = deps;
-    this.#timer = deps.host.clock.after(lookEveryMs, () => this.#begin());
+    this.#timer = deps.host.clock.after(checkEveryMs, () => this.#begin());
   }
 
   close(): void {
@@ -56,7 +56,7 @@ export class RepositoryUpkeep {
       const isDue = host.clock.wallMs() - repository.tendedMs >= everyMs;
       if (isDue && workerBrickOf(state(), repository) === self) await this.#tend(repository);
     }
-    if (!this.#closed) this.#timer = host.clock.after(lookEveryMs, () => this.#begin());
+    if (!this.#closed) this.#timer = host.clock.after(checkEveryMs, () => this.#begin());
   }
 
   async #tend(repository: RepositoryRecord): Promise<void> {
@@ -64,14 +64,14 @@ export class RepositoryUpkeep {
     const { id, name } = repository;
     const access = keys.accessTo(repository);
     if (access === null) return;
-    const tell = (what: string) => (error: unknown) => {
+    const logFailure = (what: string) => (error: unknown) => {
       const why = error instanceof Error ? error.message : String(error);
       host.log(`backups: ${name} cannot be ${what} now: ${why}`);
       return null;
     };
-    // A repository may forbid its clusters to delete anything. Then it is pruned by others.
-    await worker.prune(access).catch(tell("pruned"));
-    const verified = await worker.verify(access, readShare).catch(tell("verified"));
+    // A repository may deny deletes to clusters. It must then be pruned from elsewhere.
+    await worker.prune(access).catch(logFailure("pruned"));
+    const verified = await worker.verify(access, readShare).catch(logFailure("verified"));
     if (verified === null) return;
     await submit({ type: "noteRepository", id, damagedCount: verified.damaged.length });
   }

@@ -5,20 +5,21 @@ import { crc32 } from "../../brick/crc32.ts";
 import type { Host } from "../../brick/host/host.ts";
 import { pauseFor } from "../../brick/host/pause.ts";
 import type { Calls } from "../../brick/rpc/calls.ts";
-import { messageType } from "../../brick/rpc/message-types.ts";
+import { jsonCodec, sendRequest, serveRequests } from "../../brick/rpc/typed-call.ts";
 import { type BrickNumber, MiB } from "../../brick/sizes.ts";
 import type { AdminFaultCode, AdminReply } from "../api/api.ts";
 import type { RepositoryKeys, SealedRepository } from "./repository-keys.ts";
 import { faultCodeOf, storeFaultText } from "./store-fault.ts";
 import {
-  answerHeadBytes,
+  type ResultPart,
   type Work,
   type WorkAnswer,
   type WorkName,
   type WorkOutcome,
   workAnswers,
   workOutcome,
-  workRequest,
+  workCall,
+  type WorkRequest,
 } from "./work-messages.ts";
 
 export interface RepositoryWorkDeps {
@@ -30,136 +31,110 @@ export interface RepositoryWorkDeps {
   state(): ClusterState;
 }
 
-/** A brick that was asked answers within this, perhaps that it is not finished. */
+/** The serving brick replies within this time, if only to report that the job still runs. */
 const answerWithinMs = 1000;
-const askTimeoutMs = 5000;
-const againMs = 200;
-/** A brick that does not answer for this long is not waited for any more. */
+const pollEveryMs = 200;
+/** A request fails if no brick has replied for this long. */
 const silentMsMax = 15_000;
-/** Work whose answer nobody has fetched for this long is forgotten. */
+/** A finished job expires if its result has not been requested for this long. */
 const forgetAfterMs = 60_000;
-/** Pieces of work that a brick has at the same time; more are refused. */
+/** A brick holds at most this many jobs, and refuses more. */
 const workMax = 32;
 const partBytesMax = MiB;
 
-interface Begun {
-  /** null: it is not finished. */
+interface Job {
+  /** The encoded result, or null while the job runs. */
   answer: Buffer | null;
   readonly finished: Promise<void>;
   askedMs: number;
 }
 
-/** Has work on repositories done by the brick that serves them, and does it for other bricks. */
+/** Sends repository jobs to the brick that serves the repository, and runs those it receives. */
 export class RepositoryWork {
   readonly #deps: RepositoryWorkDeps;
-  /** Work that this brick does, by id. */
-  readonly #begun = new Map<string, Begun>();
+  /** The jobs of this brick, by request id. */
+  readonly #jobs = new Map<string, Job>();
 
   constructor(deps: RepositoryWorkDeps) {
     this.#deps = deps;
-    deps.calls.serve(messageType.backupWork, (_from, body, reply) => {
-      this.#serve(body).then((answer) => {
-        if (answer !== null) reply(answer);
-      });
-    });
+    serveRequests(deps.calls, workCall, (request, reply) => this.#serve(request).then(reply));
   }
 
   /**
-   * Resolves when the work is done, which may take hours. If the brick dies meanwhile, the next one
-   * that serves the repository begins the work anew.
+   * Resolves when the job is done, which may take hours. If the serving brick dies, the job
+   * restarts on the brick that takes over the repository.
    */
   async ask<Name extends WorkName>(
     repository: SealedRepository,
     work: Extract<Work, { name: Name }>,
   ): Promise<AdminReply<WorkAnswer<Name>>> {
-    const { host, state } = this.#deps;
+    const { host, calls, state } = this.#deps;
     const id = host.prng.fill(Buffer.alloc(16)).toString("hex");
     let fetched = Buffer.alloc(0);
-    let sum = 0;
+    let crc = 0;
     let heardMs = host.clock.nowMs();
     for (;;) {
       const brick = workerBrickOf(state(), repository);
       if (brick === null && repository.brick !== 0) return nobodyServes(repository, "is down");
-      const request = {
-        id,
-        repository: sealedOf(repository),
-        work,
-        fromBytes: fetched.length,
-      };
-      const answer = brick === null ? null : await this.#askBrick(brick, request);
-      if (answer !== null) heardMs = host.clock.nowMs();
+      const request = { id, repository: sealedOf(repository), work, fromBytes: fetched.length };
+      const part = brick === null ? null : await sendRequest(calls, workCall, brick, request);
+      if (part !== null) heardMs = host.clock.nowMs();
       else if (host.clock.nowMs() - heardMs >= silentMsMax)
         return nobodyServes(repository, "does not answer");
-      const wholeBytes = answer?.readUInt32BE(0) ?? 0;
-      if (wholeBytes === 0) {
-        await pauseFor(host.clock, againMs);
+      if (part === null || part.wholeBytes === 0) {
+        await pauseFor(host.clock, pollEveryMs);
         continue;
       }
-      const isSame = fetched.length === 0 || sum === answer!.readUInt32BE(4);
-      sum = answer!.readUInt32BE(4);
-      // A brick that has restarted did the work again, and its answer is another one.
+      const isSame = fetched.length === 0 || crc === part.crc;
+      crc = part.crc;
+      // If the CRC has changed, the job ran again after a restart: fetch the new result.
       fetched = isSame
-        ? Buffer.concat([fetched, answer!.subarray(answerHeadBytes)])
+        ? Buffer.concat([fetched, part.bytes])
         : Buffer.alloc(0);
-      if (fetched.length === wholeBytes) return decodeOutcome(work.name as Name, fetched);
+      if (fetched.length === part.wholeBytes) return decodeOutcome(work.name as Name, fetched);
     }
   }
 
-  /** null: no answer. */
-  #askBrick(brick: BrickNumber, request: object): Promise<Buffer | null> {
-    const body = [Buffer.from(JSON.stringify(request))];
-    return new Promise((resolve) => {
-      this.#deps.calls.call(brick, messageType.backupWork, body, askTimeoutMs, (reply) => {
-        resolve(reply.ok && reply.body.length >= answerHeadBytes ? reply.body : null);
-      });
-    });
-  }
-
-  async #serve(body: Buffer): Promise<Buffer[] | null> {
-    const request = workRequest.safeParse(parsed(body)).data;
-    if (request === undefined) return null;
+  async #serve({ id, repository, work, fromBytes }: WorkRequest): Promise<ResultPart> {
     const { clock } = this.#deps.host;
     this.#forgetOld();
-    const { id, repository, work, fromBytes } = request;
-    const begun = this.#begun.get(id) ?? this.#begin(id, repository, work);
-    begun.askedMs = clock.nowMs();
-    if (begun.answer === null) {
-      await Promise.race([begun.finished, pauseFor(clock, answerWithinMs)]);
+    const job = this.#jobs.get(id) ?? this.#begin(id, repository, work);
+    job.askedMs = clock.nowMs();
+    if (job.answer === null) {
+      await Promise.race([job.finished, pauseFor(clock, answerWithinMs)]);
     }
-    const head = Buffer.alloc(answerHeadBytes);
-    if (begun.answer === null) return [head];
-    head.writeUInt32BE(begun.answer.length);
-    head.writeUInt32BE(crc32(begun.answer), 4);
-    return [head, begun.answer.subarray(fromBytes, fromBytes + partBytesMax)];
+    if (job.answer === null) return { wholeBytes: 0, crc: 0, bytes: Buffer.alloc(0) };
+    const bytes = job.answer.subarray(fromBytes, fromBytes + partBytesMax);
+    return { wholeBytes: job.answer.length, crc: crc32(job.answer), bytes };
   }
 
-  #begin(id: string, repository: SealedRepository, work: Work): Begun {
-    const isFull = this.#begun.size >= workMax && !this.#forgetOldestAnswer();
+  #begin(id: string, repository: SealedRepository, work: Work): Job {
+    const isFull = this.#jobs.size >= workMax && !this.#forgetOldestAnswer();
     const outcome = isFull
       ? Promise.resolve(fault("unavailable", "the brick has too much to do; try again later"))
       : this.#do(repository, work);
-    const begun: Begun = {
+    const job: Job = {
       answer: null,
       askedMs: this.#deps.host.clock.nowMs(),
       finished: outcome.then((done) => {
-        begun.answer = Buffer.from(JSON.stringify(done));
+        job.answer = Buffer.from(JSON.stringify(done));
       }),
     };
-    if (!isFull) this.#begun.set(id, begun);
-    return begun;
+    if (!isFull) this.#jobs.set(id, job);
+    return job;
   }
 
-  /** Answers are kept only in case one gets lost, so they give way to new work. false: none. */
+  /** Evicts the oldest finished job, kept only in case its reply was lost. False if none is. */
   #forgetOldestAnswer(): boolean {
-    const finished = [...this.#begun].filter(([, { answer }]) => answer !== null);
-    const [oldest] = finished.sort(([, one], [, other]) => one.askedMs - other.askedMs);
-    return oldest !== undefined && this.#begun.delete(oldest[0]);
+    const finished = [...this.#jobs].filter(([, { answer }]) => answer !== null);
+    const [oldest] = finished.sort(([, a], [, b]) => a.askedMs - b.askedMs);
+    return oldest !== undefined && this.#jobs.delete(oldest[0]);
   }
 
   #forgetOld(): void {
     const nowMs = this.#deps.host.clock.nowMs();
-    for (const [id, { answer, askedMs }] of this.#begun) {
-      if (answer !== null && nowMs - askedMs >= forgetAfterMs) this.#begun.delete(id);
+    for (const [id, { answer, askedMs }] of this.#jobs) {
+      if (answer !== null && nowMs - askedMs >= forgetAfterMs) this.#jobs.delete(id);
     }
   }
 
@@ -209,12 +184,12 @@ export class RepositoryWork {
   }
 }
 
-/** Whether any brick may be asked to work on a folder. */
+/** Whether the repository is a folder that is not bound to one brick. */
 function isFolderOfAny({ address, brick }: SealedRepository): boolean {
   return address.startsWith("/") && brick === 0;
 }
 
-/** Without what the brick that serves it has no use for. */
+/** Strips the record down to the fields that the serving brick needs. */
 function sealedOf(repository: SealedRepository): SealedRepository {
   const { id, address, endpoint, region, brick, keyDomain, sealed } = repository;
   return { id, address, endpoint, region, brick, keyDomain, sealed };
@@ -237,17 +212,9 @@ function decodeOutcome<Name extends WorkName>(
   name: Name,
   bytes: Buffer,
 ): AdminReply<WorkAnswer<Name>> {
-  const outcome = workOutcome.safeParse(parsed(bytes)).data;
+  const outcome = jsonCodec(workOutcome).decode(bytes);
   if (outcome?.ok === false) return outcome;
   const answer = workAnswers[name].safeParse(outcome?.value);
   if (answer.success) return { ok: true, value: answer.data as WorkAnswer<Name> };
   return fault("failed", "the brick that works on the repository gave no sensible answer");
-}
-
-function parsed(bytes: Buffer): unknown {
-  try {
-    return JSON.parse(bytes.toString("utf8"));
-  } catch {
-    return null;
-  }
 }

@@ -14,7 +14,7 @@ import { BackupRunner } from "./run-backups.ts";
 const minute = 60_000;
 const done: BackupRunDone = { backups: [{ uuid: red, digest }], sentBytes: 5 };
 
-/** The brick that serves the repository, with a run to carry out. */
+/** A brick that serves a repository and has one backup run pending. */
 class RunnerScene extends BackupScene {
   readonly time = new FakeTime();
   readonly submitted: Command[] = [];
@@ -51,7 +51,7 @@ class RunnerScene extends BackupScene {
     });
   }
 
-  /** Lets the runner look at the cluster state again and again. */
+  /** Advances the time, and lets the runner check the cluster state every 10 s. */
   async pass(forMs: number): Promise<void> {
     for (let passedMs = 0; passedMs < forMs; passedMs += minute / 6) {
       this.runner.review();
@@ -61,7 +61,7 @@ class RunnerScene extends BackupScene {
   }
 }
 
-test("a run is carried out once, though the news of its end is late", async () => {
+test("a backup runs once, even if the cluster state is slow to record its completion", async () => {
   const scene = new RunnerScene(async () => done);
   await scene.pass(5 * minute);
   assert.equal(scene.runs, 1);
@@ -72,14 +72,14 @@ test("a run is carried out once, though the news of its end is late", async () =
   assert.equal(scene.runner.sentBytes.get(`${red} ${offsite}`), 5);
 });
 
-test("a run that fails is tried again after longer and longer pauses", async () => {
+test("a failed backup is retried with exponential backoff", async () => {
   const scene = new RunnerScene(() => Promise.reject(new Error("the process has ended")));
   await scene.pass(10 * minute);
   assert.ok(scene.runs >= 7 && scene.runs <= 9, `${scene.runs} tries`);
   assert.equal(scene.submitted[0]!.type, "noteBackupFault");
 });
 
-test("a run is given up once no brick has some of its data any more", async () => {
+test("a backup is abandoned if data of its snapshot is lost", async () => {
   const scene = new RunnerScene(async ({ volumes }) => {
     await volumes[0]!.source.look(0, 1);
     return done;

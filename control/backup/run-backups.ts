@@ -36,7 +36,7 @@ export interface BackupRunnerDeps {
   readonly keys: RepositoryKeys;
   state(): ClusterState;
   submit(command: Command): Promise<CommandResult>;
-  /** null: the volume has no such snapshot. */
+  /** Returns null if the volume has no such snapshot. */
   openSnapshot(choice: {
     readonly snapshot: string;
     readonly volume: string;
@@ -45,49 +45,49 @@ export interface BackupRunnerDeps {
 }
 
 export interface OpenSnapshot extends SnapshotSource {
-  /** Whether the snapshot still exists, so that all that was read from it is right. */
+  /** Whether the snapshot still exists, which proves that all reads from it were valid. */
   confirm(): Promise<boolean>;
 }
 
-/** A run that this brick carries out. */
+/** A backup run in progress on this brick. */
 interface Active {
   readonly run: BackupRunRecord;
   readonly begunMs: number;
   readonly abort: AbortController;
-  /** The newest report about each volume. */
+  /** The latest progress report for each volume, by uuid. */
   readonly reports: Map<string, BackupReport>;
-  /** Why the snapshot can never be read as a whole; "": it can. */
+  /** Describes the snapshot's data loss once a read has found one; until then empty. */
   lost: string;
 }
 
 interface Pause {
-  /** Tries that have failed. */
+  /** The number of failed attempts. */
   readonly failures: number;
   readonly untilMs: number;
 }
 
-/** Repositories that one brick sends to at the same time. */
+/** One brick backs up to at most this many repositories at a time. */
 const repositoriesAtOnce = 2;
-/** After a failure, a run waits for this, and then for twice as long each time. */
-const againMsMin = 10_000;
-const againMsMax = 2 * 60_000;
-/** A try that sends for so long has overcome what was in the way of the last one. */
-const soundAfterMs = 60_000;
-/** Pause before a result that the cluster could not take is submitted again. */
+/** A failed run is retried after this delay, which doubles with each failure. */
+const retryMsMin = 10_000;
+const retryMsMax = 2 * 60_000;
+/** Once an attempt has been sending for this long, the run's recorded fault is cleared. */
+const clearFaultAfterMs = 60_000;
+/** The delay before a run's result is submitted again while the cluster is unavailable. */
 const submitAgainMs = 1000;
 
 /**
- * Carries out the runs of the repositories that this brick serves, one after the other for each of
- * them. A run stays in the cluster state until its backups are durable, so whichever brick serves
- * the repository next goes on with it.
+ * Runs the backups to the repositories that this brick serves, one at a time per repository. A run
+ * stays in the cluster state until its backups are durable, so after a failover the next brick
+ * resumes it.
  */
 export class BackupRunner {
   readonly #deps: BackupRunnerDeps;
-  /** By the repository's id. */
+  /** By repository id. */
   readonly #active = new Map<string, Active>();
-  /** Runs that are not begun now, by id. */
+  /** Runs that must not start now because they failed or have just completed, by id. */
   readonly #pauses = new Map<string, Pause>();
-  /** Bytes sent since the start of this brick, by volume uuid and repository id. */
+  /** Bytes sent since this brick started, by volume uuid and repository id. */
   readonly sentBytes = new Map<string, number>();
   #closed = false;
 
@@ -95,14 +95,14 @@ export class BackupRunner {
     this.#deps = deps;
   }
 
-  /** How far the runs are that go on now, by volume. */
+  /** The progress of the active runs, one report per volume. */
   get reports(): readonly (BackupReport & { readonly repository: string })[] {
     return [...this.#active].flatMap(([repository, { reports }]) =>
       [...reports.values()].map((report) => ({ ...report, repository })),
     );
   }
 
-  /** To be called after each change of the cluster state. */
+  /** Starts and aborts runs to match the cluster state. Call it after each state change. */
   review(): void {
     if (this.#closed) return;
     const state = this.#deps.state();
@@ -147,7 +147,7 @@ export class BackupRunner {
     try {
       const done = await this.#backup(active, repository, snapshot);
       if (!(await this.#end(active, done))) return;
-      // This brick's state may still have the run for a moment.
+      // This brick's copy of the state may still list the run, so keep it from starting again.
       this.#pauses.set(run.id, { failures: 0, untilMs: Number.POSITIVE_INFINITY });
       await this.#expire(run, repository);
     } catch (error) {
@@ -185,7 +185,7 @@ export class BackupRunner {
     });
   }
 
-  /** Each volume with what the next backup of it has in common with the last one. */
+  /** Opens each volume of the snapshot, as an increment on its last backup where possible. */
   #volumesOf(
     active: Active,
     { id, volumes }: SnapshotRecord,
@@ -213,14 +213,14 @@ export class BackupRunner {
   #report(active: Active, report: BackupReport): void {
     active.reports.set(report.uuid, report);
     const { run, begunMs } = active;
-    const isLasting = this.#deps.host.clock.nowMs() - begunMs >= soundAfterMs;
+    const isLasting = this.#deps.host.clock.nowMs() - begunMs >= clearFaultAfterMs;
     const isKnown = this.#deps.state().backupRuns[run.id] !== undefined;
     if (isLasting && isKnown && report.sentBytes > 0) this.#note(run, "");
   }
 
   /**
-   * The backups are durable: the cluster must learn of them, however long that takes. False if it
-   * has not when another brick takes the run over.
+   * Records the durable backups in the cluster state, and retries while the cluster is unavailable.
+   * Returns false if the run is aborted first, as when another brick takes it over.
    */
   async #end({ run, abort }: Active, { backups, sentBytes }: BackupRunDone): Promise<boolean> {
     for (const { uuid } of backups) {
@@ -243,8 +243,8 @@ export class BackupRunner {
   }
 
   /**
-   * Data that no brick has any more will not come back. The next run takes a new snapshot, where
-   * they may have been written anew.
+   * Abandons a run whose snapshot has lost data, since no retry can succeed. The next run takes a
+   * new snapshot, in which hosts may have overwritten the lost range.
    */
   async #giveUp({ run, lost }: Active): Promise<void> {
     const { id } = run;
@@ -253,7 +253,7 @@ export class BackupRunner {
     await this.#deps.submit({ type: "endBackup", id, backups: [], sentBytes: 0 });
   }
 
-  /** Deletes backups that the schedule does not keep. */
+  /** Deletes the backups that the schedule's retention rule does not keep. */
   async #expire(run: BackupRunRecord, repository: RepositoryRecord): Promise<void> {
     const { state, keys, worker } = this.#deps;
     const access = keys.accessTo(repository);
@@ -267,22 +267,22 @@ export class BackupRunner {
       const used = [...backupsInUse(state(), repository.id).keys()];
       await worker.expire(access, { clusterId: state().clusterId, uuids, keep, used });
     } catch {
-      // The next run tries again. A repository may well forbid its clusters to delete anything.
+      // The next run retries. Some repositories deny deletes to clusters.
     }
   }
 
-  /** Answers how often the run has failed here. */
+  /** Schedules a retry, and returns how often the run has failed on this brick. */
   #tryLater({ id }: BackupRunRecord): number {
     const { clock } = this.#deps.host;
     const failures = (this.#pauses.get(id)?.failures ?? 0) + 1;
-    const delayMs = Math.min(againMsMax, againMsMin * 2 ** (failures - 1));
+    const delayMs = Math.min(retryMsMax, retryMsMin * 2 ** (failures - 1));
     this.#pauses.set(id, { failures, untilMs: clock.nowMs() + delayMs });
     clock.after(delayMs, () => this.review());
     return failures;
   }
 
   #noteFailure(run: BackupRunRecord, error: unknown, failures: number): void {
-    // What may pass by itself is reported only if it comes again.
+    // A transient error is reported only from the second failure on.
     const isLasting = error instanceof StoreError && error.fault !== "unreachable";
     if (failures === 1 && !isLasting) return;
     const { state, self } = this.#deps;
@@ -296,7 +296,7 @@ export class BackupRunner {
   }
 }
 
-/** The same snapshot. Calls `lost` when no brick has some of its data any more. */
+/** Wraps a snapshot so that `lost` is called when a read finds that data is lost. */
 function watched(source: OpenSnapshot, lost: (why: string) => void): OpenSnapshot {
   const watch = <Value>(answer: Promise<Value>): Promise<Value> => {
     answer.catch((error: unknown) => {

@@ -2,8 +2,8 @@ import { StoreError, type StoreFault } from "../../brick/backup/store/backup-sto
 import type { AdminFaultCode } from "../api/api.ts";
 
 /**
- * What went wrong with a repository, for people. A folder may be there on the machine of one brick
- * and not on that of another, so the text names the brick that looked.
+ * Describes a repository's error for the operator. A folder may exist on one brick's machine and
+ * not on another's, so for a folder the text names the brick.
  */
 export function storeFaultText(error: unknown, address: string, brick: number): string {
   const message = error instanceof Error ? error.message : String(error);
@@ -19,7 +19,7 @@ const codes: Record<StoreFault, AdminFaultCode> = {
   wrong: "invalid",
 };
 
-/** What work on backups has failed of. Whatever is not the store's fault may pass by itself. */
+/** Maps a worker's error to an API fault code. Anything but a StoreError may be transient. */
 export function faultCodeOf(error: unknown): AdminFaultCode {
   return error instanceof StoreError ? codes[error.fault] : "unavailable";
 }

@@ -1,11 +1,13 @@
 import { z } from "zod";
+import { messageType } from "../../brick/rpc/message-types.ts";
+import { jsonCodec } from "../../brick/rpc/typed-call.ts";
 import type { AdminFaultCode } from "../api/api.ts";
 import { clientId } from "../state/values.ts";
 import type { SealedRepository } from "./repository-keys.ts";
 
 /**
- * Work on repositories that one brick asks of the one that serves the repository. All of it is
- * JSON. Secrets travel only in the repository's box.
+ * The messages with which a brick has a job run by the brick that serves the repository. Requests
+ * and results are JSON. The repository's secrets travel only encrypted.
  */
 
 const count = z.number().min(0);
@@ -32,9 +34,9 @@ const backup = z.object({
   lockedUntilMs: count,
 });
 
-/** What can be asked, and the form of each answer. */
+/** The schema of each job's result. */
 export const workAnswers = {
-  /** The box with what `BackupWorker.make` answered, and whether that has a recovery key. */
+  /** The encrypted secrets from `BackupWorker.make`, and whether the repository is encrypted. */
   make: z.object({ sealed: text, isEncrypted: z.boolean() }),
   test: z.array(z.object({ what: text, ok: z.boolean(), result: text })),
   list: z.array(backup),
@@ -47,7 +49,7 @@ export const workAnswers = {
 export type WorkName = keyof typeof workAnswers;
 export type WorkAnswer<Name extends WorkName> = z.infer<(typeof workAnswers)[Name]>;
 
-export const workSchema = z.discriminatedUnion("name", [
+const workSchema = z.discriminatedUnion("name", [
   z.object({ name: z.literal("make"), encrypt: z.boolean() }),
   z.object({ name: z.literal("test") }),
   z.object({ name: z.literal("list") }),
@@ -59,29 +61,53 @@ export const workSchema = z.discriminatedUnion("name", [
 export type Work = z.infer<typeof workSchema>;
 
 /**
- * Work may take hours, and its answer may be larger than a message. So the brick that asks comes
- * back for it again and again, under the same id, until it has every part.
+ * A job may take hours, and its result may not fit into one message. The requesting brick therefore
+ * polls under the same id until it has every part.
  */
-export const workRequest = z.object({
+const workRequest = z.object({
   id: clientId,
   repository,
   work: workSchema,
-  /** The part of the answer that is wanted. */
+  /** The offset of the requested part of the result. */
   fromBytes: z.int().min(0),
 });
 export type WorkRequest = z.infer<typeof workRequest>;
 
-/**
- * Answer, big-endian: length of the whole[4], 0 while it is not there yet; its CRC-32[4]; the part.
- */
-export const answerHeadBytes = 8;
+/** Reply, big-endian: result length[4] (0 while the job runs), result CRC-32[4], the part. */
+export interface ResultPart {
+  readonly wholeBytes: number;
+  readonly crc: number;
+  readonly bytes: Buffer;
+}
+
+const headBytes = 8;
+
+function encodePart({ wholeBytes, crc, bytes }: ResultPart): Buffer[] {
+  const head = Buffer.alloc(headBytes);
+  head.writeUInt32BE(wholeBytes, 0);
+  head.writeUInt32BE(crc, 4);
+  return bytes.length === 0 ? [head] : [head, bytes];
+}
+
+function decodePart(body: Buffer): ResultPart | null {
+  if (body.length < headBytes) return null;
+  const bytes = body.subarray(headBytes);
+  return { wholeBytes: body.readUInt32BE(0), crc: body.readUInt32BE(4), bytes };
+}
+
+export const workCall = {
+  type: messageType.backupWork,
+  request: jsonCodec(workRequest),
+  reply: { encode: encodePart, decode: decodePart },
+  timeoutMs: 5000,
+};
 
 const faultCodes = [
   ...(["invalid", "unavailable", "not_found", "exists", "conflict"] as const),
   ...(["no_space", "refused", "failed"] as const),
 ] satisfies AdminFaultCode[];
 
-/** The whole answer. */
+/** The complete result, once its parts are joined. */
 export const workOutcome = z.discriminatedUnion("ok", [
   z.object({ ok: z.literal(true), value: z.unknown() }),
   z.object({ ok: z.literal(false), fault: z.object({ code: z.enum(faultCodes), message: text }) }),

@@ -9,7 +9,7 @@ import {
 } from "../../brick/host/host.ts";
 import { pauseFor } from "../../brick/host/pause.ts";
 import { NumberMap } from "../../brick/memory/number-map.ts";
-import { inquiryMessage } from "../../brick/rpc/inquiry-io.ts";
+import { inquiryMessage } from "../../brick/rpc/message-types.ts";
 import { messageType } from "../../brick/rpc/message-types.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 import { afterForcedQuorum, afterSetBack } from "../../brick/store/lineage.ts";

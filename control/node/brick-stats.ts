@@ -8,6 +8,7 @@ import type { MapService } from "../../brick/map/map-service.ts";
 import type { Calls } from "../../brick/rpc/calls.ts";
 import type { LevelRange } from "../../brick/rpc/feature-level.ts";
 import { messageType } from "../../brick/rpc/message-types.ts";
+import { jsonCodec, sendRequest, serveRequests } from "../../brick/rpc/typed-call.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 import type { Store } from "../../brick/store/store.ts";
 import type { Gc } from "../../brick/upkeep/gc/gc.ts";
@@ -18,11 +19,11 @@ import type { Repair } from "../../brick/upkeep/repair/repair.ts";
 import type { Backups } from "../backup/backups.ts";
 import type { Control } from "../control.ts";
 
-/** At most this many volumes with missing keys are named. */
+/** A report names at most this many volumes whose keys are missing. */
 const keysNamedMax = 8;
 const count = z.number().min(0);
 
-/** What a brick reports about itself for `endisk status`; sent as JSON. */
+/** What a brick reports about itself for `endisk status`. */
 const statsSchema = z.object({
   version: z.literal(1),
   capacityBytes: count,
@@ -41,18 +42,18 @@ const statsSchema = z.object({
   shardsCandidate: count,
   /** Version of the cluster state on which the report is based. */
   stateVersion: count,
-  /** Shards led here that may still need chunks from leaving bricks. */
+  /** Shards led by this brick that may still need chunks copied from leaving bricks. */
   repairPending: count,
-  /** Shards led here whose missing copies were not counted since a brick last left or was lost. */
+  /** Shards led here that repair has not scanned since a brick last left or was lost. */
   uncountedShards: count,
-  /** Extents short of copies that cannot be made until bricks return or have more space. */
+  /** Under-replicated extents that repair cannot fix until bricks return or have free space. */
   repairStuck: count,
-  /** For each leaving brick, the bytes that were copied to others, and those still to be copied. */
+  /** For each leaving brick, the bytes already copied to other bricks, and the bytes left. */
   moves: z.array(z.object({ brick: count, doneBytes: count, leftBytes: count })),
-  /** The speed of these copies, and of those to growing bricks. */
+  /** The copy rates of repair and of rebalancing. */
   repairBytesPerSecond: count,
   fillBytesPerSecond: count,
-  /** For each volume, how much of it its pinned brick has, as far as the shards led here tell. */
+  /** The progress of each volume's pinned copy, in the shards led by this brick. */
   pins: z.array(
     z.object({
       volume: z.string(),
@@ -63,46 +64,48 @@ const statsSchema = z.object({
     }),
   ),
   pinBytesPerSecond: count,
-  /** Damaged chunks found since the start, and damaged places found when the log was replayed. */
+  /** Corrupt chunks found since the brick started, and damaged ranges found in log replay. */
   corruptChunks: count,
   damagedRanges: count,
-  /** Chunks that were replaced by a copy from another brick, and those that wait for that. */
+  /** Corrupt chunks that were replaced from another brick, and those still queued for that. */
   healedChunks: count,
   healingChunks: count,
   /** Some chunk is damaged here, and no good copy of it has been found yet. */
   chunksInDoubt: z.boolean(),
-  /** Sets of bricks that alone hold some chunk with too few copies, or a single one. */
+  /** Each set of bricks that holds all copies of an under-replicated or single-copy chunk. */
   thinHolders: z.array(z.array(count)),
   /** The log may lack acknowledged records, until other replicas have restored them. */
   logLoss: z.boolean(),
-  /** It was an older copy, and does not vote until the other voters have elected a leader. */
+  /**
+   * The brick started from an older copy of its data, and cannot vote until a leader is elected.
+   */
   awaitsElection: z.boolean(),
   /** The file system is full, even if the brick's capacity is not used up. */
   fileSystemFull: z.boolean(),
-  /** Encrypted volumes whose keys are missing here. */
+  /** Names of encrypted volumes whose keys this brick lacks. */
   keysLacking: z.array(z.string()).max(keysNamedMax),
-  /** The last entry of the Raft log, and whether none before it is damaged. */
+  /** The last entry of the Raft log, and whether the log is undamaged up to that entry. */
   raftLog: z.object({ lastTerm: count, lastIndex: count, isWhole: z.boolean() }),
-  /** For how long the brick has been without a lease. */
+  /** How long the brick has been without a lease. */
   unleasedMs: count,
-  /** The uuids of volumes whose commands wait for long here. */
+  /** The uuids of volumes that have stalled commands on this brick. */
   stalledVolumes: z.array(z.string()),
-  /** The process gets too little processor time. */
+  /** The process gets too little CPU time. */
   isStarved: z.boolean(),
   /** The running build, and the wall clock at the time of the report. */
   build: z.string().max(64),
   wallMs: count,
   /** Feature levels that the build supports. */
   levels: z.object({ oldest: count, newest: count }),
-  /** Memory budget of the process (0: no limit) and its present use. */
+  /** The memory budget of the process (0 means no limit), and its resident size. */
   memoryBytes: count,
   residentBytes: count,
-  /** Bytes with data by branch, in the shards led here. */
+  /** Mapped bytes of each branch, in the shards led by this brick. */
   mapped: z.array(z.tuple([count, z.number()])),
-  /** How many shards these are, and the branches of which `mapped` is only a guess yet. */
+  /** How many shards `mapped` covers, and the branches for which it is still an estimate. */
   mappedShards: count,
   mappedGuesses: z.array(count),
-  /** How far the backup runs are that this brick carries out, by repository id and volume. */
+  /** The progress of the backups that this brick is running, by repository id and volume uuid. */
   backups: z.array(
     z.object({
       repository: z.string(),
@@ -116,7 +119,7 @@ const statsSchema = z.object({
       }),
     }),
   ),
-  /** What the past of volumes takes in these shards, by branch (past-space.ts). */
+  /** Space held by snapshots and recovery points in the shards led here, by branch. */
   past: z.object({
     shards: z.array(count),
     branches: z.array(
@@ -124,7 +127,7 @@ const statsSchema = z.object({
         branch: count,
         bytes: count,
         recoveryPointBytes: count,
-        /** By generation. */
+        /** Pairs of a snapshot's generation and its bytes. */
         snapshotBytes: z.array(z.tuple([count, count])),
       }),
     ),
@@ -132,9 +135,14 @@ const statsSchema = z.object({
 });
 export type BrickStats = Omit<z.infer<typeof statsSchema>, "version">;
 
-const statsTimeoutMs = 1500;
+const statsCall = {
+  type: messageType.brickStats,
+  request: { encode: () => [], decode: () => ({}) },
+  reply: jsonCodec(statsSchema),
+  timeoutMs: 1500,
+};
 
-/** Parts of the brick that supply the numbers. */
+/** The parts of a brick that supply its statistics. */
 interface StatsSources {
   readonly number: BrickNumber;
   readonly host: Host;
@@ -218,21 +226,17 @@ function pastStats({ shards, branches }: PastCount): BrickStats["past"] {
 }
 
 export function serveStats(node: StatsSources): void {
-  node.calls.serve(messageType.brickStats, (_from, _body, reply) => {
-    reply([Buffer.from(JSON.stringify({ version: 1, ...brickStats(node) }))]);
+  serveRequests(node.calls, statsCall, (_request, reply) => {
+    reply({ version: 1, ...brickStats(node) });
   });
 }
 
 /** Resolves to null if the brick does not answer. */
 export function askStats(calls: Calls, brick: BrickNumber): Promise<BrickStats | null> {
-  return new Promise((resolve) => {
-    calls.call(brick, messageType.brickStats, [], statsTimeoutMs, (reply) => {
-      resolve(reply.ok ? decodeStats(reply.body) : null);
-    });
-  });
+  return sendRequest(calls, statsCall, brick, {});
 }
 
-/** Asks every reachable brick at once; those that do not answer are missing from the result. */
+/** Queries all reachable bricks in parallel. The result omits bricks that do not answer. */
 export async function askAllStats(
   calls: Calls,
   { bricks }: ClusterState,
@@ -246,18 +250,9 @@ export async function askAllStats(
   return stats;
 }
 
-function decodeStats(body: Buffer): BrickStats | null {
-  try {
-    const parsed = statsSchema.safeParse(JSON.parse(body.toString("utf8")));
-    return parsed.success ? parsed.data : null;
-  } catch {
-    return null;
-  }
-}
-
 /**
- * Whether the reports tell how much data the branch has. Right after a start they do not: shards
- * have no primary yet, and the data of clones are still to be counted.
+ * Whether the reports give the branch's mapped bytes. Right after a start they do not: shards have
+ * no primary yet, and the data of clones has not been counted.
  */
 export function isMappedKnown(
   { shards }: ClusterState,
@@ -265,11 +260,11 @@ export function isMappedKnown(
   branch: number,
 ): boolean {
   const all = [...stats.values()];
-  const counted = all.reduce((sum, one) => sum + one.mappedShards, 0);
-  return counted >= shards.length && !all.some((one) => one.mappedGuesses.includes(branch));
+  const counted = all.reduce((sum, report) => sum + report.mappedShards, 0);
+  return counted >= shards.length && !all.some((report) => report.mappedGuesses.includes(branch));
 }
 
-/** The bytes that hosts can still write in so many copies, on the bricks that have answered. */
+/** How many bytes hosts can still write with `copies` copies, on the bricks that answered. */
 export function writableBytesBy(
   state: ClusterState,
   stats: ReadonlyMap<number, BrickStats>,
@@ -279,11 +274,11 @@ export function writableBytesBy(
   return writableBytesOn(state, free, copies);
 }
 
-/** Mapped bytes by branch. */
+/** Sums the mapped bytes of each branch over all bricks. */
 export function mappedBytes(stats: ReadonlyMap<number, BrickStats>): Map<number, number> {
   const mapped = new Map<number, number>();
-  for (const one of stats.values()) {
-    for (const [branch, bytes] of one.mapped) {
+  for (const report of stats.values()) {
+    for (const [branch, bytes] of report.mapped) {
       mapped.set(branch, (mapped.get(branch) ?? 0) + bytes);
     }
   }

@@ -4,8 +4,9 @@ import { copiesLeft, volumesIn } from "../../brick/cluster/losses.ts";
 import type { Host } from "../../brick/host/host.ts";
 import type { Calls } from "../../brick/rpc/calls.ts";
 import { messageType } from "../../brick/rpc/message-types.ts";
+import { jsonCodec, sendRequest, serveRequests } from "../../brick/rpc/typed-call.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
-import type { AdminFaultCode, AdminReply } from "../api/api.ts";
+import type { AdminReply } from "../api/api.ts";
 import { timeOf } from "../api/resources/time-text.ts";
 import type { Control } from "../control.ts";
 import { members } from "../raft/configuration.ts";
@@ -13,22 +14,38 @@ import { bricksText, listText } from "../state/counted-text.ts";
 import { askStats } from "./brick-stats.ts";
 
 /**
- * `endisk force-quorum`: the bricks that still run go on, though most voters are lost for good.
+ * `endisk force-quorum` lets the surviving bricks continue after most voters are lost for good.
  *
- * Where other systems have the operator stop a node and restart it with a flag or a file, this
- * works on running bricks. So it can check what operators get wrong in a hurry: that there really
- * is no quorum, that the lost bricks are silent and all others are here, and that the survivor with
- * the newest log is the one that leads. Nothing is left behind that could force it a second time.
+ * Other systems have the operator restart a node with a flag or a file. This command works on
+ * running bricks, so it can check what operators get wrong in a hurry: that there really is no
+ * quorum, that only the lost bricks are unreachable, and that the survivor with the newest log
+ * becomes leader. It leaves no flag behind that could force the quorum a second time.
  */
 
 /** Bricks may have joined that no survivor knows of, so the next few numbers are expelled too. */
 const unseenBricks = 8;
-/** The other brick waits twice for a leader, and asks all bricks. */
-const forwardTimeoutMs = 30_000;
 const volumesNamedMax = 8;
 
 const forceRequest = z.object({ lost: z.array(z.int()), acceptLoss: z.boolean() });
 export type ForceRequest = z.infer<typeof forceRequest>;
+
+const faultSchema = z.object({
+  code: z.enum(["conflict", "not_found", "unavailable"]),
+  message: z.string(),
+});
+
+const forceCall = {
+  type: messageType.forceQuorum,
+  request: jsonCodec(forceRequest),
+  reply: jsonCodec<AdminReply<null>>(
+    z.discriminatedUnion("ok", [
+      z.object({ ok: z.literal(true), value: z.null() }),
+      z.object({ ok: z.literal(false), fault: faultSchema }),
+    ]),
+  ),
+  // Long enough for the other brick to wait twice for a leader and to query all bricks.
+  timeoutMs: 30_000,
+};
 
 interface ForceParts {
   readonly number: BrickNumber;
@@ -37,16 +54,14 @@ interface ForceParts {
   readonly control: Control;
 }
 
-/** Takes the requests that other survivors pass on. Both ways they are JSON. */
+/** Serves the requests that other survivors forward to this brick. */
 export function serveForceQuorum(node: ForceParts): void {
-  node.calls.serve(messageType.forceQuorum, async (_from, body, reply) => {
-    const request = forceRequest.safeParse(jsonIn(body));
-    if (!request.success) return;
-    reply([Buffer.from(JSON.stringify(await forceQuorum(node, request.data, false)))]);
+  serveRequests(node.calls, forceCall, async (request, reply) => {
+    reply(await forceQuorum(node, request, false));
   });
 }
 
-/** Answers once the lost bricks are removed. Without `acceptLoss` it only says what that risks. */
+/** Resolves once the lost bricks are removed. Without `acceptLoss` it only lists the risks. */
 export async function forceQuorum(
   node: ForceParts,
   request: ForceRequest,
@@ -60,17 +75,18 @@ export async function forceQuorum(
   if (hasQuorum) {
     return refusal("conflict", "there is a quorum; use `endisk brick remove NUMBER --lost`");
   }
-  const survey = await surveyBricks(node, lost);
-  if (!survey.ok) return survey;
-  const { best, survivors } = survey.value;
-  if (best !== self) return mayForward ? forward(node, best, request) : notYet;
-  // Another request may have been quicker.
+  const found = await findSurvivors(node, lost);
+  if (!found.ok) return found;
+  const { best, survivors } = found.value;
+  if (best !== self && !mayForward) return notYet;
+  if (best !== self) return (await sendRequest(node.calls, forceCall, best, request)) ?? notYet;
+  // A concurrent request may have forced the quorum meanwhile.
   if (isDone(control, lost)) return notYet;
   const state = control.loggedState();
   if (state.version === 0) return refusal("conflict", `no survivor knows the cluster; ${rescue}`);
   if (!request.acceptLoss) return refusal("conflict", risksText(state, lost));
   const unseen = Array.from({ length: unseenBricks }, (_, at) => state.brickNumberNext + at);
-  // A brick is in the state before it is a member.
+  // A joining brick appears in the cluster state before it becomes a Raft member.
   const others = Object.values(state.bricks)
     .map(({ number }) => number)
     .filter((number) => !survivors.includes(number) && !isRemoved(state, number));
@@ -87,8 +103,8 @@ function isDone(control: Control, lost: readonly BrickNumber[]): boolean {
   return lost.every((brick) => expelled.includes(brick));
 }
 
-/** Checks that exactly the lost bricks are silent, and finds the survivor with the newest log. */
-async function surveyBricks(
+/** Checks that only the lost bricks are unreachable, and finds the survivor with the newest log. */
+async function findSurvivors(
   { control, calls, number: self }: ForceParts,
   lost: readonly BrickNumber[],
 ): Promise<AdminReply<{ best: BrickNumber; survivors: BrickNumber[] }>> {
@@ -101,12 +117,12 @@ async function surveyBricks(
   const survivors = logs.map(({ brick }) => brick);
   const running = lost.filter((brick) => survivors.includes(brick));
   if (running.length > 0) return refusal("conflict", `${bricksText(running)} can still be reached`);
-  // As in an election (Raft, section 5.4.1). The sort is stable, so all agree on the same brick.
+  // Compare logs as an election does (Raft §5.4.1). The sort is stable, so all pick one brick.
   const [best] = logs
     .filter(({ isWhole }) => isWhole)
     .sort((a, b) => b.lastTerm - a.lastTerm || b.lastIndex - a.lastIndex);
   if (best === undefined) return refusal("conflict", `no survivor's Raft log is intact; ${rescue}`);
-  // Only the newest log tells for certain which bricks there are.
+  // Only the brick with the newest log knows the membership for certain.
   if (best.brick !== self) return { ok: true, value: { best: best.brick, survivors } };
   const stranger = lost.find((brick) => !known.includes(brick));
   if (stranger !== undefined) {
@@ -127,7 +143,7 @@ function risksText(state: ClusterState, lost: readonly BrickNumber[]): string {
   );
   const unmapped = volumesIn(state, gone);
   const holders = lost.filter((brick) => state.bricks[brick]?.spare === false).length;
-  // Writes may have got fewer copies while bricks were away.
+  // Writes made while bricks were down may have fewer copies.
   const isRepairing = Object.values(state.bricks).some(({ health }) => health.repairPending > 0);
   const thin = keptVolumes(state).filter(
     (volume) =>
@@ -155,24 +171,6 @@ function risksText(state: ClusterState, lost: readonly BrickNumber[]): string {
   return `it gives up ${bricksText(lost)} for good, and cannot be undone.${list}\nTo go on, say so with --accept-loss`;
 }
 
-function forward(node: ForceParts, to: BrickNumber, request: ForceRequest) {
-  const body = [Buffer.from(JSON.stringify(request))];
-  return new Promise<AdminReply<null>>((resolve) => {
-    node.calls.call(to, messageType.forceQuorum, body, forwardTimeoutMs, (reply) => {
-      const answer = reply.ok ? (jsonIn(reply.body) as AdminReply<null> | undefined) : undefined;
-      resolve(answer ?? notYet);
-    });
-  });
-}
-
-function refusal(code: AdminFaultCode, why: string): AdminReply<never> {
+function refusal(code: z.infer<typeof faultSchema>["code"], why: string): AdminReply<never> {
   return { ok: false, fault: { code, message: `cannot force the quorum: ${why}` } };
-}
-
-function jsonIn(body: Buffer): unknown {
-  try {
-    return JSON.parse(body.toString("utf8"));
-  } catch {
-    return undefined;
-  }
 }

@@ -4,7 +4,7 @@ import { slotCount, slotMs, TrafficMeter, tickMs } from "./traffic.ts";
 
 const startMs = 1_790_000_000_000;
 
-/** Ticks until `untilMs` after the start, and calls `each` before every tick. */
+/** Ticks the meter until `untilMs` after the start, and calls `each` before every tick. */
 function run(meter: TrafficMeter, untilMs: number, each: (atMs: number) => void = () => {}): void {
   for (let atMs = tickMs; atMs <= untilMs; atMs += tickMs) {
     each(atMs);
@@ -12,7 +12,7 @@ function run(meter: TrafficMeter, untilMs: number, each: (atMs: number) => void 
   }
 }
 
-test("the present traffic is that of the last whole tick", () => {
+test("the current traffic is that of the last complete tick", () => {
   const meter = new TrafficMeter();
   meter.tick(startMs);
   meter.answered("read", 3, "a", 4096);
@@ -26,7 +26,7 @@ test("the present traffic is that of the last whole tick", () => {
   assert.deepEqual([...meter.now()], []);
 });
 
-test("the history has a sum for each slot that is over, of one volume or of all", () => {
+test("the history has a sum for each completed slot, for one volume or for all", () => {
   const meter = new TrafficMeter();
   meter.tick(startMs);
   run(meter, 3 * slotMs, (atMs) => {
@@ -37,21 +37,21 @@ test("the history has a sum for each slot that is over, of one volume or of all"
   const { slot, readBytes, busyMs } = meter.history(null);
   assert.equal(slot, startMs / slotMs + 2);
   assert.equal(readBytes.length, slotCount);
-  // The first slot misses the tick at its very end, which counts for the next one.
+  // The tick at the very end of the first slot is counted in the next slot.
   assert.deepEqual(readBytes.slice(-4), [0, 10 * (ticks - 1), 10 * ticks, 10 * ticks]);
   assert.deepEqual(meter.history("a").busyMs.slice(-2), [ticks, ticks]);
   assert.deepEqual(busyMs.slice(-2), [ticks + 2 * (ticks - 1), 3 * ticks]);
   assert.deepEqual(new Set(meter.history("nobody").readBytes), new Set([0]));
 });
 
-test("old slots are forgotten, and so are volumes that nobody has used for 15 minutes", () => {
+test("traffic older than 15 minutes expires from the history", () => {
   const meter = new TrafficMeter();
   meter.tick(startMs);
   meter.answered("read", 1, "a", 10);
   run(meter, slotMs);
-  const sum = () => meter.history(null).readBytes.reduce((total, one) => total + one, 0);
+  const sum = () => meter.history(null).readBytes.reduce((total, bytes) => total + bytes, 0);
   assert.equal(sum(), 10);
-  // The machine slept: no tick came in between.
+  // The machine was suspended, so there was no tick in between.
   meter.tick(startMs + (slotCount + 5) * slotMs);
   assert.equal(sum(), 0);
 });

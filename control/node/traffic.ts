@@ -1,44 +1,44 @@
 /**
- * What hosts do with the volumes that this brick serves: rates of the last seconds, and a history
- * of 15 minutes. Plain: the caller says what time it is.
+ * Measures the I/O on the volumes that this brick serves: the current rates, and a history of 15
+ * minutes. The caller supplies the time.
  */
 
-/** How often the rates are taken. */
+/** How often the rates are sampled. */
 export const tickMs = 2000;
 export const slotMs = 10_000;
 export const slotCount = 90;
-/** One more than is shown, because the newest one is not over yet. */
+/** The ring has one extra slot for the current, incomplete one. */
 const ringSlots = slotCount + 1;
 
-/** Sums over some time. */
+/** I/O totals of one time interval. */
 export interface Sums {
   readBytes: number;
   writeBytes: number;
   reads: number;
   writes: number;
-  /** Time that the commands took together. */
+  /** The sum of the commands' latencies. */
   busyMs: number;
 }
 
 const noSums = (): Sums => ({ readBytes: 0, writeBytes: 0, reads: 0, writes: 0, busyMs: 0 });
 
-/** Sums of slots of 10 s, which bricks number alike by their wall clocks. */
+/** Totals for slots of 10 s. Slots are numbered by the wall clock, so they align across bricks. */
 export interface SlotSums {
-  /** The newest slot that is over. */
+  /** The number of the newest complete slot. */
   readonly slot: number;
-  /** Oldest first, `slotCount` each. */
-  readonly readBytes: readonly number[];
-  readonly writeBytes: readonly number[];
-  readonly commands: readonly number[];
-  readonly busyMs: readonly number[];
+  /** Each list has `slotCount` values, oldest first. */
+  readonly readBytes: number[];
+  readonly writeBytes: number[];
+  readonly commands: number[];
+  readonly busyMs: number[];
 }
 
 class VolumeMeter {
-  /** Since the last tick. */
+  /** The totals since the last tick. */
   sums = noSums();
-  /** The sums of the last whole tick. */
+  /** The totals of the last complete tick. */
   last = noSums();
-  /** Four sums for each slot; slot n is at n modulo `ringSlots`. */
+  /** A ring buffer with four totals per slot; slot n is at n modulo `ringSlots`. */
   readonly #ring = new Float32Array(4 * ringSlots);
   #slot: number;
   busySlot: number;
@@ -64,7 +64,7 @@ class VolumeMeter {
     this.sums = noSums();
   }
 
-  /** Adds the slots that are over to the lists, whose last place is the newest of them. */
+  /** Adds the totals of the complete slots to `lists`, oldest slot first. */
   addTo(lists: readonly number[][]): void {
     for (let back = 1; back <= slotCount; back += 1) {
       const at = 4 * ((this.#slot - back + ringSlots) % ringSlots);
@@ -74,9 +74,9 @@ class VolumeMeter {
     }
   }
 
-  /** Empties the slots that have passed without a tick. */
+  /** Advances the ring to `slot`, and clears the slots that it reuses. */
   #turnTo(slot: number): void {
-    // The wall clock may have been set back; the slots then go on from there.
+    // If the wall clock was set back, clear the whole ring and continue from the new time.
     const passed = slot < this.#slot ? ringSlots : Math.min(slot - this.#slot, ringSlots);
     for (let back = 0; back < passed; back += 1) {
       const at = 4 * ((slot - back + ringSlots) % ringSlots);
@@ -87,11 +87,11 @@ class VolumeMeter {
 }
 
 export class TrafficMeter {
-  /** By the volume's uuid; without entry: nothing for 15 minutes. */
+  /** By volume uuid. A volume is evicted after 15 minutes without I/O. */
   readonly #volumes = new Map<string, VolumeMeter>();
   #slot = 0;
 
-  /** A command has ended. Called for each one, so it must be cheap. */
+  /** Records a completed command. This is on the hot path, so it must be cheap. */
   answered(kind: string, elapsedMs: number, volume: string, doneBytes: number): void {
     const meter = this.#volumes.get(volume) ?? this.#added(volume);
     const { sums } = meter;
@@ -112,7 +112,7 @@ export class TrafficMeter {
     return meter;
   }
 
-  /** Call it every `tickMs`. */
+  /** Must be called every `tickMs`. */
   tick(wallMs: number): void {
     this.#slot = Math.floor(wallMs / slotMs);
     for (const [volume, meter] of this.#volumes) {
@@ -121,14 +121,14 @@ export class TrafficMeter {
     }
   }
 
-  /** The sums of the last tick, of volumes that were used in it. */
+  /** Yields the totals of each volume that had I/O in the last tick. */
   *now(): Generator<[volume: string, sums: Sums]> {
     for (const [volume, { last }] of this.#volumes) {
       if (last.reads + last.writes > 0) yield [volume, last];
     }
   }
 
-  /** null: all volumes together. */
+  /** Returns the history of one volume, or the sum of all volumes if `volume` is null. */
   history(volume: string | null): SlotSums {
     const lists = Array.from({ length: 4 }, () => new Array<number>(slotCount).fill(0));
     const all = volume === null ? [...this.#volumes.values()] : [this.#volumes.get(volume)];

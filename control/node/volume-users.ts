@@ -1,52 +1,37 @@
 import { z } from "zod";
 import type { Calls } from "../../brick/rpc/calls.ts";
 import { messageType } from "../../brick/rpc/message-types.ts";
+import { jsonCodec, sendRequest, serveRequests } from "../../brick/rpc/typed-call.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 import { orphansPerVolumeMax } from "../state/commands.ts";
 
-/** Asks the portals of all bricks which initiators use a volume; sent as JSON. */
+/** Asks a brick's portal which initiator ports use a volume. */
+const usersCall = {
+  type: messageType.volumeUsers,
+  request: jsonCodec(z.object({ uuid: z.string().max(32) })),
+  reply: jsonCodec(z.object({ ports: z.array(z.string().max(255)).max(orphansPerVolumeMax) })),
+  timeoutMs: 1500,
+};
 
-const requestSchema = z.object({ uuid: z.string().max(32) });
-const replySchema = z.object({ ports: z.array(z.string().max(255)).max(orphansPerVolumeMax) });
-
-const usersTimeoutMs = 1500;
-/** Hosts whose portal has stopped log in again within this, there or at another portal. */
+/** After a portal stops, its hosts log in again within this time, there or at another portal. */
 export const hostsReturnMs = 10_000;
 
-/**
- * `usersOf` returns the initiator ports that use the volume at this brick's portal. While it
- * returns null, because they are not known yet, requests get no reply.
- */
+/** While `usersOf` returns null, because the users are not known yet, requests get no reply. */
 export function serveVolumeUsers(
   calls: Calls,
   usersOf: (uuid: string) => readonly string[] | null,
 ): void {
-  calls.serve(messageType.volumeUsers, (_from, body, reply) => {
-    const request = parsed(requestSchema, body);
-    if (request === null) return;
-    const ports = usersOf(request.uuid)?.slice(0, orphansPerVolumeMax);
-    if (ports !== undefined) reply([Buffer.from(JSON.stringify({ ports }))]);
+  serveRequests(calls, usersCall, ({ uuid }, reply) => {
+    const ports = usersOf(uuid)?.slice(0, orphansPerVolumeMax);
+    if (ports !== undefined) reply({ ports });
   });
 }
 
 /** Resolves to null if the brick does not answer. */
-export function askVolumeUsers(
+export async function askVolumeUsers(
   calls: Calls,
   brick: BrickNumber,
   uuid: string,
 ): Promise<readonly string[] | null> {
-  const request = [Buffer.from(JSON.stringify({ uuid }))];
-  return new Promise((resolve) => {
-    calls.call(brick, messageType.volumeUsers, request, usersTimeoutMs, (reply) => {
-      resolve(reply.ok ? (parsed(replySchema, reply.body)?.ports ?? null) : null);
-    });
-  });
-}
-
-function parsed<T>(schema: z.ZodType<T>, body: Buffer): T | null {
-  try {
-    return schema.safeParse(JSON.parse(body.toString("utf8"))).data ?? null;
-  } catch {
-    return null;
-  }
+  return (await sendRequest(calls, usersCall, brick, { uuid }))?.ports ?? null;
 }

@@ -3,7 +3,7 @@ import type { Message, Network } from "../../brick/host/host.ts";
 import { Prng } from "../../brick/host/prng.ts";
 import { openRealHost } from "../../brick/machine/host-io.ts";
 import { grainBytes, KiB, MiB } from "../../brick/sizes.ts";
-import { BrickNode, type NodeOptions } from "../../control/node/brick-node.ts";
+import { type BrickNode, openBrickNode, type NodeOptions } from "../../control/node/brick-node.ts";
 
 /** A small cluster of one brick, whose folder has every kind of file. */
 
@@ -44,7 +44,7 @@ export async function openGolden(
 ): Promise<BrickNode> {
   const network = loopback();
   const host = await openRealHost({ dataFolder, network, log: () => {} });
-  return BrickNode.open(host, {
+  return openBrickNode(host, {
     self: identity.brick,
     capacityBytes: 16 * MiB,
     segmentBytes: 64 * KiB,

@@ -129,7 +129,7 @@ export const backupMutants: readonly Mutant[] = [
   ...inFile("brick/backup/store/s3-store.test.ts", [
     {
       name: "any answer is taken for a list",
-      file: "brick/backup/store/s3-store-io.ts",
+      file: "brick/backup/store/s3-store.ts",
       text: 'const isList = xml.includes("</ListBucketResult>");',
       instead: 'const isList = xml !== "";',
       scenario: "takes no other answer for a short list",

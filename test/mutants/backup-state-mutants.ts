@@ -63,7 +63,7 @@ export const backupStateMutants: readonly Mutant[] = [
       file: "control/backup/run-backups.ts",
       text: "untilMs: Number.POSITIVE_INFINITY }",
       instead: "untilMs: this.#deps.host.clock.nowMs() + 1 }",
-      scenario: "a run is carried out once, though the news of its end is late",
+      scenario: "a backup runs once, even if the cluster state is slow to record its completion",
     },
   ]),
 ];

@@ -5,7 +5,7 @@ import { dirname, join } from "node:path";
 import { after, before, test } from "node:test";
 import { s3Place } from "../../brick/backup/store/s3-address.ts";
 import { S3Client } from "../../brick/backup/store/s3-client-io.ts";
-import { S3Store } from "../../brick/backup/store/s3-store-io.ts";
+import { S3Store } from "../../brick/backup/store/s3-store.ts";
 import { Prng } from "../../brick/host/prng.ts";
 import { MiB } from "../../brick/sizes.ts";
 import { endProcess } from "../../tools/harness/end-process-io.ts";

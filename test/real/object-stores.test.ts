@@ -1,7 +1,7 @@
 import { after, before, describe, test } from "node:test";
 import { s3Place } from "../../brick/backup/store/s3-address.ts";
 import { S3Client, type S3Credentials } from "../../brick/backup/store/s3-client-io.ts";
-import { S3Store } from "../../brick/backup/store/s3-store-io.ts";
+import { S3Store } from "../../brick/backup/store/s3-store.ts";
 import { examineStore, realTime } from "../../brick/backup/store/testing/store-suite.ts";
 import {
   installStores,

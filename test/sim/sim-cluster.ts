@@ -13,7 +13,7 @@ import type { BackupSource } from "../../brick/volume/restore/volume-restore.ts"
 import type { Volume } from "../../brick/volume/volume.ts";
 import type { Bootstrap } from "../../control/control.ts";
 import type { MembershipTiming } from "../../control/membership/membership.ts";
-import { BrickNode, type MemoryUse } from "../../control/node/brick-node.ts";
+import { type BrickNode, openBrickNode, type MemoryUse } from "../../control/node/brick-node.ts";
 import { planVoters, voterCommands } from "../../control/planning/voters.ts";
 import type { Command, CommandOf } from "../../control/state/commands.ts";
 import type { DiskDials } from "./host/sim-disk.ts";
@@ -307,7 +307,7 @@ export class SimCluster {
     const { bootCount } = this.world.machine(brick);
     const seeds = new Map(told.map((peer) => [peer, this.addressesOf(peer).peerAddress]));
     const machine = this.machines.factsAtStart(brick, this.starting);
-    const opened = BrickNode.open(host, {
+    const opened = openBrickNode(host, {
       self: brick,
       ...this.#bytesOf(brick),
       ...this.#timing(),

@@ -8,7 +8,7 @@ import { PinnedAgent } from "./pinned-agent-io.ts";
 import type { RepositoryAccess } from "./repository-access.ts";
 import { s3Place } from "./s3-address.ts";
 import { S3Client } from "./s3-client-io.ts";
-import { S3Store } from "./s3-store-io.ts";
+import { S3Store } from "./s3-store.ts";
 import { ServerLink } from "./server-link.ts";
 import { usualCode } from "./server-placement.ts";
 import { ServersStore } from "./servers-store.ts";

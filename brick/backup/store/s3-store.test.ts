@@ -10,7 +10,7 @@ import type { StoreFault } from "./backup-store.ts";
 import { s3Place } from "./s3-address.ts";
 import { S3Client, type S3Credentials } from "./s3-client-io.ts";
 import { faultOfConnection, faultOfReply } from "./s3-faults.ts";
-import { S3Store } from "./s3-store-io.ts";
+import { S3Store } from "./s3-store.ts";
 import { type ServerRig, startServer } from "./testing/server-rig.ts";
 import { examineStore, namesIn, rejectsWith } from "./testing/store-suite.ts";
 

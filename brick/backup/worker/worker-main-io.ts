@@ -3,86 +3,52 @@ import { grainsPerShardRun } from "../../cluster/cluster-state.ts";
 import { grainBytes } from "../../sizes.ts";
 import type { SnapshotSource } from "../backup-data.ts";
 import type { RepositoryAccess } from "../store/repository-access.ts";
-import type { KeptBackups, VolumeToBackUp } from "./backup-worker.ts";
+import type { BackupRunDone, VolumeToBackUp } from "./backup-worker.ts";
 import { realWorker } from "./real-worker-io.ts";
-import { type LinkMessage, WorkerLink } from "./worker-link.ts";
-import type { RunOrder } from "./worker-process-io.ts";
+import { type BrickCalls, connect, type RunOrder, type WorkerCalls } from "./worker-calls.ts";
 
-/** The process that works on repositories for a brick. It ends when the brick does. */
+/** The entry point of a brick's backup worker process. It exits when the brick disconnects. */
 
-/** Initiators come first. */
+/** A low CPU priority keeps backups from slowing down the hosts' I/O. */
 const niceness = 10;
 setPriority(niceness);
 
 const worker = realWorker(process.argv[2]!);
 const stops = new Map<number, AbortController>();
-const link = new WorkerLink((message) => process.send!(message), serve);
-process.on("message", (message: LinkMessage) => link.receive(message));
+const brick = connect<BrickCalls, WorkerCalls>(process, {
+  invoke: (method, args) => Reflect.apply(worker[method], worker, args),
+  run,
+  abort: (number) => stops.get(number)?.abort(),
+  digest: (number, sizeBytes) => worker.digest(sourceFrom(number, "", sizeBytes)),
+  sizeOf: async (access, backup) => (await worker.open(access, backup)).sizeBytes,
+  read: async (access, backup, ...range) => (await worker.open(access, backup)).read(...range),
+});
 process.on("disconnect", () => process.exit());
-// The brick decides when this process ends.
+// Ignore signals to the process group: only the brick stops this process.
 for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) process.on(signal, () => {});
 
-async function serve(name: string, args: unknown[]): Promise<unknown> {
-  if (name === "stop") return stops.get(args[0] as number)?.abort();
-  if (name === "digest") return worker.digest(sourceFrom(args[0] as number, "", args[1] as number));
-  const [access, ...rest] = args as [RepositoryAccess, ...unknown[]];
-  switch (name) {
-    case "make":
-      return worker.make(access, rest[0] as boolean);
-    case "test":
-      return worker.test(access);
-    case "list":
-      return worker.list(access);
-    case "remove":
-      return worker.remove(access, rest[0] as string);
-    case "lock":
-      return worker.lock(access, rest[0] as string, rest[1] as number);
-    case "expire":
-      return worker.expire(access, rest[0] as KeptBackups);
-    case "prune":
-      return worker.prune(access);
-    case "verify":
-      return worker.verify(access, rest[0] as number);
-    case "run":
-      return run(access, rest[0] as number, rest[1] as RunOrder);
-    case "open":
-      return (await worker.open(access, rest[0] as string)).sizeBytes;
-    case "get": {
-      const opened = await worker.open(access, rest[0] as string);
-      return opened.read(rest[1] as number, rest[2] as number);
-    }
-    default:
-      throw new Error(`there is no call ${name}`);
-  }
-}
-
-/** Grains that one call asks for, if a run looks at all of them in order: 4 GiB of a volume. */
+/** A sequential scan prefetches the states of this many grains per call: 4 GiB of a volume. */
 const lookAheadGrains = 64 * grainsPerShardRun;
 
-/** A snapshot that the brick reads. */
+/** Returns a snapshot whose reads are forwarded to the brick. */
 function sourceFrom(number: number, uuid: string, sizeBytes: number): SnapshotSource {
-  const call = (first: number, count: number) =>
-    link.call<Uint8Array>("look", number, uuid, first, count);
   let ahead: { readonly first: number; readonly states: Promise<Uint8Array> } | null = null;
   return {
     sizeBytes,
     look: async (first, count) => {
-      if (count < grainsPerShardRun) return call(first, count);
+      if (count < grainsPerShardRun) return brick.look(number, uuid, first, count);
       const begin = first - (first % lookAheadGrains);
       if (ahead?.first !== begin) {
         const end = Math.min(sizeBytes / grainBytes, begin + lookAheadGrains);
-        ahead = { first: begin, states: call(begin, end - begin) };
+        ahead = { first: begin, states: brick.look(number, uuid, begin, end - begin) };
       }
       return (await ahead.states).subarray(first - begin, first - begin + count);
     },
-    read: async (grains) => {
-      const blocks = await link.call<Uint8Array[]>("read", number, uuid, grains);
-      return blocks.map((block) => Buffer.from(block.buffer, block.byteOffset, block.byteLength));
-    },
+    read: (grains) => brick.read(number, uuid, grains),
   };
 }
 
-async function run(access: RepositoryAccess, number: number, order: RunOrder) {
+async function run(access: RepositoryAccess, number: number, order: RunOrder): Promise<BackupRunDone> {
   const stop = new AbortController();
   stops.set(number, stop);
   const volumes = order.volumes.map(({ sizeBytes, ...volume }): VolumeToBackUp => {
@@ -93,8 +59,8 @@ async function run(access: RepositoryAccess, number: number, order: RunOrder) {
       ...order,
       volumes,
       signal: stop.signal,
-      confirm: () => link.call<boolean>("confirm", number),
-      report: (report) => void link.call("report", number, report).catch(() => {}),
+      confirm: () => brick.confirm(number),
+      report: (report) => void brick.report(number, report).catch(() => {}),
     });
   } finally {
     stops.delete(number);

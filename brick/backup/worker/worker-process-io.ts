@@ -1,92 +1,53 @@
 import { type ChildProcess, fork } from "node:child_process";
 import { createInterface } from "node:readline";
 import { fileURLToPath } from "node:url";
+import type { BirpcReturn } from "birpc";
 import { grainsPerShardRun } from "../../cluster/cluster-state.ts";
 import type { SnapshotSource, VolumeBackup } from "../backup-data.ts";
 import { inParallel } from "../pack-reader.ts";
 import type { RepositoryAccess } from "../store/repository-access.ts";
-import type { StoreCheck } from "../store/test-store.ts";
-import type {
-  BackupReport,
-  BackupRun,
-  BackupRunDone,
-  BackupWorker,
-  FoundBackup,
-  KeptBackups,
-} from "./backup-worker.ts";
-import { type LinkMessage, WorkerLink } from "./worker-link.ts";
+import type { BackupRun, BackupRunDone, BackupWorker } from "./backup-worker.ts";
+import { type BrickCalls, connect, type PlainMethod, type WorkerCalls } from "./worker-calls.ts";
 
 const program = fileURLToPath(new URL("worker-main-io.ts", import.meta.url));
-/** Most of its memory is in buffers, which do not count here. */
+/** The child's heap limit. Most of its memory is in Buffers, which lie outside the heap. */
 const heapMiB = 256;
 const idleMsMax = 2 * 60_000;
 const looksAtOnce = 8;
-
-/** A run without what only this process can do. */
-export interface RunOrder
-  extends Pick<BackupRun, "clusterId" | "snapshot" | "isScheduled" | "rateBytes"> {
-  readonly volumes: readonly {
-    readonly uuid: string;
-    readonly name: string;
-    readonly base: string;
-    readonly sizeBytes: number;
-  }[];
-}
 
 interface ServedRun extends Pick<BackupRun, "confirm" | "report"> {
   readonly volumes: readonly { readonly uuid: string; readonly source: SnapshotSource }[];
 }
 
-/** Works on repositories in a child process, which runs only while there is something to do. */
+interface Child {
+  readonly process: ChildProcess;
+  readonly calls: BirpcReturn<WorkerCalls, BrickCalls>;
+  callsInFlight: number;
+}
+
+/** Runs the backup worker in a child process, which starts on demand and stops when idle. */
 export class WorkerProcess implements BackupWorker {
+  readonly make = this.#forward("make");
+  readonly test = this.#forward("test");
+  readonly list = this.#forward("list");
+  readonly remove = this.#forward("remove");
+  readonly lock = this.#forward("lock");
+  readonly expire = this.#forward("expire");
+  readonly prune = this.#forward("prune");
+  readonly verify = this.#forward("verify");
   readonly #cacheFolder: string;
   readonly #log: (line: string) => void;
-  /** What the child process reads from this one. */
+  /** The runs whose snapshots the child process may read, by run number. */
   readonly #runs = new Map<number, ServedRun>();
   #runNext = 1;
-  #child: { readonly process: ChildProcess; readonly link: WorkerLink } | null = null;
+  #child: Child | null = null;
   #idle: NodeJS.Timeout | null = null;
   #closed = false;
 
-  /** `cacheFolder`: where it may keep what repositories have already. */
+  /** In `cacheFolder`, the child caches which blocks each repository holds. */
   constructor(cacheFolder: string, log: (line: string) => void) {
     this.#cacheFolder = cacheFolder;
     this.#log = log;
-  }
-
-  make(access: RepositoryAccess, encrypt: boolean): Promise<RepositoryAccess> {
-    return this.#call("make", access, encrypt);
-  }
-
-  test(access: RepositoryAccess): Promise<StoreCheck[]> {
-    return this.#call("test", access);
-  }
-
-  list(access: RepositoryAccess): Promise<FoundBackup[]> {
-    return this.#call("list", access);
-  }
-
-  remove(access: RepositoryAccess, backup: string): Promise<void> {
-    return this.#call("remove", access, backup);
-  }
-
-  lock(access: RepositoryAccess, backup: string, untilMs: number): Promise<void> {
-    return this.#call("lock", access, backup, untilMs);
-  }
-
-  expire(access: RepositoryAccess, kept: KeptBackups): Promise<void> {
-    return this.#call("expire", access, kept);
-  }
-
-  prune(access: RepositoryAccess): Promise<{ freedBytes: number; laterBytes: number }> {
-    return this.#call("prune", access);
-  }
-
-  verify(
-    access: RepositoryAccess,
-    share: number,
-  ): Promise<{ readBytes: number; damaged: FoundBackup[] }> {
-    return this.#call("verify", access, share);
   }
 
   async run(access: RepositoryAccess, run: BackupRun): Promise<BackupRunDone> {
@@ -96,11 +57,11 @@ export class WorkerProcess implements BackupWorker {
     const volumes = run.volumes.map(({ uuid, name, base, source: { sizeBytes } }) => {
       return { uuid, name, base, sizeBytes };
     });
-    const order: RunOrder = { clusterId, snapshot, isScheduled, rateBytes, volumes };
-    const stop = () => void this.#call("stop", number).catch(() => {});
+    const order = { clusterId, snapshot, isScheduled, rateBytes, volumes };
+    const stop = () => void this.#call((child) => child.abort(number)).catch(() => {});
     signal.addEventListener("abort", stop, { once: true });
     try {
-      return await this.#call("run", access, number, order);
+      return await this.#call((child) => child.run(access, number, order));
     } finally {
       signal.removeEventListener("abort", stop);
       this.#runs.delete(number);
@@ -108,14 +69,30 @@ export class WorkerProcess implements BackupWorker {
   }
 
   async digest(source: SnapshotSource): Promise<string> {
-    const exists = () => Promise.resolve(true);
     const volumes = [{ uuid: "", source }];
-    const number = this.#serveRun({ volumes, confirm: exists, report: () => {} });
+    const number = this.#serveRun({ volumes, confirm: async () => true, report: () => {} });
     try {
-      return await this.#call("digest", number, source.sizeBytes);
+      return await this.#call((child) => child.digest(number, source.sizeBytes));
     } finally {
       this.#runs.delete(number);
     }
+  }
+
+  async open(access: RepositoryAccess, backup: string): Promise<VolumeBackup> {
+    return {
+      sizeBytes: await this.#call((child) => child.sizeOf(access, backup)),
+      read: (first, count) => this.#call((child) => child.read(access, backup, first, count)),
+    };
+  }
+
+  async close(): Promise<void> {
+    this.#closed = true;
+    this.#stop();
+  }
+
+  #forward<Method extends PlainMethod>(method: Method): BackupWorker[Method] {
+    const forward = (...args: unknown[]) => this.#call((child) => child.invoke(method, args));
+    return forward as BackupWorker[Method];
   }
 
   #serveRun(run: ServedRun): number {
@@ -125,81 +102,66 @@ export class WorkerProcess implements BackupWorker {
     return number;
   }
 
-  async open(access: RepositoryAccess, backup: string): Promise<VolumeBackup> {
-    const sizeBytes = await this.#call<number>("open", access, backup);
-    return {
-      sizeBytes,
-      read: async (first, count) => {
-        const blocks = await this.#call<(Uint8Array | null)[]>("get", access, backup, first, count);
-        return blocks.map((block) => block && asBuffer(block));
-      },
-    };
-  }
-
-  async close(): Promise<void> {
-    this.#closed = true;
-    this.#stop();
-  }
-
-  async #call<Value>(name: string, ...args: unknown[]): Promise<Value> {
+  async #call<Value>(call: (child: Child["calls"]) => Promise<Value>): Promise<Value> {
     if (this.#closed) throw new Error("this brick is stopping");
     this.#child ??= this.#start();
-    const { link } = this.#child;
+    const child = this.#child;
+    child.callsInFlight += 1;
     try {
-      return await link.call<Value>(name, ...args);
+      return await call(child.calls);
     } finally {
+      child.callsInFlight -= 1;
       if (this.#idle !== null) clearTimeout(this.#idle);
       this.#idle = setTimeout(() => {
-        if (this.#child?.link.callCount === 0) this.#stop();
-      }, idleMsMax);
-      this.#idle.unref();
+        if (this.#child?.callsInFlight === 0) this.#stop();
+      }, idleMsMax).unref();
     }
   }
 
-  #start(): { process: ChildProcess; link: WorkerLink } {
+  #start(): Child {
     const child = fork(program, [this.#cacheFolder], {
       serialization: "advanced",
       execArgv: ["--no-warnings", `--max-old-space-size=${heapMiB}`],
       stdio: ["ignore", "pipe", "pipe", "ipc"],
     });
-    const link = new WorkerLink(
-      (message) => child.send(message),
-      (name, args) => this.#serve(name, args),
-    );
+    const calls = connect<WorkerCalls, BrickCalls>(child, {
+      look: (run, uuid, first, count) => lookFar(this.#sourceOf(run, uuid), first, count),
+      read: (run, uuid, grains) => this.#sourceOf(run, uuid).read(grains),
+      confirm: (run) => this.#runOf(run).confirm(),
+      report: (run, report) => this.#runOf(run).report(report),
+    });
     const gone = (why: string) => {
-      link.end(`the process that works on repositories has ended: ${why}`);
+      calls.$close(new Error(`the backup worker process has exited: ${why}`));
       if (this.#child?.process === child) this.#child = null;
     };
     for (const stream of [child.stdout!, child.stderr!]) {
       createInterface({ input: stream }).on("line", (line) => this.#log(`backups: ${line}`));
     }
-    child.on("message", (message: LinkMessage) => link.receive(message));
     child.on("error", (error) => gone(error.message));
     child.on("exit", (code, signal) => gone(signal ?? `exit code ${code}`));
-    return { process: child, link };
+    return { process: child, calls, callsInFlight: 0 };
   }
 
-  /** The process ends by itself once it has lost its parent. */
+  /** Rejects the calls in flight and disconnects, which makes the child exit. */
   #stop(): void {
     const child = this.#child;
     this.#child = null;
-    child?.link.end("it was stopped");
+    child?.calls.$close(new Error("the backup worker process was stopped"));
     if (child?.process.connected) child.process.disconnect();
   }
 
-  async #serve(name: string, args: unknown[]): Promise<unknown> {
-    const [number, ...rest] = args as [number, ...unknown[]];
+  #runOf(number: number): ServedRun {
     const run = this.#runs.get(number);
     if (run === undefined) throw new Error("the run has ended");
-    if (name === "confirm") return run.confirm();
-    if (name === "report") return run.report(rest[0] as BackupReport);
-    const { source } = run.volumes.find(({ uuid }) => uuid === rest[0])!;
-    if (name === "look") return lookFar(source, rest[1] as number, rest[2] as number);
-    return source.read(rest[1] as number[]);
+    return run;
+  }
+
+  #sourceOf(number: number, uuid: string): SnapshotSource {
+    return this.#runOf(number).volumes.find((volume) => volume.uuid === uuid)!.source;
   }
 }
 
-/** One call of the child process may ask for many runs of the map. */
+/** Splits the child's request for many grain states into parallel map lookups. */
 async function lookFar(source: SnapshotSource, first: number, count: number): Promise<Uint8Array> {
   const states = new Uint8Array(count);
   const runs = Array.from({ length: Math.ceil(count / grainsPerShardRun) }, (_, run) => run);
@@ -213,8 +175,4 @@ async function lookFar(source: SnapshotSource, first: number, count: number): Pr
     looksAtOnce,
   );
   return states;
-}
-
-function asBuffer({ buffer, byteOffset, byteLength }: Uint8Array): Buffer {
-  return Buffer.from(buffer, byteOffset, byteLength);
 }

@@ -45,7 +45,6 @@ export const groupBytesMax = 1 * MiB;
 export const groupPartsMax = groupBytesMax / grainBytes + 1;
 /** A part in the log and in messages: grain[6], handoff[1], zero[1], an extent (grain.ts). */
 export const groupPartBytes = 8 + extentBytes;
-export const groupBytesOfPartsMax = groupPartsMax * groupPartBytes;
 
 /** Whether these can be the parts of one group: in order, one for each grain, within one write. */
 export function isGroup(parts: readonly GroupPart[]): boolean {

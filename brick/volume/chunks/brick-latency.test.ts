@@ -14,7 +14,7 @@ test("reads prefer the own brick until many reads wait for its disk", () => {
   const reader = new ChunkReader({
     ...{ host, calls, health, self: 1, options: volumeOptionsDefault },
     stats: new VolumeStats(new StageTimes(host.clock)),
-    hooks: { answered: () => {}, repairNote: () => {} },
+    hooks: { answered: () => {} },
     state: () => cluster.state,
   });
   const askedFirst = () => {

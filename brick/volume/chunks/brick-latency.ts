@@ -80,11 +80,6 @@ export class BrickLatency {
     return Math.max(writeHedgeMsMin, 4 * this.hedgeAfterMs(brick));
   }
 
-  /** Forgets the bricks that do not exist any more. */
-  retain(exists: (brick: BrickNumber) => boolean): void {
-    for (const brick of this.#bricks.keys()) if (!exists(brick)) this.#bricks.delete(brick);
-  }
-
   #add(brick: BrickNumber, meanMs: number, slowUntilMs: number): void {
     this.#bricks.set(brick, { meanMs, deviationMs: meanMs / 2, slowUntilMs });
   }

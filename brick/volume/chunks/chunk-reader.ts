@@ -253,7 +253,7 @@ export class ChunkReader {
     }
     if (result !== null) {
       search.without.add(brick);
-      this.#reportForRepair(
+      this.#countBadCopy(
         search,
         brick,
         result.status === getStatus.absent ? "missing" : "damaged",
@@ -262,13 +262,12 @@ export class ChunkReader {
     this.#askNext(search);
   }
 
-  #reportForRepair(search: Search, brick: BrickNumber, what: "missing" | "damaged"): void {
+  #countBadCopy(search: Search, brick: BrickNumber, what: "missing" | "damaged"): void {
     // A brick that no extent names need not have the chunk.
     if (what === "missing" && !search.holders.includes(brick)) return;
-    const { hooks, stats } = this.#context;
+    const { stats } = this.#context;
     if (what === "missing") stats.missingNotes += 1;
     else stats.damagedNotes += 1;
-    hooks.repairNote(search.key, brick, what);
   }
 
   #end(search: Search, outcome: FetchOutcome): void {

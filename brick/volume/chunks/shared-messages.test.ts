@@ -64,7 +64,7 @@ test("a chunk that arrives damaged is requested alone before its holder is blame
   assert.deepEqual(await write(makeBench(cluster, uncached), 0, wide), { ok: true });
   // A gateway on another brick, which holds few of the chunks itself.
   const bench = makeBench(cluster, uncached, 2, 4);
-  const { notes } = bench;
+  const { stats } = bench;
   let damagedOnTheWay = 0;
   cluster.onTheWay = (to, body) => {
     if (to !== 4 || body.length < 128 * KiB) return body;
@@ -75,7 +75,7 @@ test("a chunk that arrives damaged is requested alone before its holder is blame
   };
   assert.ok(bytesOf(await read(bench, 0, wide.length)).equals(wide));
   assert.ok(damagedOnTheWay > 0);
-  assert.deepEqual(notes, []);
+  assert.deepEqual([stats.damagedNotes, stats.missingNotes], [0, 0]);
   cluster.onTheWay = (_to, body) => body;
   const harmed = cluster.brick(2);
   for (const [name, bytes] of harmed.chunks) {
@@ -84,7 +84,8 @@ test("a chunk that arrives damaged is requested alone before its holder is blame
     harmed.chunks.set(name, damaged);
   }
   assert.ok(bytesOf(await read(bench, 0, wide.length)).equals(wide));
-  assert.ok(notes.length > 0 && notes.every((note) => note === "damaged on 2"));
+  assert.ok(stats.damagedNotes > 0 && stats.damagedNotes <= harmed.chunks.size);
+  assert.equal(stats.missingNotes, 0);
 });
 
 test("no copy is missing after a brick dies in a write, or messages arrive twice", async () => {

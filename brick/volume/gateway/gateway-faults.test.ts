@@ -33,10 +33,10 @@ test("a chunk counts as lost only when every brick has answered that it lacks it
   const unavailable = await read(bench, 0, large.length);
   assert.equal(!unavailable.ok && unavailable.fault.code, "unavailable");
   cluster.revive(away);
+  const missingBefore = bench.stats.missingNotes;
   const lost = await read(bench, 4096, 4096);
   assert.deepEqual(!lost.ok && lost.fault, { code: "lost", offsetBytes: 4096 });
-  assert.ok(bench.notes.includes(`missing on ${holders[0]}`));
-  assert.ok(bench.notes.includes(`missing on ${holders[1]}`));
+  assert.equal(bench.stats.missingNotes - missingBefore, holders.length);
 });
 
 test("a damaged copy is never served: the next holder is asked, and it is noted", async () => {
@@ -50,11 +50,13 @@ test("a damaged copy is never served: the next holder is asked, and it is noted"
   for (let round = 0; round < 4; round += 1) {
     assert.ok(bytesOf(await read(bench, 0, large.length)).equals(large));
   }
-  const [first] = holders;
-  assert.ok(bench.notes.every((note) => note === `damaged on ${first}`));
+  const { damagedNotes } = bench.stats;
+  assert.ok(damagedNotes <= 4);
   for (const number of holders.slice(1)) bench.cluster.brick(number).chunks.set(name, damaged);
   const lost = await read(bench, 0, large.length);
   assert.equal(!lost.ok && lost.fault.code, "lost");
+  assert.equal(bench.stats.damagedNotes - damagedNotes, holders.length);
+  assert.equal(bench.stats.missingNotes, 0);
 });
 
 test("a chunk that moved is found along the key's order", async () => {

@@ -31,7 +31,6 @@ export interface Bench {
   cluster: FakeCluster;
   gateway: Gateway;
   stats: VolumeStats;
-  notes: string[];
   lease: { valid: boolean };
   fencedEpochs: number[];
 }
@@ -44,7 +43,6 @@ export function makeBench(
   name = "disk",
 ): Bench {
   const all = { ...volumeOptionsDefault, ...options };
-  const notes: string[] = [];
   const lease = { valid: true };
   const fencedEpochs: number[] = [];
   const { host, calls } = cluster.brick(self);
@@ -55,10 +53,7 @@ export function makeBench(
     self,
     options: all,
     stats,
-    hooks: {
-      answered: () => {},
-      repairNote: (_key, brick, what) => notes.push(`${what} on ${brick}`),
-    },
+    hooks: { answered: () => {} },
     health: new BrickLatency(all.hedgeMs),
     state: () => cluster.state,
   };
@@ -82,7 +77,7 @@ export function makeBench(
   cluster.onState.add(() => {
     gateway.attached.onState(cluster.state.volumes[name]!);
   });
-  return { cluster, gateway, stats, notes, lease, fencedEpochs };
+  return { cluster, gateway, stats, lease, fencedEpochs };
 }
 
 export function makeCluster(seed: number, volume = {}, bricks = 4): FakeCluster {

@@ -1,7 +1,7 @@
 import { RealCluster } from "../../harness/real-cluster-io.ts";
 import { killTools } from "../../harness/run-tool-io.ts";
 import { clusterOptions, clusterTarget } from "../targets/cluster-target.ts";
-import { runJob } from "./measure-io.ts";
+import { runJob } from "./measure.ts";
 import type { BuildReply, BuildRequest, BuildSetup } from "./paired-run.ts";
 
 /** One of the two builds of a paired run: starts its cluster and runs the jobs that it is sent. */

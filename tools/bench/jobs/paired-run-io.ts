@@ -6,7 +6,7 @@ import { UsageError } from "../../endisk/command-line/options.ts";
 import type { Measured } from "../results/measured.ts";
 import type { ClusterPlan } from "../targets/cluster-target.ts";
 import type { Job } from "./jobs.ts";
-import type { JobOptions } from "./measure-io.ts";
+import type { JobOptions } from "./measure.ts";
 import type { BuildReply, BuildRequest, BuildSetup, ResultPair } from "./paired-run.ts";
 import { waitForQuietDisk } from "./quiet-disk-io.ts";
 

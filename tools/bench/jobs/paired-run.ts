@@ -1,7 +1,7 @@
 import type { Measured } from "../results/measured.ts";
 import type { ClusterPlan } from "../targets/cluster-target.ts";
 import type { Job } from "./jobs.ts";
-import type { JobOptions } from "./measure-io.ts";
+import type { JobOptions } from "./measure.ts";
 
 /**
  * Runs two builds under the same job at the same time. Other load on the machine slows both alike,

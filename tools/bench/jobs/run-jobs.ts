@@ -23,7 +23,7 @@ import {
 import { type Peer, startCeph, startTgtd } from "../targets/peers.ts";
 import type { Target } from "../targets/target.ts";
 import type { Job, JobSet } from "./jobs.ts";
-import { runJob } from "./measure-io.ts";
+import { runJob } from "./measure.ts";
 import { pairHeads, pairRows } from "./paired-run.ts";
 import { runPaired } from "./paired-run-io.ts";
 import { waitForQuietDisk } from "./quiet-disk-io.ts";

@@ -8,7 +8,7 @@ import { type TestContext, test } from "node:test";
 import { openStore } from "../../../brick/backup/store/open-store-io.ts";
 import { PinnedAgent } from "../../../brick/backup/store/pinned-agent-io.ts";
 import { S3Client } from "../../../brick/backup/store/s3-client-io.ts";
-import { S3Store } from "../../../brick/backup/store/s3-store-io.ts";
+import { S3Store } from "../../../brick/backup/store/s3-store.ts";
 import { GiB } from "../../../brick/sizes.ts";
 import { freePort } from "../../harness/free-port-io.ts";
 import { handOverAccessToken } from "./server-identity-io.ts";

@@ -1,7 +1,7 @@
 import fs from "node:fs/promises";
 import path from "node:path";
 import { DiskError, type Kv } from "../../../brick/host/host.ts";
-import { toDiskError } from "../../../brick/machine/disk-call-io.ts";
+import { toDiskError } from "../../../brick/machine/disk-call.ts";
 import { openRealKv } from "../../../brick/machine/kv-io.ts";
 import { memoryPartsDefault } from "../../../brick/memory/memory-budget.ts";
 import type { KeyRange } from "../../../brick/rescue/key-range.ts";

@@ -69,7 +69,7 @@ test("an initiator sees the targets that it may use, including the common one", 
   );
 });
 
-test("a target is a view, forbidden or absent", () => {
+test("a target lookup returns its LUNs, 'forbidden' or 'absent'", () => {
   const { authority, common } = setUp(false);
   assert.deepEqual(authority.target(prover, common), {
     name: common,
@@ -82,7 +82,7 @@ test("a target is a view, forbidden or absent", () => {
   assert.equal(authority.target(prover, "iqn.2026-11.example:elsewhere"), "absent");
 });
 
-test("an account has the initiator's secrets in clear, strongest algorithm first", () => {
+test("a CHAP account has the decrypted secrets, and the strongest algorithm first", () => {
   const { authority, common } = setUp(false);
   const account = {
     user: "one",
@@ -102,7 +102,7 @@ test("an unknown initiator is asked to authenticate, whether the target exists o
   }
 });
 
-test("at a loopback portal everyone may use volumes without an access list, and sees which exist", () => {
+test("a loopback portal skips CHAP for volumes without an access list", () => {
   const { authority } = setUp(true);
   assert.deepEqual(authority.proof(stranger, target("other")), { method: "none" });
   assert.deepEqual(authority.proof(stranger, null), { method: "none" });
@@ -110,7 +110,7 @@ test("at a loopback portal everyone may use volumes without an access list, and 
   assert.deepEqual(authority.proof(stranger, target("disk")), { method: "chap", account: null });
 });
 
-test("discovery requires its own credentials if there are any", () => {
+test("discovery requires the discovery credentials once they are set", () => {
   const { cluster, authority } = setUp(true);
   cluster.ok({ type: "setDiscoveryChap", chap: chapOf(null) });
   for (const name of [prover, stranger]) {
@@ -122,7 +122,7 @@ test("discovery requires its own credentials if there are any", () => {
 
 test("a secret that cannot be decrypted denies access and is logged", () => {
   const { cluster, authority, logged } = setUp(false);
-  // This secret was sealed for another initiator.
+  // This secret was encrypted for a different owner.
   cluster.ok({ type: "setInitiator", name: stranger, chap: { ...chapOf(null), weakest: "md5" } });
   cluster.ok({ type: "allowVolume", name: "disk", initiator: stranger, lun: null });
   const proof = authority.proof(stranger, target("disk"));
@@ -130,7 +130,7 @@ test("a secret that cannot be decrypted denies access and is logged", () => {
   assert.ok(logged.length > 0 && logged.every((line) => line.includes(stranger)));
 });
 
-test("listeners hear only of changes that concern them", () => {
+test("listeners are notified only when access rules or the redirect change", () => {
   const { cluster, authority } = setUp(false);
   let heard = 0;
   authority.onState(cluster.state);

@@ -28,11 +28,11 @@ import type { Authority, ChapAccount, Proof, TargetView } from "../../../iscsi/l
 interface AuthorityDeps {
   readonly self: BrickNumber;
   state(): ClusterState;
-  /** Whether `state` has been as new as the leader's since this boot. */
+  /** Whether `state` has caught up with the leader at least once since this boot. */
   isStateKnown(): boolean;
-  /** Resolves to true once `state` has all that was committed before; false after `withinMs`. */
+  /** Resolves to true once `state` has every earlier commit, or to false after `withinMs`. */
   refresh(withinMs: number): Promise<boolean>;
-  /** The cluster's secret, with which CHAP secrets are sealed. */
+  /** The cluster secret, which encrypts the CHAP secrets. */
   readonly secret: Buffer;
   /** Whether this portal listens on a loopback address. */
   readonly loopback: boolean;
@@ -51,12 +51,12 @@ const chapNumbers = {
 const catchUpMsMax = 1000;
 
 const noProof: Proof = { method: "none" };
-/**
- * Unknown initiators are asked for CHAP, too, so that the question does not reveal who is known.
- */
-const vainProof: Proof = { method: "chap", account: null };
+/** A CHAP challenge that always fails, so that a login does not reveal which hosts are known. */
+const failingProof: Proof = { method: "chap", account: null };
 
-/** Decides by the cluster state which initiator may use what at this brick's portal. */
+/**
+ * Access control for this brick's portal: which host may use which volume, by the cluster state.
+ */
 export class ClusterAuthority implements Authority {
   readonly #parts: AuthorityDeps;
   readonly #listeners = new Set<() => void>();
@@ -66,7 +66,7 @@ export class ClusterAuthority implements Authority {
     this.#parts = parts;
   }
 
-  /** Takes a new cluster state, and tells listeners of changes that concern them. */
+  /** Notifies the listeners if the new state may change access rules or the redirect. */
   onState(state: ClusterState): void {
     const seen = this.#seen;
     this.#seen = state;
@@ -97,7 +97,7 @@ export class ClusterAuthority implements Authority {
       .map(volumeView);
     const common = commonView(state, login);
     if (common.luns.size > 0) views.push(common);
-    return views.sort((one, other) => (one.name < other.name ? -1 : 1));
+    return views.sort((a, b) => (a.name < b.name ? -1 : 1));
   }
 
   target(initiatorName: string, targetName: string): TargetView | "absent" | "forbidden" {
@@ -118,11 +118,11 @@ export class ClusterAuthority implements Authority {
     const accessRules = volumes.map((volume) => accessRule(state, volume, login));
     const isUnproven = accessRules.includes("unproven") && !accessRules.includes("proven");
     if (isUnproven) return noProof;
-    // Logins that will be refused must authenticate, too: which targets exist is secret, except at
-    // loopback portals.
+    // Challenge even logins that will be refused, to hide which targets exist. Only loopback
+    // portals reveal that.
     const chap = initiatorOf(state, login)?.chap ?? null;
     if (chap !== null) return this.#account(login.initiator, chap);
-    return volumes.length === 0 && login.loopback ? noProof : vainProof;
+    return volumes.length === 0 && login.loopback ? noProof : failingProof;
   }
 
   isOrphaned(initiatorPort: string, volumeName: string, targetName: string): boolean {
@@ -149,7 +149,7 @@ export class ClusterAuthority implements Authority {
       case "own":
         return this.#account(login.initiator, initiatorOf(state, login)!.chap!);
       case "unknown":
-        return vainProof;
+        return failingProof;
     }
   }
 
@@ -165,7 +165,7 @@ export class ClusterAuthority implements Authority {
       mutual === null
         ? null
         : this.#open({ initiator, prover: "target", user: mutual.user }, mutual.secret);
-    if (own === null || (mutual !== null && back === null)) return vainProof;
+    if (own === null || (mutual !== null && back === null)) return failingProof;
     const account: ChapAccount = {
       user,
       secret: own,
@@ -202,7 +202,7 @@ function volumeOf(state: ClusterState, targetName: string): VolumeRecord | null 
   return name === undefined ? null : (volumeNamed(state, name) ?? null);
 }
 
-/** All volumes of a target; of the common target, those that the initiator may use. */
+/** The volumes of a target. For the common target, only those that the initiator may use. */
 function volumesBehind(
   state: ClusterState,
   login: PortalLogin,

@@ -14,7 +14,7 @@ import { bootstrapDefault } from "../../../control/control.ts";
 import { watchQuorum } from "../../../control/health/quorum.ts";
 import { ExpelledError } from "../../../control/membership/expulsion.ts";
 import { serveActivity } from "../../../control/node/activity.ts";
-import { BrickNode } from "../../../control/node/brick-node.ts";
+import { type BrickNode, openBrickNode } from "../../../control/node/brick-node.ts";
 import { TrafficMeter, tickMs } from "../../../control/node/traffic.ts";
 import { hostsReturnMs } from "../../../control/node/volume-users.ts";
 import { isLoopback } from "../../../control/state/access.ts";
@@ -52,17 +52,20 @@ import { metricsText } from "./metrics/metrics.ts";
 import { searchPeers } from "./peer-search-io.ts";
 import { storeFolderName, withStartSpace } from "./start-space-io.ts";
 
-/** What repositories have already, so that it is not sent again. It can be deleted at any time. */
+/** The folder that caches which blocks each repository holds. It can be deleted at any time. */
 const backupCacheName = "archives";
 
-/** Builds one brick from its real parts. */
+/**
+ * Starts a brick on a real machine: builds the node on the real disk and network, then opens the
+ * iSCSI portal and the admin API, and connects the metrics.
+ */
 export async function startBrick(options: BrickOptions): Promise<RunningBrick> {
   const { log, memoryBytes } = options;
   settleCollector(memoryBytes);
   const parts = memoryParts(memoryBytes);
   const { dataFolder, masterKeyFile } = options;
   const storeFolder = join(dataFolder, storeFolderName);
-  // A wrong file is refused before the brick joins, which would use up its token.
+  // Check the key file before the brick joins, because joining uses up the join token.
   if (masterKeyFile !== null) masterKeyOf(dataFolder, storeFolder, masterKeyFile);
   const establish = () => establishIdentity(options);
   const established = await withStartSpace(dataFolder, log, establish);
@@ -86,7 +89,7 @@ export async function startBrick(options: BrickOptions): Promise<RunningBrick> {
   const latencies = new Map<string, LatencyHistogram>();
   for (const kind of ["read", "write", "unmap", "copy"])
     latencies.set(kind, new LatencyHistogram());
-  const node = await BrickNode.open(host, {
+  const node = await openBrickNode(host, {
     self,
     capacityBytes: identity.capacityBytes,
     memory: {
@@ -114,7 +117,6 @@ export async function startBrick(options: BrickOptions): Promise<RunningBrick> {
         latencies.get(kind)!.observe(elapsedMs);
         meter.answered(kind, elapsedMs, volume, doneBytes);
       },
-      repairNote: () => {},
     },
     onStoreOpen: async (boot) => {
       if (!identity.begun) identity = markBegun(options.dataFolder, identity);
@@ -153,7 +155,7 @@ export async function startBrick(options: BrickOptions): Promise<RunningBrick> {
     isStateKnown: () => node.control.isStateKnown(),
     refresh: (withinMs) => node.control.refresh(withinMs),
     secret,
-    // A portal announced at another address is reached from outside, through a tunnel or a proxy.
+    // A portal that announces another address is reachable from outside, by a tunnel or proxy.
     loopback: [identity.portal, identity.announce].every((address) =>
       isLoopback(parseAddress(address).host),
     ),
@@ -167,7 +169,7 @@ export async function startBrick(options: BrickOptions): Promise<RunningBrick> {
     open: () => openPortal(portalParts),
     opened: (opened) => {
       const { boot } = node.store.superblock;
-      // After a restart, hosts that had a session here are still on their way back.
+      // After a restart, the users of a volume are unknown until hosts have had time to reconnect.
       const knownFromMs = boot === 1 ? 0 : performance.now() + hostsReturnMs;
       node.usersOf = (uuid) => (performance.now() < knownFromMs ? null : opened.usersOf(uuid));
       log(`brick ${self} (boot ${boot}): portal ${opened.address}`);

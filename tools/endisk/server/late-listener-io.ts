@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { failureOf } from "../command-line/failure.ts";
 
-const askEveryMs = 2_000;
+const retryEveryMs = 2_000;
 /** At boot, network addresses and the name server may come up after the brick. */
 const notYetCodes: ReadonlySet<unknown> = new Set(["EADDRNOTAVAIL", "ENOTFOUND", "EAI_AGAIN"]);
 
@@ -13,14 +13,14 @@ interface Closable {
   close(): Promise<void>;
 }
 
-/** A listener that waits until this machine has its address. */
+/** A listener that retries until its address exists on this machine. */
 export class LateListener<T extends Closable> {
   #open: T | null = null;
   #isStopped = false;
 
   /**
-   * Resolves once it listens or waits for its address; rejects on other errors. Calls `opened` when
-   * it listens.
+   * Resolves once the listener is open or has begun to retry; rejects on any other error. Calls
+   * `opened` when the listener is open.
    */
   static async open<T extends Closable>(parts: {
     what: string;
@@ -31,7 +31,7 @@ export class LateListener<T extends Closable> {
     const late = new LateListener<T>();
     const attempt = async () => {
       const listener = await parts.open();
-      // It was stopped while it was opening.
+      // `close` was called while the listener was opening.
       if (late.#isStopped) return listener.close();
       late.#open = listener;
       parts.opened?.(listener);
@@ -41,32 +41,32 @@ export class LateListener<T extends Closable> {
     } catch (error) {
       if (!isNotYetThere(error)) throw error;
       parts.log(`${parts.what}: ${failureOf(error).text}; trying again every 2 s`);
-      void late.#askAgain(parts, attempt);
+      void late.#retry(parts, attempt);
     }
     return late;
   }
 
-  async #askAgain(
+  async #retry(
     { what, log }: { what: string; log: (line: string) => void },
     attempt: () => Promise<void>,
   ): Promise<void> {
-    let said = "";
+    let lastLogged = "";
     while (this.#open === null && !this.#isStopped) {
-      await sleep(askEveryMs, null, { ref: false });
+      await sleep(retryEveryMs, null, { ref: false });
       if (this.#isStopped) return;
       try {
         await attempt();
         log(`${what}: its address is available now`);
       } catch (error) {
         const { text } = failureOf(error);
-        const isNews = !isNotYetThere(error) && text !== said;
+        const isNews = !isNotYetThere(error) && text !== lastLogged;
         if (isNews) log(`${what}: ${text}`);
-        said = text;
+        lastLogged = text;
       }
     }
   }
 
-  /** null while it waits for its address. */
+  /** The listener, or null while its address is not available. */
   get opened(): T | null {
     return this.#open;
   }

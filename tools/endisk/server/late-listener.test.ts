@@ -34,7 +34,7 @@ test("a listener opens once its address appears", async (t) => {
   assert.equal(closed, 1);
 });
 
-test("an address in use is an error", async () => {
+test("a listener fails without a retry if its address is in use", async () => {
   const open = () => Promise.reject(systemError("EADDRINUSE"));
   const opening = LateListener.open({ what: "--portal", open, log: () => {} });
   await assert.rejects(opening, { code: "EADDRINUSE" });

@@ -2,8 +2,8 @@ import type { Inquiries, Message, Network } from "../../../brick/host/host.ts";
 import type { BrickNumber } from "../../../brick/sizes.ts";
 
 /**
- * A network that stays silent until the brick has its boot number: until then nothing is sent or
- * received.
+ * Stands in for the real network, which can be opened only once the brick has its boot number.
+ * Until `attach`, it drops all messages and remembers the handlers.
  */
 export class LateNetwork implements Network, Inquiries {
   #network: (Network & Inquiries) | null = null;

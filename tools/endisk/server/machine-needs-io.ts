@@ -4,7 +4,7 @@ import { dirname, join } from "node:path";
 import { CommandError, exitCode } from "../command-line/exit-codes.ts";
 import { cpuFlagsIn, type Machine, missingOf } from "./machine-needs.ts";
 
-/** Ends the command with a clear message if bricks cannot run on this machine. */
+/** Throws an error for the operator if bricks cannot run on this machine. */
 export function requireMachine(): void {
   const missing = missingOf(thisMachine());
   if (missing !== null) throw new CommandError(exitCode.failed, missing);
@@ -19,7 +19,7 @@ function thisMachine(): Machine {
   return { platform, arch, store, cpuFlags: cpuFlagsIn(firstProcessor()) };
 }
 
-/** The start of /proc/cpuinfo, which repeats itself for every processor. */
+/** Reads the start of /proc/cpuinfo, which describes the first processor. */
 function firstProcessor(): string {
   const bytes = Buffer.alloc(16 * 1024);
   try {

@@ -1,10 +1,10 @@
-/** What a brick needs from its machine, beyond the needs of Node.js. */
+/** Checks that the RocksDB binary can run on this machine. */
 
 export interface Machine {
-  /** As "linux" and "x64". */
+  /** Node.js' names, such as "linux" and "x64". */
   readonly platform: string;
   readonly arch: string;
-  /** Binary of the key-value store; "own" was compiled here by tools/bin/build-store. */
+  /** The origin of the RocksDB binary; "own" means compiled by tools/bin/build-store. */
   readonly store: "own" | "package" | "none";
   /** Flags of the first processor as Linux names them; null if unknown. */
   readonly cpuFlags: ReadonlySet<string> | null;
@@ -14,7 +14,7 @@ export interface Machine {
 const cpuFlagsNeeded = ["abm", "avx2", "bmi1", "bmi2", "f16c", "fma", "movbe"];
 const howToCompile = "compile it here: apt install g++ librocksdb-dev, then tools/bin/build-store";
 
-/** Why no brick can run here and what to do, or null if it can. */
+/** Explains why bricks cannot run on the machine and what to do. Null if they can. */
 export function missingOf({ platform, arch, store, cpuFlags }: Machine): string | null {
   if (store === "none") {
     return `bricks cannot run yet: their key-value store, RocksDB, does not come compiled for ${platform} ${arch}; ${howToCompile}`;

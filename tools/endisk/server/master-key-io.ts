@@ -7,7 +7,7 @@ import { writePrivateFile } from "../../../control/api/api-secret-io.ts";
 import { BrickStartError } from "../command-line/brick-options.ts";
 import { syncFolder } from "../data-folder/sync-folder-io.ts";
 
-/** The brick's master key, which encrypts its volume keys: from a given file, or from its own. */
+/** Loads the master key, which encrypts a brick's volume keys, or creates it at the first start. */
 
 export const masterKeyFileName = "master.key";
 
@@ -16,7 +16,7 @@ export interface MasterKey {
   readonly path: string;
 }
 
-/** `storeFolder`: where the sealed keys lie. Throws BrickStartError. */
+/** `storeFolder` holds the encrypted volume keys. Throws BrickStartError. */
 export function masterKeyOf(
   dataFolder: string,
   storeFolder: string,

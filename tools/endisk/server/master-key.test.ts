@@ -30,7 +30,7 @@ function refusal(act: () => unknown): string {
   return assert.fail("it was taken");
 }
 
-test("a brick makes its own master key once, readable only by its owner", (context) => {
+test("a brick creates its master key once, readable only by its owner", (context) => {
   const data = folder(context);
   const made = masterKeyOf(data, join(data, "store"), null);
   assert.equal(statSync(made.path).mode & 0o777, 0o600);
@@ -73,7 +73,7 @@ test("a given key file needs 32 bytes or 64 hex digits and mode 0600", (context)
   }
 });
 
-test("no new master key is made when sealed keys exist", (context) => {
+test("a missing master key is not replaced while encrypted volume keys exist", (context) => {
   const data = folder(context);
   const store = join(data, "store");
   mkdirSync(join(store, "keys"), { recursive: true });

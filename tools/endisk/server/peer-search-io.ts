@@ -3,14 +3,11 @@ import type { HandshakeIdentity } from "../../../brick/rpc/handshake.ts";
 import { identifyBrick } from "../../../brick/rpc/identify-brick-io.ts";
 import type { BrickNumber } from "../../../brick/sizes.ts";
 
-const askEveryMs = 1000;
-/** Bricks that start together need a moment, so the first failures are not logged. */
-const patientAsks = 5;
+const retryEveryMs = 1000;
+/** Bricks that start together come up at different times, so the first failures are not logged. */
+const attemptsBeforeLog = 5;
 
-/**
- * Finds out which brick listens at each `--peer` address. Keeps asking, because a brick may start
- * later.
- */
+/** Finds out which brick listens at each `--peer` address. Retries, as a brick may start later. */
 export function searchPeers(parts: {
   addresses: readonly string[];
   identity: HandshakeIdentity;
@@ -20,16 +17,16 @@ export function searchPeers(parts: {
   const { addresses, identity, log, found } = parts;
   let isStopped = false;
   const search = async (address: string) => {
-    let said = "";
-    for (let asks = 1; !isStopped; asks += 1) {
+    let lastLogged = "";
+    for (let attempt = 1; !isStopped; attempt += 1) {
       const listener = await identifyBrick(identity, address);
       if (isStopped || listener.type === "self") return;
       if (listener.type === "brick") return found(listener.number, address);
-      if (asks >= patientAsks && listener.why !== said) {
+      if (attempt >= attemptsBeforeLog && listener.why !== lastLogged) {
         log(`--peer ${address}: ${listener.why}; asking again every second`);
-        said = listener.why;
+        lastLogged = listener.why;
       }
-      await sleep(askEveryMs, null, { ref: false });
+      await sleep(retryEveryMs, null, { ref: false });
     }
   };
   for (const address of addresses) void search(address);

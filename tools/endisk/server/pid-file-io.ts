@@ -5,11 +5,9 @@ import { DiskError } from "../../../brick/host/host.ts";
 import { lockFile } from "../../../brick/machine/c-library-io.ts";
 import { BrickStartError } from "../command-line/brick-options.ts";
 
-/**
- * A killed process may take a moment to end, and `pidFileHolder` holds the lock for microseconds.
- */
+/** Wait for the lock: a killed process takes time to exit, and `pidFileHolder` locks briefly. */
 const lockWaitMsMax = 500;
-const lockLookEveryMs = 20;
+const lockRetryMs = 20;
 
 export function pidFileIn(folder: string): string {
   return join(folder, "brick.pid");
@@ -17,7 +15,7 @@ export function pidFileIn(folder: string): string {
 
 export interface PidFile {
   release(): void;
-  /** Says that the folder is free; the lock itself ends with the process. */
+  /** Clears the process id, but keeps the lock until the process exits. */
   endWithProcess(): void;
 }
 
@@ -38,7 +36,7 @@ export async function takePidFile(path: string): Promise<PidFile> {
         const where = resolve(dirname(path));
         throw new BrickStartError("in_use", `${where} is in use by ${holderName(path)}`);
       }
-      await sleep(lockLookEveryMs);
+      await sleep(lockRetryMs);
     }
     ftruncateSync(file, 0);
     writeSync(file, `${process.pid}\n`);
@@ -94,22 +92,22 @@ export function pidFileHolder(path: string): string | null {
 }
 
 /**
- * Keeps every brick out of the folder of a stopped one until this process ends. It writes nothing,
- * and so works on read-only file systems.
+ * Keeps bricks from starting in a stopped brick's folder until this process exits. It writes
+ * nothing, so it works on read-only file systems.
  */
 export function keepStopped(path: string): void {
   let file: number;
   try {
     file = openSync(path, "r");
   } catch (error) {
-    // A brick that never ran has no such file, and neither may a copy of its folder.
+    // The file is missing if the brick never ran, and may be missing in a copy of its folder.
     if ((error as NodeJS.ErrnoException).code === "ENOENT") return;
     throw error;
   }
   try {
     if (lockFile(file, "shared")) return;
   } catch (error) {
-    // Some file systems have no locks. No brick runs there either.
+    // The file system does not support locks, so no brick can run there either.
     if (error instanceof DiskError) return;
     throw error;
   }
@@ -117,7 +115,7 @@ export function keepStopped(path: string): void {
   throw new BrickStartError("in_use", `${where} is in use by ${holderName(path)}: stop it first`);
 }
 
-/** An id without a process here belongs to another container or machine. */
+/** Describes the lock's holder. An unknown pid belongs to another container or machine. */
 function holderName(path: string): string {
   const pid = readPid(path);
   if (pid === null) return "another process";

@@ -17,7 +17,7 @@ function pidFileOf(t: TestContext): string {
 
 const isInUse = (error: unknown) => error instanceof BrickStartError && error.code === "in_use";
 
-/** A process that takes the file and keeps it. */
+/** Starts a process that locks the pid file and holds it. */
 async function startHolder(t: TestContext, path: string) {
   const module = fileURLToPath(new URL("pid-file-io.ts", import.meta.url));
   const code = `import { takePidFile } from ${JSON.stringify(module)};
@@ -44,7 +44,7 @@ test("a folder belongs to one process until it is released", async (t) => {
   (await takePidFile(path)).release();
 });
 
-test("a folder that a process leaves as it ends is locked until then", async (t) => {
+test("endWithProcess clears the pid but keeps the folder locked", async (t) => {
   const path = pidFileOf(t);
   const file = await takePidFile(path);
   file.endWithProcess();
@@ -53,9 +53,9 @@ test("a folder that a process leaves as it ends is locked until then", async (t)
   file.release();
 });
 
-test("a stale process id that belongs to another process now does not lock the folder", async (t) => {
+test("a stale pid that another process has reused does not lock the folder", async (t) => {
   const path = pidFileOf(t);
-  // As after a power cut of a container, whose new processes have the numbers of the old ones.
+  // After a power loss, a container's new processes reuse the old pids.
   const reader = spawn("sleep", ["1000", "endisk.log"], { argv0: "tail -f endisk.log" });
   t.after(() => reader.kill("SIGKILL"));
   await once(reader, "spawn");
@@ -79,9 +79,9 @@ test("a killed process releases the folder", async (t) => {
 test("only one of many simultaneous processes gets the folder", async (t) => {
   const path = pidFileOf(t);
   const tries = await Promise.allSettled(Array.from({ length: 8 }, () => takePidFile(path)));
-  const taken = tries.filter((one) => one.status === "fulfilled");
+  const taken = tries.filter((result) => result.status === "fulfilled");
   assert.equal(taken.length, 1);
-  for (const one of tries) if (one.status === "rejected") assert.ok(isInUse(one.reason));
+  for (const result of tries) if (result.status === "rejected") assert.ok(isInUse(result.reason));
   taken[0]!.value.release();
 });
 

@@ -55,14 +55,14 @@ function freeBytesOf(folder: string): number {
 /**
  * Runs `action`, which writes a small file before the store is open. If the disk is full, releases
  * part of the startup reserve; when that is used up, retries until there is space. A new brick has
- * no reserve and no data to protect, so it fails with what it needs.
+ * no reserve and no data to protect, so it fails and reports how much space it needs.
  */
 export async function withStartSpace<T>(
   dataFolder: string,
   log: (line: string) => void,
   action: () => T | Promise<T>,
 ): Promise<T> {
-  for (let isSaid = false; ; ) {
+  for (let isLogged = false; ; ) {
     try {
       return await action();
     } catch (error) {
@@ -71,17 +71,17 @@ export async function withStartSpace<T>(
     }
     const freeBytes = freeBytesOf(dataFolder);
     if (readIdentity(dataFolder) === null) throw noSpace(dataFolder, 1, freeBytes);
-    if (giveUpSome(join(dataFolder, storeFolderName, startupReservePath))) continue;
+    if (shrinkReserve(join(dataFolder, storeFolderName, startupReservePath))) continue;
     const facts = `${sizeText(freeBytes)} free, ${sizeText(smallFileBytes)} needed`;
     const again = `trying again every ${startRetryMs / 1000} s`;
-    if (!isSaid) log(`cannot start, the file system of ${dataFolder} is full: ${facts}; ${again}`);
-    isSaid = true;
+    if (!isLogged) log(`cannot start, the file system of ${dataFolder} is full: ${facts}; ${again}`);
+    isLogged = true;
     await sleep(startRetryMs);
   }
 }
 
-/** Returns false if there is no reserve left. */
-function giveUpSome(path: string): boolean {
+/** Shrinks the reserve file to make space for one small file. False if no reserve is left. */
+function shrinkReserve(path: string): boolean {
   const sizeBytes = statSync(path, { throwIfNoEntry: false })?.size ?? 0;
   if (sizeBytes === 0) return false;
   const file = openSync(path, "r+");

@@ -9,7 +9,7 @@ import { BrickStartError } from "../command-line/brick-options.ts";
 import { type BrickIdentity, writeIdentity } from "../data-folder/brick-identity-io.ts";
 import { requireSpace, withStartSpace } from "./start-space-io.ts";
 
-/** A new brick on a full file system says so, ends, and leaves nothing behind. */
+/** On a full file system, a new brick reports the problem, exits, and leaves no files behind. */
 
 const identity: BrickIdentity = {
   version: 1,
@@ -36,7 +36,7 @@ async function inFolder(action: (folder: string) => void | Promise<void>): Promi
   }
 }
 
-function isSaid(what: RegExp): (error: unknown) => boolean {
+function isNoSpace(what: RegExp): (error: unknown) => boolean {
   return (error) =>
     error instanceof BrickStartError && error.code === "no_space" && what.test(error.message);
 }
@@ -48,11 +48,11 @@ function noSpace(): never {
 test("new bricks without enough space are refused before anything is created", async () => {
   await inFolder((folder) => {
     const data = join(folder, "cluster", "data");
-    const one = isSaid(
+    const single = isNoSpace(
       /cannot make a new brick in .*data: .* space for 12MiB, a new brick needs 104MiB/,
     );
-    assert.throws(() => requireSpace(data, 1, 12 * MiB), one);
-    const three = isSaid(/cannot make 3 new bricks in .* 151MiB, 3 new bricks need 152MiB/);
+    assert.throws(() => requireSpace(data, 1, 12 * MiB), single);
+    const three = isNoSpace(/cannot make 3 new bricks in .* 151MiB, 3 new bricks need 152MiB/);
     assert.throws(() => requireSpace(data, 3, 152 * MiB - 1), three);
     requireSpace(data, 3, 152 * MiB);
     // A missing folder counts as part of the file system that it will be in.
@@ -61,10 +61,10 @@ test("new bricks without enough space are refused before anything is created", a
   });
 });
 
-test("a new brick that cannot write its files ends, even if space seems free", async () => {
+test("a new brick fails on ENOSPC, even if the file system reports free space", async () => {
   await inFolder(async (folder) => {
     const data = join(folder, "brick-1");
-    const said = isSaid(/cannot make a new brick in .*brick-1: .* takes no more files or bytes/);
+    const said = isNoSpace(/cannot make a new brick in .*brick-1: .* takes no more files or bytes/);
     await assert.rejects(
       withStartSpace(data, () => {}, noSpace),
       said,
@@ -72,7 +72,7 @@ test("a new brick that cannot write its files ends, even if space seems free", a
   });
 });
 
-test("an existing brick waits for space", async () => {
+test("an existing brick on a full file system retries until there is space", async () => {
   await inFolder(async (folder) => {
     writeIdentity(folder, identity);
     const said: string[] = [];

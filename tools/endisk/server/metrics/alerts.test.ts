@@ -43,7 +43,7 @@ function readRules(yaml: string): Rule[] {
   return rules;
 }
 
-/** A plain scalar of YAML must not contain ": " or " #"; text is always quoted. */
+/** A plain YAML scalar must not contain ": " or " #". Summaries and actions must be quoted. */
 function isPlain(key: string, value: string): boolean {
   if (key === "summary" || key === "action") return /^"[^"\\]*"$/.test(value);
   return !/: | #|^["'&*!|%@`]/.test(value);
@@ -51,7 +51,7 @@ function isPlain(key: string, value: string): boolean {
 
 const rules = readRules(text);
 
-test("every rule has what Prometheus and an operator need", () => {
+test("every alert has an expression, a severity, a summary and an action", () => {
   assert.ok(rules.length >= 10);
   assert.equal(new Set(rules.map(({ alert }) => alert)).size, rules.length);
   for (const { alert, fields } of rules) {
@@ -69,7 +69,7 @@ test("every rule has what Prometheus and an operator need", () => {
   }
 });
 
-test("an alert about a problem of `endisk status` is at least as severe as that", () => {
+test("an alert is at least as severe as its problem in `endisk status`", () => {
   const about = rules.filter(({ fields }) => fields.has("problem"));
   assert.ok(about.length >= 10);
   for (const { alert, fields } of about) {
@@ -80,7 +80,7 @@ test("an alert about a problem of `endisk status` is at least as severe as that"
   }
 });
 
-test("every metric that an alert names is one that a brick exports", async () => {
+test("alerts use only metrics that a brick exports", async () => {
   const latencies = new Map([["flush", new LatencyHistogram()]]);
   const commands = () => [{ opcode: "READ(10)", status: "GOOD", count: 1 }];
   const stages = new StageTimes({ nowMs: () => 0 });

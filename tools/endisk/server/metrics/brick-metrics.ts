@@ -28,7 +28,7 @@ export function clusterGauges(state: ClusterState) {
     endisk_shards_unavailable: unavailable,
     endisk_shards_unled: unled,
     endisk_shards_short: short,
-    endisk_replicas_damaged: state.shards.reduce((n, one) => n + one.damaged.length, 0),
+    endisk_replicas_damaged: state.shards.reduce((sum, { damaged }) => sum + damaged.length, 0),
   };
 }
 
@@ -51,7 +51,7 @@ export function brickMetrics(parts: {
   const { node, wire, commands, latencies } = parts;
   const { store, map, volumes, repair, heal, control, gc, defrag, splitter } = node;
   return {
-    // The type asks for every metric of the table.
+    // This return type makes the compiler reject a missing metric.
     values: (): Record<MetricName, number> => {
       const space = store.space();
       const { stats } = volumes;
@@ -69,6 +69,8 @@ export function brickMetrics(parts: {
         endisk_map_transfer_bytes_total: counters.transferBytes,
         endisk_chunk_written_bytes_total: store.counters.chunkBytesWritten,
         endisk_chunk_corrupt_total: store.counters.corruptChunks,
+        endisk_read_missing_copies_total: stats.missingNotes,
+        endisk_read_damaged_copies_total: stats.damagedNotes,
         endisk_dedup_hits_total: store.counters.dedupHits + counters.inlineDedupHits,
         endisk_dedup_bytes_total: store.counters.dedupBytes + counters.inlineDedupBytes,
         endisk_log_written_bytes_total: store.counters.logBytesWritten,

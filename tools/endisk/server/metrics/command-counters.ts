@@ -14,7 +14,7 @@ const statusNames: Readonly<Record<number, string>> = {
   64: "TASK ABORTED",
 };
 
-/** Counts the target's answers by opcode and status. */
+/** Counts completed SCSI commands by opcode and status. */
 export class CommandCounters implements TargetMetrics {
   readonly stages: StageTimes;
   sessionCount = 0;

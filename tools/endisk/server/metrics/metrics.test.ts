@@ -46,7 +46,7 @@ test("values are read at each scrape", async () => {
   );
 });
 
-test("each volume has the age of its last good backup in each repository", async () => {
+test("the time of the last good backup is exported per volume and repository", async () => {
   const backup = { repository: "offsite", sentBytes: 5 };
   const text = await metricsText(1, {
     values: () => ({}),
@@ -66,7 +66,7 @@ test("each volume has the age of its last good backup in each repository", async
   ]);
 });
 
-test("a histogram's buckets are cumulative and end in the count", async () => {
+test("a histogram's buckets are cumulative, and the last one equals the count", async () => {
   const write = new LatencyHistogram();
   for (const elapsedMs of [0, 0.05, 0.3, 7, 1e6]) write.observe(elapsedMs);
   const text = await metricsText(1, {
@@ -86,7 +86,7 @@ test("a histogram's buckets are cumulative and end in the count", async () => {
   assert.match(text, /^endisk_latency_seconds_count\{kind="write",brick="1"\} 5$/m);
 });
 
-test("the steps of commands are exported from the first scrape, in seconds", async () => {
+test("stage latencies are exported from the first scrape, in seconds", async () => {
   let nowMs = 5;
   const stages = new StageTimes({ nowMs: () => nowMs });
   const sources = { values: () => ({}), commands: () => [], latencies: new Map(), stages };

@@ -3,46 +3,36 @@ import type { LatencyHistogram } from "../../../../brick/metrics/latency-histogr
 import { type StageTimes, stageTable } from "../../../../brick/metrics/stage-times.ts";
 
 /**
- * A brick's metrics. Its parts keep plain numbers that are read at each scrape, so the hot path
- * pays only for an addition.
+ * Exports a brick's metrics to Prometheus. The brick's parts keep plain numbers that are read at
+ * each scrape, so the hot path pays only for an addition.
  */
 
 /** Every counter and gauge, by name; docs/operations.md explains the important ones. */
 export const metricTable = {
-  endisk_repair_bytes_total: [
-    "counter",
-    "Chunk bytes copied to make copies that were lost or never made",
-  ],
-  endisk_rebalance_bytes_total: ["counter", "Chunk bytes moved to empty or fill bricks"],
-  endisk_pin_bytes_total: ["counter", "Chunk bytes copied to the pinned bricks of volumes"],
-  endisk_settle_bytes_total: [
-    "counter",
-    "Chunk bytes copied for writes in flight when a brick died",
-  ],
-  endisk_heal_bytes_total: ["counter", "Chunk bytes fetched to replace damaged ones on this brick"],
+  endisk_repair_bytes_total: ["counter", "Chunk bytes copied to restore redundancy"],
+  endisk_rebalance_bytes_total: ["counter", "Chunk bytes moved by draining and rebalancing"],
+  endisk_pin_bytes_total: ["counter", "Chunk bytes copied to keep pinned copies complete"],
+  endisk_settle_bytes_total: ["counter", "Chunk bytes copied for writes in flight at failover"],
+  endisk_heal_bytes_total: ["counter", "Chunk bytes fetched to replace damaged local chunks"],
   endisk_healed_chunks_total: ["counter", "Damaged chunks restored from another brick"],
-  endisk_lost_chunks: ["gauge", "Chunks that a volume or snapshot needs, and that no brick has"],
+  endisk_lost_chunks: ["gauge", "Chunks that volumes or snapshots need but no brick has"],
   endisk_map_transfer_bytes_total: ["counter", "Map bytes sent to replicas that are catching up"],
   endisk_chunk_written_bytes_total: ["counter", "Chunk bytes written to the log"],
   endisk_chunk_corrupt_total: ["counter", "Chunks whose content does not match their key"],
+  endisk_read_missing_copies_total: ["counter", "Chunk reads for which a holder lacked its copy"],
+  endisk_read_damaged_copies_total: ["counter", "Chunk reads that found a damaged copy"],
   endisk_dedup_hits_total: ["counter", "Chunks not written because they were already stored"],
-  endisk_dedup_bytes_total: ["counter", "Bytes of those chunks"],
+  endisk_dedup_bytes_total: ["counter", "Bytes not written because they were already stored"],
   endisk_log_written_bytes_total: ["counter", "All bytes written to the log"],
   endisk_flushes_total: ["counter", "Flushes of the log"],
   endisk_checkpoints_total: ["counter", "Checkpoints of the index"],
-  endisk_read_bytes_total: ["counter", "Bytes read by initiators of the volumes attached here"],
-  endisk_written_bytes_total: [
-    "counter",
-    "Bytes written by initiators of the volumes attached here",
-  ],
-  endisk_unmapped_bytes_total: [
-    "counter",
-    "Bytes unmapped by initiators of the volumes attached here",
-  ],
-  endisk_volume_faults_total: ["counter", "Volume operations that ended with a fault"],
-  endisk_degraded_writes_total: ["counter", "Writes acknowledged with fewer copies than wanted"],
+  endisk_read_bytes_total: ["counter", "Bytes that hosts read from volumes attached here"],
+  endisk_written_bytes_total: ["counter", "Bytes that hosts wrote to volumes attached here"],
+  endisk_unmapped_bytes_total: ["counter", "Bytes that hosts unmapped in volumes attached here"],
+  endisk_volume_faults_total: ["counter", "Volume operations that failed"],
+  endisk_degraded_writes_total: ["counter", "Writes acknowledged with too few copies"],
   endisk_forwarded_total: ["counter", "Operations forwarded to another brick's gateway"],
-  endisk_map_lookups_total: ["counter", "Look-ups in the address map"],
+  endisk_map_lookups_total: ["counter", "Lookups in the address map"],
   endisk_read_ahead_bytes_total: ["counter", "Chunk bytes read ahead"],
   endisk_read_ahead_used_bytes_total: ["counter", "Bytes read ahead and then used"],
   endisk_read_ahead_dropped_bytes_total: ["counter", "Bytes read ahead and never used"],
@@ -51,99 +41,75 @@ export const metricTable = {
   endisk_received_bytes_total: ["counter", "Bytes received from other bricks"],
   endisk_brick_connections: ["gauge", "Connections with other bricks"],
   endisk_brick_connections_encrypted: ["gauge", "Encrypted connections with other bricks"],
-  endisk_links_broken: ["gauge", "Bricks that are up, but that this one does not reach directly"],
-  endisk_relayed_messages_total: ["counter", "Messages passed on between two other bricks"],
-  endisk_starved: ["gauge", "1 while this brick gets too little processor time"],
-  endisk_timer_delay_seconds_total: ["counter", "How late a timer of 0.5 s has fired, in all"],
+  endisk_links_broken: ["gauge", "Running bricks that this brick cannot reach directly"],
+  endisk_relayed_messages_total: ["counter", "Messages relayed between two other bricks"],
+  endisk_starved: ["gauge", "1 while this brick gets too little CPU time"],
+  endisk_timer_delay_seconds_total: ["counter", "Total delay of a timer that fires every 0.5 s"],
   endisk_capacity_bytes: ["gauge", "Space offered to the cluster"],
-  endisk_used_bytes: ["gauge", "Space taken of it by data that can be read"],
+  endisk_used_bytes: ["gauge", "Space used by live data"],
   endisk_chunks: ["gauge", "Chunks stored"],
-  endisk_chunk_bytes: ["gauge", "Bytes of those chunks"],
-  endisk_free_bytes: ["gauge", "Space left for new data"],
-  endisk_reclaimable_bytes: ["gauge", "Garbage in the log, which makes way for new data"],
-  endisk_hidden_bytes: ["gauge", "The part of that in chunks that are partly overwritten"],
-  endisk_throttle_wait_seconds_total: ["counter", "Time that hosts' chunks waited for space"],
+  endisk_chunk_bytes: ["gauge", "Bytes of the chunks stored"],
+  endisk_free_bytes: ["gauge", "Free space for new data"],
+  endisk_reclaimable_bytes: ["gauge", "Garbage in the log that can be reclaimed"],
+  endisk_hidden_bytes: ["gauge", "Reclaimable bytes in partly overwritten chunks"],
+  endisk_throttle_wait_seconds_total: ["counter", "Time that writes waited for free space"],
   endisk_gc_epoch: ["gauge", "Current epoch of garbage collection"],
   endisk_gc_swept_epoch: ["gauge", "Last epoch of garbage collection that this brick has swept"],
   endisk_gc_marks_total: ["counter", "Chunk keys marked only at the bricks that the map names"],
-  endisk_gc_broadcasts_total: [
-    "counter",
-    "Chunk keys marked at every brick, because the map names none",
-  ],
-  endisk_gc_corrections_total: [
-    "counter",
-    "Map records updated with the bricks that hold their chunks",
-  ],
+  endisk_gc_broadcasts_total: ["counter", "Chunk keys without known holders, marked everywhere"],
+  endisk_gc_corrections_total: ["counter", "Map records whose chunk holders were corrected"],
   endisk_defrag_grains_total: ["counter", "Fragmented grains that were rewritten as one chunk"],
   endisk_defrag_bytes_total: ["counter", "Bytes of chunks written by defragmentation"],
-  endisk_defrag_refused_total: [
-    "counter",
-    "Grains not defragmented because they changed meanwhile",
-  ],
+  endisk_defrag_refused_total: ["counter", "Defragmentations dropped because the grain changed"],
   endisk_defrag_failed_total: ["counter", "Grains not defragmented because a read or write failed"],
   endisk_split_grains_total: ["counter", "Grains whose chunks were split to free hidden bytes"],
   endisk_split_bytes_total: ["counter", "Bytes of chunks written by splits"],
-  endisk_split_failed_total: ["counter", "Splits that were given up, to be tried again later"],
-  endisk_gc_trims_total: ["counter", "Map records that named more bricks than copies are wanted"],
-  endisk_gc_dropped_runs_total: ["counter", "Runs of grains of deleted volumes dropped"],
-  endisk_gc_dropped_records_total: ["counter", "Map records of deleted snapshots dropped"],
-  endisk_gc_swept_chunks_total: ["counter", "Unreferenced chunks dropped"],
-  endisk_gc_swept_bytes_total: ["counter", "Bytes of those chunks"],
-  endisk_gc_cleaner_copied_bytes_total: [
-    "counter",
-    "Chunk bytes copied out of segments to free them",
-  ],
-  endisk_gc_recycled_segments_total: ["counter", "Segments given back"],
-  endisk_gc_stamp_memory_bytes: ["gauge", "Memory used by the stamps of chunks"],
-  endisk_repair_pending_shards: [
-    "gauge",
-    "Shards led here that may lack copies from lost or drained bricks",
-  ],
-  endisk_repair_left_bytes: ["gauge", "Bytes still to be copied that repair has found"],
-  endisk_repair_short_extents: [
-    "gauge",
-    "Extents short of copies in the shards led here, found by the last repair",
-  ],
-  endisk_log_damaged_ranges: ["gauge", "Damaged places found in the log at the start"],
+  endisk_split_failed_total: ["counter", "Splits that were abandoned and will be retried"],
+  endisk_gc_trims_total: ["counter", "Map records trimmed because they named surplus copies"],
+  endisk_gc_dropped_runs_total: ["counter", "Grain ranges of deleted volumes that were dropped"],
+  endisk_gc_dropped_records_total: ["counter", "Map records of deleted snapshots that were dropped"],
+  endisk_gc_swept_chunks_total: ["counter", "Unreferenced chunks that were swept"],
+  endisk_gc_swept_bytes_total: ["counter", "Bytes of unreferenced chunks that were swept"],
+  endisk_gc_cleaner_copied_bytes_total: ["counter", "Chunk bytes copied to free log segments"],
+  endisk_gc_recycled_segments_total: ["counter", "Log segments freed for reuse"],
+  endisk_gc_stamp_memory_bytes: ["gauge", "Memory used by the epoch stamps of chunks"],
+  endisk_repair_pending_shards: ["gauge", "Shards led here that may have under-replicated data"],
+  endisk_repair_left_bytes: ["gauge", "Bytes that repair has found and not yet copied"],
+  endisk_repair_short_extents: ["gauge", "Under-replicated extents found by the last repair here"],
+  endisk_log_damaged_ranges: ["gauge", "Damaged ranges found in the log at startup"],
   endisk_keys_lacking: ["gauge", "Encrypted volumes whose keys are missing on this brick"],
-  endisk_full: ["gauge", "1 when this brick is full and takes no new data"],
+  endisk_full: ["gauge", "1 while this brick is full and refuses new data"],
   endisk_lease_valid: ["gauge", "1 while this brick has a lease and may serve"],
   endisk_bricks_down: ["gauge", "Bricks of the cluster that are down"],
-  endisk_bricks_failed: ["gauge", "Bricks that count as lost but are not removed"],
-  endisk_shards_unavailable: [
-    "gauge",
-    "Map shards of the cluster without a running complete replica",
-  ],
+  endisk_bricks_failed: ["gauge", "Bricks that are considered lost but not yet removed"],
+  endisk_shards_unavailable: ["gauge", "Map shards with no complete replica running"],
   endisk_shards_unled: ["gauge", "Map shards of the cluster without a primary"],
-  endisk_shards_short: ["gauge", "Map shards served by fewer complete replicas than wanted"],
+  endisk_shards_short: ["gauge", "Map shards that are under-replicated"],
   endisk_replicas_damaged: ["gauge", "Damaged replicas of map shards"],
-  endisk_backups_old: [
-    "gauge",
-    "Scheduled volumes whose last good backup is older than twice the time between two",
-  ],
+  endisk_backups_old: ["gauge", "Scheduled backups with no success for two intervals"],
   endisk_sessions: ["gauge", "iSCSI sessions"],
   endisk_shards_led: ["gauge", "Map shards led by this brick"],
-  endisk_raft_leader: ["gauge", "1 when this brick leads the control plane"],
+  endisk_raft_leader: ["gauge", "1 while this brick leads the control plane"],
   endisk_boot: ["gauge", "Boot number of the store"],
 } as const satisfies Record<string, readonly ["counter" | "gauge", string]>;
 
 export type MetricName = keyof typeof metricTable;
 
 export interface CommandCount {
-  /** The command's name, as "READ(10)". */
+  /** The command's name, such as "READ(10)". */
   opcode: string;
-  /** The SCSI status, as "GOOD". */
+  /** The SCSI status, such as "GOOD". */
   status: string;
   count: number;
 }
 
-/** How a volume is backed up to a repository. */
+/** The backup statistics of one volume in one repository. */
 export interface BackupFigures {
   volume: string;
   repository: string;
-  /** When the newest snapshot that was backed up as a whole was taken; 0: there is none. */
+  /** When the snapshot of the last complete backup was taken, or 0 if there is none. */
   lastGoodMs: number;
-  /** Bytes that this brick has sent for it. */
+  /** Backup bytes that this brick has sent for the volume. */
   sentBytes: number;
 }
 
@@ -152,10 +118,10 @@ export interface MetricSources {
   /** Counters and gauges; missing ones are 0. */
   values(): Partial<Record<MetricName, number>>;
   commands(): Iterable<CommandCount>;
-  /** By kind, as "read", "write", "unmap", "flush". */
+  /** Latencies by kind of operation, such as "read", "write", "unmap" and "flush". */
   latencies: ReadonlyMap<string, LatencyHistogram>;
   stages: StageTimes;
-  /** Absent: there are none. */
+  /** If omitted, no backup metrics are exported. */
   backupStatuses?(): BackupFigures[];
 }
 
@@ -188,7 +154,7 @@ export function metricsText(brick: number, sources: MetricSources): () => Promis
       { labels: {}, value: values[name as MetricName] ?? 0 },
     ]);
   }
-  register(registry, "endisk_commands_total", "counter", "SCSI commands answered", () =>
+  register(registry, "endisk_commands_total", "counter", "SCSI commands completed", () =>
     [...sources.commands()].map(({ opcode, status, count }) => ({
       labels: { opcode, status },
       value: count,
@@ -196,13 +162,13 @@ export function metricsText(brick: number, sources: MetricSources): () => Promis
   );
   registerBackups(registry, () => sources.backupStatuses?.() ?? []);
   const latencyName = "endisk_latency_seconds";
-  register(registry, latencyName, "histogram", "Time until the answer, by kind", () =>
+  register(registry, latencyName, "histogram", "Latency of operations, by kind", () =>
     [...sources.latencies].flatMap(([kind, histogram]) =>
       histogramSamples(latencyName, { kind }, histogram),
     ),
   );
   const stageName = "endisk_stage_seconds";
-  register(registry, stageName, "histogram", "Time of each step of reads and writes", () =>
+  register(registry, stageName, "histogram", "Latency of each stage of reads and writes", () =>
     stageTable.flatMap(([op, stage], row) =>
       histogramSamples(stageName, { op, stage }, sources.stages.histograms[row]!),
     ),

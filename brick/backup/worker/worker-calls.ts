@@ -1,0 +1,69 @@
+import { type BirpcReturn, createBirpc } from "birpc";
+import { StoreError, type StoreFault } from "../store/backup-store.ts";
+import type { RepositoryAccess } from "../store/repository-access.ts";
+import type {
+  BackupReport,
+  BackupRun,
+  BackupRunDone,
+  BackupWorker,
+  VolumeToBackUp,
+} from "./backup-worker.ts";
+
+/**
+ * The calls between a brick and its backup worker process. Node's "advanced" serialization carries
+ * Buffers but no functions, so the brick keeps a run's callbacks and snapshots under a run number.
+ */
+
+/** The methods of `BackupWorker` whose arguments and results are plain data. */
+export type PlainMethod = Exclude<keyof BackupWorker, "run" | "digest" | "open" | "close">;
+
+/** The serializable part of a `BackupRun`. */
+export interface RunOrder extends Omit<BackupRun, "volumes" | "report" | "confirm" | "signal"> {
+  readonly volumes: readonly (Omit<VolumeToBackUp, "source"> & { readonly sizeBytes: number })[];
+}
+
+/** What the brick calls in the worker process. */
+export interface WorkerCalls {
+  invoke(method: PlainMethod, args: unknown[]): Promise<unknown>;
+  run(access: RepositoryAccess, run: number, order: RunOrder): Promise<BackupRunDone>;
+  abort(run: number): void;
+  digest(run: number, sizeBytes: number): Promise<string>;
+  sizeOf(access: RepositoryAccess, backup: string): Promise<number>;
+  read(access: RepositoryAccess, backup: string, first: number, count: number): Promise<Grains>;
+}
+type Grains = (Buffer | null)[];
+
+/** What the worker process calls in the brick. */
+export interface BrickCalls {
+  look(run: number, uuid: string, first: number, count: number): Promise<Uint8Array>;
+  read(run: number, uuid: string, grains: readonly number[]): Promise<Buffer[]>;
+  confirm(run: number): Promise<boolean>;
+  report(run: number, report: BackupReport): void;
+}
+
+/** Serves `functions` over a process's IPC channel, and returns the other side's functions. */
+export function connect<Remote extends object, Local extends object>(
+  channel: NodeJS.EventEmitter & { send?(message: object): unknown },
+  functions: Local,
+): BirpcReturn<Remote, Local> {
+  return createBirpc<Remote, Local>(functions, {
+    post: (message) => channel.send!(message),
+    on: (receive) => void channel.on("message", receive),
+    // A backup may take hours.
+    timeout: -1,
+    // birpc sends an error in the field `e`. Serialization would drop a StoreError's fault.
+    serialize: (message) => (message.e ? { ...message, e: encodeError(message.e) } : message),
+    deserialize: (message) => (message.e ? { ...message, e: decodeError(message.e) } : message),
+    // A result that cannot be serialized fails its call, and must not crash this process.
+    onGeneralError: (_error, servedFunction) => servedFunction !== undefined,
+  });
+}
+
+function encodeError(error: unknown): { fault: StoreFault | null; message: string } {
+  const fault = error instanceof StoreError ? error.fault : null;
+  return { fault, message: error instanceof Error ? error.message : String(error) };
+}
+
+function decodeError({ fault, message }: ReturnType<typeof encodeError>): Error {
+  return fault === null ? new Error(message) : new StoreError(fault, message);
+}

@@ -1,0 +1,77 @@
+import assert from "node:assert/strict";
+import type { ChildProcess } from "node:child_process";
+import { subscribe } from "node:diagnostics_channel";
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { type TestContext, test } from "node:test";
+import { grainBytes } from "../../sizes.ts";
+import { grainState, type SnapshotSource } from "../backup-data.ts";
+import { StoreError } from "../store/backup-store.ts";
+import type { RepositoryAccess } from "../store/repository-access.ts";
+import { WorkerProcess } from "./worker-process-io.ts";
+
+const children: ChildProcess[] = [];
+subscribe("child_process", (event) => children.push((event as { process: ChildProcess }).process));
+
+const grain = Buffer.alloc(grainBytes, 7);
+const source: SnapshotSource = {
+  sizeBytes: grainBytes,
+  look: async () => Uint8Array.of(grainState.changed),
+  read: async () => [grain],
+};
+
+function setUp(t: TestContext): { worker: WorkerProcess; access: RepositoryAccess } {
+  const folder = mkdtempSync(join(tmpdir(), "endisk-worker-"));
+  const worker = new WorkerProcess(join(folder, "cache"), () => {});
+  t.after(async () => {
+    await worker.close();
+    rmSync(folder, { recursive: true, maxRetries: 5 });
+  });
+  const none = { endpoint: "", region: "", accessKeyId: "", secretAccessKey: "", identity: "" };
+  return { worker, access: { address: join(folder, "repository"), ...none } };
+}
+
+test("a backup made through the worker process reads back as Buffers", async (t) => {
+  const { worker, access } = setUp(t);
+  await worker.make(access, false);
+  const id = "ab".repeat(16);
+  const { backups } = await worker.run(access, {
+    clusterId: id,
+    snapshot: { id, name: "nightly", takenMs: 1000, volumeCount: 1 },
+    isScheduled: false,
+    rateBytes: 0,
+    volumes: [{ uuid: id, name: "disk", base: "", source }],
+    report: () => {},
+    confirm: async () => true,
+    signal: new AbortController().signal,
+  });
+  assert.equal(backups[0]!.digest, await worker.digest(source));
+  const [found] = await worker.list(access);
+  const opened = await worker.open(access, found!.backup);
+  assert.deepEqual(await opened.read(0, 1), [grain]);
+});
+
+test("a StoreError keeps its fault on the way to the worker process and back", async (t) => {
+  const { worker } = setUp(t);
+  const read = () => Promise.reject(new StoreError("denied", "no entry"));
+  await assert.rejects(worker.digest({ ...source, read }), (error) => {
+    assert.ok(error instanceof StoreError);
+    assert.deepEqual([error.fault, error.message], ["denied", "no entry"]);
+    return true;
+  });
+});
+
+test("if the worker process dies, its calls fail and the next call restarts it", async (t) => {
+  const { worker } = setUp(t);
+  const read = () => new Promise<never>(() => children.at(-1)!.kill("SIGKILL"));
+  await assert.rejects(worker.digest({ ...source, read }), /has exited: SIGKILL/);
+  assert.match(await worker.digest(source), /^[0-9a-f]{64}$/);
+});
+
+test("closing the worker rejects the calls in flight and all later ones", async (t) => {
+  const { worker } = setUp(t);
+  const read = () => new Promise<never>(() => worker.close());
+  await assert.rejects(worker.digest({ ...source, read }), /was stopped/);
+  await assert.rejects(worker.digest(source), /is stopping/);
+});
