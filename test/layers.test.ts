@@ -228,6 +228,7 @@ function runtimeImports({ path, text }: Source): string[] {
 const launchers = [
   "test/sim/main.ts",
   "test/sim/gc-race-main.ts",
+  "test/sim/scaling/main.ts",
   "test/sim/verbs/main.ts",
   "test/sim/soak-record-io.ts",
   "test/fuzz/main.ts",

@@ -16,10 +16,10 @@ import {
   type WorkAnswer,
   type WorkName,
   type WorkOutcome,
-  workAnswers,
-  workOutcome,
-  workCall,
   type WorkRequest,
+  workAnswers,
+  workCall,
+  workOutcome,
 } from "./work-messages.ts";
 
 export interface RepositoryWorkDeps {
@@ -88,9 +88,7 @@ export class RepositoryWork {
       const isSame = fetched.length === 0 || crc === part.crc;
       crc = part.crc;
       // If the CRC has changed, the job ran again after a restart: fetch the new result.
-      fetched = isSame
-        ? Buffer.concat([fetched, part.bytes])
-        : Buffer.alloc(0);
+      fetched = isSame ? Buffer.concat([fetched, part.bytes]) : Buffer.alloc(0);
       if (fetched.length === part.wholeBytes) return decodeOutcome(work.name as Name, fetched);
     }
   }

@@ -9,8 +9,7 @@ import {
 } from "../../brick/host/host.ts";
 import { pauseFor } from "../../brick/host/pause.ts";
 import { NumberMap } from "../../brick/memory/number-map.ts";
-import { inquiryMessage } from "../../brick/rpc/message-types.ts";
-import { messageType } from "../../brick/rpc/message-types.ts";
+import { inquiryMessage, messageType } from "../../brick/rpc/message-types.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 import { afterForcedQuorum, afterSetBack } from "../../brick/store/lineage.ts";
 import type { Store } from "../../brick/store/store.ts";

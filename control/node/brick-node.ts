@@ -1,10 +1,6 @@
 import { type BackupWorker, noBackupWorker } from "../../brick/backup/worker/backup-worker.ts";
 import { brokenLinksMax } from "../../brick/cluster/broken-links.ts";
-import {
-  brickOf,
-  type ClusterState,
-  isReachable,
-} from "../../brick/cluster/cluster-state.ts";
+import { brickOf, type ClusterState, isReachable } from "../../brick/cluster/cluster-state.ts";
 import type { MachineFacts } from "../../brick/cluster/machine-record.ts";
 import { KeyService } from "../../brick/crypt/key-service.ts";
 import { Keyring } from "../../brick/crypt/keyring.ts";
@@ -126,7 +122,8 @@ interface Service {
 type Storage = Awaited<ReturnType<typeof openStorage>>;
 type Started = ReturnType<typeof startServices>;
 
-export interface BrickNode extends Readonly<Omit<Storage, "keyring" | "cut"> & Started["services"]> {
+export interface BrickNode
+  extends Readonly<Omit<Storage, "keyring" | "cut"> & Started["services"]> {
   readonly number: BrickNumber;
   readonly control: Control;
   readonly loopDelay: LoopDelay;
@@ -185,7 +182,17 @@ export async function openBrickNode(machine: Host, options: NodeOptions): Promis
   started = startServices({ ...storage, keyring }, control, options);
 
   const { gc, heal } = started;
-  const closeOrder = [...services().reverse(), control, guard, relay, loopDelay, heal, gc, map, store];
+  const closeOrder = [
+    ...services().reverse(),
+    control,
+    guard,
+    relay,
+    loopDelay,
+    heal,
+    gc,
+    map,
+    store,
+  ];
   const node: BrickNode = {
     ...storage,
     ...started.services,
@@ -214,7 +221,11 @@ async function openStorage(machine: Host, options: NodeOptions, control: () => C
   const host: Host = { ...machine, network: relay };
   const calls = new Calls(host, self, levels);
   const map = new MapService(host, calls, self, memory.parts);
-  const store = await Store.open(host, { ...options, participants: [map.log], memory: memory.parts });
+  const store = await Store.open(host, {
+    ...options,
+    participants: [map.log],
+    memory: memory.parts,
+  });
   const cut = store.cut || store.damaged;
   // From here on, the map replicas record which of their entries the log may have lost.
   await map.log.attach(store);

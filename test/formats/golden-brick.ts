@@ -3,7 +3,7 @@ import type { Message, Network } from "../../brick/host/host.ts";
 import { Prng } from "../../brick/host/prng.ts";
 import { openRealHost } from "../../brick/machine/host-io.ts";
 import { grainBytes, KiB, MiB } from "../../brick/sizes.ts";
-import { type BrickNode, openBrickNode, type NodeOptions } from "../../control/node/brick-node.ts";
+import { type BrickNode, type NodeOptions, openBrickNode } from "../../control/node/brick-node.ts";
 
 /** A small cluster of one brick, whose folder has every kind of file. */
 

@@ -13,7 +13,7 @@ import type { BackupSource } from "../../brick/volume/restore/volume-restore.ts"
 import type { Volume } from "../../brick/volume/volume.ts";
 import type { Bootstrap } from "../../control/control.ts";
 import type { MembershipTiming } from "../../control/membership/membership.ts";
-import { type BrickNode, openBrickNode, type MemoryUse } from "../../control/node/brick-node.ts";
+import { type BrickNode, type MemoryUse, openBrickNode } from "../../control/node/brick-node.ts";
 import { planVoters, voterCommands } from "../../control/planning/voters.ts";
 import type { Command, CommandOf } from "../../control/state/commands.ts";
 import type { DiskDials } from "./host/sim-disk.ts";

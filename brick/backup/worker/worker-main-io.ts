@@ -48,7 +48,11 @@ function sourceFrom(number: number, uuid: string, sizeBytes: number): SnapshotSo
   };
 }
 
-async function run(access: RepositoryAccess, number: number, order: RunOrder): Promise<BackupRunDone> {
+async function run(
+  access: RepositoryAccess,
+  number: number,
+  order: RunOrder,
+): Promise<BackupRunDone> {
   const stop = new AbortController();
   stops.set(number, stop);
   const volumes = order.volumes.map(({ sizeBytes, ...volume }): VolumeToBackUp => {

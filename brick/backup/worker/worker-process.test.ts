@@ -29,7 +29,7 @@ function setUp(t: TestContext): { worker: WorkerProcess; access: RepositoryAcces
     rmSync(folder, { recursive: true, maxRetries: 5 });
   });
   const none = { endpoint: "", region: "", accessKeyId: "", secretAccessKey: "", identity: "" };
-  return { worker, access: { address: join(folder, "repository"), ...none } };
+  return { worker, access: { address: mkdtempSync(join(folder, "repository-")), ...none } };
 }
 
 test("a backup made through the worker process reads back as Buffers", async (t) => {

@@ -253,11 +253,7 @@ export class ChunkReader {
     }
     if (result !== null) {
       search.without.add(brick);
-      this.#countBadCopy(
-        search,
-        brick,
-        result.status === getStatus.absent ? "missing" : "damaged",
-      );
+      this.#countBadCopy(search, brick, result.status === getStatus.absent ? "missing" : "damaged");
     }
     this.#askNext(search);
   }

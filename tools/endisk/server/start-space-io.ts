@@ -74,7 +74,8 @@ export async function withStartSpace<T>(
     if (shrinkReserve(join(dataFolder, storeFolderName, startupReservePath))) continue;
     const facts = `${sizeText(freeBytes)} free, ${sizeText(smallFileBytes)} needed`;
     const again = `trying again every ${startRetryMs / 1000} s`;
-    if (!isLogged) log(`cannot start, the file system of ${dataFolder} is full: ${facts}; ${again}`);
+    if (!isLogged)
+      log(`cannot start, the file system of ${dataFolder} is full: ${facts}; ${again}`);
     isLogged = true;
     await sleep(startRetryMs);
   }

@@ -67,7 +67,10 @@ export const metricTable = {
   endisk_split_failed_total: ["counter", "Splits that were abandoned and will be retried"],
   endisk_gc_trims_total: ["counter", "Map records trimmed because they named surplus copies"],
   endisk_gc_dropped_runs_total: ["counter", "Grain ranges of deleted volumes that were dropped"],
-  endisk_gc_dropped_records_total: ["counter", "Map records of deleted snapshots that were dropped"],
+  endisk_gc_dropped_records_total: [
+    "counter",
+    "Map records of deleted snapshots that were dropped",
+  ],
   endisk_gc_swept_chunks_total: ["counter", "Unreferenced chunks that were swept"],
   endisk_gc_swept_bytes_total: ["counter", "Bytes of unreferenced chunks that were swept"],
   endisk_gc_cleaner_copied_bytes_total: ["counter", "Chunk bytes copied to free log segments"],
