@@ -48,7 +48,7 @@ export class BackupScene extends SnapshotScene {
   /** The leader takes the snapshot of the run. Answers its id. */
   takeSnapshotOf(run: string): string {
     const { snapshot, uuids } = this.state.backupRuns[run]!;
-    const asked = { id: snapshot, name: `backup-${snapshot.slice(-8)}`, uuids: [...uuids], by };
+    const asked = { id: snapshot, name: `archive-${snapshot.slice(-8)}`, uuids: [...uuids], by };
     this.ok({ type: "beginSnapshot", ...asked, kind: "backup" });
     this.ok({ type: "endSnapshot", id: snapshot, ok: true });
     return snapshot;
