@@ -27,6 +27,10 @@ export class StartedJobs {
     return [...this.#jobs.values()].map(({ job }) => job);
   }
 
+  close(): void {
+    this.#jobs.clear();
+  }
+
   /** `work` resolves to how the job ended, and must not reject. False if too many jobs run. */
   start(id: string, job: Job, work: () => Promise<Partial<Job>>, onEnd: () => void): boolean {
     const jobs = this.list();

@@ -45,7 +45,6 @@ export const groupBytesMax = 1 * MiB;
 export const groupPartsMax = groupBytesMax / grainBytes + 1;
 /** A part in the log and in messages: grain[6], handoff[1], zero[1], an extent (grain.ts). */
 export const groupPartBytes = 8 + extentBytes;
-export const groupBytesOfPartsMax = groupPartsMax * groupPartBytes;
 
 /** Whether the parts form a valid group: ascending, one per grain, within `groupPartsMax`. */
 export function isGroup(parts: readonly GroupPart[]): boolean {

@@ -251,22 +251,17 @@ export class ChunkReader {
     }
     if (result !== null) {
       search.without.add(brick);
-      this.#reportForRepair(
-        search,
-        brick,
-        result.status === getStatus.absent ? "missing" : "damaged",
-      );
+      this.#countBadCopy(search, brick, result.status === getStatus.absent ? "missing" : "damaged");
     }
     this.#askNext(search);
   }
 
-  #reportForRepair(search: Search, brick: BrickNumber, what: "missing" | "damaged"): void {
+  #countBadCopy(search: Search, brick: BrickNumber, what: "missing" | "damaged"): void {
     // A missing chunk needs repair only on a brick that is recorded as its holder.
     if (what === "missing" && !search.holders.includes(brick)) return;
-    const { hooks, stats } = this.#context;
+    const { stats } = this.#context;
     if (what === "missing") stats.missingNotes += 1;
     else stats.damagedNotes += 1;
-    hooks.repairNote(search.key, brick, what);
   }
 
   #end(search: Search, outcome: FetchOutcome): void {

@@ -33,7 +33,6 @@ export class StubNode {
       },
     };
     const calls = {
-      request: async () => null,
       call: (...values: unknown[]) => (values.at(-1) as (reply: object) => void)({ ok: false }),
     };
     const host = { clock: { nowMs: () => 0, wallMs: () => this.wallMs }, log: () => {} };
