@@ -1,9 +1,14 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
-import { buildVersion } from "./build-version.ts";
+import { buildName, releaseVersion } from "./build-version.ts";
 
-test("the build has the version of the package", () => {
+test("the release version is the one in package.json", () => {
   const text = readFileSync(new URL("../package.json", import.meta.url), "utf8");
-  assert.equal(JSON.parse(text).version, buildVersion);
+  assert.equal(JSON.parse(text).version, releaseVersion);
+});
+
+test("a build's name has a short commit hash, and no other text that git's files hold", () => {
+  assert.equal(buildName(`abc1234${"0".repeat(33)}`), `${releaseVersion}+abc1234`);
+  for (const text of ["", "ref: refs/heads/main"]) assert.equal(buildName(text), releaseVersion);
 });

@@ -1,4 +1,5 @@
 import { type BackupWorker, noBackupWorker } from "../../brick/backup/worker/backup-worker.ts";
+import { releaseVersion } from "../../brick/build-version.ts";
 import { brokenLinksMax } from "../../brick/cluster/broken-links.ts";
 import {
   type BrickHealth,
@@ -87,6 +88,8 @@ export interface NodeOptions {
   readonly copyRates?: Partial<CopyRates>;
   /** Feature levels to use in place of those of the build. */
   readonly levels?: FeatureLevels;
+  /** Version and commit to report. The default has no commit, which would change simulations. */
+  readonly build?: string;
   readonly defragOptions?: Partial<DefragOptions>;
   readonly hooks?: VolumeHooks;
   /** Where backups are read that volumes are made from; absent: by `backupWorker`. */
@@ -193,11 +196,12 @@ export class BrickNode {
   readonly keys: KeyService;
   readonly backups: Backups;
   readonly levels: FeatureLevels;
+  readonly build: string;
   /** Initiator ports that use a volume at this brick's portal; null while unknown. */
   usersOf: (uuid: string) => readonly string[] | null = () => null;
 
   static async open(machine: Host, options: NodeOptions): Promise<BrickNode> {
-    const { levels = ownLevels } = options;
+    const { levels = ownLevels, build = releaseVersion } = options;
     const { self, identity, segmentBytes, bootstrap, seeds, timing, domain } = options;
     await refuseIfExpelled(machine, self);
     const parts: LateParts = {
@@ -372,7 +376,7 @@ export class BrickNode {
     parts.backups = backups;
     backups.onState(state());
     const data = { store, map, volumes, repair, pins, heal, gc, defrag, keys, backups, levels };
-    const common = { host, memory, guard, relay, loopDelay, calls, control };
+    const common = { host, memory, guard, relay, loopDelay, calls, control, build };
     const node = new BrickNode({ ...common, audit, splitter, ...data });
     serveStats(node);
     serveForceQuorum(node);

@@ -1,5 +1,4 @@
 import { z } from "zod";
-import { buildVersion } from "../../brick/build-version.ts";
 import { type ClusterState, isReachable } from "../../brick/cluster/cluster-state.ts";
 import { writableBytesOn } from "../../brick/cluster/fill-weights.ts";
 import type { KeyService } from "../../brick/crypt/key-service.ts";
@@ -197,7 +196,7 @@ export function brickStats(node: StatsSources): BrickStats {
     unleasedMs: node.control.unleasedMs(nowMs),
     stalledVolumes: node.volumes.stalledVolumes(nowMs),
     isStarved: node.loopDelay.isStarved,
-    build: buildVersion,
+    build: node.build,
     levels: { oldest, newest },
     memoryBytes: node.memory.budgetBytes,
     residentBytes: node.memory.residentBytes(),

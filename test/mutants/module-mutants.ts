@@ -505,7 +505,7 @@ export const moduleMutants: readonly Mutant[] = [
       scenario: "large chunks of an uncached segment bypass the cache until read again",
     },
   ]),
-  ...inFile("brick/machine/uncached-file.test.ts", [
+  ...inFile("brick/machine/uncached-file.real.test.ts", [
     {
       name: "a device buffer is reused while it is being written",
       file: "brick/machine/uncached-file-io.ts",

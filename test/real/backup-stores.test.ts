@@ -10,11 +10,11 @@ import { Prng } from "../../brick/host/prng.ts";
 import { MiB } from "../../brick/sizes.ts";
 import { endProcess } from "../../tools/harness/end-process-io.ts";
 import {
-  installStores,
   type RunningStore,
   startGarage,
   startSeaweed,
   storeKey,
+  storesMissing,
   untilDone,
 } from "../../tools/harness/object-stores-io.ts";
 import { openBackupServerProcess } from "../../tools/harness/open-backup-server-io.ts";
@@ -22,16 +22,16 @@ import { RealCluster } from "../../tools/harness/real-cluster-io.ts";
 import { runTool } from "../../tools/harness/run-tool-io.ts";
 
 /**
- * A cluster backups a disk to backup servers on friends' machines and to real object stores, and is
- * lost. A new cluster gets the disk back from each of them, and so does the script without END.
+ * A cluster backs a volume up to backup servers and to real object stores, and is then lost. A new
+ * cluster restores the volume from each repository, and restore.py does so without END.
  */
 
 const cluster = new RealCluster({ volumes: ["disk0:64MiB"] });
 const at = (name: string) => join(cluster.folder, name);
 const servers: ChildProcess[] = [];
 const stores = new Map<string, RunningStore>();
-const missing = installStores();
-/** By repository: how the command finds it. */
+const skip = storesMissing();
+/** The options of `repository create` that locate each repository. */
 const places = new Map<string, readonly string[]>();
 const digests = new Map<string, string>();
 
@@ -47,13 +47,13 @@ async function openBackupServer(number: number): Promise<void> {
     at(`server-${number}`),
   );
   servers.push(process);
-  appendFileSync(at("accessTokens"), accessToken, { mode: 0o600 });
+  appendFileSync(at("tokens.txt"), accessToken, { mode: 0o600 });
 }
 
 async function openStores(): Promise<void> {
   for (const number of [1, 2, 3, 4]) await openBackupServer(number);
-  places.set("friends", ["--access-tokens", at("accessTokens")]);
-  if (missing !== "") return;
+  places.set("servers", ["--access-tokens", at("tokens.txt")]);
+  if (skip) return;
   stores.set("seaweed", await startSeaweed());
   stores.set("garage", await startGarage());
   const { accessKeyId, secretAccessKey } = storeKey;
@@ -100,12 +100,13 @@ after(async () => {
   for (const store of stores.values()) await store.close();
 });
 
-test("the same content has the same digest everywhere", () => {
+test("a volume has the same digest in every kind of repository", { skip }, () => {
   assert.equal(new Set(digests.values()).size, 1);
 });
 
-for (const name of ["friends", ...(missing === "" ? ["seaweed", "garage"] : [])]) {
-  test(`a new cluster gets the disk back from ${name}`, async () => {
+for (const name of ["servers", "seaweed", "garage"]) {
+  const options = { skip: name !== "servers" && skip };
+  test(`a new cluster restores the volume from ${name}`, options, async () => {
     const recoveryFile = ["--recovery-file", at(`${name}.txt`)];
     await cluster.endisk("repository", "create", name, ...places.get(name)!, ...recoveryFile);
     const volume = `from-${name}`;
@@ -116,8 +117,7 @@ for (const name of ["friends", ...(missing === "" ? ["seaweed", "garage"] : [])]
   });
 }
 
-if (missing === "") {
-  test("the script restores a copy of the bucket, without END", async () => {
+test("restore.py restores a volume from a copy of the bucket, without END", { skip }, async () => {
     const store = new S3Store(clientOf("garage"));
     for await (const { name } of store.list("")) {
       mkdirSync(dirname(at(`bucket/${name}`)), { recursive: true });
@@ -129,6 +129,3 @@ if (missing === "") {
     await run("python3", ...script, digests.get("garage")!, at("bare.img"));
     await run("cmp", at("written.img"), at("bare.img"));
   });
-} else {
-  test(`real object stores were NOT tried, because ${missing}`, () => {});
-}

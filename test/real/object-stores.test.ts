@@ -1,18 +1,18 @@
-import { after, before, describe, test } from "node:test";
+import { after, before, describe } from "node:test";
 import { s3Place } from "../../brick/backup/store/s3-address.ts";
 import { S3Client, type S3Credentials } from "../../brick/backup/store/s3-client-io.ts";
 import { S3Store } from "../../brick/backup/store/s3-store-io.ts";
 import { examineStore, realTime } from "../../brick/backup/store/testing/store-suite.ts";
 import {
-  installStores,
   type RunningStore,
   startGarage,
   startSeaweed,
   storeKey,
+  storesMissing,
   untilDone,
 } from "../../tools/harness/object-stores-io.ts";
 
-/** Backups in real S3-compatible stores. */
+/** Runs the test suite of backup stores against real S3-compatible servers. */
 
 function clientFor(store: RunningStore, bucket: string, credentials: S3Credentials = storeKey) {
   const place = s3Place({ address: `s3://${bucket}/some/folder`, ...store });
@@ -20,7 +20,7 @@ function clientFor(store: RunningStore, bucket: string, credentials: S3Credentia
 }
 
 function examineReal(name: string, startStore: () => Promise<RunningStore>, buckets: Buckets) {
-  describe(name, () => {
+  describe(name, { skip: storesMissing() }, () => {
     let store: RunningStore;
     before(async () => {
       store = await startStore();
@@ -46,19 +46,14 @@ type Buckets = Readonly<
     string,
     {
       readonly locks: "hides" | "unsupported";
-      /** Headers of the request that makes it; absent: it is there already. */
+      /** Headers of the request that creates the bucket. Absent if the bucket exists already. */
       readonly make?: Readonly<Record<string, string>>;
     }
   >
 >;
 
-const missing = installStores();
-if (missing === "") {
-  examineReal("SeaweedFS", startSeaweed, {
-    plain: { locks: "unsupported", make: {} },
-    locked: { locks: "hides", make: { "x-amz-bucket-object-lock-enabled": "true" } },
-  });
-  examineReal("Garage", startGarage, { plain: { locks: "unsupported" } });
-} else {
-  test(`SeaweedFS and Garage were NOT examined, because ${missing}`, () => {});
-}
+examineReal("SeaweedFS", startSeaweed, {
+  plain: { locks: "unsupported", make: {} },
+  locked: { locks: "hides", make: { "x-amz-bucket-object-lock-enabled": "true" } },
+});
+examineReal("Garage", startGarage, { plain: { locks: "unsupported" } });

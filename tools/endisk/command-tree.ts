@@ -1,5 +1,5 @@
 import { Command } from "commander";
-import { buildVersion } from "../../brick/build-version.ts";
+import { buildVersion } from "../../brick/build-version-io.ts";
 import { exitCodeHelp } from "./command-line/exit-codes.ts";
 import { helpStyle, withExamples } from "./command-line/help.ts";
 import { UsageError } from "./command-line/options.ts";

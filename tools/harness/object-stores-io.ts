@@ -1,4 +1,4 @@
-import { type ChildProcess, execFileSync, spawn, spawnSync } from "node:child_process";
+import { type ChildProcess, execFileSync, spawn } from "node:child_process";
 import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -8,8 +8,8 @@ import { endProcess } from "./end-process-io.ts";
 import { freePort } from "./free-port-io.ts";
 
 /**
- * SeaweedFS and Garage, real S3-compatible stores. Their programs come from conda-forge by
- * micromamba, and are kept under .cache/.
+ * SeaweedFS and Garage, real S3-compatible stores. `npm run test:install` gets their programs from
+ * conda-forge, and keeps them under .cache/.
  */
 
 const programs = fileURLToPath(new URL("../../.cache/object-stores", import.meta.url));
@@ -22,16 +22,16 @@ export interface RunningStore {
   close(): Promise<void>;
 }
 
-/** Why the programs are not there; "": they are. */
-export function installStores(): string {
-  if (existsSync(join(programs, "bin/weed")) && existsSync(join(programs, "bin/garage"))) return "";
+/** The `skip` option of tests that need the stores: false if they are installed, or the reason. */
+export function storesMissing(): string | false {
+  const isInstalled = ["weed", "garage"].every((name) => existsSync(join(programs, "bin", name)));
+  return !isInstalled && "SeaweedFS and Garage are missing: run `npm run test:install`";
+}
+
+export function installStores(): void {
   mkdirSync(join(programs, ".."), { recursive: true });
   const args = ["create", "-y", "-q", "-p", programs, "-c", "conda-forge", "seaweedfs", "garage"];
-  const { error, status } = spawnSync("micromamba", args, {
-    stdio: ["ignore", "ignore", "inherit"],
-  });
-  if (error !== undefined) return "micromamba is not installed";
-  return status === 0 ? "" : "micromamba could not install them";
+  execFileSync("micromamba", args, { stdio: "inherit" });
 }
 
 function start(folder: string, name: string, args: readonly string[]): ChildProcess {
@@ -65,7 +65,7 @@ export async function startSeaweed(): Promise<RunningStore> {
     `-volume.port=${volume}`,
     `-filer.port=${filer}`,
     ...["master", "volume", "filer", "s3"].map((part, at) => `-${part}.port.grpc=${inner[at]}`),
-    // As many volumes as fit: it makes several for each bucket.
+    // No limit on the number of volumes: SeaweedFS creates several for each bucket.
     "-volume.max=0",
     "-master.volumeSizeLimitMB=64",
     "-s3",
@@ -112,7 +112,7 @@ function runningStore(
   region: string,
 ): RunningStore {
   const close = async () => {
-    // Nobody needs its data any more, and a clean stop takes ten seconds.
+    // The data are deleted next, and a clean stop takes ten seconds.
     await endProcess(child, "SIGKILL");
     rmSync(folder, { recursive: true });
   };

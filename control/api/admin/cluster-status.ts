@@ -1,4 +1,3 @@
-import { buildVersion } from "../../../brick/build-version.ts";
 import {
   type BrickRecord,
   brickOf,
@@ -101,13 +100,13 @@ export function clusterStatus(node: BrickNode, stats: AllStats): ClusterStatus {
   };
 }
 
-function healthInput({ control, host }: BrickNode, stats: AllStats): HealthInput {
+function healthInput({ control, host, build }: BrickNode, stats: AllStats): HealthInput {
   return {
     state: control.state(),
     events: control.events(),
     stats,
     wallMs: host.clock.wallMs(),
-    build: buildVersion,
+    build,
     permanentAfterMs: control.timing.permanentAfterMs,
     transferAfterMs: control.timing.transferAfterMs,
   };

@@ -1,6 +1,7 @@
 import { randomBytes } from "node:crypto";
 import { join } from "node:path";
 import { WorkerProcess } from "../../../brick/backup/worker/worker-process-io.ts";
+import { buildVersion } from "../../../brick/build-version-io.ts";
 import { WrongMasterKeyError } from "../../../brick/crypt/keyring.ts";
 import { openRealHost } from "../../../brick/machine/host-io.ts";
 import { memoryParts } from "../../../brick/memory/memory-budget.ts";
@@ -88,6 +89,7 @@ export async function startBrick(options: BrickOptions): Promise<RunningBrick> {
     latencies.set(kind, new LatencyHistogram());
   const node = await BrickNode.open(host, {
     self,
+    build: buildVersion,
     capacityBytes: identity.capacityBytes,
     memory: {
       budgetBytes: memoryBytes,

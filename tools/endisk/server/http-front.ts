@@ -1,6 +1,5 @@
 import { randomBytes, type X509Certificate } from "node:crypto";
 import { hostname } from "node:os";
-import { buildVersion } from "../../../brick/build-version.ts";
 import type { CertificateRecord } from "../../../brick/cluster/accounts.ts";
 import { parseAddress } from "../../../brick/rpc/address.ts";
 import { NodeBackend } from "../../../control/api/admin/admin-backend.ts";
@@ -32,7 +31,7 @@ export function httpFront(
       watch: new NodeWatch(node),
       accounts: accountsOf(node),
       brick: node.number,
-      build: buildVersion,
+      build: node.build,
       clusterId: node.store.superblock.clusterId,
       clusterSecret,
       random: randomBytes,

@@ -1,0 +1,32 @@
+import { execFileSync } from "node:child_process";
+import { installStores, storesMissing } from "../../tools/harness/object-stores-io.ts";
+import { missingPackages, tiers } from "./tiers.ts";
+
+/** `npm run test:install [-- TIER...]` installs the programs that the tiers need and lack. */
+
+function aptGet(...args: string[]): void {
+  const sudo = process.getuid?.() === 0 ? [] : ["sudo"];
+  const apt = ["apt-get", "-o", "DPkg::Lock::Timeout=120", "-qq", ...args];
+  const [program, ...rest] = [...sudo, "env", "DEBIAN_FRONTEND=noninteractive", ...apt];
+  execFileSync(program!, rest, { stdio: "inherit" });
+}
+
+try {
+  const names = process.argv.slice(2);
+  const unknown = names.find((name) => !tiers.some((tier) => tier.name === name));
+  if (unknown !== undefined) throw new Error(`there is no tier "${unknown}"`);
+  const chosen = tiers.filter(({ name }) => names.length === 0 || names.includes(name));
+  const packages = [...new Set(chosen.flatMap(missingPackages))];
+  if (packages.length > 0) {
+    console.log(`installing with apt-get: ${packages.join(" ")}`);
+    aptGet("update");
+    aptGet("install", "-y", "--no-install-recommends", ...packages);
+  }
+  if (chosen.some(({ name }) => name === "real") && storesMissing()) {
+    console.log("installing with micromamba: seaweedfs garage");
+    installStores();
+  }
+} catch (error) {
+  console.error(`test:install: ${(error as Error).message}`);
+  process.exitCode = 1;
+}

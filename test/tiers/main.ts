@@ -1,0 +1,23 @@
+import { availableParallelism } from "node:os";
+import { relative, resolve } from "node:path";
+import { checkJobs, tierJobs } from "./jobs.ts";
+import { runJobs } from "./run-jobs.ts";
+import { isPassed, summaryLines } from "./summary.ts";
+import { root, tiers } from "./tiers.ts";
+
+/** `main.ts check|all|TIER [PATH...]` is behind `npm run check`, `npm test` and `test:TIER`. */
+
+const [name, ...args] = process.argv.slice(2);
+const paths = args.map((path) => relative(root, resolve(path)));
+const chosen = tiers.filter((tier) => name === "all" || name === tier.name);
+const jobs = name === "check" ? checkJobs() : chosen.flatMap((tier) => tierJobs(tier, paths));
+
+const unmatched = paths.filter((path) => chosen.every((tier) => !tierJobs(tier, [path]).length));
+if (jobs.length === 0 || unmatched.length > 0) {
+  console.error(`"${name}" has no tests in ${unmatched.join(" ")}; test:all looks in every tier`);
+  process.exit(2);
+}
+
+const results = await runJobs(jobs, availableParallelism(), console.log);
+console.log(summaryLines(results).join("\n"));
+process.exitCode = isPassed(results) ? 0 : 1;

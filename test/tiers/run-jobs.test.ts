@@ -1,0 +1,52 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import type { Job } from "./jobs.ts";
+import { runJobs } from "./run-jobs.ts";
+import { isPassed, summaryLines } from "./summary.ts";
+
+function jobOf(name: string, code: string): Job {
+  const program = `const { describe, test } = require("node:test"); ${code}`;
+  const command = [process.execPath, "--test-reporter=spec", "-e", program];
+  return { tier: "quick", name, command, hasTests: true };
+}
+
+async function run(...jobs: Job[]) {
+  const results = await runJobs(jobs, 2, () => {});
+  const lines = summaryLines(results);
+  return { isPassed: isPassed(results), totals: lines.at(-1), text: lines.join("\n") };
+}
+
+test("skipped tests and suites count as not run, with their reasons, and fail the run", async () => {
+  const skips = `test("a", () => {}); test("b", { skip: "no fish" }, () => {});
+    describe("c", { skip: "no store" }, () => test("d", () => {}));`;
+  const result = await run(jobOf("file", skips));
+  assert.deepEqual([result.isPassed, result.totals], [false, "1 passed, 0 failed, 2 not run"]);
+  assert.match(result.text, /file: b: no fish\n {2}file: c: no store/);
+});
+
+test("a job that lacks a package is not started, and counts as not run", async () => {
+  const result = await run({ ...jobOf("file", 'test("a", () => {})'), obstacle: "no qemu" });
+  assert.deepEqual([result.isPassed, result.totals], [false, "0 passed, 0 failed, 1 not run"]);
+  assert.match(result.text, /file: no qemu/);
+});
+
+test("a file fails if a test fails, if it exits early, or if its exit code is not 0", async () => {
+  const result = await run(
+    jobOf("throws", 'test("a", () => { throw new Error("no"); })'),
+    jobOf("exits", 'test("a", () => process.exit(0))'),
+    jobOf("code", 'test("a", () => {}); process.on("exit", () => { process.exitCode = 3; })'),
+  );
+  assert.deepEqual([result.isPassed, result.totals], [false, "1 passed, 3 failed, 0 not run"]);
+});
+
+test("a serial job overlaps with neither the job before it nor the one after it", async () => {
+  const waiting = (name: string, ms: number): Job => ({
+    tier: "quick",
+    name,
+    command: ["sleep", String(ms / 1000)],
+  });
+  const jobs = [waiting("a", 150), { ...waiting("b", 75), isSerial: true }, waiting("c", 0)];
+  const results = await runJobs(jobs, 3, () => {});
+  assert.equal(results.map(({ job }) => job.name).join(), "a,b,c");
+  assert.ok(isPassed(results));
+});

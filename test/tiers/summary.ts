@@ -1,0 +1,43 @@
+import type { Result } from "./run-jobs.ts";
+
+const slowestCount = 20;
+
+/** A run passes only if every test ran, so that a missing program cannot hide a bug. */
+export function isPassed(results: readonly Result[]): boolean {
+  return results.every(({ failed, notRun }) => failed === 0 && notRun.length === 0);
+}
+
+/** The end of a run's output. The last line has the totals. */
+export function summaryLines(results: readonly Result[]): string[] {
+  const byTier = [...Map.groupBy(results, ({ job }) => job.tier)];
+  const tierTotals = byTier.map(([tier, ofTier]) => `${tier}: ${totals(ofTier)}`);
+  const notRun = results.flatMap(({ job, notRun }) => notRun.map((why) => `${job.name}: ${why}`));
+  const failed = results.filter((result) => result.failed > 0).map(({ job }) => job.name);
+  return [
+    ...(byTier.length > 1 ? section("slowest", slowest(results)) : []),
+    ...(byTier.length > 1 ? section("tiers", tierTotals) : []),
+    ...section("not run", notRun),
+    ...section("failed", failed),
+    "",
+    totals(results),
+  ];
+}
+
+function section(title: string, lines: readonly string[]): string[] {
+  return lines.length === 0 ? [] : ["", `${title}:`, ...lines.map((line) => `  ${line}`)];
+}
+
+function slowest(results: readonly Result[]): string[] {
+  return results
+    .toSorted((a, b) => b.seconds - a.seconds)
+    .slice(0, slowestCount)
+    .map(({ job, seconds }) => `${seconds.toFixed(1).padStart(6)} s  ${job.name}`);
+}
+
+function totals(results: readonly Result[]): string {
+  const sum = (count: (result: Result) => number) =>
+    results.reduce((total, result) => total + count(result), 0);
+  const passed = sum((result) => result.passed);
+  const failed = sum((result) => result.failed);
+  return `${passed} passed, ${failed} failed, ${sum((result) => result.notRun.length)} not run`;
+}

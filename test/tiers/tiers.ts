@@ -1,0 +1,98 @@
+import { existsSync, globSync } from "node:fs";
+import { machine } from "node:os";
+import { fileURLToPath } from "node:url";
+import { furtherSeeds, quickSeeds, type SimRun } from "./seeds.ts";
+
+/**
+ * All tests together take most of an hour and need many programs, so they are split into tiers. A
+ * test file's path decides its tier. A unit test is in the quick tier, unless its name ends in
+ * `.slow.test.ts`, or in `.real.test.ts` because it needs another program or a real disk.
+ */
+
+export interface Tier {
+  readonly name: string;
+  /** Patterns of the files that run side by side, one on each core. */
+  readonly parallel?: readonly string[];
+  /** Patterns of the files that run alone, because they start processes that have timeouts. */
+  readonly serial?: readonly string[];
+  readonly except?: readonly string[];
+  readonly seeds?: readonly SimRun[];
+  /** Debian packages, each with a file that shows that it is installed. */
+  readonly packages?: Readonly<Record<string, string>>;
+}
+
+export const root = fileURLToPath(new URL("../..", import.meta.url));
+
+const product = "{brick,control,iscsi,tools}/**";
+const testTools = "test/{crash-states,failures,formats,fuzz,host,mutants,tiers}/**";
+const quickName = "!(*.slow|*.real).test.ts";
+
+/** `npm run check` runs these in shared processes, so they must not change global state. */
+export const checkFiles = [
+  `${product}/${quickName}`,
+  `test/${quickName}`,
+  `test/{mutants,tiers}/${quickName}`,
+];
+
+/** Scenarios of the simulator that take only seconds. */
+const quickScenarios = ["test/sim/rules/*.test.ts"];
+
+export const tiers: readonly Tier[] = [
+  {
+    name: "quick",
+    parallel: [...quickScenarios, ...checkFiles, `${testTools}/${quickName}`],
+    serial: ["test/smoke/*.test.ts"],
+    seeds: quickSeeds,
+  },
+  { name: "slow", parallel: [`${product}/*.slow.test.ts`, `${testTools}/*.slow.test.ts`] },
+  { name: "sim", parallel: ["test/sim/**/*.test.ts"], except: quickScenarios, seeds: furtherSeeds },
+  {
+    name: "real",
+    serial: [`${product}/*.real.test.ts`, "test/{iscsi,real}/*.test.ts"],
+    packages: {
+      "libiscsi-bin": "/usr/bin/iscsi-inq",
+      "qemu-utils": "/usr/bin/qemu-img",
+      "qemu-block-extra": `/usr/lib/${machine()}-linux-gnu/qemu/block-iscsi.so`,
+      e2fsprogs: "/usr/sbin/mkfs.ext4",
+      bsdutils: "/usr/bin/script",
+      git: "/usr/bin/git",
+      fish: "/usr/bin/fish",
+      python3: "/usr/bin/python3",
+      age: "/usr/bin/age",
+      zstd: "/usr/bin/zstd",
+    },
+  },
+  {
+    name: "kernel",
+    serial: ["test/kernel/*.test.ts"],
+    packages: {
+      "qemu-system-x86": "/usr/bin/qemu-system-x86_64",
+      "open-iscsi": "/usr/sbin/iscsid",
+      "multipath-tools": "/usr/sbin/multipathd",
+      "busybox-static": "/usr/bin/busybox",
+      e2fsprogs: "/usr/sbin/mkfs.ext4",
+      xfsprogs: "/usr/sbin/mkfs.xfs",
+      "util-linux": "/usr/sbin/blkdiscard",
+      kmod: "/usr/sbin/modprobe",
+      sqlite3: "/usr/bin/sqlite3",
+      gcc: "/usr/bin/gcc",
+      "libc6-dev": "/usr/lib/x86_64-linux-gnu/libc.a",
+    },
+  },
+  {
+    name: "dashboard",
+    serial: ["test/dashboard/*.test.ts"],
+    packages: { chromium: "/usr/bin/chromium" },
+  },
+];
+
+/** The paths, from the repository's root, of the files that match. */
+export function filesOf(patterns: readonly string[] = [], except: readonly string[] = []): string[] {
+  const excluded = new Set(globSync(except, { cwd: root }));
+  const paths = new Set(patterns.flatMap((pattern) => globSync(pattern, { cwd: root }).sort()));
+  return [...paths].filter((path) => !excluded.has(path));
+}
+
+export function missingPackages({ packages = {} }: Tier): string[] {
+  return Object.keys(packages).filter((name) => !existsSync(packages[name]!));
+}
