@@ -118,14 +118,14 @@ for (const name of ["servers", "seaweed", "garage"]) {
 }
 
 test("restore.py restores a volume from a copy of the bucket, without END", { skip }, async () => {
-    const store = new S3Store(clientOf("garage"));
-    for await (const { name } of store.list("")) {
-      mkdirSync(dirname(at(`bucket/${name}`)), { recursive: true });
-      writeFileSync(at(`bucket/${name}`), (await store.get(name))!.bytes);
-    }
-    const key = /AGE-SECRET-KEY-1\w+/.exec(readFileSync(at("garage.txt"), "utf8"))![0];
-    writeFileSync(at("key.txt"), `${key}\n`);
-    const script = [at("bucket/restore.py"), "--key", at("key.txt")];
-    await run("python3", ...script, digests.get("garage")!, at("bare.img"));
-    await run("cmp", at("written.img"), at("bare.img"));
-  });
+  const store = new S3Store(clientOf("garage"));
+  for await (const { name } of store.list("")) {
+    mkdirSync(dirname(at(`bucket/${name}`)), { recursive: true });
+    writeFileSync(at(`bucket/${name}`), (await store.get(name))!.bytes);
+  }
+  const key = /AGE-SECRET-KEY-1\w+/.exec(readFileSync(at("garage.txt"), "utf8"))![0];
+  writeFileSync(at("key.txt"), `${key}\n`);
+  const script = [at("bucket/restore.py"), "--key", at("key.txt")];
+  await run("python3", ...script, digests.get("garage")!, at("bare.img"));
+  await run("cmp", at("written.img"), at("bare.img"));
+});

@@ -18,7 +18,11 @@ type Print = (line: string) => void;
 const jobMinutesMax = 30;
 
 /** Starts the jobs in order, at most `width` at a time. A failure does not stop the others. */
-export async function runJobs(jobs: readonly Job[], width: number, print: Print): Promise<Result[]> {
+export async function runJobs(
+  jobs: readonly Job[],
+  width: number,
+  print: Print,
+): Promise<Result[]> {
   const results: Result[] = [];
   const running = new Set<Promise<void>>();
   for (const job of jobs) {

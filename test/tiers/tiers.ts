@@ -87,7 +87,10 @@ export const tiers: readonly Tier[] = [
 ];
 
 /** The paths, from the repository's root, of the files that match. */
-export function filesOf(patterns: readonly string[] = [], except: readonly string[] = []): string[] {
+export function filesOf(
+  patterns: readonly string[] = [],
+  except: readonly string[] = [],
+): string[] {
   const excluded = new Set(globSync(except, { cwd: root }));
   const paths = new Set(patterns.flatMap((pattern) => globSync(pattern, { cwd: root }).sort()));
   return [...paths].filter((path) => !excluded.has(path));
