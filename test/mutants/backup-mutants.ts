@@ -38,7 +38,7 @@ export const backupMutants: readonly Mutant[] = [
       scenario: sharedRepository,
     },
   ]),
-  ...inFile("brick/backup/backup-run.test.ts", [
+  ...inFile("brick/backup/backup-run.slow.test.ts", [
     {
       name: "listed places are freed at once",
       file: "brick/backup/prune.ts",
@@ -135,7 +135,7 @@ export const backupMutants: readonly Mutant[] = [
       scenario: "takes no other answer for a short list",
     },
   ]),
-  ...inFile("brick/backup/repository.test.ts", [
+  ...inFile("brick/backup/repository.slow.test.ts", [
     {
       name: "a page that could not be read hides what it names",
       file: "brick/backup/used-places.ts",

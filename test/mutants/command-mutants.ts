@@ -2,7 +2,7 @@ import { inFile, type Mutant } from "./mutant.ts";
 
 /** Each mutant lets one wrong value stop every brick: see control/state/commands.ts. */
 export const commandMutants: readonly Mutant[] = [
-  ...inFile("control/control.test.ts", [
+  ...inFile("control/control.slow.test.ts", [
     {
       name: "the leader proposes an invalid command",
       file: "control/membership/proposals.ts",
@@ -11,7 +11,7 @@ export const commandMutants: readonly Mutant[] = [
       scenario: "what a brick says of itself is checked before the leader commits it",
     },
   ]),
-  ...inFile("control/state/any-command.test.ts", [
+  ...inFile("control/state/any-command.slow.test.ts", [
     {
       name: "a reservation without a type is proposed",
       file: "control/state/unit-change-schema.ts",
@@ -31,7 +31,7 @@ export const commandMutants: readonly Mutant[] = [
       scenario: "a command that fails halfway changes nothing, and its submitter is told",
     },
   ]),
-  ...inFile("control/raft/raft-driver.test.ts", [
+  ...inFile("control/raft/raft-driver.slow.test.ts", [
     {
       name: "a failed snapshot stops every brick",
       file: "control/raft/raft-driver.ts",

@@ -104,7 +104,7 @@ export const moduleMutants: readonly Mutant[] = [
       scenario: "a sweep stops when it no longer has rules",
     },
   ]),
-  ...inFile("brick/map/table/map-table.test.ts", [
+  ...inFile("brick/map/table/map-table.slow.test.ts", [
     {
       name: "a checkpoint writes records that have changed since it began",
       file: "brick/map/table/map-table.ts",
@@ -157,7 +157,7 @@ export const moduleMutants: readonly Mutant[] = [
       scenario: "a segment is not recycled while the index has no space",
     },
   ]),
-  ...inFile("test/crash-states/bit-rot.test.ts", [
+  ...inFile("test/crash-states/bit-rot.slow.test.ts", [
     {
       name: "a partly lost flush of Raft's log counts as never written",
       file: "control/raft/raft-log-replay.ts",
@@ -173,7 +173,7 @@ export const moduleMutants: readonly Mutant[] = [
       scenario: "an index that has lost tables between older and newer ones is refused",
     },
   ]),
-  ...inFile("brick/volume/gateway/gateway-faults.test.ts", [
+  ...inFile("brick/volume/gateway/gateway-faults.slow.test.ts", [
     {
       name: "a commit does not invalidate look-ups in flight",
       file: "brick/volume/gateway/map-cache.ts",
@@ -210,7 +210,7 @@ export const moduleMutants: readonly Mutant[] = [
       scenario: "a chunk that moved is found along the key's order",
     },
   ]),
-  ...inFile("control/state/cluster-machine.test.ts", [
+  ...inFile("control/state/cluster-machine.slow.test.ts", [
     {
       name: "a brick is kept for a volume that it served before it restarted",
       file: "control/state/brick-commands.ts",
@@ -327,7 +327,7 @@ export const moduleMutants: readonly Mutant[] = [
       scenario: "a brick that is going down, is down or speaks under another boot gets no lease",
     },
   ]),
-  ...inFile("control/planning/view-planner.test.ts", [
+  ...inFile("control/planning/view-planner.slow.test.ts", [
     {
       name: "a full brick stays in the views of its shards",
       file: "control/planning/view-planner.ts",

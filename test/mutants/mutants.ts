@@ -22,13 +22,13 @@ import { statusMutants } from "./status-mutants.ts";
 import { storeMutants } from "./store-mutants.ts";
 import { verbMutants } from "./verb-mutants.ts";
 
-const crashTests = ["brick/store/store-crash.test.ts"];
+const crashTests = ["brick/store/store-crash.slow.test.ts"];
 const storeTests = ["brick/store/store.test.ts", "brick/store/store-model.test.ts"];
-const mapTests = ["brick/map/map-fuzz.test.ts", "brick/map/map-cluster.test.ts"];
-const raftTests = ["control/raft/raft-fuzz.test.ts", "control/raft/raft-thesis.test.ts"];
+const mapTests = ["brick/map/map-fuzz.slow.test.ts", "brick/map/map-cluster.slow.test.ts"];
+const raftTests = ["control/raft/raft-fuzz.slow.test.ts", "control/raft/raft-thesis.test.ts"];
 const gatewayTests = [
-  "brick/volume/gateway/gateway.test.ts",
-  "brick/volume/gateway/gateway-faults.test.ts",
+  "brick/volume/gateway/gateway.slow.test.ts",
+  "brick/volume/gateway/gateway-faults.slow.test.ts",
   "brick/volume/portal/volumes.test.ts",
 ];
 const gcRace = ["test/sim/gc-race-main.ts", "--operations", "300000"];
@@ -147,7 +147,7 @@ export const mutants: readonly Mutant[] = [
     file: "brick/map/replica/primary.ts",
     text: "if (replica.pending.size > pendingHintedMax || effects.isLogShort()) return;",
     instead: "if (pendingHintedMax > 0) return;",
-    caughtBy: ["brick/map/map-cluster.test.ts"],
+    caughtBy: ["brick/map/map-cluster.slow.test.ts"],
   },
   {
     name: "a shard accepts writes of an ended attachment",
@@ -168,14 +168,14 @@ export const mutants: readonly Mutant[] = [
     file: "brick/map/map-service.ts",
     text: "leaseValid: () => !this.#closed && clock.nowMs() < this.#leaseUntilMs,",
     instead: "leaseValid: () => !this.#closed && clock.nowMs() >= 0,",
-    caughtBy: ["brick/map/map-cluster.test.ts"],
+    caughtBy: ["brick/map/map-cluster.slow.test.ts"],
   },
   {
     name: "a replica forgets a removal that it learned of late",
     file: "brick/map/replica/apply-entry.ts",
     text: 'kind === "overlay" ? "zeros" : "gap"',
     instead: '"gap"',
-    caughtBy: ["brick/map/map-cluster.test.ts"],
+    caughtBy: ["brick/map/map-cluster.slow.test.ts"],
     scenario: "a returning member learns from a stand-in what was unmapped",
   },
   {
@@ -183,7 +183,7 @@ export const mutants: readonly Mutant[] = [
     file: "brick/map/replica/apply-entry.ts",
     text: 'kind === "overlay" ? rehintOverlay(old, op, chunk) : old && rehint(old, op, chunk),',
     instead: 'old && (kind === "overlay" ? rehintOverlay : rehint)(old, op, chunk),',
-    caughtBy: ["brick/map/map-cluster.test.ts"],
+    caughtBy: ["brick/map/map-cluster.slow.test.ts"],
   },
   {
     name: "a replica without older records counts as complete",
@@ -204,7 +204,11 @@ export const mutants: readonly Mutant[] = [
     file: "brick/cluster/epochs.ts",
     text: "return protectedIn < present - 1;",
     instead: "return protectedIn < present - 1000;",
-    caughtBy: [...gatewayTests, "control/planning/gc.test.ts", "brick/map/map-cluster.test.ts"],
+    caughtBy: [
+      ...gatewayTests,
+      "control/planning/gc.test.ts",
+      "brick/map/map-cluster.slow.test.ts",
+    ],
   },
   {
     name: "the data of a brick that is only down is copied",
@@ -240,7 +244,7 @@ export const mutants: readonly Mutant[] = [
     file: "brick/volume/gateway/gateway-reads.ts",
     text: "return this.#crossShardWrites.isClear(read) && this.#attached.leaseValid();",
     instead: "return this.#attached.leaseValid();",
-    caughtBy: ["brick/volume/gateway/cross-shard-writes.test.ts"],
+    caughtBy: ["brick/volume/gateway/cross-shard-writes.slow.test.ts"],
   },
   {
     name: "an undelayed read is answered without a lease",

@@ -3,7 +3,7 @@ import { inFile, type Mutant } from "./mutant.ts";
 /** Bugs by which old data would come back. */
 
 const abandoned = [
-  ...inFile("iscsi/portal.test.ts", [
+  ...inFile("iscsi/portal.slow.test.ts", [
     {
       name: "a portal runs the commands that a reset connection left in its socket",
       file: "iscsi/target-io.ts",

@@ -152,28 +152,28 @@ const byChance: Mutant[] = [
   {
     name: "UNMAP in a clone relies on a nearer origin's unmap, and the fuzzer must notice",
     ...gapOverUnmap,
-    caughtBy: ["brick/map/map-fuzz.test.ts"],
+    caughtBy: ["brick/map/map-fuzz.slow.test.ts"],
   },
   {
     name: "a group sets aside only the first of its grains",
     file: "brick/map/replica/snapshot-rules.ts",
     text: "if (isHandoff === true) continue;",
     instead: "if (isHandoff === true || grain !== changes[0]!.grain) continue;",
-    caughtBy: ["brick/map/map-fuzz.test.ts"],
+    caughtBy: ["brick/map/map-fuzz.slow.test.ts"],
   },
   {
     name: "a clone that covers a part of a record lets all of it go",
     file: "brick/map/replica/needed-records.ts",
     text: "return withoutSectorsOf(entry.value.extents, above).length > 0;",
     instead: "return above.length === 0;",
-    caughtBy: ["brick/map/map-fuzz.test.ts"],
+    caughtBy: ["brick/map/map-fuzz.slow.test.ts"],
   },
   {
     name: "a volume's own records are dropped when they are empty",
     file: "brick/map/replica/needed-records.ts",
     text: "if (!isPast && branches.isWritten(state, branch)) return true;",
     instead: "",
-    caughtBy: ["brick/map/map-fuzz.test.ts"],
+    caughtBy: ["brick/map/map-fuzz.slow.test.ts"],
   },
 ];
 

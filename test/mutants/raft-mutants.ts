@@ -94,7 +94,7 @@ export const raftMutants: readonly Mutant[] = [
         "Leaders: an entry of an earlier term is committed only with one of this term (5.4.2)",
     },
   ]),
-  ...inFile("control/raft/raft-store.test.ts", [
+  ...inFile("control/raft/raft-store.slow.test.ts", [
     {
       name: "Raft's tail file is not flushed",
       file: "control/raft/raft-store.ts",

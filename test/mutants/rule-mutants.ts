@@ -464,7 +464,7 @@ const levelling = [
       scenario: "a connection is encrypted if either brick wants it",
     },
   ]),
-  ...inFile("brick/rpc/encryption.test.ts", [
+  ...inFile("brick/rpc/encryption.slow.test.ts", [
     {
       name: "a brick takes any certificate for the cluster's key",
       file: "brick/rpc/tls-socket-io.ts",

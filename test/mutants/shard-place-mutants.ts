@@ -25,7 +25,7 @@ export const shardPlaceMutants: readonly Mutant[] = [
       scenario: "a new volume's gateway leads all its shards, which share one backup brick",
     },
   ]),
-  ...inFile("control/planning/backup-spread.test.ts", [
+  ...inFile("control/planning/backup-spread.slow.test.ts", [
     {
       name: "a stand-in keeps its place after the brick has returned",
       file: "control/planning/view-planner.ts",

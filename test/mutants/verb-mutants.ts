@@ -64,7 +64,7 @@ export const verbMutants: readonly Mutant[] = [
       scenario: "a drained brick that had to take data again is not removed before that has moved",
     },
   ]),
-  ...inFile("control/state/cluster-machine.test.ts", [
+  ...inFile("control/state/cluster-machine.slow.test.ts", [
     {
       name: "a late command removes a brick whose drain has begun again",
       file: "control/state/brick-commands.ts",

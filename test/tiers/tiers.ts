@@ -6,7 +6,8 @@ import { furtherSeeds, quickSeeds, type SimRun } from "./seeds.ts";
 /**
  * All tests together take most of an hour and need many programs, so they are split into tiers. A
  * test file's path decides its tier. A unit test is in the quick tier, unless its name ends in
- * `.slow.test.ts`, or in `.real.test.ts` because it needs another program or a real disk.
+ * `.slow.test.ts` because it takes more than a few seconds, or in `.real.test.ts` because it needs
+ * another program or a real disk.
  */
 
 export interface Tier {
@@ -35,7 +36,7 @@ export const checkFiles = [
 ];
 
 /** Scenarios of the simulator that take only seconds. */
-const quickScenarios = ["test/sim/rules/*.test.ts"];
+const quickScenarios = ["test/sim/rules/{acknowledge,attachment,lease,log,recovery}.test.ts"];
 
 export const tiers: readonly Tier[] = [
   {
