@@ -1,4 +1,5 @@
 import { type BackupWorker, noBackupWorker } from "../../brick/backup/worker/backup-worker.ts";
+import { releaseVersion } from "../../brick/build-version.ts";
 import { brokenLinksMax } from "../../brick/cluster/broken-links.ts";
 import { brickOf, type ClusterState, isReachable } from "../../brick/cluster/cluster-state.ts";
 import type { MachineFacts } from "../../brick/cluster/machine-record.ts";
@@ -88,6 +89,8 @@ export interface NodeOptions {
   readonly copyRates?: Partial<CopyRates>;
   /** Overrides the build's feature levels. */
   readonly levels?: FeatureLevels;
+  /** Version and commit to report. The default has no commit, which would change simulations. */
+  readonly build?: string;
   readonly defragOptions?: Partial<DefragOptions>;
   readonly hooks?: VolumeHooks;
   /** Overrides where restores read their backups; the default is through `backupWorker`. */
@@ -212,7 +215,7 @@ export async function openBrickNode(machine: Host, options: NodeOptions): Promis
 
 /** Opens the store, the map and the keys under a new boot number, and then the network. */
 async function openStorage(machine: Host, options: NodeOptions, control: () => Control | null) {
-  const { self, levels = ownLevels, memory = unbounded } = options;
+  const { self, build = releaseVersion, levels = ownLevels, memory = unbounded } = options;
   const { clock } = machine;
   const address = options.addresses.peer;
   const guard = new LineageGuard({ ...options, host: machine, address, control });
@@ -237,7 +240,7 @@ async function openStorage(machine: Host, options: NodeOptions, control: () => C
   await options.onStoreOpen(store.superblock.boot);
   // Check that this is neither an older copy of the brick nor a second instance of it.
   await guard.open(store);
-  return { host, memory, levels, guard, relay, calls, map, store, keyring, cut };
+  return { host, memory, build, levels, guard, relay, calls, map, store, keyring, cut };
 }
 
 /** Starts everything that needs the cluster state. */

@@ -37,7 +37,7 @@ export const backupMutants: readonly Mutant[] = [
       scenario: sharedRepository,
     },
   ]),
-  ...inFile("brick/backup/backup-run.test.ts", [
+  ...inFile("brick/backup/backup-run.slow.test.ts", [
     {
       name: "listed places are freed at once",
       file: "brick/backup/prune.ts",
@@ -134,7 +134,7 @@ export const backupMutants: readonly Mutant[] = [
       scenario: "a truncated or foreign reply is not mistaken for a complete listing",
     },
   ]),
-  ...inFile("brick/backup/repository.test.ts", [
+  ...inFile("brick/backup/repository.slow.test.ts", [
     {
       name: "a page that could not be read hides what it names",
       file: "brick/backup/used-places.ts",

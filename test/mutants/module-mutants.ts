@@ -105,7 +105,7 @@ export const moduleMutants: readonly Mutant[] = [
       scenario: "a sweep drops nothing if its rules are withdrawn during the scan",
     },
   ]),
-  ...inFile("brick/map/table/map-table.test.ts", [
+  ...inFile("brick/map/table/map-table.slow.test.ts", [
     {
       name: "a checkpoint writes records that have changed since it began",
       file: "brick/map/table/map-table.ts",
@@ -158,7 +158,7 @@ export const moduleMutants: readonly Mutant[] = [
       scenario: "a segment is not recycled while the index has no space",
     },
   ]),
-  ...inFile("test/crash-states/bit-rot.test.ts", [
+  ...inFile("test/crash-states/bit-rot.slow.test.ts", [
     {
       name: "a partly lost flush of Raft's log counts as never written",
       file: "control/raft/raft-log-replay.ts",
@@ -174,7 +174,7 @@ export const moduleMutants: readonly Mutant[] = [
       scenario: "a store whose RocksDB manifest was truncated refuses to open",
     },
   ]),
-  ...inFile("brick/volume/gateway/gateway-faults.test.ts", [
+  ...inFile("brick/volume/gateway/gateway-faults.slow.test.ts", [
     {
       name: "a commit does not invalidate look-ups in flight",
       file: "brick/volume/gateway/map-cache.ts",
@@ -212,7 +212,7 @@ export const moduleMutants: readonly Mutant[] = [
       scenario: "a chunk that moved off its recorded holders is found by its placement order",
     },
   ]),
-  ...inFile("control/state/cluster-machine.test.ts", [
+  ...inFile("control/state/cluster-machine.slow.test.ts", [
     {
       name: "a brick is kept for a volume that it served before it restarted",
       file: "control/state/brick-commands.ts",
@@ -328,7 +328,7 @@ export const moduleMutants: readonly Mutant[] = [
       scenario: "a brick gets no lease while going down, while down, or under another boot",
     },
   ]),
-  ...inFile("control/planning/view-planner.test.ts", [
+  ...inFile("control/planning/view-planner.slow.test.ts", [
     {
       name: "a full brick stays in the views of its shards",
       file: "control/planning/view-planner.ts",
@@ -506,7 +506,7 @@ export const moduleMutants: readonly Mutant[] = [
       scenario: "large reads of an uncached segment bypass the cache until its size has been read",
     },
   ]),
-  ...inFile("brick/machine/uncached-file.test.ts", [
+  ...inFile("brick/machine/uncached-file.real.test.ts", [
     {
       name: "a device buffer is reused while it is being written",
       file: "brick/machine/uncached-file-io.ts",

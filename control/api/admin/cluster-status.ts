@@ -1,4 +1,3 @@
-import { buildVersion } from "../../../brick/build-version.ts";
 import {
   type BrickRecord,
   brickOf,
@@ -46,7 +45,7 @@ export function clusterStatus(reports: Reports, noLeader?: Problem): Status {
   return {
     clusterId: state.clusterId,
     brick: node.number,
-    build: buildVersion,
+    build: node.build,
     health: healthOf({ problems, dataIsSafe }, { bricks, volumes, shards }),
     space: spaceOf(reports),
     traffic: totalTraffic([...activity.traffic.values()]),
@@ -77,7 +76,7 @@ export function healthInput({ node, stats }: Omit<Reports, "activity">): HealthI
     events: control.events(),
     stats,
     wallMs: host.clock.wallMs(),
-    build: buildVersion,
+    build,
     permanentAfterMs: control.timing.permanentAfterMs,
     transferAfterMs: control.timing.transferAfterMs,
   };
