@@ -9,7 +9,9 @@ import { goldenVolume, openGolden, pieces } from "./golden-brick.ts";
 /** The present code must open data folders of earlier releases and read them completely. */
 
 const golden = fileURLToPath(new URL("golden", import.meta.url));
-const names = readdirSync(golden).sort();
+const names = readdirSync(golden)
+  .filter((name) => name.startsWith("store-"))
+  .sort();
 
 test("there is a golden store", () => {
   assert.ok(names.includes("store-1"));
@@ -29,6 +31,9 @@ for (const name of names) {
         assert.ok(read.ok, `at ${offsetBytes}`);
         assert.ok(Buffer.concat(read.buffers).equals(bytes), `other bytes at ${offsetBytes}`);
       }
+      // The background scrub may have begun a pass, so that one is ended first.
+      await node.heal.close();
+      await node.store.upkeep.scrubStep(Number.MAX_SAFE_INTEGER);
       const step = await node.store.upkeep.scrubStep(Number.MAX_SAFE_INTEGER);
       assert.deepEqual([step.damagedKeys, step.damagedRanges], [[], []]);
       assert.ok(step.chunksVerified >= pieces.length);
