@@ -405,6 +405,7 @@ export class BrickNode {
     keys: KeyService;
     backups: Backups;
     levels: FeatureLevels;
+    build: string;
   }) {
     this.host = parts.host;
     this.memory = parts.memory;
@@ -426,6 +427,7 @@ export class BrickNode {
     this.keys = parts.keys;
     this.backups = parts.backups;
     this.levels = parts.levels;
+    this.build = parts.build;
   }
 
   get number(): BrickNumber {
