@@ -151,6 +151,7 @@ interface StatsSources {
   readonly backups: Pick<Backups, "reports">;
   readonly loopDelay: { readonly isStarved: boolean };
   readonly levels: LevelRange;
+  readonly build: string;
   readonly memory: { readonly budgetBytes: number; residentBytes(): number };
 }
 
