@@ -163,6 +163,7 @@ interface StatsSources {
   readonly backups: Pick<Backups, "reports">;
   readonly loopDelay: { readonly isStarved: boolean };
   readonly levels: LevelRange;
+  readonly build: string;
   readonly memory: { readonly budgetBytes: number; residentBytes(): number };
 }
 
