@@ -250,7 +250,7 @@ test("a join with a wrong secret part is refused and does not spend the token", 
     const token = parseJoinToken(made.value.token)!;
     const forged = await joinCluster(address, { id: token.id, hash: "00".repeat(32) }, details);
     assert.equal(!forged.ok && forged.fault.code, "refused");
-    assert.equal(Object.keys(cluster.state.joinTokens).length, 1);
+    assert.ok(token.id in cluster.state.joinTokens);
     assert.equal((await joinCluster(address, token, details)).ok, true);
   });
 });

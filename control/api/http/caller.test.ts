@@ -54,7 +54,7 @@ test("an API token stands for its program, whatever name the program calls us by
   for (const text of ["Bearer ended", "Bearer guessed"]) {
     assert.match(
       ask({ authorization: text, cookie: "c=fresh" }),
-      /wrong, was removed, or has ended/,
+      /wrong, was removed, or has expired/,
     );
   }
 });
@@ -82,7 +82,7 @@ test("a cookie is of no use to pages of other sites", () => {
 test("a brick answers browsers only by its addresses and known names", () => {
   const cookie = "c=fresh";
   const known = ["brick1.example", "Brick1.Example:3280", "[2001:db8::1]:3280", "localhost"];
-  for (const host of known) assert.match(ask({ cookie, host }), /^change/, host);
+  for (const host of known) assert.match(ask({ cookie, host }), /^admin/, host);
   const wrong = ["evil.example", "brick1.example.evil.example", "10.0.0.1.evil.example", "", "a/b"];
   for (const host of wrong)
     assert.match(ask({ cookie, host }), /^this brick is not known as/, host);

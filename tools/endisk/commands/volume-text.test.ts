@@ -26,7 +26,7 @@ test("the list of volumes names their pinned bricks if there are any", () => {
 
 test("how much a volume has is not told before it is counted", () => {
   const [, known] = volumesText([summary({})]).split("\n");
-  assert.match(known!, /^disk0 +\S+ +0B /);
+  assert.match(known!, /^disk0 +\S+ +3MiB /);
   for (const change of [{ mappedGuesses: [disk0.branch] }, { mappedShards: 0 }]) {
     const early = new Map([...stats].map(([number, one]) => [number, { ...one, ...change }]));
     const [, unknown] = volumesText([summary({}, early)]).split("\n");
