@@ -1,12 +1,13 @@
 import assert from "node:assert/strict";
-import { existsSync, readdirSync, readFileSync } from "node:fs";
-import { join } from "node:path";
+import { existsSync } from "node:fs";
+import { dirname, join } from "node:path";
 import { test } from "node:test";
-import { codeFiles, readFolder, root, type SourceFile } from "./testing/source-files.ts";
+import { codeFiles, documentFiles, root, type SourceFile } from "./testing/source-files.ts";
 
 /** The rules of our prose that a machine can check, in code and in documents. */
 
 const columnsMax = 100;
+const pageWordsMax = 2500;
 
 interface Line {
   readonly place: string;
@@ -18,11 +19,7 @@ const linesOf = ({ path, text }: SourceFile): Line[] =>
 
 const code = codeFiles.flatMap(linesOf);
 const comments = code.filter(({ text }) => /^\s*(?:\/\*\*|\*|\/\/)/.test(text));
-const pages = readdirSync(root).filter((name) => name.endsWith(".md"));
-const documents = [
-  ...pages.map((path) => ({ path, text: readFileSync(join(root, path), "utf8") })),
-  ...readFolder("docs", /\.md$/),
-].flatMap(linesOf);
+const documents = documentFiles.flatMap(linesOf);
 
 const show = (lines: readonly Line[]) => lines.map(({ place, text }) => `${place}: ${text.trim()}`);
 
@@ -47,4 +44,45 @@ test("documents name files that exist", () => {
       .map(([, path]) => `${place}: ${path}`),
   );
   assert.deepEqual(wrong, []);
+});
+
+/** The anchors that GitHub makes of a page's headings. */
+function anchorsOf(text: string): string[] {
+  const headings = text.replaceAll(/^```[\s\S]*?^```/gm, "").match(/(?<=^#+ ).*/gm) ?? [];
+  return headings.map((heading) =>
+    heading
+      .toLowerCase()
+      .replaceAll(/[^\w -]/g, "")
+      .replaceAll(" ", "-"),
+  );
+}
+
+test("every link in a document leads to a file and a heading that exist", () => {
+  const anchors = new Map(documentFiles.map(({ path, text }) => [path, anchorsOf(text)]));
+  const wrong = documentFiles.flatMap(({ path, text }) =>
+    (text.match(/(?<=\]\(|src="|srcset=")(?!https?:)[^)"\s]+/g) ?? [])
+      .filter((link) => {
+        const [file, anchor] = link.split("#");
+        const target = file ? join(dirname(path), file) : path;
+        if (anchor === undefined) return !existsSync(join(root, target));
+        return !anchors.get(target)?.includes(anchor);
+      })
+      .map((link) => `${path}: ${link}`),
+  );
+  assert.deepEqual(wrong, []);
+});
+
+test("code names documents that exist", () => {
+  const wrong = code.filter(({ text }) =>
+    text.match(/\bdocs\/[\w/-]+\.md/g)?.some((path) => !existsSync(join(root, path))),
+  );
+  assert.deepEqual(show(wrong), []);
+});
+
+test(`no page for operators has more than ${pageWordsMax} words`, () => {
+  const long = documentFiles
+    .filter(({ path }) => !/^docs\/(?:internals\/|formats\.md)/.test(path))
+    .map(({ path, text }) => ({ path, words: text.match(/\S+/g)!.length }))
+    .filter(({ words }) => words > pageWordsMax);
+  assert.deepEqual(long, []);
 });

@@ -28,3 +28,11 @@ export const codeFiles: readonly SourceFile[] = [
   "tools",
   "test",
 ].flatMap((folder) => readFolder(folder, /\.[jt]s$/));
+
+/** The Markdown pages at the top and below docs/. */
+export const documentFiles: readonly SourceFile[] = [
+  ...readdirSync(root)
+    .filter((name) => name.endsWith(".md"))
+    .map((path) => ({ path, text: readFileSync(join(root, path), "utf8") })),
+  ...readFolder("docs", /\.md$/),
+];

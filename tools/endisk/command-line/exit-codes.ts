@@ -1,31 +1,33 @@
 import type { AdminFault } from "../../../control/api/api.ts";
 
-/** What the exit code of every command means; docs/operations.md has the same table. */
 export const exitCode = {
   done: 0,
-  /** The command failed; its last line says why. */
   failed: 1,
-  /** An option or argument is wrong; nothing was done. */
   usage: 2,
-  /** The cluster, or enough of it, cannot be reached now: trying again may help. */
   unavailable: 3,
-  /** No brick or volume of that name or number. */
   notFound: 4,
-  /** It exists already, or its state does not allow the change. */
   conflict: 5,
-  /** Not a member of this cluster: wrong or missing secret, or a spent token. */
   refused: 6,
-  /** The data directory is used by another process. */
   inUse: 7,
-  /** `status --check` and the like found a problem, or `rescue` could not give everything back. */
   unhealthy: 8,
 } as const;
 
-export const exitCodeHelp = `
-Exit codes: 0 done, 1 failed, 2 wrong option, 3 cluster not reachable now, 4 not found,
-5 conflict with the present state, 6 refused (secret or token), 7 data directory or address in use,
-8 \`status --check\` or a test of a repository found something wrong, or \`rescue\` or
-\`backup restore\` could not give everything back.`;
+export const exitCodeMeanings: Record<keyof typeof exitCode, string> = {
+  done: "done",
+  failed: "the command began and failed; its last line says why",
+  usage: "an option or argument is wrong; nothing was done",
+  unavailable: "the cluster is unavailable; retry, unless the change may have been carried out",
+  notFound: "there is no such brick, volume, snapshot, host, repository or backup",
+  conflict: "it exists already, or the present state forbids the change",
+  refused: "a secret or token is wrong, missing, used up or expired, or others can read its file",
+  inUse: "the data directory or an address is in use",
+  unhealthy: "a check found something wrong, or a rescue or restore to a file is incomplete",
+};
+
+export const exitCodeHelp = Object.entries(exitCode).reduce(
+  (text, [name, code]) => `${text}\n  ${code}  ${exitCodeMeanings[name as keyof typeof exitCode]}`,
+  "\nExit codes:",
+);
 
 /** Ends a command with a message and an exit code, without a stack trace. */
 export class CommandError extends Error {

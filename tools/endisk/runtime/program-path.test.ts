@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import {
+  globSync,
   mkdirSync,
   mkdtempSync,
-  readdirSync,
   readFileSync,
   rmSync,
   symlinkSync,
@@ -49,7 +49,7 @@ test("any path is quoted as one word for the shell", () => {
 
 test("no document uses npx, which elsewhere runs whatever is published as `endisk`", () => {
   const top = fileURLToPath(new URL("../../..", import.meta.url));
-  const documents = readdirSync(join(top, "docs")).filter((name) => name.endsWith(".md"));
+  const documents = globSync("**/*.md", { cwd: join(top, "docs") });
   assert.ok(documents.length > 0);
   for (const name of ["README.md", ...documents.map((file) => `docs/${file}`)]) {
     assert.doesNotMatch(readFileSync(join(top, name), "utf8"), /\bnpx\b/, name);

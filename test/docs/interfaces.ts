@@ -1,0 +1,51 @@
+import type { Command } from "commander";
+import { LatencyHistogram } from "../../brick/metrics/latency-histogram.ts";
+import { StageTimes } from "../../brick/metrics/stage-times.ts";
+import { metricsText } from "../../tools/endisk/server/metrics/metrics.ts";
+
+/** Reads the command line and the metrics as users see them, for the reference and its tests. */
+
+/** The command and all its subcommands, except hidden ones. */
+export function commandsUnder(command: Command): Command[] {
+  const visible = command.createHelp().visibleCommands(command);
+  return [
+    command,
+    ...command.commands.filter((sub) => visible.includes(sub)).flatMap(commandsUnder),
+  ];
+}
+
+/** As in "endisk volume pin". */
+export function fullName(command: Command): string {
+  return command.parent === null ? command.name() : `${fullName(command.parent)} ${command.name()}`;
+}
+
+/** What `--help` prints in a terminal of 100 columns. */
+export function helpOf(command: Command): string {
+  let text = "";
+  command.configureOutput({
+    writeOut: (part) => {
+      text += part;
+    },
+    getOutHelpWidth: () => 100,
+    getOutHasColors: () => false,
+  });
+  command.outputHelp();
+  return text.trimEnd();
+}
+
+/** END's own metrics in a scrape of `/metrics`, by name. */
+export async function scrapedMetrics() {
+  const text = await metricsText(1, {
+    values: () => ({}),
+    commands: () => [{ opcode: "READ(10)", status: "GOOD", count: 1 }],
+    latencies: new Map([["read", new LatencyHistogram()]]),
+    stages: new StageTimes({ nowMs: () => 0 }),
+    backupStatuses: () => [{ volume: "disk0", repository: "usb", lastGoodMs: 1, sentBytes: 1 }],
+  })();
+  return [...text.matchAll(/^# HELP (endisk_\w+) (.*)\n# TYPE \w+ (\w+)\n(.*)/gm)]
+    .map(([, name, help, type, sample]) => {
+      const labels = sample!.match(/\b(?!brick=|le=)\w+(?==")/g) ?? [];
+      return { name: name!, help: help!, type: type!, labels };
+    })
+    .sort((first, second) => (first.name < second.name ? -1 : 1));
+}

@@ -1,0 +1,107 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import ts from "typescript";
+import { openApi } from "../control/api/http/openapi.ts";
+import { routes } from "../control/api/http/routes.ts";
+import { endiskCommands } from "../tools/endisk/command-tree.ts";
+import { commandsUnder, fullName, helpOf, scrapedMetrics } from "./docs/interfaces.ts";
+import { documentFiles, readFolder, type SourceFile } from "./testing/source-files.ts";
+
+/** END once had private words. This test keeps them out of everything that users read. */
+
+const replacedWords: readonly (readonly [pattern: string, instead: string])[] = [
+  ["archiv(?:e[sd]?|ing)", "backup"],
+  ["rooms?", "backup server, or space"],
+  ["scores?", "digest"],
+  ["cards?", "recovery file"],
+  ["homes?", "pinned copy, or pinned brick"],
+  ["moments?", "recovery point, or instant"],
+  ["invitations?", "access token"],
+  ["friends?", "backup server"],
+  ["tasks?", "job"],
+  ['roles?\\W{1,4}(?:look|change)|look\\W{1,3}(?:(?:or|and) \\W?)?change|look(?=[`"])', "viewer"],
+  ["volume protect", "volume set"],
+  ["endisk token", "endisk join-token"],
+  ["endisk initiator", "endisk host"],
+  ["(?<=--)key-file", "--recovery-file"],
+  ["filling|growing", "rebalancing"],
+  ["by (?:itself|themselves)", "automatically"],
+];
+
+const exceptions = {
+  scsiTasks: /task (?:set|management|aborted)|tasks_cleared/gi,
+  environment: /XDG_\w+_HOME/g,
+  venti: /calls a digest a score/g,
+};
+
+const exceptionsByPage: Readonly<Record<string, RegExp>> = {
+  // Stored names, in code spans.
+  "docs/formats.md": /`[^`]+`/g,
+  // The table of renames.
+  "CHANGELOG.md": /\| before \| now \|(?: \|[^|]*\|[^|]*\|)+/g,
+};
+
+/** Lists each replaced word with its context, also inside snake_case and camelCase names. */
+function replacedIn(sources: readonly SourceFile[]): string[] {
+  assert.ok(sources.length > 0);
+  return sources.flatMap(({ path, text }) => {
+    const words = [...Object.values(exceptions), exceptionsByPage[path] ?? /$^/g]
+      .reduce((rest, allowed) => rest.replaceAll(allowed, ""), text.replaceAll(/\s+/g, " "))
+      .replaceAll(/_|(?<=[a-z])(?=[A-Z])/g, " ");
+    return replacedWords.flatMap(([pattern, instead]) =>
+      [...words.matchAll(new RegExp(`\\b(?:${pattern})\\b`, "gi"))].map(({ index }) => {
+        return `${path}: "${words.slice(Math.max(0, index - 30), index + 40)}": say ${instead}`;
+      }),
+    );
+  });
+}
+
+/** The strings and templates of a module of the page, without its imports and CSS classes. */
+function textsOf({ path, text }: SourceFile): SourceFile {
+  const texts: string[] = [];
+  const visit = (node: ts.Node): void => {
+    if (ts.isImportDeclaration(node)) return;
+    if (ts.isStringLiteral(node) || ts.isTemplateLiteralToken(node)) texts.push(node.text);
+    ts.forEachChild(node, visit);
+  };
+  visit(ts.createSourceFile(path, text, ts.ScriptTarget.Latest));
+  return { path, text: texts.join(" ").replaceAll(/\bclass="[^"]*"/g, "") };
+}
+
+test("the check finds replaced words in names and across lines, but not in exceptions", () => {
+  const count = (text: string) => replacedIn([{ path: "sample", text }]).length;
+  assert.equal(count("endisk_home_bytes, lastArchiveMs, by\nitself, --role look, --key-file"), 5);
+  assert.equal(count("--master-key-file, CLEAR TASK SET, XDG_CACHE_HOME, a look-up"), 0);
+});
+
+test("no `--help` has a replaced word", () => {
+  const helps = commandsUnder(endiskCommands()).map((command) => {
+    return { path: fullName(command), text: helpOf(command) };
+  });
+  assert.deepEqual(replacedIn(helps), []);
+});
+
+test("the OpenAPI description has no replaced word", () => {
+  const text = JSON.stringify(openApi(routes));
+  assert.deepEqual(replacedIn([{ path: "openapi.json", text }]), []);
+});
+
+test("the dashboard's texts have no replaced word", () => {
+  const page = "control/dashboard/page";
+  const texts = [
+    ...readFolder(page, /(?<!\.test)\.ts$/).map(textsOf),
+    ...readFolder(page, /\.html$/),
+  ];
+  assert.deepEqual(replacedIn(texts), []);
+});
+
+test("metrics and alert rules have no replaced word", async () => {
+  const metrics = (await scrapedMetrics()).map(({ name, labels, help }) => {
+    return { path: name, text: `${name} ${labels} ${help}` };
+  });
+  assert.deepEqual(replacedIn([...metrics, ...readFolder("docs", /\.yml$/)]), []);
+});
+
+test("no document has a replaced word", () => {
+  assert.deepEqual(replacedIn(documentFiles), []);
+});
