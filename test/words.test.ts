@@ -36,7 +36,7 @@ const exceptions = {
 
 const exceptionsByPage: Readonly<Record<string, RegExp>> = {
   // Stored names, in code spans.
-  "docs/formats.md": /`[^`]+`/g,
+  "docs/formats.md": /```.*?```|`[^`]+`/g,
   // The table of renames.
   "CHANGELOG.md": /\| before \| now \|(?: \|[^|]*\|[^|]*\|)+/g,
 };
@@ -56,7 +56,7 @@ function replacedIn(sources: readonly SourceFile[]): string[] {
   });
 }
 
-/** The strings and templates of a module of the page, without its imports and CSS classes. */
+/** The strings and templates of a module of the page, without its imports, CSS classes and ids. */
 function textsOf({ path, text }: SourceFile): SourceFile {
   const texts: string[] = [];
   const visit = (node: ts.Node): void => {
@@ -65,7 +65,7 @@ function textsOf({ path, text }: SourceFile): SourceFile {
     ts.forEachChild(node, visit);
   };
   visit(ts.createSourceFile(path, text, ts.ScriptTarget.Latest));
-  return { path, text: texts.join(" ").replaceAll(/\bclass="[^"]*"/g, "") };
+  return { path, text: texts.join(" ").replaceAll(/\bclass="[^"]*"|\b(?:id|for)= -\w+/g, "") };
 }
 
 test("the check finds replaced words in names and across lines, but not in exceptions", () => {

@@ -50,7 +50,7 @@ Examples:
   endisk repository create usb --at /mnt/usb/end --brick 1
   endisk repository create offsite --at s3://backup/end --endpoint https://s3.example.org \\
     --credentials-file s3.txt --rate 20MiB
-  endisk repository create friends --access-tokens tokens.txt
+  endisk repository create partners --access-tokens tokens.txt
 
 The credentials file has two lines, the access key ID and the secret access key, or the form of
 ~/.aws/credentials. Access tokens come from \`endisk backup-server open\`, one a line. Only you may
