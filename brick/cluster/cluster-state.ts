@@ -212,7 +212,7 @@ export interface BrickHealth {
   readonly isStarved: boolean;
 }
 
-/** The progress of garbage collection (docs/garbage.md). */
+/** The progress of garbage collection (docs/internals/garbage.md). */
 export interface GcRecord {
   /** The newest epoch in which every shard has marked its chunks. */
   readonly marked: number;

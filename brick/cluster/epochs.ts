@@ -1,7 +1,7 @@
 import type { BrickNumber } from "../sizes.ts";
 import { brickOf, type ClusterState, isReachable } from "./cluster-state.ts";
 
-/** The rules of garbage-collection epochs. docs/garbage.md explains why they are safe. */
+/** The rules of garbage-collection epochs. docs/internals/garbage.md explains why they are safe. */
 
 /**
  * Whether the brick has been up without a break, so that it may sweep by the marks of the present

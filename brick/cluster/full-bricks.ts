@@ -4,9 +4,9 @@ import { type Crowd, clusterUsedShare, isCrowded, isLasting } from "./placement.
 import { isSpaceComing } from "./space-freed.ts";
 
 /**
- * What the lack of space on some bricks means for the others (docs/space.md). A brick that has
- * reached its capacity takes no new data, and otherwise works as before. A brick whose file system
- * is full cannot keep map replicas either, and is treated as if it were down.
+ * What the lack of space on some bricks means for the others (docs/internals/space.md). A brick
+ * that has reached its capacity takes no new data, and otherwise works as before. A brick whose
+ * file system is full cannot keep map replicas either, and is treated as if it were down.
  */
 
 /** Whether the brick is full, and its file system has no space for map entries either. */

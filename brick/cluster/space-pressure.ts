@@ -9,7 +9,7 @@ import {
 /**
  * A brick cannot tell which of its chunks are garbage: only the address map knows, and that is on
  * other bricks. So each brick reports the garbage that its shards have created, and estimates its
- * own part from the cluster's total (docs/space.md).
+ * own part from the cluster's total (docs/internals/space.md).
  */
 
 export type GarbageBytes = Pick<SpacePressure, "storedBytes" | "releasedBytes" | "hiddenBytes">;

@@ -2,7 +2,7 @@ import { LatencyHistogram } from "./latency-histogram.ts";
 
 /**
  * Where a command's time goes: one histogram for each stage, which tells a slow disk from a slow
- * network or gateway. docs/operations.md says where each stage begins and ends.
+ * network or gateway. docs/guides/monitoring.md says where each stage begins and ends.
  */
 
 /** Only one in this many runs of a stage is timed. */

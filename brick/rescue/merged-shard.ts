@@ -44,8 +44,8 @@ interface Source {
 
 /**
  * One shard of the address map, merged from the replicas on all available stopped bricks by the
- * rules of a recovery (docs/replication.md). Entries that may not have committed are included: an
- * unacknowledged write may read as written.
+ * rules of a recovery (docs/internals/replication.md). Entries that may not have committed are
+ * included: an unacknowledged write may read as written.
  */
 export class MergedShard {
   /** True if the replicas have everything that committed in the cluster state's views. */

@@ -18,7 +18,7 @@ export interface MapControl {
   discardReplicas(): Promise<void>;
   /** Durably promises the view, then reports what the replica holds. Null if it cannot promise. */
   report(shard: number, view: number): Promise<Buffer | null>;
-  /** Decides which brick merges which log entries, if the reports suffice (docs/replication.md). */
+  /** Plans the merge of logs, if the reports suffice (docs/internals/replication.md). */
   planMerge(request: MergeRequest): MergePlan;
   /** Merges the logs durably under the promised view, so that this replica may lead it. */
   mergeLogs(shard: number, view: number, plan: Buffer): Promise<boolean>;

@@ -1,5 +1,5 @@
 /**
- * All kinds of events, by subject. docs/operations.md has the same table.
+ * All kinds of events, by subject. docs/reference/events.md is generated from this table.
  *
  * Internal events explain what END did in response to other events. They need no action from the
  * operator, and are shown only on request.

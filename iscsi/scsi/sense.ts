@@ -44,7 +44,8 @@ export interface Sense {
 /**
  * Topics that hosts query about their units, and query again after a unit attention. A client that
  * only reads and writes, such as fio with libiscsi, queries none, and would treat a unit attention
- * as a failed read or write. docs/scsi.md lists the unit attentions that depend on these topics.
+ * as a failed read or write. docs/reference/scsi.md lists the unit attentions that depend on these
+ * topics.
  */
 export type Question = "portGroups" | "luns" | "modePages";
 

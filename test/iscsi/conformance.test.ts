@@ -14,7 +14,7 @@ const smallPhysical = "a block is a physical block of its own: nothing can be un
 const wholeUnit = "no number of blocks shall not mean the whole unit (WSNZ)";
 const overwrite = "chunks never change: there are no sectors of a medium to write over";
 
-/** Tests that the suite skips, and why that is right. docs/conformance.md says more. */
+/** Tests that the suite skips, and why that is right. docs/reference/conformance.md says more. */
 const skips: Readonly<Record<string, string>> = {
   "PreventAllow.Simple": removable,
   "PreventAllow.Eject": removable,
@@ -39,7 +39,9 @@ const skips: Readonly<Record<string, string>> = {
   "Sanitize.Reset": overwrite,
 };
 
-/** Tests that have bugs, with the assertions that fail. docs/conformance.md explains them. */
+/**
+ * Tests that have bugs, with the assertions that fail. docs/reference/conformance.md explains them.
+ */
 const examinerErrs: Readonly<Record<string, readonly string[]>> = {
   // A test below shows this on the wire.
   "iSCSITMF.LUNResetSimpleAsync": ["test_async_lu_reset_simple.c:157"],

@@ -1,6 +1,8 @@
 import { inFile, type Mutant } from "./mutant.ts";
 
-/** Each mutant loses a deleted volume or gives access to another owner's: docs/operations.md. */
+/**
+ * Each mutant loses a deleted volume or gives access to another owner's: docs/guides/volumes.md.
+ */
 export const deletionMutants: readonly Mutant[] = [
   ...inFile("test/sim/verbs/verb-crash.test.ts", [
     {
@@ -33,7 +35,8 @@ export const deletionMutants: readonly Mutant[] = [
       file: "control/state/deletion-commands.ts",
       text: "  return areRandom && initiatorNameOf(lostPort) === initiatorNameOf(port);",
       instead: "  return areRandom && lostPort === port;",
-      scenario: "a deleted volume's initiator is barred from its successor despite a new random ISID",
+      scenario:
+        "a deleted volume's initiator is barred from its successor despite a new random ISID",
     },
     {
       name: "a restored volume is served under its old epoch",

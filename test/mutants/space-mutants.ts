@@ -3,7 +3,10 @@ import { inFile, type Mutant } from "./mutant.ts";
 const nearlyFull = "a nearly full cluster accepts small overwrites without long waits";
 const trimmed = "a trim under a snapshot frees no space, and status names the snapshot";
 
-/** Each mutant refuses a write that fits, or closes a way out of a full cluster (docs/space.md). */
+/**
+ * Each mutant refuses a write that fits, or closes a way out of a full cluster
+ * (docs/internals/space.md).
+ */
 export const spaceMutants: readonly Mutant[] = [
   ...inFile("test/sim/overwrite.test.ts", [
     {

@@ -14,15 +14,16 @@ import {
 } from "./testing/damage-table.ts";
 
 /**
- * Runs every row of the table "What a damaged file does" in docs/failures.md, once on the brick
- * that leads Raft and serves the volume, and once on a brick that does neither. Both bricks are the
- * primary of some shards and a backup replica of others.
+ * Runs every row of the table "What a damaged file does" in docs/internals/damage.md, once on the
+ * brick that leads Raft and serves the volume, and once on a brick that does neither. Both bricks
+ * are the primary of some shards and a backup replica of others.
  */
 
-test("the damage table in docs/failures.md matches the rows tested here", () => {
-  const docs = readFileSync(new URL("../../docs/failures.md", import.meta.url), "utf8");
+test("the damage table in docs/internals/damage.md matches the rows tested here", () => {
+  const docs = readFileSync(new URL("../../docs/internals/damage.md", import.meta.url), "utf8");
   const lines = new Set(docs.split("\n").map((line) => line.replaceAll(/\s+/g, " ").trim()));
-  for (const line of tableLines()) assert.ok(lines.has(line), `docs/failures.md lacks: ${line}`);
+  for (const line of tableLines())
+    assert.ok(lines.has(line), `docs/internals/damage.md lacks: ${line}`);
   const section = docs.slice(docs.indexOf("## What a damaged file does"));
   const rows = section.slice(3, section.indexOf("\n## ", 3)).match(/^\|(?! *-)/gm)!;
   assert.equal(rows.length, tableLines().length + 2, "a row of the document is not tested");

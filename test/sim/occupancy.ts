@@ -13,7 +13,7 @@ import { keepDoing, pause, rest, type Scene } from "./scene.ts";
 /**
  * Real clusters are full and aged. So in many runs a ballast volume fills the bricks to 70 to 80 %
  * and is overwritten continuously. In every run, no write may be refused for lack of space while
- * readable data takes less than 80 % (docs/space.md).
+ * readable data takes less than 80 % (docs/internals/space.md).
  */
 
 /** Share of runs on full bricks. Drawn independently, so that old seeds keep their other traits. */

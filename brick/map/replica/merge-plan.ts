@@ -47,8 +47,8 @@ export type MergeDecision = { ok: true; plan: MergePlan } | { ok: false; reason:
 
 /**
  * Whether the reports suffice to lead a shard again, and how to merge what the bricks hold
- * (docs/replication.md, "Recovery"). `views` are the chain and the current view, oldest first.
- * `allReported` means that every brick of these views has reported, except failed ones.
+ * (docs/internals/replication.md, "Recovery"). `views` are the chain and the current view, oldest
+ * first. `allReported` means that every brick of these views has reported, except failed ones.
  */
 export function planMerge(
   views: readonly ShardView[],

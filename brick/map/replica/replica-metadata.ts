@@ -21,7 +21,7 @@ export interface OverlayInterval {
 /** The most overlays that a replica keeps from earlier attempts to catch up. */
 export const overlaysMax = 16;
 
-/** What a replica keeps besides its tables and entries. docs/replication.md explains the ops. */
+/** What a replica keeps besides its tables and entries (docs/internals/replication.md). */
 export interface ReplicaMetadata {
   /** The sequence number of the last metadata record logged. */
   number: number;

@@ -200,8 +200,8 @@ export interface Backup {
 }
 
 /**
- * One brick's replica of one shard of the address map. docs/replication.md explains its base, its
- * overlay and its pending entries.
+ * One brick's replica of one shard of the address map. docs/internals/replication.md explains its
+ * base, its overlay and its pending entries.
  */
 export interface Replica {
   readonly shard: number;

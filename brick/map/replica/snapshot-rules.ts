@@ -14,9 +14,9 @@ import type { Primary, Replica } from "./replica-state.ts";
 import { firstGeneration } from "./windows.ts";
 
 /**
- * The copy-on-write rules that keep snapshots and clone origins immutable (docs/replication.md,
- * "Snapshots"). Only the primary evaluates them. It puts the result into the entry, which every
- * replica then applies.
+ * The copy-on-write rules that keep snapshots and clone origins immutable
+ * (docs/internals/replication.md, "Snapshots"). Only the primary evaluates them. It puts the result
+ * into the entry, which every replica then applies.
  */
 
 /** The generation in which a change commits, and the records that it must first preserve. */

@@ -13,8 +13,8 @@ const pageRecords = 8;
 
 /**
  * A model of one shard's garbage collection, with chunk keys but no data. It sweeps as early as
- * docs/garbage.md allows: after each walk, it drops every chunk that the walk did not mark and that
- * no gateway has protected since the walk began.
+ * docs/internals/garbage.md allows: after each walk, it drops every chunk that the walk did not
+ * mark and that no gateway has protected since the walk began.
  */
 export class ChunkFates {
   /** By chunk, the newest committed entry for which it was stored or protected. */

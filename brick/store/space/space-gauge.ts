@@ -9,8 +9,8 @@ import { limitsOf, type SpaceLimits, type StoreSpace } from "./space.ts";
 
 /**
  * Hosts can create garbage faster than a brick reclaims it. The brick must then throttle them, and
- * refuse data only when the live data does not fit (docs/space.md). This gauge tells the two cases
- * apart and computes the permitted write rate.
+ * refuse data only when the live data does not fit (docs/internals/space.md). This gauge tells the
+ * two cases apart and computes the permitted write rate.
  *
  * Space is reclaimed in two stages, each with its own rate limit. A sweep drops garbage from the
  * index once per round of garbage collection. The segment cleaner continuously frees the segments

@@ -5,7 +5,7 @@ import { MiB } from "../../sizes.ts";
 
 /**
  * A brick never overwrites in place, so it needs free space to get free space back. Its capacity
- * therefore has a reserve, in four equal steps (docs/space.md):
+ * therefore has a reserve, in four equal steps (docs/internals/space.md):
  *
  *     0                          newBytes    hostBytes   upkeepBytes               capacity
  *     ├── data that can be read ────┼───────────┼───────────┼───────────┴───────────┤

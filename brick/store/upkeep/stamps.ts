@@ -37,7 +37,8 @@ interface Page {
 /**
  * Remembers in which garbage-collection epoch each chunk was last protected: by a write, by a put
  * of the same bytes, or by a shard's mark. The stamps exist only in memory and take at most 1/2048
- * of the log's size. After a restart there are none, so the brick may not sweep (docs/garbage.md).
+ * of the log's size. After a restart there are none, so the brick may not sweep
+ * (docs/internals/garbage.md).
  *
  * New stamps get the newest epoch that this brick has heard of, from the cluster state or from a
  * peer that knew it earlier. So a brick whose state lags never stamps a chunk too old.

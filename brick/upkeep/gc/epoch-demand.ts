@@ -29,7 +29,8 @@ export interface GarbageView {
 }
 
 /**
- * Decides when a brick requests garbage collection epochs, and when it sweeps (docs/garbage.md).
+ * Decides when a brick requests garbage collection epochs, and when it sweeps
+ * (docs/internals/garbage.md).
  */
 export class EpochDemand {
   readonly #options: GcOptions;

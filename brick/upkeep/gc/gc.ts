@@ -54,9 +54,9 @@ interface GcDeps {
 
 /**
  * Chunks are immutable and may be shared, so an overwrite cannot free them directly. A distributed
- * mark and sweep does (docs/garbage.md), and this is one brick's part in it. The brick marks the
- * chunks that its shards reference, on the bricks that hold them. It sweeps its own unmarked
- * chunks, and cleans the segments of its log.
+ * mark and sweep does (docs/internals/garbage.md), and this is one brick's part in it. The brick
+ * marks the chunks that its shards reference, on the bricks that hold them. It sweeps its own
+ * unmarked chunks, and cleans the segments of its log.
  */
 export class Gc {
   readonly #deps: GcDeps;

@@ -61,7 +61,7 @@ interface MarkDeps {
 /**
  * The mark phase: marks every chunk that the shards led here reference, first in pending entries
  * and then in map records. Entries proposed after the walk began need no mark in this epoch
- * (docs/garbage.md). After a view change, the new primary walks the shard again.
+ * (docs/internals/garbage.md). After a view change, the new primary walks the shard again.
  */
 export class MarkWalk {
   readonly counters: MarkCounters = {

@@ -34,7 +34,7 @@ const viewCheckMs = 100;
 const namingTriesMax = 10;
 const namingPauseMs = 5;
 
-/** "stale": the new chunks were stored so long ago that GC may drop them (docs/garbage.md). */
+/** "stale": GC may drop the new chunks, which were stored long ago (docs/internals/garbage.md). */
 type Outcome = "named" | "stale" | "not_now";
 
 export interface RewriteCounters {

@@ -176,7 +176,7 @@ export class CrossShardWrites {
    * Protects the chunks from garbage collection until the second shard refers to them. The first
    * shard's map keeps them alive during the handoff, since each collection marks what a map names.
    * The guard is for the second shard, which refuses a reference as too old after two epochs. The
-   * chunks are then guarded again (docs/garbage.md; test/sim/rules/garbage.test.ts).
+   * chunks are then guarded again (docs/internals/garbage.md; test/sim/rules/garbage.test.ts).
    */
   #guard(handoff: Handoff): void {
     const chunks = new Map<GroupPart, GroupPart>();

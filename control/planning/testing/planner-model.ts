@@ -148,7 +148,10 @@ export class Model extends TestCluster {
     }
   }
 
-  /** Applies the recovery rule of docs/replication.md to the reachable bricks of the chain. */
+  /**
+   * Applies the recovery rule of docs/internals/replication.md to the reachable bricks of the
+   * chain.
+   */
   recover(number: number): boolean {
     const shard = this.state.shards[number]!;
     const bricks = chainBricks(shard).filter((brick) => this.state.bricks[brick]!.reachable);

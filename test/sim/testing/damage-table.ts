@@ -1,6 +1,6 @@
 /**
  * What may happen to each file of a brick, and how END reacts. damage.test.ts compares this table
- * with docs/failures.md and runs every row.
+ * with docs/internals/damage.md and runs every row.
  */
 
 /** Damage to stored bytes. */

@@ -162,7 +162,7 @@ function report(plan: JobsPlan, measured: Measured[], say: Say): BenchResult {
   say(legend);
   if (plan.stages) {
     say(`\n${table(stageHeads, stageRows(measured))}\n`);
-    say("The steps are those of all bricks together; docs/operations.md explains them.");
+    say("The steps are those of all bricks together; docs/guides/monitoring.md explains them.");
   }
   const counts = { bricks, sessions, volumes, memory, seconds, warmUpSeconds, rounds };
   return { machine, ...counts, measured };

@@ -7,7 +7,7 @@ import { type StageTimes, stageTable } from "../../../../brick/metrics/stage-tim
  * pays only for an addition.
  */
 
-/** Every counter and gauge, by name; docs/operations.md explains the important ones. */
+/** Every counter and gauge, by name; docs/guides/monitoring.md explains the important ones. */
 export const metricTable = {
   endisk_repair_bytes_total: [
     "counter",
