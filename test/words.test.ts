@@ -24,7 +24,7 @@ const replacedWords: readonly (readonly [pattern: string, instead: string])[] = 
   ["endisk token", "endisk join-token"],
   ["endisk initiator", "endisk host"],
   ["(?<=--)key-file", "--recovery-file"],
-  ["filling|growing", "rebalancing"],
+  ["filling|growing(?! files)", "rebalancing"],
   ["by (?:itself|themselves)", "automatically"],
 ];
 
@@ -65,7 +65,7 @@ function textsOf({ path, text }: SourceFile): SourceFile {
     ts.forEachChild(node, visit);
   };
   visit(ts.createSourceFile(path, text, ts.ScriptTarget.Latest));
-  return { path, text: texts.join(" ").replaceAll(/\bclass="[^"]*"|\b(?:id|for)= -\w+/g, "") };
+  return { path, text: texts.join(" ").replaceAll(/\bclass="[^"]*"|\b(?:id|for)= +-\w+/g, "") };
 }
 
 test("the check finds replaced words in names and across lines, but not in exceptions", () => {
