@@ -24,8 +24,7 @@ test("the damage table in docs/internals/damage.md matches the rows tested here"
   const lines = new Set(docs.split("\n").map((line) => line.replaceAll(/\s+/g, " ").trim()));
   for (const line of tableLines())
     assert.ok(lines.has(line), `docs/internals/damage.md lacks: ${line}`);
-  const section = docs.slice(docs.indexOf("## What a damaged file does"));
-  const rows = section.slice(3, section.indexOf("\n## ", 3)).match(/^\|(?! *-)/gm)!;
+  const rows = docs.match(/^\|(?! *-)/gm)!;
   assert.equal(rows.length, tableLines().length + 2, "a row of the document is not tested");
 });
 
