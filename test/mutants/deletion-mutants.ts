@@ -1,6 +1,8 @@
 import { inFile, type Mutant } from "./mutant.ts";
 
-/** Each mutant loses a deleted volume or gives access to another owner's: docs/operations.md. */
+/**
+ * Each mutant loses a deleted volume or gives access to another owner's: docs/guides/volumes.md.
+ */
 export const deletionMutants: readonly Mutant[] = [
   ...inFile("test/sim/verbs/verb-crash.test.ts", [
     {

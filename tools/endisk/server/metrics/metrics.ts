@@ -7,7 +7,7 @@ import { type StageTimes, stageTable } from "../../../../brick/metrics/stage-tim
  * each scrape, so the hot path pays only for an addition.
  */
 
-/** Every counter and gauge, by name; docs/operations.md explains the important ones. */
+/** Every counter and gauge, by name; docs/guides/monitoring.md explains the important ones. */
 export const metricTable = {
   endisk_repair_bytes_total: ["counter", "Chunk bytes copied to restore redundancy"],
   endisk_rebalance_bytes_total: ["counter", "Chunk bytes moved by draining and rebalancing"],
