@@ -1,7 +1,7 @@
 # Prometheus alerting rules for END. Every brick serves /metrics on its API port; scrape them all as
 # one job, here "endisk". Each brick reports its own view of the cluster-wide metrics, such as
 # endisk_bricks_down, so the rules take the maximum. The label `problem` is the code under which
-# `endisk status` explains what to do (docs/operations.md).
+# `endisk status` explains what to do (docs/reference/problems.md).
 groups:
   - name: endisk
     rules:
