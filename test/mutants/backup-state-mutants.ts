@@ -44,10 +44,10 @@ export const backupStateMutants: readonly Mutant[] = [
   ...inFile("test/sim/backups.test.ts", [
     {
       name: "a backup has what was written after the command was answered",
-      file: "control/api/backups/repositories.ts",
-      text: "    await this.#whenTaken(id, snapshot);\n",
-      instead: "",
-      scenario: "a volume is backed up as it was when the command was answered",
+      file: "control/api/backups/backups.ts",
+text: "  await untilSnapshotTaken(admin, id);\n",
+instead: "",
+scenario: "a volume is backed up as it was when the command was answered",
     },
     {
       name: "a backup is compared with the wrong snapshot",

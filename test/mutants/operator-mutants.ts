@@ -31,7 +31,7 @@ export const operatorMutants: readonly Mutant[] = [
       file: "control/api/client/api-client-io.ts",
       text: "refusal ??= reply;",
       instead: "unreached.set(address, reply.fault.message);",
-      scenario: "what a brick says does not begin with the addresses of the others",
+      scenario: "a brick's refusal is not mixed with the addresses of bricks that are down",
     },
   ]),
   ...inFile("test/sim/round-trip.test.ts", [

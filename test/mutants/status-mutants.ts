@@ -59,10 +59,10 @@ export const statusMutants: readonly Mutant[] = [
     },
     {
       name: "loss: a brick is removed without a look at its chunks",
-      file: "control/api/admin/admin.ts",
-      text: "lost && !acceptLoss ? await lossRefusal(this.#node, number) : null",
-      instead: "null",
-      scenario: "the brick with the only good copy is removed only with --accept-loss",
+      file: "control/api/bricks/brick-removal.ts",
+text: "  if (lost && !acceptLoss) await refuseLoss(admin, number);\n",
+instead: "",
+scenario: "the brick with the only good copy is removed only with --accept-loss",
     },
     {
       name: "loss: repair waits for lost chunks that nobody reads",
@@ -134,9 +134,9 @@ export const statusMutants: readonly Mutant[] = [
     {
       name: "status: data are always called safe",
       file: "control/api/admin/cluster-status.ts",
-      text: "dataIsSafe: isDataSafe(facts, problems),",
-      instead: "dataIsSafe: true,",
-      scenario: "status does not call data safe while its only copy is on a brick that is down",
+text: "noLeader === undefined && isDataSafe(input, problems)",
+instead: "true",
+scenario: "status does not call data safe while its only copy is on a brick that is down",
     },
     {
       name: "status: forwarded commands that wait are not noticed",
@@ -190,10 +190,10 @@ export const statusMutants: readonly Mutant[] = [
     },
     {
       name: "force: a brick without a quorum forgets its accounts",
-      file: "tools/endisk/server/http-front.ts",
-      text: "control.loggedState().accounts",
-      instead: "control.state().accounts",
-      scenario: "a brick that starts without a quorum knows who may force it",
+      file: "control/api/admin/admin.ts",
+text: "control.loggedState().accounts",
+instead: "control.state().accounts",
+scenario: "a brick that starts without a quorum knows who may force it",
     },
   ]),
   ...inFile("test/sim/lost-data.test.ts", [

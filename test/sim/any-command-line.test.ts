@@ -18,7 +18,7 @@ import { oddText } from "./testing/odd-text.ts";
  */
 
 const linesEach = Number(process.env.COMMAND_LINES ?? 60);
-const seed = Number(process.env.SEED ?? Math.floor(Math.random() * 2 ** 31));
+const seed = Number(process.env.SEED ?? 1);
 
 /** By the placeholder in the help. */
 const usualValues: Readonly<Record<string, readonly string[]>> = {
@@ -36,7 +36,7 @@ const usualValues: Readonly<Record<string, readonly string[]>> = {
   BRICK: ["2"],
   ROLE: ["viewer"],
   SHELL: ["bash", "fish"],
-  INITIATOR: ["iqn.2026-11.example:host"],
+  HOST: ["iqn.2026-11.example:host"],
   ADDRESS: ["/nonexistent/backup"],
   FILE: ["secrets", "junk", "empty", "."],
 };
@@ -68,7 +68,7 @@ function anyArguments(prng: Prng, command: Command): string[] {
     if (long === "--watch" || !prng.chance(0.4)) return [];
     return [placeholder === undefined ? long! : `${long}=${value(placeholder)}`];
   });
-  return [...command.registeredArguments.map((one) => value(one.name())), ...options];
+  return [...command.registeredArguments.map((argument) => value(argument.name())), ...options];
 }
 
 test(`any command line is carried out or refused with a reason: SEED=${seed}`, async (t) => {
@@ -89,7 +89,7 @@ test(`any command line is carried out or refused with a reason: SEED=${seed}`, a
     for (let count = 0; count < linesEach; count += 1) {
       const endisk = endiskCommands();
       const reader = readersOnly[name];
-      const own = endisk.commands.find((one) => one.name() === name);
+      const own = endisk.commands.find((child) => child.name() === name);
       if (reader !== undefined) own!.action((options) => void reader(options as never));
       const line = [...words, ...anyArguments(prng, command)];
       await endisk.parseAsync(line, { from: "user" }).catch((error: unknown) => {

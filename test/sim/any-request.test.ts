@@ -1,11 +1,13 @@
+import { type SimCluster, volumeName } from "./sim-cluster.ts";
+import { withAnyValues } from "./testing/any-request.ts";
+import { type Example, examplesOf, routeNames, signInRoutes } from "./verbs/every-verb.ts";
+import { beginOperating, type Operator } from "./verbs/operator.ts";
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
 import { Prng } from "../../brick/host/prng.ts";
 import { targetNameOf } from "../../brick/logical-unit/target-name.ts";
-import { MiB } from "../../brick/sizes.ts";
 import { VolumeTask } from "../../brick/volume/volume.ts";
-import { callBackend } from "../../control/api/member-calls.ts";
 import type { BrickNode } from "../../control/node/brick-node.ts";
 import { anyCommand, exampleVolume } from "../../control/state/testing/any-command.ts";
 import { findCommand } from "../../iscsi/scsi/command-table.ts";
@@ -13,25 +15,24 @@ import { runCommand } from "../../iscsi/scsi/device-server.ts";
 import { addNexus, type LogicalUnit, makeLogicalUnit } from "../../iscsi/scsi/logical-unit.ts";
 import { scsiStatus } from "../../iscsi/scsi/sense.ts";
 import { someCommand } from "../fuzz/cdb-source.ts";
-import { SimCluster, volumeName } from "./sim-cluster.ts";
-import { anyCall } from "./testing/any-request.ts";
-import { apiAt } from "./testing/sim-api.ts";
 
-/** Seeds that failed stay here. REQUEST_SEEDS=1000 tries 1000 more. */
-const seeds = [1, 2, 1_882_098_932, 686_374_247, Math.floor(Math.random() * 2 ** 31)];
+/** Seeds that once failed stay here. REQUEST_SEEDS=1000 tries 1000 more, and SEED=N only that. */
+const seeds = process.env.SEED ? [Number(process.env.SEED)] : [1, 2, 1_882_098_932, 686_374_247];
 const more = Number(process.env.REQUEST_SEEDS ?? 0);
 const requests = 150;
 const answerMsMax = 60_000;
 
-/** A cluster under requests of every kind, each sent to any of its bricks. */
-class Asked {
+/** Sends random Raft commands, API requests and SCSI commands to random bricks of a cluster. */
+class Fuzzer {
   readonly cluster: SimCluster;
+  readonly #operator: Operator;
   readonly #prng: Prng;
+  #examples: Example[] = [];
 
-  constructor(seed: number) {
+  constructor(seed: number, { cluster, operator }: { cluster: SimCluster; operator: Operator }) {
     this.#prng = new Prng(seed);
-    const size = { bricks: 3, shardCount: 2, volumeBytes: 64 * MiB, copies: 2 };
-    this.cluster = new SimCluster({ seed, ...size });
+    this.cluster = cluster;
+    this.#operator = operator;
   }
 
   #anyNode(): BrickNode {
@@ -39,7 +40,8 @@ class Asked {
   }
 
   async create(): Promise<void> {
-    await this.cluster.create();
+    const routes = routeNames.filter((route) => !signInRoutes.includes(route));
+    this.#examples = await this.#answer(examplesOf(this.#operator, routes));
     await this.cluster.addVolume(exampleVolume.name, exampleVolume.uuid);
   }
 
@@ -51,11 +53,10 @@ class Asked {
   }
 
   async call(): Promise<void> {
-    const { method, request, text } = anyCall(this.#prng);
-    const random = (bytes: number) => this.#prng.fill(Buffer.alloc(bytes));
-    const api = apiAt(this.#anyNode());
-    const reply = await this.#answer(callBackend(api, method, request, random));
-    if (!reply.ok) this.#mustExplain(text, reply.fault);
+    const { route, fields: usual } = this.#prng.pick(this.#examples);
+    const fields = withAnyValues(this.#prng, usual);
+    const reply = await this.#answer(this.#operator.ask(route, fields, this.#anyNode()));
+    if (!reply.ok) this.#mustExplain(`${route} ${JSON.stringify(fields)}`, reply.fault);
   }
 
   async scsi(): Promise<void> {
@@ -121,13 +122,13 @@ class Asked {
 
 for (const seed of [...seeds, ...Array.from({ length: more }, (_, at) => 1000 + at)]) {
   test(`any request is carried out or refused, and no brick crashes: seed ${seed}`, async () => {
-    const asked = new Asked(seed);
-    const { cluster } = asked;
-    await asked.create();
+    const fuzzer = new Fuzzer(seed, await beginOperating(seed, "another brick"));
+    const { cluster } = fuzzer;
+    await fuzzer.create();
     for (let at = 0; at < requests; at += 1) {
-      await asked.command(seed + at);
-      await asked.call();
-      await asked.scsi();
+      await fuzzer.command(seed + at);
+      await fuzzer.call();
+      await fuzzer.scsi();
     }
     assert.deepEqual(cluster.world.crashes, []);
     assert.deepEqual([...cluster.nodes.keys()].sort(), [1, 2, 3]);

@@ -1,3 +1,4 @@
+import { timeOf } from "../../control/api/resources/fields.ts";
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import {
@@ -14,13 +15,14 @@ import type { AdminReply } from "../../control/api/api.ts";
 import type { Api } from "../../control/api/client/api-call.ts";
 import { Ballast } from "./ballast.ts";
 import { SimCluster, volumeName } from "./sim-cluster.ts";
-import { apiAt } from "./testing/sim-api.ts";
+import { apiAt, resultOf } from "./testing/sim-api.ts";
 
 /** Backups of simulated clusters, in repositories that are kept in memory. */
 
 const second = 1000;
 const hour = 3_600 * second;
 const address = "/srv/backup";
+const otherKey = `AGE-SECRET-KEY-1${"Q".repeat(58)}`;
 const keep = { hourly: 48 };
 
 class BackupCluster extends SimCluster {
@@ -51,8 +53,7 @@ class BackupCluster extends SimCluster {
   }
 
   asked<Value>(ask: (api: Api) => Promise<AdminReply<Value>>): Promise<AdminReply<Value>> {
-    const random = (bytes: number) => this.#prng.fill(Buffer.alloc(bytes));
-    return this.world.complete(ask(apiAt(this.anyNode()!)), 120 * second);
+    return this.world.complete(ask(apiAt(this.anyNode()!, { prng: this.#prng })), 120 * second);
   }
 
   async ask<Value>(ask: (api: Api) => Promise<AdminReply<Value>>): Promise<Value> {
@@ -63,7 +64,7 @@ class BackupCluster extends SimCluster {
 
   addRepository(name = "offsite") {
     const s3 = { endpoint: "", region: "", accessKeyId: "me", secretAccessKey: "secret" };
-    const repository = { name, address, ...s3, encrypt: true, identity: "", rateBytes: 0 };
+    const repository = { name, address, ...s3, encrypt: true };
     return this.ask((api) => api("POST /v1/repositories", { ...repository }));
   }
 
@@ -94,11 +95,11 @@ test("a volume is backed up as it was when the command was answered", async () =
   assert.match(recoveryFile, new RegExp(memoryIdentity));
   assert.deepEqual([repository.encrypted, repository.confirmed], [true, false]);
   await cluster.write(7);
-  const { backupStatuses } = await cluster.ask((api) =>
+  const { items: statuses } = await cluster.ask((api) =>
     api("POST /v1/backups", { volumes: [volumeName], repository: "offsite" }),
   );
-  assert.equal(backupStatuses.length, 1);
-  assert.ok(backupStatuses[0]!.progress !== null || backupStatuses[0]!.lastGoodMs > 0);
+  assert.equal(statuses.length, 1);
+  assert.ok(statuses[0]!.run !== undefined || statuses[0]!.lastGoodAt !== undefined);
   await cluster.write(8);
   await cluster.world.runUntil(() => cluster.state.backedUp.length === 1, 60 * second);
   const [backup] = cluster.backups;
@@ -122,7 +123,7 @@ test("an abandoned backup is reported as a problem until the next one succeeds",
     );
     await cluster.world.runFor(30 * second);
     assert.deepEqual(cluster.state.backupRuns, {});
-    const { problems } = await cluster.ask((api) => api("GET /v1/status"));
+    const { problems } = (await cluster.ask((api) => api("GET /v1/status"))).health;
     const all = problems.flatMap((problem) => [problem, ...problem.effects]);
     return all.find(({ code }) => code === "backup_failed")?.what;
   };
@@ -182,9 +183,9 @@ for (const seed of [3, 4, 5]) {
     const cluster = new BackupCluster(seed);
     await cluster.create();
     await cluster.addRepository();
-    const rule = { everyMs: hour, keep };
+    const rule = { volumes: [volumeName], repository: "offsite", everySeconds: 3600, keep };
     await cluster.write(1);
-    await cluster.ask((api) => backups.backupSchedule([volumeName], "offsite", rule));
+    await cluster.ask((api) => api("POST /v1/backup-schedules", rule));
     const prng = new Prng(seed);
     cluster.stepMsMax = 4 * second;
     const periods = 5;
@@ -262,9 +263,9 @@ test("a store that denies access is reported once, and the backup resumes later"
   const faultOf = () => Object.values(cluster.state.backupRuns)[0]?.fault;
   const told = /^brick \d says: the store is denied$/;
   await cluster.world.runUntil(() => told.test(faultOf() ?? ""), 60 * second);
-  const { backupStatuses } = await cluster.ask((api) => api("GET /v1/backup-status"));
-  assert.match(backupStatuses[0]!.fault, told);
-  const { problems } = await cluster.ask((api) => api("GET /v1/status"));
+  const { items: statuses } = await cluster.ask((api) => api("GET /v1/backup-status"));
+  assert.match(statuses[0]!.fault ?? "", told);
+  const { problems } = (await cluster.ask((api) => api("GET /v1/status"))).health;
   assert.ok(problems.some(({ code }) => code === "backup_stuck"));
   await cluster.world.runFor(60 * second);
   cluster.repositories.fault = null;
@@ -282,7 +283,7 @@ test("the error for a missing repository folder names the brick that checked it"
   await cluster.create();
   cluster.repositories.fault = "wrong";
   const s3 = { endpoint: "", region: "", accessKeyId: "", secretAccessKey: "" };
-  const asked = { name: "usb", address, ...s3, encrypt: false, identity: "", rateBytes: 0 };
+  const asked = { name: "usb", address, ...s3, encrypt: false };
   const told = await cluster.asked((api) => api("POST /v1/repositories", { ...asked }));
   assert.match(told.ok ? "" : told.fault.message, /^brick \d says: .*; if .* give --brick$/);
 });
@@ -297,12 +298,11 @@ test("a repository gets new credentials only with its recovery key", async () =>
     address,
     ...access,
     encrypt: true,
-    rateBytes: 2 ** 20,
-    brick: 0,
+    bytesPerSecondMax: 2 ** 20,
   };
-  const ask = (identity: string) =>
-    cluster.asked((api) => api("POST /v1/repositories", { ...again, identity }));
-  for (const wrong of ["", "AGE-SECRET-KEY-1OTHER"]) {
+  const ask = (key?: string) =>
+    cluster.asked((api) => api("POST /v1/repositories", { ...again, key }));
+  for (const wrong of [undefined, otherKey]) {
     const told = await ask(wrong);
     assert.equal(told.ok ? null : told.fault.code, "exists");
   }
@@ -318,7 +318,7 @@ test("repeating a create with encryption fails if the repository is unencrypted"
   const cluster = new BackupCluster(13);
   await cluster.create();
   const s3 = { endpoint: "", region: "", accessKeyId: "", secretAccessKey: "" };
-  const asked = { name: "usb", address, ...s3, identity: "", rateBytes: 0, brick: 0 };
+  const asked = { name: "usb", address, ...s3 };
   await cluster.ask((api) => api("POST /v1/repositories", { ...asked, encrypt: false }));
   const told = await cluster.asked((api) =>
     api("POST /v1/repositories", { ...asked, encrypt: true }),
@@ -342,9 +342,9 @@ test("a list of 8000 backups arrives whole, and a verify survives its worker's c
     api("GET /v1/backups", { repository: "offsite" }),
     60 * second,
   );
-  assert.ok(listed.ok && listed.value.backups.length === 8000);
+  assert.ok(listed.ok && listed.value.items.length === 8000);
   cluster.stepMsMax = 8 * second;
-  const verified = backups.repositoryVerify("offsite", 1);
+  const verified = resultOf(cluster.nodes.get(asked)!, api("POST /v1/repositories/{name}/verify", { name: "offsite" }));
   await cluster.world.runFor(second);
   cluster.crash(worker);
   const told = await cluster.world.complete(verified, 60 * second);
@@ -361,7 +361,7 @@ test("backups can be listed, locked and deleted; a wrong recovery key is rejecte
   };
   const confirm = (key: string) => (api: Api) =>
     api("POST /v1/repositories/{name}/confirm", { name: "offsite", key });
-  assert.equal(await faultOf(confirm("AGE-SECRET-KEY-1OTHER")), "refused");
+  assert.equal(await faultOf(confirm(otherKey)), "refused");
   assert.equal((await cluster.ask(confirm(memoryIdentity))).confirmed, true);
   await cluster.ask((api) =>
     api("POST /v1/backups", { volumes: [volumeName], repository: "offsite" }),
@@ -369,19 +369,21 @@ test("backups can be listed, locked and deleted; a wrong recovery key is rejecte
   await cluster.world.runUntil(() => cluster.state.backedUp.length === 1, 60 * second);
   const list = () =>
     cluster.ask((api) => api("GET /v1/backups", { repository: "offsite", volume: volumeName }));
-  const start = (await list()).backups[0]!.digest.slice(0, 8);
+  const start = (await list()).items[0]!.digest.slice(0, 8);
   const untilMs = cluster.anyNode()!.host.clock.wallMs() + hour;
-  await cluster.ask((api) => backups.backupLock("offsite", start, untilMs));
+  const lock = (ms: number) => (api: Api) =>
+    api("POST /v1/backups/{digest}/lock", { repository: "offsite", digest: start, until: timeOf(ms) });
+  await cluster.ask(lock(untilMs));
   const shorter = untilMs - 60 * second;
   const remove = (api: Api) =>
     api("POST /v1/backups/{digest}/delete", { repository: "offsite", digest: start });
-  assert.equal(await faultOf((api) => backups.backupLock("offsite", start, shorter)), "conflict");
+  assert.equal(await faultOf(lock(shorter)), "conflict");
   assert.equal(await faultOf(remove), "conflict");
   cluster.backups[0]!.lockedUntilMs = 0;
   await cluster.ask(remove);
-  assert.deepEqual((await list()).backups, []);
+  assert.deepEqual((await list()).items, []);
   assert.equal(await faultOf(remove), "not_found");
-  const { checks } = await cluster.ask((api) =>
+  const { items: checks } = await cluster.ask((api) =>
     api("POST /v1/repositories/{name}/test", { name: "offsite" }),
   );
   assert.equal(checks.length, 1);

@@ -206,7 +206,6 @@ test("a grain is defragmented under a snapshot, and nothing is stored twice", as
   await cluster.create();
   await scene.age(2);
   const old = scene.record(0).extents;
-  const random = (bytes: number) => Buffer.alloc(bytes, 7);
   const api = apiAt(cluster.anyNode()!);
   const taken = api("POST /v1/snapshots", {
     id: "7".repeat(32),
@@ -228,7 +227,7 @@ test("a grain is defragmented under a snapshot, and nothing is stored twice", as
   const listed = await cluster.world.complete(api("GET /v1/snapshots"), answerMsMax);
   assert.ok(listed.ok);
   assert.deepEqual(
-    listed.value.snapshots.map(({ onlyBytes }) => onlyBytes),
+    listed.value.items.map(({ onlyBytes }) => onlyBytes),
     [pieceBytes],
   );
   const deleted = api("POST /v1/snapshots/{name}/delete", { name: "before" });

@@ -1,8 +1,8 @@
+import { apiAt } from "./testing/sim-api.ts";
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Prng } from "../../brick/host/prng.ts";
 import { MiB } from "../../brick/sizes.ts";
-import { deleteVolume } from "../../control/api/volumes/volume-deletion.ts";
 import { hostsReturnMs } from "../../control/node/volume-users.ts";
 import { SimCluster, volumeName } from "./sim-cluster.ts";
 import { RepairScene } from "./testing/repair-scene.ts";
@@ -86,8 +86,8 @@ async function deleteAfterKill(isUsed: boolean) {
   const { world } = cluster;
   if (isUsed) await world.complete(cluster.volumeAt(3)!.write(0, [Buffer.alloc(512, 1)]));
   cluster.crash(3);
-  const wish = { force: false, now: false };
-  return { cluster, world, deletion: deleteVolume(cluster.nodes.get(1)!, volumeName, wish) };
+  const deletion = apiAt(cluster.nodes.get(1)!)("POST /v1/volumes/{name}/delete", { name: volumeName });
+  return { cluster, world, deletion };
 }
 
 test("deleting a volume waits for hosts of a dead brick to log in elsewhere, then fails", async () => {
@@ -108,5 +108,5 @@ test("a volume is not deleted while a running brick fails to report its sessions
 
 test("deleting a volume that was never used does not wait for hosts to log in again", async () => {
   const { world, deletion } = await deleteAfterKill(false);
-  assert.ok("uuid" in (await world.complete(deletion, hostsReturnMs / 2)));
+  assert.ok((await world.complete(deletion, hostsReturnMs / 2)).ok);
 });

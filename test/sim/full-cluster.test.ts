@@ -18,7 +18,7 @@ async function fullCluster(): Promise<SpaceScene> {
 }
 
 async function problemOf(space: SpaceScene, code: string) {
-  const { problems } = await space.ask((api) => api("GET /v1/status"));
+  const { problems } = (await space.ask((api) => api("GET /v1/status"))).health;
   return problems.find((problem) => problem.code === code);
 }
 
@@ -47,14 +47,14 @@ test("a trim under a snapshot frees no space, and status names the snapshot", as
   await space.snapshot("nightly");
   const trimmedCount = await trim(space);
   for (let second = 0; second < 10; second += 1) {
-    const { freeBytes } = await space.ask((api) => api("GET /v1/status"));
+    const { freeBytes } = (await space.ask((api) => api("GET /v1/status"))).space;
     assert.ok(freeBytes < (trimmedCount * blockBytes) / 4, `${freeBytes} bytes seem free`);
     await space.scene.run(1000);
   }
   await space.scene.run(110_000);
   const problem = await problemOf(space, "space_exhausted");
   assert.match(JSON.stringify(problem), /snapshots hold data of disk0 \(nightly: \d/);
-  await space.ask((api) => snapshots.delete({ name: "nightly", volume: "" }));
+  await space.ask((api) => api("POST /v1/snapshots/{name}/delete", { name: "nightly" }));
   await space.fill(trimmedCount / 2);
   await space.check();
 });
@@ -73,7 +73,7 @@ test("a full cluster soon refuses overwrites of data that a snapshot retains", a
   const count = await space.complete(volume.fill({ first: 0, count: space.filledCount }));
   assert.ok(count < space.filledCount / 20);
   assert.equal(volume.outcomes.get("no_space"), 1);
-  await space.ask((api) => snapshots.delete({ name: "kept", volume: "" }));
+  await space.ask((api) => api("POST /v1/snapshots/{name}/delete", { name: "kept" }));
   await space.overwrite(space.filledCount / 50, 16);
   await space.check();
 });
@@ -126,15 +126,15 @@ test("after a rollback, a volume that is trimmed shows no used space", async () 
   const all = { first: 0, count: 1024 };
   await space.fill(all.count);
   await space.snapshot("kept");
-  await space.ask((api) => snapshots.rollback(volumeName, { snapshot: "kept", atMs: 0 }, true));
+  await space.ask((api) => api("POST /v1/volumes/{name}/rollback", { name: volumeName, snapshot: "kept", force: true }));
   await scene.run(10_000);
-  const { snapshots: taken } = await space.ask((api) => snapshots.list(""));
+  const { items: taken } = await space.ask((api) => api("GET /v1/snapshots"));
   assert.deepEqual(
     taken.map(({ onlyBytes }) => onlyBytes),
     [0, 0],
   );
   assert.equal(await space.complete(volume.unmap(all)), "good");
-  for (const { name } of taken) await space.ask((api) => snapshots.delete({ name, volume: "" }));
+  for (const { name } of taken) await space.ask((api) => api("POST /v1/snapshots/{name}/delete", { name }));
   await scene.run(130_000);
   assert.equal(
     (await space.ask((api) => api("GET /v1/volumes/{name}", { name: volumeName }))).usedBytes,
@@ -179,8 +179,8 @@ test("garbage left uncounted by a power cut does not evict deleted volumes or jo
   await scene.cluster.submit({ type: "deleteVolume", uuid, keepMs: 86_400_000, sessions: [] });
   await scene.cluster.addVolume("logged", "1e".repeat(16));
   const logged = new Ballast(scene.cluster, "logged", blockBytes);
-  const rule = { windowMs: 3_600_000, everyMs: 1000 };
-  await space.ask((api) => snapshots.journal("logged", rule));
+  const rule = { windowSeconds: 3600, everySeconds: 1 };
+  await space.ask((api) => api("POST /v1/volumes/{name}/journal", { name: "logged", ...rule }));
   for (let moment = 0; moment < 3; moment += 1) {
     await space.complete(logged.write({ first: 0, count: 1 }));
     await scene.run(2000);

@@ -35,21 +35,21 @@ async function watchJob(scene: RepairScene, brick: BrickNumber, kind: string): P
   const { world } = scene.cluster;
   let status = await statusOf(scene);
   // A new primary counts the remaining bytes before it copies, and has no rate until then.
-  for (let polls = 0; (status.jobs[0]?.progress.bytesPerSecond ?? 0) === 0; polls += 1) {
+  for (let polls = 0; (status.jobs[0]?.bytesPerSecond ?? 0) === 0; polls += 1) {
     assert.ok(polls < 100, JSON.stringify(status.jobs));
     await world.runFor(500);
     status = await statusOf(scene);
   }
   const [first, ...others] = status.jobs;
   assert.deepEqual(others, []);
-  assert.deepEqual([first!.kind, first!.brick, first!.waitsFor], [kind, brick, ""]);
-  const { doneBytes, totalBytes, bytesPerSecond, leftMs } = first!.progress;
-  assert.ok(doneBytes < totalBytes && bytesPerSecond > 0 && leftMs > 0);
+  assert.deepEqual([first!.kind, first!.brick, first!.waitsFor], [kind, brick, undefined]);
+  const { doneBytes = 0, totalBytes = 0, bytesPerSecond = 0, leftSeconds = 0 } = first!;
+  assert.ok(doneBytes < totalBytes && bytesPerSecond > 0 && leftSeconds > 0);
   await world.runFor(2000);
-  const next = (await statusOf(scene)).jobs[0]!.progress;
-  assert.ok(next.doneBytes > doneBytes, `${next.doneBytes} after ${doneBytes}`);
+  const next = (await statusOf(scene)).jobs[0]!;
+  assert.ok(next.doneBytes! > doneBytes, `${next.doneBytes} after ${doneBytes}`);
   // New writes and copies in flight may change the total slightly.
-  assert.ok(Math.abs(next.totalBytes - totalBytes) < totalBytes / 10);
+  assert.ok(Math.abs(next.totalBytes! - totalBytes) < totalBytes / 10);
 }
 
 test("a drain shows its progress, and ends with the advice to remove the brick", async () => {
@@ -64,10 +64,10 @@ test("a drain shows its progress, and ends with the advice to remove the brick",
   );
   await watchJob(scene, leaving, "drain");
   await world.runUntil(() => !scene.state.bricks[leaving]!.moving, 600_000);
-  const { jobs, problems } = await statusOf(scene);
+  const { jobs, health } = await statusOf(scene);
   assert.deepEqual(jobs, []);
   assert.deepEqual(
-    problems.map(({ advice }) => advice),
+    health.problems.map(({ advice }) => advice),
     [`\`endisk brick remove ${leaving}\``],
   );
   assert.ok(
@@ -95,14 +95,14 @@ test("a removed brick stays in the status until its copies have been rebuilt", a
   const copiesIn = ({ volumes: [one] }: Status) => [one!.copiesMade, one!.copies];
   assert.deepEqual(copiesIn(status), [1, 2]);
   assert.deepEqual(
-    status.problems.map(({ code }) => code),
+    status.health.problems.map(({ code }) => code),
     ["brick_removed"],
   );
   await cluster.world.runUntil(() => !scene.state.bricks[lost]!.moving, 600_000);
   assert.ok(scene.isInOrder());
   const after = await statusOf(scene);
-  const { bricks, problems, jobs } = after;
-  assert.deepEqual([problems, jobs], [[], []]);
+  const { bricks, health, jobs } = after;
+  assert.deepEqual([health.problems, jobs], [[], []]);
   assert.deepEqual(copiesIn(after), [2, 2]);
   assert.ok(!bricks.some(({ number }) => number === lost));
 });
@@ -125,8 +125,8 @@ test("cancelling a drain halfway loses no data and returns the brick to service"
   );
   await cluster.settled();
   await world.runUntil(() => scene.isEmptied() && scene.isInOrder(), 300_000);
-  const { jobs, problems } = await statusOf(scene);
-  assert.deepEqual([jobs, problems], [[], []]);
+  const { jobs, health } = await statusOf(scene);
+  assert.deepEqual([jobs, health.problems], [[], []]);
   await scene.write(first);
   await scene.crashForGood(other);
   await scene.readBack(first);
@@ -177,8 +177,7 @@ test("a repeated admin request succeeds and returns the current state", async ()
   );
   assert.deepEqual([pin!.brick, pin!.complete], [4, false]);
   assert.equal(
-    (await twice((api) => api("POST /v1/volumes/{name}/pin", { name: volumeName }))).pin,
-    null,
+    (await twice((api) => api("POST /v1/volumes/{name}/pin", { name: volumeName }))).pin, undefined,
   );
   await twice((api) => api("POST /v1/volumes/{name}/resize", { name: volumeName, sizeBytes }));
   await twice((api) => api("POST /v1/schedules", { volumes: [volumeName], keep: { daily: 3 } }));

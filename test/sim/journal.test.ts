@@ -1,3 +1,4 @@
+import { timeOf } from "../../control/api/resources/fields.ts";
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Prng } from "../../brick/host/prng.ts";
@@ -33,7 +34,7 @@ class JournalScene {
   async ask<Value>(act: (api: Api) => Promise<AdminReply<Value>>): Promise<Value> {
     const node = this.cluster.anyNode()!;
     const api = apiAt(node, { prng: this.#prng });
-    const reply = await this.cluster.world.complete(act(snapshots));
+    const reply = await this.cluster.world.complete(act(api));
     assert.ok(reply.ok, JSON.stringify(reply));
     return reply.value;
   }
@@ -73,10 +74,11 @@ class JournalScene {
 
   /** Checks that a clone at wall-clock time `atMs` has the volume's content from that time. */
   async checkAt(atMs: number, name: string): Promise<void> {
-    const from = { snapshot: "", atMs };
-    const { takenMs } = await this.ask((api) =>
+    const from = { at: timeOf(atMs) };
+    const { takenAt } = await this.ask((api) =>
       api("POST /v1/volumes/{name}/clone", { name: volumeName, as: name, ...from, readOnly: true }),
     );
+    const takenMs = Date.parse(takenAt!);
     assert.ok(takenMs <= atMs && atMs - takenMs <= everyMs + slackMs, `${atMs - takenMs} ms`);
     const number = await this.read(name);
     const [last, next] = [this.written[number - 1], this.written[number]];
@@ -89,8 +91,8 @@ test("point-in-time recovery works across a rollback and the loss of the leader"
   const scene = new JournalScene();
   const { cluster } = scene;
   await cluster.create();
-  const rule = { windowMs: 3_600_000, everyMs };
-  await scene.ask((api) => api.journal(volumeName, rule));
+  const rule = { windowSeconds: 3600, everySeconds: everyMs / 1000 };
+  await scene.ask((api) => api("POST /v1/volumes/{name}/journal", { name: volumeName, ...rule }));
   await scene.write(8000);
   const early = scene.wallMs() - 4500;
   await scene.checkAt(early, "first");
@@ -100,7 +102,7 @@ test("point-in-time recovery works across a rollback and the loss of the leader"
   const late = scene.wallMs() - 1500;
   await scene.checkAt(late, "second");
   const before = scene.written.length;
-  const to = { snapshot: "", atMs: early };
+  const to = { at: timeOf(early) };
   const { undo } = await scene.ask((api) =>
     api("POST /v1/volumes/{name}/rollback", { name: volumeName, ...to, force: true }),
   );

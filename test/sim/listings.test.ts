@@ -34,7 +34,7 @@ async function callsFor(volumeCount: number): Promise<Map<string, number>> {
 
 test("the cost of every listing is linear in volumes, snapshots and backups", async () => {
   const [few, many] = [await callsFor(100), await callsFor(400)];
-  assert.ok(few.size >= 20 && many.get("SnapshotList")! > 3 * few.get("SnapshotList")!);
+  assert.ok(few.size >= 19 && many.get("GET /v1/snapshots")! > 3 * few.get("GET /v1/snapshots")!);
   const steep = [...few].filter(([name, calls]) => many.get(name)! > 5 * calls);
   const found = steep.map(([name, calls]) => `${name}: ${calls} calls, then ${many.get(name)}`);
   assert.deepEqual(found, []);

@@ -67,7 +67,7 @@ async function refusalToRemove(scene: ClusterScene, at: BrickNumber, brick: Bric
 }
 
 const snapshot = (scene: ClusterScene, digit: number, name: string) =>
-  must(scene, 1, (api) => snapshots.create(String(digit).repeat(32), name, [volumeName]));
+  must(scene, 1, (api) => api("POST /v1/snapshots", { id: String(digit).repeat(32), name, volumes: [volumeName] }));
 
 async function untilSaid(scene: ClusterScene, what: string): Promise<void> {
   await scene.run(7000);
@@ -107,9 +107,9 @@ test("data loss is reported by every brick, across restarts, while anything maps
   await untilSaid(scene, `volume disk0 has lost 60KiB for good, at bytes 69632 to 131071; ${past}`);
   await scene.unmap(1, 1);
   await untilSaid(scene, past);
-  await must(scene, 1, (api) => snapshots.delete({ name: "after", volume: "" }));
+  await must(scene, 1, (api) => api("POST /v1/snapshots/{name}/delete", { name: "after" }));
   await untilProblems(scene, 1, [], 10_000);
-  assert.equal((await statusAt(scene, 1)).dataIsSafe, true);
+  assert.equal((await healthAt(scene, 1)).dataIsSafe, true);
   assert.equal(eventTexts(scene, "data_lost").length, 1);
   await scene.until(() => eventTexts(scene, "loss_cleared").length === 1, 10_000);
   assert.equal(clusterGauges(scene.state).endisk_lost_chunks, 0);
@@ -130,12 +130,11 @@ for (const finder of ["a read", "garbage collection"]) {
 test("a clone reports the loss of data shared with its origin until it overwrites it", async () => {
   const scene = await ClusterScene.begin({ healOptions });
   const holders = await writeGrain(scene, 1, "precious");
-  const from = { snapshot: "", atMs: 0 };
   await snapshot(scene, 1, "base");
   await must(scene, 1, (api) =>
-    snapshots.clone(volumeName, "clone", { ...from, snapshot: "base" }, false),
+    api("POST /v1/volumes/{name}/clone", { name: volumeName, as: "clone", snapshot: "base" }),
   );
-  await must(scene, 1, (api) => snapshots.delete({ name: "base", volume: "" }));
+  await must(scene, 1, (api) => api("POST /v1/snapshots/{name}/delete", { name: "base" }));
   await writeGrain(scene, 1, "overwritten");
   await rot(scene, "precious", holders);
   await untilProblems(scene, 1, ["data_lost"]);
@@ -154,7 +153,7 @@ test("damage that was healed or that hit only garbage leaves the status ok", asy
   await writeGrain(scene, 2, "newer");
   await rot(scene, "healable", [holder!]);
   await scene.run(10_000);
-  const [note] = (await statusAt(scene, 1)).problems;
+  const [note] = (await healthAt(scene, 1)).problems;
   const what = `brick ${holder} has found 1 damaged chunk since it started, and healed 1`;
   assert.deepEqual([note!.severity, note!.what], ["info", what]);
   assert.equal(auditOf(scene.state).round, 0);
@@ -187,20 +186,20 @@ test("the brick with the only good copy is removed only with --accept-loss", asy
   assert.match((await healthAt(scene, kept!)).headline, /is down. Your data is safe.$/);
   await rot(scene, "precious", [kept!]);
   await scene.run(5000);
-  assert.equal((await statusAt(scene, kept!)).dataIsSafe, false);
+  assert.equal((await healthAt(scene, kept!)).dataIsSafe, false);
   assert.match(await refusalToRemove(scene, kept!, lost!), /only good copy .*--accept-loss$/);
 
   await must(scene, kept!, (api) =>
     api("POST /v1/bricks/{number}/remove", { number: lost!, lost: true, acceptLoss: true }),
   );
-  assert.equal((await statusAt(scene, kept!)).dataIsSafe, false);
+  assert.equal((await healthAt(scene, kept!)).dataIsSafe, false);
   const [, removal] = await untilProblems(scene, kept!, ["data_lost", "brick_removed"]);
   assert.match(removal!.doing, /it cannot be completed: some data has no copy left$/);
   assert.equal(removal!.advice, "deal with the lost data first");
   // The snapshot's record stays in the map until garbage is collected; repair must not wait.
   await snapshot(scene, 1, "late");
   await scene.unmap(kept!, 1);
-  await must(scene, 1, (api) => snapshots.delete({ name: "late", volume: "" }));
+  await must(scene, 1, (api) => api("POST /v1/snapshots/{name}/delete", { name: "late" }));
   await untilProblems(scene, kept!, []);
 });
 

@@ -15,7 +15,7 @@ test("the error for a failed snapshot says 'cannot take' only once", async () =>
   const by = { brick: operator.absent, boot: 1 };
   await cluster.submit({ type: "beginSnapshot", id: operator.id(), name: "s0", uuids: [uuid], by });
   const fields = { id: operator.id(), name: "s:1", volumes: [volume] };
-  const reply = await world.complete(operator.ask("SnapshotCreate", fields));
+  const reply = await world.complete(operator.ask("POST /v1/snapshots", fields));
   assert.match(reply.ok ? "" : reply.fault.message, /^cannot take snapshot s:1: (?!.*cannot take)/);
 });
 
@@ -25,7 +25,7 @@ test("a command that loses its leader reports that it may have been applied", as
   const gateway = cluster.volumeHolder(name)!;
   for (const brick of [operator.absent, gateway]) cluster.crash(brick);
   const message = async () => {
-    const reply = await cluster.world.complete(operator.ask("VolumeProtect", { name, copies: 3 }));
+    const reply = await cluster.world.complete(operator.ask("POST /v1/volumes/{name}/set", { name, copies: 3 }));
     return reply.ok ? "" : reply.fault.message;
   };
   assert.match(
@@ -48,10 +48,10 @@ test("a brick that is down still counts towards capacity and used space", async 
   const space = await SpaceScene.begin();
   await space.fill(space.blocksFor(0.2));
   await space.scene.run(2000);
-  const before = await statusAt(space.scene, 1);
+  const before = (await statusAt(space.scene, 1)).space;
   space.scene.crash(3);
   await space.scene.run(5000);
-  const after = await statusAt(space.scene, 1);
+  const after = (await statusAt(space.scene, 1)).space;
   assert.equal(after.capacityBytes, before.capacityBytes);
   assert.ok(after.usedBytes > 0.95 * before.usedBytes, `${after.usedBytes} of ${before.usedBytes}`);
   assert.ok(after.freeBytes < before.freeBytes);

@@ -40,10 +40,10 @@ test("a nearly full cluster accepts overwrites of a volume that always has a sna
     if (round === 8) break;
     content = space.volume.content();
     await space.snapshot(`s${round}`);
-    await space.ask(({ snapshots }) => snapshots.delete({ name: `s${round - 1}`, volume: "" }));
+    await space.ask((api) => api("POST /v1/snapshots/{name}/delete", { name: `s${round - 1}` }));
   }
-  const from = { snapshot: "s7", atMs: 0 };
-  await space.ask(({ snapshots }) => snapshots.clone(volumeName, "before", from, true));
+  const from = { name: volumeName, snapshot: "s7" };
+  await space.ask((api) => api("POST /v1/volumes/{name}/clone", { ...from, as: "before", readOnly: true }));
   await space.check("before", content);
   await space.check();
 });
@@ -51,8 +51,8 @@ test("a nearly full cluster accepts overwrites of a volume that always has a sna
 test("a nearly full cluster accepts overwrites although the journal would not fit", async () => {
   const space = await SpaceScene.begin();
   await space.fill(space.blocksFor(0.68));
-  const rule = { windowMs: 3_600_000, everyMs: 1000 };
-  await space.ask(({ snapshots }) => snapshots.journal(volumeName, rule));
+  const rule = { windowSeconds: 3600, everySeconds: 1 };
+  await space.ask((api) => api("POST /v1/volumes/{name}/journal", { name: volumeName, ...rule }));
   await space.overwrite(space.filledCount, 8);
   await space.check();
 });
@@ -61,10 +61,10 @@ test("a nearly full cluster accepts overwrites after a rollback's snapshots are 
   const space = await SpaceScene.begin();
   await space.fill(space.blocksFor(0.72));
   await space.snapshot("before");
-  const to = { snapshot: "before", atMs: 0 };
-  const { undo } = await space.ask(({ snapshots }) => snapshots.rollback(volumeName, to, true));
-  for (const name of ["before", undo]) {
-    await space.ask(({ snapshots }) => snapshots.delete({ name, volume: "" }));
+  const to = { name: volumeName, snapshot: "before", force: true };
+  const { undo } = await space.ask((api) => api("POST /v1/volumes/{name}/rollback", to));
+  for (const name of ["before", undo!]) {
+    await space.ask((api) => api("POST /v1/snapshots/{name}/delete", { name }));
   }
   await space.overwrite(space.filledCount * 0.8, 4);
   await space.check();
@@ -117,9 +117,7 @@ test("with ample space, dead bytes in chunks count as reclaimable but are not sp
     await space.complete(space.volume.write({ first: 16 * grain, count: 8 }));
   }
   await space.scene.run(700_000);
-  const { hiddenBytes, reclaimableBytes, usedBytes } = await space.ask((api) =>
-    api("GET /v1/status"),
-  );
+  const { hiddenBytes, reclaimableBytes, usedBytes } = (await space.ask((api) => api("GET /v1/status"))).space;
   const writtenBytes = 2 * space.filledCount * blockBytes;
   assert.ok(Math.abs(hiddenBytes - writtenBytes / 2) < MiB, `${hiddenBytes} hidden`);
   assert.ok(reclaimableBytes >= hiddenBytes);

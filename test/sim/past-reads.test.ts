@@ -169,16 +169,17 @@ test("a backup program can update its copy from the changes between two snapshot
   const { world } = cluster;
   const all = await takeRounds(cluster, new Prng(4));
   const api = apiAt(cluster.nodes.get(2)!);
+  const readAt = (name: string, offset: number, length: number) => api("GET /v1/snapshots/{name}/data", { name, offset, length });
   const copy = new Map<number, Buffer>();
   for (const [since, { round, held }] of [
-    ["", all[0]!],
+    [undefined, all[0]!],
     ["round-1", all[3]!],
   ] as const) {
-    const choice = { name: `round-${round}`, volume: "" };
-    const changes = await world.complete(snapshots.changes(choice, since, 0));
-    assert.ok(changes.ok && changes.value.nextBytes === -1);
-    for (const { offsetBytes, lengthBytes, hasData } of changes.value.ranges) {
-      const read = await world.complete(snapshots.read(choice, offsetBytes, lengthBytes));
+    const name = `round-${round}`;
+    const changes = await world.complete(api("GET /v1/snapshots/{name}/changes", { name, since }));
+    assert.ok(changes.ok && changes.value.next === undefined);
+    for (const { offset: offsetBytes, length: lengthBytes, hasData } of changes.value.ranges) {
+      const read = await world.complete(readAt(name, offsetBytes, lengthBytes));
       assert.ok(read.ok && read.value.some((byte) => byte !== 0) === hasData);
       for (let at = 0; at < lengthBytes; at += grainBytes) {
         copy.set((offsetBytes + at) / grainBytes, read.value.subarray(at, at + grainBytes));
@@ -186,12 +187,12 @@ test("a backup program can update its copy from the changes between two snapshot
     }
     const zeros = Buffer.alloc(grainBytes);
     for (const [grain, bytes] of held) assert.ok((copy.get(grain) ?? zeros).equals(bytes));
-    const few = await world.complete(snapshots.read(choice, grainBytes - 3, 5));
+    const few = await world.complete(readAt(name, grainBytes - 3, 5));
     const around = [held.get(0)!.subarray(-3), held.get(1)!.subarray(0, 2)];
     assert.deepEqual(few, { ok: true, value: Buffer.concat(around) });
   }
   const beyond = await world.complete(
-    snapshots.read({ name: "round-1", volume: "" }, volumeBytes - 1, 2),
+    readAt("round-1", volumeBytes - 1, 2),
   );
   assert.ok(!beyond.ok && beyond.fault.code === "invalid");
 });

@@ -189,7 +189,7 @@ for (const encrypt of [false, true]) {
       api("POST /v1/snapshots", { id: "5a".repeat(16), name: "monday", volumes: [name] }),
     );
     assert.ok(taken.ok);
-    const monday = { snapshot: "monday", atMs: 0 };
+    const monday = { snapshot: "monday" };
     const clone = () =>
       world.complete(api("POST /v1/volumes/{name}/clone", { name, as: "copy", ...monday }));
     const early = await clone();

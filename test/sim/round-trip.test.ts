@@ -1,3 +1,4 @@
+import type { FieldsOf, RouteName } from "../../control/api/client/api-call.ts";
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Command } from "commander";
@@ -7,9 +8,7 @@ import { durationText, exactDurationText } from "../../brick/metrics/duration-te
 import { exactSizeText, sizeText } from "../../brick/metrics/size-text.ts";
 import { MiB, volumeBytesMax } from "../../brick/sizes.ts";
 import { timeField } from "../../control/api/read-time.ts";
-import type { Volume } from "../../control/api/resources/cluster-resources.ts";
 import { timeOf } from "../../control/api/resources/fields.ts";
-import type { SnapshotSummary } from "../../control/api/snapshot-api.ts";
 import { sizeText as sizeInDashboard } from "../../control/dashboard/page/text/size.ts";
 import { nameAt } from "../../control/planning/schedule-planner.ts";
 import { backupPrefix, scheduledPrefix, snapshotName } from "../../control/state/values.ts";
@@ -148,24 +147,25 @@ test("the times and ids in a snapshot list can be used to select those snapshots
   const cluster = new SimCluster(sizes);
   await cluster.create();
   const operator = new Operator(cluster, { asked: 1, gateway: 1, absent: 0 });
-  const order = <Value>(verb: string, fields: object) =>
-    cluster.world.complete(operator.order<Value>(verb, fields));
-  const { uuid } = await order<Volume>("VolumeShow", { name: volumeName });
-  const take = (name: string) =>
-    order<SnapshotSummary>("SnapshotCreate", { id: operator.id(), name, volumes: [uuid] });
+  const order = <Name extends RouteName>(route: Name, ...fields: FieldsOf<Name>) =>
+    cluster.world.complete(operator.order(route, ...fields));
+  const { uuid } = await order("GET /v1/volumes/{name}", { name: volumeName });
+  const take = (name: string) => order("POST /v1/snapshots", { name, volumes: [uuid] });
   const [one, two] = [await take("one"), await take("two")];
-  assert.equal(timeText(one.takenMs), timeText(two.takenMs), "both are of the same second");
+  const secondOf = ({ takenAt }: typeof one) => timeText(Date.parse(takenAt));
+  assert.equal(secondOf(one), secondOf(two), "both are of the same second");
   const cloneOf = async (from: object) => {
     const asked = { name: uuid, as: operator.name(), ...from };
-    return (await order<{ takenAt: string }>("POST /v1/volumes/{name}/clone", asked)).takenAt;
+    return (await order("POST /v1/volumes/{name}/clone", asked)).takenAt;
   };
-  for (const { id, takenMs } of [one, two]) {
-    assert.equal(await cloneOf({ at: exactTimeText(takenMs) }), timeOf(takenMs));
-    assert.equal(await cloneOf({ snapshot: id }), timeOf(takenMs));
+  for (const { id, takenAt } of [one, two]) {
+    assert.equal(await cloneOf({ at: takenAt }), takenAt);
+    assert.equal(await cloneOf({ at: exactTimeText(Date.parse(takenAt)) }), takenAt);
+    assert.equal(await cloneOf({ snapshot: id }), takenAt);
   }
-  assert.equal(await cloneOf({ at: timeText(two.takenMs) }), timeOf(two.takenMs));
-  await order("SnapshotDelete", { name: one.id, volume: "" });
-  await order("VolumeResize", { name: uuid, sizeBytes: MiB, shrink: true, force: false });
-  await order("VolumeOpen", { name: uuid, open: true });
-  await order("VolumeDelete", { name: uuid, force: false, now: false });
+  assert.equal(await cloneOf({ at: secondOf(two) }), two.takenAt);
+  await order("POST /v1/snapshots/{name}/delete", { name: one.id });
+  await order("POST /v1/volumes/{name}/resize", { name: uuid, sizeBytes: MiB, shrink: true });
+  await order("POST /v1/volumes/{name}/allow", { name: uuid, to: "everyone" });
+  await order("POST /v1/volumes/{name}/delete", { name: uuid });
 });

@@ -1,8 +1,8 @@
+import type { BrickNode } from "../../control/node/brick-node.ts";
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { messageType } from "../../brick/rpc/message-types.ts";
 import { MiB } from "../../brick/sizes.ts";
-import type { Api } from "../../control/api/client/api-call.ts";
 import { RaftNode } from "../../control/raft/raft-driver.ts";
 import { type Command, encodeEnvelope } from "../../control/state/commands.ts";
 import { SimCluster } from "./sim-cluster.ts";
@@ -71,11 +71,11 @@ test("bricks start with unreadable commands in the Raft log, and report them", a
   await cluster.settled();
   for (const node of cluster.nodes.values()) {
     assert.ok(await world.complete(node.control.refresh()));
-    const { events } = await world.complete(eventsAt(node));
+    const { items: events } = await world.complete(eventsAt(node));
     assert.equal(events.filter(({ kind }) => kind === "command_skipped").length, 3);
   }
   const status = await world.complete(apiAt(cluster.anyNode()!)("GET /v1/status"));
-  const problems = status.ok ? status.value.problems : [];
+  const problems = status.ok ? status.value.health.problems : [];
   assert.deepEqual(
     problems.map(({ code }) => code),
     ["command_skipped"],
@@ -83,8 +83,8 @@ test("bricks start with unreadable commands in the Raft log, and report them", a
   assert.match(problems[0]!.what, /drainBrick: number is 0: bricks are numbered from 1 to 65535/);
 });
 
-async function eventsAt(node: ConstructorParameters<typeof Api>[0]) {
-  const reply = await apiAt(node)("GET /v1/events");
+async function eventsAt(node: BrickNode) {
+  const reply = await apiAt(node)("GET /v1/events", { internal: true });
   assert.ok(reply.ok);
   return reply.value;
 }

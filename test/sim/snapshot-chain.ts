@@ -1,3 +1,4 @@
+import { timeOf } from "../../control/api/resources/fields.ts";
 import type { Prng } from "../../brick/host/prng.ts";
 import { MiB, sectorBytes, sectorsPerGrain } from "../../brick/sizes.ts";
 import { SnapshotFault } from "../../brick/volume/past/snapshot-fault.ts";
@@ -36,7 +37,7 @@ const snapshotsMax = 4;
 const triesMax = 40;
 /** An unanswered write may still be applied for as long as the network delays messages. */
 const unsureMs = 120_000;
-const journal = { windowMs: 3_600_000, everyMs: 1_000 };
+const journal = { windowSeconds: 3600, everySeconds: 1 };
 /** How far back in time a journal clone may go. */
 const travelMsMax = 60_000;
 
@@ -142,7 +143,7 @@ export class SnapshotChain {
       await this.#take(prng);
     } else if (prng.chance(0.3)) {
       this.#taken.splice(this.#taken.indexOf(taken), 1);
-      await this.#ask(prng, (api) => api("POST /v1/snapshots/{name}/delete", { name: taken.name }));
+      await this.#call(prng, (api) => api("POST /v1/snapshots/{name}/delete", { name: taken.name }));
     } else await this.#check(prng, taken);
   }
 
@@ -156,7 +157,7 @@ export class SnapshotChain {
 
   async #create(prng: Prng, name: string, volumes: readonly string[]): Promise<boolean> {
     const id = prng.fill(Buffer.alloc(16)).toString("hex");
-    const reply = await this.#ask(prng, (api) => api("POST /v1/snapshots", { id, name, volumes }));
+    const reply = await this.#call(prng, (api) => api("POST /v1/snapshots", { id, name, volumes: [...volumes] }));
     return reply?.ok === true;
   }
 
@@ -165,8 +166,8 @@ export class SnapshotChain {
     const found = new Map<number, number>();
     for (const volume of this.#volumes) {
       const clone = this.#newName("clone");
-      const from = { snapshot: taken.name, atMs: 0 };
-      const made = await this.#ask(prng, (api) =>
+      const from = { snapshot: taken.name };
+      const made = await this.#call(prng, (api) =>
         api("POST /v1/volumes/{name}/clone", { name: volume, as: clone, ...from }),
       );
       if (made?.ok !== true) return;
@@ -228,22 +229,21 @@ export class SnapshotChain {
   async #travel(prng: Prng): Promise<void> {
     const [volume] = this.#volumes as [string];
     if (this.#journalFromMs === null) {
-      const set = await this.#ask(prng, (api) => api.journal(volume, journal));
-      // A conflict means that an earlier request succeeded and its reply was lost.
-      const isSet = set !== null && (set.ok || set.fault.code === "conflict");
-      if (isSet) this.#journalFromMs = this.#nowMs;
+      const set = await this.#call(prng, (api) => api("POST /v1/volumes/{name}/journal", { name: volume, ...journal }));
+      if (set?.ok === true) this.#journalFromMs = this.#nowMs;
       return;
     }
     const clone = this.#newName("clone");
     const wallMs = this.#scene.cluster.anyNode()?.host.clock.wallMs() ?? 0;
     const startedMs = this.#nowMs;
     const backMsMax = Math.min(travelMsMax, startedMs - this.#journalFromMs);
-    const from = { snapshot: "", atMs: Math.floor(wallMs - prng.unit() * backMsMax) };
-    const made = await this.#ask(prng, (api) =>
+    const from = { at: timeOf(Math.floor(wallMs - prng.unit() * backMsMax)) };
+    const made = await this.#call(prng, (api) =>
       api("POST /v1/volumes/{name}/clone", { name: volume, as: clone, ...from, readOnly: true }),
     );
     if (made?.ok !== true) return;
-    const takenAtMs = startedMs - (wallMs - made.value.takenMs);
+    const takenMs = Date.parse(made.value.takenAt!);
+    const takenAtMs = startedMs - (wallMs - takenMs);
     const found = await this.#readAll(prng, clone, volume);
     await this.#call(prng, (api) =>
       api("POST /v1/volumes/{name}/delete", { name: clone, force: true, now: true }),
@@ -253,7 +253,7 @@ export class SnapshotChain {
     const askedAt = this.#writeOrder.tickAt(takenAtMs - this.#clockSlackMs);
     const readyAt = this.#writeOrder.tickAt(takenAtMs + this.#clockSlackMs);
     const wrong = this.#writeOrder.wrong(found, { askedAt, readyAt });
-    const age = `${Math.round(wallMs - made.value.takenMs)} ms ago`;
+    const age = `${Math.round(wallMs - takenMs)} ms ago`;
     if (wrong !== null)
       this.#scene.violation(`${volume} as of ${age} is not crash-consistent: ${wrong}`);
   }
@@ -275,14 +275,14 @@ export class SnapshotChain {
     );
     if (written === null) return;
     const to = (snapshot: string) =>
-      this.#ask(prng, (api) =>
+      this.#call(prng, (api) =>
         api("POST /v1/volumes/{name}/rollback", { name: clone, snapshot, force: true }),
       );
     const back = await to(name);
     if (back?.ok !== true) return;
     const then = await this.#readAll(prng, clone, source);
     if (then !== null) this.#compare(`${clone}, rolled back`, then, before);
-    const forth = await to(back.value.undo);
+    const forth = await to(back.value.undo!);
     const now = forth?.ok === true ? await this.#readAll(prng, clone, source) : null;
     if (now === null) return;
     this.#compare(`${clone}, as before its rollback`, now, new Map(before).set(changed, 0xee));
@@ -328,13 +328,6 @@ export class SnapshotChain {
       await new Promise<void>((resolve) => void this.#scene.cluster.world.after(500, resolve));
     }
     return null;
-  }
-
-  #ask<Value>(
-    prng: Prng,
-    act: (api: Api) => Promise<AdminReply<Value>>,
-  ): Promise<AdminReply<Value> | null> {
-    return this.#call(prng, (api) => act(snapshots));
   }
 
   async #call<Value>(

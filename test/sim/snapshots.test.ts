@@ -60,7 +60,6 @@ test("a rollback is visible at every portal, and can be undone", async () => {
   const { world } = cluster;
   const prng = new Prng(3);
   const api = apiAt(cluster.nodes.get(1)!, { prng });
-  const { snapshots } = api;
   const ask = async <Value>(asked: Promise<AdminReply<Value>>): Promise<Value> => {
     const told = await world.complete(asked);
     assert.ok(told.ok, JSON.stringify(told));
@@ -88,6 +87,6 @@ test("a rollback is visible at every portal, and can be undone", async () => {
     ask(api("POST /v1/volumes/{name}/rollback", { name: volumeName, snapshot }));
   const { undo } = await to("monday");
   assert.deepEqual(await shown(), [1, 1, 1]);
-  await to(undo);
+  await to(undo!);
   assert.deepEqual(await shown(), [2, 2, 2]);
 });

@@ -4,7 +4,6 @@ import { isComplete } from "../../brick/map/replica/replica.ts";
 import { hasChunk } from "../../brick/map/table/grain.ts";
 import { linkReportMsMax } from "../../brick/rpc/relay.ts";
 import { sectorBytes } from "../../brick/sizes.ts";
-import { healthOf } from "../../control/api/admin/health-view.ts";
 import type { BrickNode } from "../../control/node/brick-node.ts";
 import { BrickStopped } from "./host/sim-clock.ts";
 import { choosePlace, type Place, patiently, pause, type Scene } from "./scene.ts";
@@ -117,19 +116,19 @@ export class StatusWatch {
     const reply = await patiently(this.#scene, node.number, apiAt(node)("GET /v1/status"));
     if (!reply?.ok || this.#isOver) return;
     this.counts.answers += 1;
-    const lost = reply.value.problems.find(({ code }) => code === "data_lost");
+    const lost = reply.value.health.problems.find(({ code }) => code === "data_lost");
     if (lost !== undefined) this.#scene.violation(`nothing is lost, but status says: ${lost.what}`);
     this.#updateBreaches();
     const known = [...this.#open.values()].filter(
       ({ kind, sinceMs }) => sinceMs + detectionMs[kind] <= askedMs,
     );
     if (known.length > 0) this.counts.judged += 1;
-    const { state, dataIsSafe } = healthOf(reply.value);
+    const { state, dataIsSafe } = reply.value.health;
     for (const { kind, what, sinceMs } of known) {
       if (state !== "ok" && !(kind === "unreadable" && dataIsSafe)) continue;
       const said = state === "ok" ? "OK" : "that the data are safe";
       const forMs = Math.round(askedMs - sinceMs);
-      const told = reply.value.problems.map((problem) => problem.what).join("; ");
+      const told = reply.value.health.problems.map((problem) => problem.what).join("; ");
       this.#scene.violation(
         `brick ${node.number} says ${said}, but for ${forMs} ms ${what} [${told}]`,
       );

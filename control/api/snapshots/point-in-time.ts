@@ -70,6 +70,11 @@ export async function rollbackVolume(
     await takeSnapshot(admin, undo, undoName(admin, uuid), [uuid]);
     const to = { branch: point.branch, generation: point.generation };
     await admin.submit({ type: "rollbackVolume", uuid, to, undo });
+  } else {
+    const origin = originAfter(admin, source, oldBranch);
+    if (origin?.branch !== point.branch || origin.generation !== point.generation) {
+      throw new Refusal("exists", `id ${id} is that of another rollback: choose another id`);
+    }
   }
   if (!(await admin.node.volumes.units.settle(uuid, settleMsMax))) {
     const message = `volume ${name} is rolled back, but not every brick has said that it acts on it; log in to the volume again before you use it`;
@@ -80,6 +85,12 @@ export async function rollbackVolume(
     ({ name, volumes }) => name.startsWith(undoPrefix) && volumes[uuid]!.branch === oldBranch,
   );
   return { volume, takenAt: timeOf(point.takenMs), undo: undo?.name };
+}
+
+/** Where the rollback that ended `oldBranch` went. Later rollbacks may have followed it. */
+function originAfter({ state }: Admin, volume: VolumeRecord, oldBranch: number) {
+  const past = snapshotsOf(state, volume.uuid).map(({ volumes }) => volumes[volume.uuid]!);
+  return [...past, volume].find(({ branch }) => branch > oldBranch)?.origins[0];
 }
 
 const undoPrefix = "before-rollback-";

@@ -4,7 +4,6 @@ import { replicasOf } from "../../../brick/cluster/cluster-state.ts";
 import { messageType } from "../../../brick/rpc/message-types.ts";
 import { type BrickNumber, grainBytes } from "../../../brick/sizes.ts";
 import { clusterStatus } from "../../../control/api/admin/cluster-status.ts";
-import { brickOf } from "../../../control/api/admin/views.ts";
 import { askStats } from "../../../control/node/brick-stats.ts";
 import { bricksText } from "../../../tools/endisk/commands/status.ts";
 import { shortOfCopies } from "../copies.ts";
@@ -43,9 +42,11 @@ async function statusOf(scene: ClusterScene) {
   const bricks = [...scene.cluster.nodes.keys()];
   const asked = Promise.all(bricks.map((brick) => askStats(node.calls, brick)));
   const stats = await scene.cluster.world.complete(asked);
-  const status = clusterStatus(node, new Map(bricks.map((brick, at) => [brick, stats[at]!])));
-  const told = status.problems.flatMap((problem) => [problem, ...problem.effects]);
-  return { ...status, told: told.map(({ code, what }) => `${code}: ${what}`) };
+  const reports = new Map(bricks.map((brick, at) => [brick, stats[at]!]));
+const activity = { traffic: new Map(), connected: new Map() };
+const status = clusterStatus({ node, stats: reports, activity });
+  const told = status.health.problems.flatMap((problem) => [problem, ...problem.effects]);
+  return { ...status, ...status.health, told: told.map(({ code, what }) => `${code}: ${what}`) };
 }
 
 function untilApart(scene: ClusterScene): Promise<void> {
@@ -68,7 +69,7 @@ test("a cluster that grew machine by machine survives the loss of the first mach
   await scene.run(5000);
   const { told, dataIsSafe, bricks } = await statusOf(scene);
   assert.equal(told[0], "brick_down: bricks 1, 2, 3 on a are down");
-  assert.equal(bricks.map((brick) => brickOf(brick).machine).join(""), "aaabbcc");
+  assert.equal(bricks.map((brick) => brick.machine).join(""), "aaabbcc");
   assert.match(bricksText(bricks), /^ *4 .* b /m);
   const events = scene.node(scene.raftLeader).control.events().records;
   assert.ok(events.some(({ text }) => text.startsWith("brick 2 on a is down")));

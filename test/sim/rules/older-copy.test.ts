@@ -34,7 +34,7 @@ async function problems(scene: ClusterScene): Promise<string[]> {
     apiAt(scene.cluster.anyNode()!)("GET /v1/status"),
   );
   assert.ok(status.ok);
-  return status.value.problems.map(({ code, subject }) => `${code} ${subject}`);
+  return status.value.health.problems.map(({ code, subject }) => `${code} ${subject}`);
 }
 
 const eventKinds = (scene: ClusterScene) =>

@@ -1,10 +1,8 @@
+import type { RouteName } from "../../../control/api/client/api-call.ts";
 import type { ClusterState } from "../../../brick/cluster/cluster-state.ts";
 import { encodeRecoveryPoints } from "../../../brick/cluster/recovery-points.ts";
 import { messageType } from "../../../brick/rpc/message-types.ts";
-import { NodeWatch } from "../../../control/api/admin/cluster-watch.ts";
-import type { RouteContext } from "../../../control/api/admin/route.ts";
 import { routes } from "../../../control/api/http/routes.ts";
-import { memberCalls } from "../../../control/api/member-calls.ts";
 import { stats, wallMs, wellState } from "../../../control/health/testing/well-facts.ts";
 import { defaultTiming } from "../../../control/membership/membership.ts";
 import type { BrickNode } from "../../../control/node/brick-node.ts";
@@ -97,6 +95,7 @@ function nodeWith(state: ClusterState): BrickNode {
     done({ ok: type === messageType.brickStats, body: reports[to === 1 ? 0 : 1] });
   const control = {
     state: () => state,
+    loggedState: () => state,
     refresh: async () => true,
     events: () => emptyEventLog,
     leader: () => 1,
@@ -109,30 +108,16 @@ function nodeWith(state: ClusterState): BrickNode {
 
 type Listing = () => Promise<{ readonly ok: boolean }>;
 
-/** By name: the routes that only look and need no field, and the listings of the command line. */
+/** The GET routes that need no field. */
 export function listings(state: ClusterState): Map<string, Listing> {
   const node = nodeWith(state);
-  const api = apiAt(node);
-  const accounts = { now: () => state.accounts, certificate: () => null };
-  const caller = { role: "viewer", session: null };
-  const parts = { api, accounts, caller, brick: 1, build: "", wallMs: () => wallMs };
   const found = new Map<string, Listing>();
-  for (const { method, path, role, input, act } of routes) {
-    const fields = input.safeParse({});
-    if (method !== "GET" || role === null || !fields.success) continue;
-    if (path === "/v1/certificate") continue;
-    const context = () => ({ ...parts, watch: new NodeWatch(node) }) as unknown as RouteContext;
-    found.set(path, () => act(context(), fields.data as never));
-  }
-  const names = [
-    "Status",
-    "VolumeList",
-    "SnapshotList",
-    "BackupStatuses",
-    "InitiatorList",
-  ] as const;
-  for (const name of names) {
-    found.set(name, () => memberCalls[name].act(api, { volume: "" } as never, Buffer.alloc));
+  for (const [name, { input }] of Object.entries(routes)) {
+    if (!name.startsWith("GET") || !input.safeParse({}).success) continue;
+    if (name === "GET /v1/certificate") continue;
+    // The page grows with the cluster, so that the cost of each item counts, too.
+    const fields = "limit" in input.shape ? { limit: 2 * Object.keys(state.volumes).length } : {};
+    found.set(name, () => apiAt(node)(name as RouteName, fields as never));
   }
   return found;
 }

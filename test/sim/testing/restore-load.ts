@@ -115,7 +115,7 @@ export class RestoreLoad {
   }
 
   async snapshot(name: string, id: string): Promise<void> {
-    await this.#betweenCommands(async ({ snapshots }, brick) => {
+    await this.#betweenCommands(async (api, brick) => {
       const content = Buffer.from(this.content);
       const taken = api("POST /v1/snapshots", { id, name, volumes: [this.#name] });
       if ((await patiently(this.#scene, brick, taken))?.ok) this.snapshots.push({ name, content });
@@ -127,7 +127,7 @@ export class RestoreLoad {
     if (this.snapshots.length === 0) return;
     const { name, content } = prng.pick(this.snapshots);
     const branch = () => this.#scene.cluster.anyNode()!.control.state().volumes[this.#name]!.branch;
-    await this.#betweenCommands(async ({ snapshots }, brick) => {
+    await this.#betweenCommands(async (api, brick) => {
       const before = branch();
       const back = api("POST /v1/volumes/{name}/rollback", {
         name: this.#name,

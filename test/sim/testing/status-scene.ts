@@ -54,7 +54,7 @@ export async function untilProblems(
   for (const endMs = clock.nowMs + withinMs; ; await scene.run(1000)) {
     const reply = await call(scene, brick, (api) => api("GET /v1/status"));
     const found = reply.ok
-      ? reply.value.health.problems.filter((one) => one.severity !== "info")
+      ? reply.value.health.problems.filter(({ severity }) => severity !== "info")
       : null;
     if (found?.map(({ code }) => code).join() === codes.join()) return found;
     assert.ok(clock.nowMs < endMs, `not [${codes}], but ${JSON.stringify(found ?? reply)}`);

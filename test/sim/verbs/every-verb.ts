@@ -1,16 +1,16 @@
+import type { RouteName } from "../../../control/api/client/api-call.ts";
 import { generateKeyPairSync } from "node:crypto";
 import { memoryIdentity } from "../../../brick/backup/worker/testing/memory-worker.ts";
 import { MiB } from "../../../brick/sizes.ts";
-import type { MemberCallName } from "../../../control/api/member-calls.ts";
 import { selfSignedCertificate } from "../../../control/api/self-signed.ts";
 import { type Operator, password } from "./operator.ts";
 
 /**
- * A request for every call of the command line and every route of the HTTP API. Each makes the
- * things that it needs, so that all requests can be sent at the same time.
+ * Example requests for every route of the API. Each example first creates the resources that it
+ * refers to, so that all requests can be sent at the same time.
  */
 
-export type Fields = (has: Operator) => Promise<object>;
+type Fields = (has: Operator) => Promise<object>;
 
 const none: Fields = async () => ({});
 const sizeBytes = 32 * MiB;
@@ -48,77 +48,18 @@ const newBackup: Fields = async (has) => {
   return { volumes: [await has.volume()], repository: await has.repository() };
 };
 
-/** These are for a cluster without a quorum, and refused otherwise (force-quorum.test.ts). */
-export const withoutQuorum = ["ForceQuorum", "POST /v1/force-quorum"] as const;
-
-export const callFields: Readonly<Record<Exclude<MemberCallName, "ForceQuorum">, Fields>> = {
-  Status: none,
-  Events: async () => ({ since: 0 }),
-  BrickList: none,
-  BrickShow: ofBrick(),
-  BrickUse: ofBrick(),
-  BrickDrain: ofBrick({ cancel: false }),
-  BrickRemove: ofBrick({ lost: true, acceptLoss: false }),
-  Rebalance: async () => ({ mode: "on" }),
-  Token: async () => ({ validMs: 60_000 }),
-  VolumeCreate: newVolume,
-  VolumeList: none,
-  VolumeShow: ofVolume(),
-  VolumeResize: shrink,
-  VolumeRename: rename,
-  VolumeProtect: ofVolume({ copies: 1 }),
-  VolumePin: pin,
-  VolumeDelete: destroy,
-  VolumeUndelete: async (has) => ({ name: await has.deletedVolume(), as: "" }),
-  VolumeAllow: async (has) => ({ name: await has.volume(), initiator: await has.host(), lun: 1 }),
-  VolumeDeny: (has) => has.access(),
-  VolumeOpen: ofVolume({ open: true }),
-  VolumeLoopback: ofVolume(),
-  VolumeClone: async (has) => {
-    const { name, volume } = await has.snapshot();
-    return { source: volume, name: has.name(), from: { snapshot: name, atMs: 0 }, readOnly: false };
+const table: Readonly<Record<RouteName, Fields | Fields[]>> = {
+  "GET /v1/status": none,
+  "GET /v1/jobs": none,
+  "GET /v1/jobs/{id}": async (has) => {
+    const id = has.id();
+    await has.order("POST /v1/repositories/{name}/prune", { name: await has.repository(), id });
+    return { id };
   },
-  VolumeRollback: async (has) => {
-    const { name, volume } = await has.snapshot();
-    return { name: volume, to: { snapshot: name, atMs: 0 }, force: false };
-  },
-  VolumeJournal: ofVolume({ rule: { windowMs: 3_600_000, everyMs: 10_000 } }),
-  InitiatorList: none,
-  InitiatorShow: ofHost,
-  InitiatorSet: async (has) => ({ name: has.hostName(), chap: null, replace: false }),
-  InitiatorRemove: ofHost,
-  DiscoveryChap: async () => ({ chap: null }),
-  SnapshotCreate: newSnapshot,
-  SnapshotList: async () => ({ volume: "" }),
-  SnapshotDelete: ofSnapshot,
-  SnapshotLock: async (has) => ({ choice: await has.snapshot(), untilMs: untilMs(has) }),
-  SnapshotDigests: ofSnapshot,
-  SnapshotSchedule: schedule,
-  RepositoryCreate: async (has) => has.newRepository(),
-  RepositoryList: none,
-  RepositoryConfirm: ofRepository({ identity: memoryIdentity }),
-  RepositoryTest: ofRepository(),
-  RepositoryForget: ofRepository(),
-  RepositoryPrune: ofRepository(),
-  RepositoryVerify: ofRepository({ share: 1 }),
-  BackupCreate: newBackup,
-  BackupList: async (has) => ({ repository: await has.repository(), volume: "" }),
-  BackupDelete: ofBackup,
-  BackupLock: async (has) => ({ ...(await has.backup()), untilMs: untilMs(has) }),
-  BackupSchedule: async (has) => ({
-    ...(await newBackup(has)),
-    rule: { everyMs: 86_400_000, keep },
-  }),
-  BackupRestore: async (has) => ({ ...(await has.backup()), volume: has.name() }),
-  BackupStatuses: none,
-};
-
-/** By method and path. */
-export const routeFields: Readonly<Record<string, Fields>> = {
   "GET /v1/overview": none,
   "GET /v1/live": none,
   "GET /v1/history": none,
-  "GET /v1/events": none,
+  "GET /v1/events": async () => ({ after: "1", limit: 10, internal: true }),
   "POST /v1/rebalance": async () => ({ mode: "idle" }),
   "GET /v1/volumes": none,
   "POST /v1/volumes": newVolume,
@@ -126,21 +67,23 @@ export const routeFields: Readonly<Record<string, Fields>> = {
   "GET /v1/volumes/{name}/history": ofVolume(),
   "POST /v1/volumes/{name}/resize": shrink,
   "POST /v1/volumes/{name}/rename": rename,
-  "POST /v1/volumes/{name}/protect": ofVolume({ copies: 1 }),
+  "POST /v1/volumes/{name}/set": ofVolume({ copies: 1 }),
   "POST /v1/volumes/{name}/pin": pin,
-  "POST /v1/volumes/{name}/delete": ofVolume(),
+  "POST /v1/volumes/{name}/delete": [ofVolume(), destroy],
   "GET /v1/deleted-volumes": none,
   "POST /v1/deleted-volumes/{volume}/restore": async (has) => ({
     volume: await has.deletedVolume(),
   }),
-  "POST /v1/volumes/{name}/allow": ofVolume({ to: "everyone" }),
-  "POST /v1/volumes/{name}/deny": async (has) => {
-    const { name, initiator } = await has.access();
-    return { name, to: initiator };
-  },
+  "POST /v1/volumes/{name}/allow": [
+    ofVolume({ to: "everyone" }),
+    ofVolume({ to: "loopback" }),
+    async (has) => ({ name: await has.volume(), to: await has.host(), lun: 1 }),
+  ],
+  "POST /v1/volumes/{name}/deny": (has) => has.access(),
   "GET /v1/snapshots": none,
   "POST /v1/snapshots": newSnapshot,
-  "GET /v1/snapshots/{name}/digests": ofSnapshot,
+  "GET /v1/snapshots/{name}": ofSnapshot,
+"POST /v1/snapshots/{name}/digests": ofSnapshot,
   "POST /v1/snapshots/{name}/delete": ofSnapshot,
   "POST /v1/snapshots/{name}/lock": async (has) => ({
     ...(await has.snapshot()),
@@ -155,25 +98,26 @@ export const routeFields: Readonly<Record<string, Fields>> = {
   "GET /v1/schedules": none,
   "POST /v1/schedules": schedule,
   "GET /v1/journals": none,
-  "POST /v1/volumes/{name}/journal": ofVolume({ windowSeconds: 3600 }),
+  "POST /v1/volumes/{name}/journal": ofVolume({ windowSeconds: 3600, everySeconds: 10 }),
   "POST /v1/volumes/{name}/clone": async (has) => {
     const { name, volume } = await has.snapshot();
-    return { name: volume, as: has.name(), snapshot: name };
+    return { name: volume, as: has.name(), snapshot: name, readOnly: false, uuid: has.id() };
   },
   "POST /v1/volumes/{name}/rollback": async (has) => {
     const { name, volume } = await has.snapshot();
-    return { name: volume, snapshot: name };
+    return { name: volume, snapshot: name, id: has.id() };
   },
   "GET /v1/repositories": none,
-  "POST /v1/repositories": async (has) => {
-    const { name, address } = has.newRepository();
-    return { name, address };
-  },
+  "POST /v1/repositories": async (has) => ({
+    ...has.newRepository(),
+    ...{ endpoint: "", region: "", accessKeyId: "", secretAccessKey: "" },
+    ...{ encrypt: true, bytesPerSecondMax: 100 * MiB, id: has.id() },
+  }),
   "POST /v1/repositories/{name}/confirm": ofRepository({ key: memoryIdentity }),
   "POST /v1/repositories/{name}/test": ofRepository(),
   "POST /v1/repositories/{name}/forget": ofRepository(),
   "POST /v1/repositories/{name}/prune": ofRepository(),
-  "POST /v1/repositories/{name}/verify": ofRepository(),
+  "POST /v1/repositories/{name}/verify": ofRepository({ share: 1 }),
   "GET /v1/backup-status": none,
   "GET /v1/backups": async (has) => ({ repository: await has.repository() }),
   "POST /v1/backups": newBackup,
@@ -187,16 +131,17 @@ export const routeFields: Readonly<Record<string, Fields>> = {
   }),
   "POST /v1/backups/{digest}/delete": ofBackup,
   "GET /v1/backup-schedules": none,
-  "POST /v1/backup-schedules": async (has) => ({ ...(await newBackup(has)), keep }),
+  "POST /v1/backup-schedules": async (has) => ({ ...(await newBackup(has)), everySeconds: 86_400, keep }),
   "GET /v1/bricks": none,
   "GET /v1/bricks/{number}": ofBrick(),
   "POST /v1/bricks/{number}/use": ofBrick(),
   "POST /v1/bricks/{number}/drain": ofBrick(),
   "POST /v1/bricks/{number}/remove": ofBrick({ lost: true }),
-  "POST /v1/join-tokens": none,
+  "POST /v1/force-quorum": async (has) => ({ lost: [has.absent], acceptLoss: true }),
+  "POST /v1/join-tokens": async () => ({ minutes: 1 }),
   "GET /v1/hosts": none,
   "GET /v1/hosts/{name}": ofHost,
-  "POST /v1/hosts": async (has) => ({ name: has.hostName(), chap: {} }),
+  "POST /v1/hosts": async (has) => ({ name: has.hostName(), chap: { user: "host" } }),
   "POST /v1/hosts/{name}/remove": ofHost,
   "POST /v1/discovery-chap": none,
   "POST /v1/discovery-chap/clear": none,
@@ -224,15 +169,38 @@ export const routeFields: Readonly<Record<string, Fields>> = {
   },
 };
 
-/** These need what the one before them did, or change the cluster for all the others. */
-export const inTurn: readonly string[] = [
+export interface Example {
+  readonly route: RouteName;
+  readonly fields: object;
+}
+
+export const routeNames = Object.keys(table) as RouteName[];
+
+/** Creates the resources for the examples of these routes, and returns the requests. */
+export function examplesOf(operator: Operator, routes: readonly RouteName[]): Promise<Example[]> {
+  const examples = routes.flatMap((route) =>
+    [table[route]].flat().map(async (fieldsOf) => ({ route, fields: await fieldsOf(operator) })),
+  );
+  return Promise.all(examples);
+}
+
+/** Each of these depends on the one before. Most hash a password on a real thread. */
+export const signInRoutes: readonly RouteName[] = [
   "POST /v1/session/first",
   "POST /v1/session",
   "POST /v1/session/password",
   "POST /v1/session/end",
   "POST /v1/users/{name}/remove",
-  "BrickDrain",
+];
+
+/** These must run in order, after all others: a drain or a removal changes the whole cluster. */
+export const orderedRoutes: readonly RouteName[] = [
+  ...signInRoutes,
   "POST /v1/bricks/{number}/drain",
-  "BrickRemove",
   "POST /v1/bricks/{number}/remove",
 ];
+
+/** force-quorum is left out, because a cluster with a quorum refuses it (force-quorum.test.ts). */
+export const independentRoutes = routeNames.filter(
+  (route) => !orderedRoutes.includes(route) && route !== "POST /v1/force-quorum",
+);

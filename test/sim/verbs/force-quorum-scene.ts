@@ -35,7 +35,7 @@ export async function afterOutage({ cluster: options, lost }: Outage, seed: numb
 }
 
 export function force(scene: VerbScene, lost: readonly BrickNumber[], acceptLoss = true) {
-  return scene.ask((api) => api("POST /v1/force-quorum", { lost, acceptLoss }));
+  return scene.ask((api) => api("POST /v1/force-quorum", { lost: [...lost], acceptLoss }));
 }
 
 /** Cuts the power before that step of the command; returns what is wrong then, and the steps. */
@@ -46,7 +46,7 @@ export async function forceWithCrash(outage: Outage, seed: number, crash: Crash 
   const isForced = () =>
     [...cluster.nodes.values()].some((node) => node.control.members().expelled);
   // Until then the command has only asked questions.
-  const first = scene.asking((api) => api("POST /v1/force-quorum", { lost, acceptLoss: true }));
+  const first = scene.asking((api) => api("POST /v1/force-quorum", { lost: [...lost], acceptLoss: true }));
   let steps: Steps | undefined;
   cluster.world.onLog = (_brick, line) => {
     if (line.startsWith("the quorum is forced")) steps ??= new Steps(scene, crash);

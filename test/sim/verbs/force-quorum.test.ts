@@ -3,7 +3,6 @@ import { test } from "node:test";
 import { messageType } from "../../../brick/rpc/message-types.ts";
 import { type BrickNumber, grainBytes } from "../../../brick/sizes.ts";
 import { ExpelledError } from "../../../control/membership/expulsion.ts";
-import { accountsOf } from "../../../tools/endisk/server/http-front.ts";
 import { copyDisk, isKnownToBeOld } from "../older-copies.ts";
 import { ClusterScene } from "../rules/testing/cluster-scene.ts";
 import { volumeName } from "../sim-cluster.ts";
@@ -75,21 +74,13 @@ test("the risks include data that lack a copy since an earlier loss", async () =
 
 test("a brick that starts without a quorum knows who may force it", async () => {
   const scene = await ClusterScene.begin();
-  const token = {
-    hash: "a".repeat(64),
-    name: "robot",
-    role: "admin",
-    endsMs: 0,
-    nowMs: 0,
-  } as const;
-  await must(scene, 1, () =>
-    accountsOf(scene.node(1)).submit({ type: "addApiToken", ...token }, "ada"),
-  );
+  await must(scene, 1, (api) => api("POST /v1/api-tokens", { name: "robot", role: "admin" }));
   await scene.run(1000);
   scene.crash(1, 3);
   scene.kill(2);
   await scene.start(2);
-  assert.deepEqual(Object.keys(accountsOf(scene.node(2)).now().tokens), [token.hash]);
+  const { items } = await must(scene, 2, (api) => api("GET /v1/api-tokens"));
+assert.deepEqual(items.map(({ name }) => name), ["robot"]);
 });
 
 test("the survivor with the newest log leads, whichever is asked", async () => {
@@ -109,16 +100,16 @@ test("a generation that only the survivor's map knows is not given out again", a
   await scene.run(2000);
   scene.lose(1, messageType.raft);
   // Brick 2 backs all this up, but hears nothing of the new generation.
-  await must(scene, 1, (api) => snapshots.create("1".repeat(32), "unseen", [volumeName]));
+  await must(scene, 1, (api) => api("POST /v1/snapshots", { id: "1".repeat(32), name: "unseen", volumes: [volumeName] }));
   await scene.write(1, 1, "new");
   scene.cluster.dismiss(1);
   await forceAt(scene, 2, [1]);
 
   assert.equal(await scene.read(2, 1), "new");
-  await must(scene, 2, (api) => snapshots.create("3".repeat(32), "later", [volumeName]));
+  await must(scene, 2, (api) => api("POST /v1/snapshots", { id: "3".repeat(32), name: "later", volumes: [volumeName] }));
   await scene.write(2, 1, "newer");
   await must(scene, 2, (api) =>
-    snapshots.rollback(volumeName, { snapshot: "later", atMs: 0 }, true),
+    api("POST /v1/volumes/{name}/rollback", { name: volumeName, snapshot: "later", force: true }),
   );
   assert.equal(await scene.read(2, 1), "new");
 });

@@ -1,20 +1,19 @@
+import { examplesOf, independentRoutes } from "./every-verb.ts";
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Prng } from "../../../brick/host/prng.ts";
 import { oddText } from "../testing/odd-text.ts";
-import { callFields, inTurn, routeFields, withoutQuorum } from "./every-verb.ts";
 import { beginOperating } from "./operator.ts";
 
 /**
- * Every verb gets a request that would succeed, but for one odd value. The answer must speak of
- * that value in the caller's words: no exception, and no name from inside END.
- * ODD_REQUESTS=100 tries that many for each verb.
+ * Every route gets a valid request in which one value is replaced by an odd one. A refusal must be
+ * in the caller's terms: no exception, and no internal name. ODD_REQUESTS sets the tries per route.
  */
 
 const requestsEach = Number(process.env.ODD_REQUESTS ?? 6);
 const seed = Number(process.env.SEED ?? 1);
 const numbers = [0, -1, 1, 60, 0.5, 65_536, 2 ** 31, 2 ** 53 - 1, 1e300];
-/** Names of the cluster's commands, as "beginSnapshot: ", and the same words twice. */
+/** Matches internal command names such as "beginSnapshot: ", repeated phrases and raw values. */
 const unfit =
   /(?:^|: )[a-z]+(?:Volume|Snapshots?|Journal|Backup|Brick|Repository)\w*(?::| failed)|(cannot [^:]+): .*\1|undefined|\[object|NaN/;
 
@@ -34,19 +33,18 @@ test("an odd value in any request is taken, or refused in plain words", async ()
   const { world } = cluster;
   const prng = new Prng(seed);
   const wrong: string[] = [];
-  for (const [verb, fieldsOf] of Object.entries({ ...callFields, ...routeFields })) {
-    if (inTurn.includes(verb) || withoutQuorum.some((one) => one === verb)) continue;
-    const usual = await world.complete(fieldsOf(operator));
+  const examples = await world.complete(examplesOf(operator, independentRoutes));
+  for (const { route, fields: usual } of examples) {
     for (let count = 0; count < requestsEach; count += 1) {
       const fields = withOddValue(prng, usual) as object;
-      const asked = operator.ask(verb, fields).catch((error: Error) => {
+      const asked = operator.ask(route, fields).catch((error: Error) => {
         return { ok: false, fault: { code: "failed", message: error.stack! } } as const;
       });
       const reply = await world.complete(asked);
       if (reply.ok) continue;
       const { code, message } = reply.fault;
       if (code === "failed" || code === "unavailable" || unfit.test(message)) {
-        wrong.push(`${verb} ${JSON.stringify(fields).slice(0, 300)}: ${message}`);
+        wrong.push(`${route} ${JSON.stringify(fields).slice(0, 300)}: ${message}`);
       }
     }
   }

@@ -1,3 +1,10 @@
+import { pause } from "../scene.ts";
+import type { Requester } from "../../../control/api/admin/admin.ts";
+import type { AdminReply } from "../../../control/api/api.ts";
+import type { Api, FieldsOf, ReplyOf, RouteName } from "../../../control/api/client/api-call.ts";
+import { routes } from "../../../control/api/http/routes.ts";
+import { type Job, job } from "../../../control/api/resources/cluster-resources.ts";
+import { apiAt, resultOf } from "../testing/sim-api.ts";
 import assert from "node:assert/strict";
 import {
   MemoryRepositories,
@@ -7,39 +14,23 @@ import { pauseFor } from "../../../brick/host/pause.ts";
 import { Prng } from "../../../brick/host/prng.ts";
 import { type BrickNumber, grainBytes, MiB } from "../../../brick/sizes.ts";
 import { secretHash } from "../../../control/api/accounts/secrets.ts";
-import { Attempts } from "../../../control/api/admin/attempts.ts";
-import { NodeWatch } from "../../../control/api/admin/cluster-watch.ts";
-import type { RouteContext } from "../../../control/api/admin/route.ts";
-import type { NewRepository } from "../../../control/api/backup-api.ts";
-import type { Api } from "../../../control/api/client/api-call.ts";
-import { carryOut } from "../../../control/api/http/dispatch.ts";
-import { routes } from "../../../control/api/http/routes.ts";
-import { callBackend } from "../../../control/api/member-calls.ts";
 import { serveActivity } from "../../../control/node/activity.ts";
 import type { BrickNode } from "../../../control/node/brick-node.ts";
 import { TrafficMeter } from "../../../control/node/traffic.ts";
-import { accountsOf } from "../../../tools/endisk/server/http-front.ts";
 import { SimCluster } from "../sim-cluster.ts";
 
 export const password = "a long password";
 
-export type Reply =
-  | { readonly ok: true; readonly value: unknown }
-  | { readonly ok: false; readonly fault: { readonly code: string; readonly message: string } };
-
-export const routeName = ({ method, path }: (typeof routes)[number]) => `${method} ${path}`;
-
 /**
- * Sends requests to one brick of a simulated cluster, as the command line and the HTTP API do, and
- * makes the things that requests are about. Its methods only wait: the caller runs the world.
+ * Sends requests to one brick of a simulated cluster, and creates the volumes, snapshots and other
+ * resources that requests refer to. Its methods do not advance simulated time: the caller does.
  */
 export class Operator {
-  /** The brick that is taken away. */
+  /** The brick that a test may kill or freeze. */
   readonly absent: BrickNumber;
   readonly #cluster: SimCluster;
   readonly #node: BrickNode;
   readonly #gateway: BrickNumber;
-  readonly #watch: NodeWatch;
   readonly #prng = new Prng(1);
   #session: { user: string; hash: string } | null = null;
   #count = 0;
@@ -50,47 +41,36 @@ export class Operator {
     this.#node = cluster.nodes.get(bricks.asked)!;
     this.#gateway = bricks.gateway;
     this.absent = bricks.absent;
-    this.#watch = new NodeWatch(this.#node);
   }
 
-  /** `verb`: the name of a call of the command line, or the method and path of a route. */
-  async ask(verb: string, fields: object): Promise<Reply> {
-    const random = (bytes: number) => this.#prng.fill(Buffer.alloc(bytes));
-    const api = new Api(this.#node, random, "ada");
-    const route = routes.find((one) => routeName(one) === verb);
-    if (route === undefined) return callBackend(api, verb, fields, random);
-    const context: RouteContext = {
-      api,
-      random,
+  /** The API of the operator's brick, or of another brick. */
+  api(node = this.#node): Api {
+    const set = (secret: string) => {
+      this.#session = { user: "eve", hash: secretHash(secret) };
+    };
+    const requester: Requester = {
       caller: { role: "admin", by: "ada", session: this.#session },
       from: "10.0.0.9",
-      cookie: {
-        set: (secret) => {
-          this.#session = { user: "eve", hash: secretHash(secret) };
-        },
-        clear: () => {},
-      },
-      accounts: accountsOf(this.#node),
-      attempts: new Attempts(),
-      watch: this.#watch,
-      wallMs: () => this.wallMs(),
-      log: () => {},
-      brick: this.#node.number,
-      build: "",
-      clusterSecret: Buffer.alloc(32, 7),
+      cookie: { set, clear: () => {} },
     };
-    const query = new URLSearchParams(route.method === "GET" ? { ...fields } : {});
-    const request = { ...route, query, body: Buffer.from(JSON.stringify(fields)) };
-    const { status, body } = await carryOut({ route, inPath: {} }, request, context);
-    if (status === 200) return { ok: true, value: body };
-    return { ok: false, fault: (body as { error: { code: string; message: string } }).error };
+    return apiAt(node, { prng: this.#prng, requester, hasPortals: true });
   }
 
-  /** The same for a request that must succeed. */
-  async order<Value>(verb: string, fields: object): Promise<Value> {
-    const reply = await this.ask(verb, fields);
-    assert.ok(reply.ok, `${verb}: ${JSON.stringify(reply)}`);
-    return reply.value as Value;
+  /** Sends fields of any type. If the route starts a job, this waits for the job's result. */
+  ask(route: RouteName, fields: object, node = this.#node): Promise<AdminReply<unknown>> {
+    const reply: Promise<AdminReply<unknown>> = this.api(node)(route, fields as never);
+    const startsJob = route.startsWith("POST") && routes[route].reply === job;
+    return startsJob ? resultOf(node, reply as Promise<AdminReply<Job>>) : reply;
+  }
+
+  /** Sends a request that must succeed. */
+  async order<Name extends RouteName>(
+    route: Name,
+    ...fields: FieldsOf<Name>
+  ): Promise<ReplyOf<Name>> {
+    const reply = await this.api()(route, ...fields);
+    assert.ok(reply.ok, `${route}: ${JSON.stringify(reply)}`);
+    return reply.value;
   }
 
   wallMs(): number {
@@ -113,7 +93,7 @@ export class Operator {
   /** A volume that a host has written to. */
   async volume(encrypt = false): Promise<string> {
     const name = this.name();
-    await this.order("VolumeCreate", { name, sizeBytes: 32 * MiB, copies: 2, encrypt });
+    await this.order("POST /v1/volumes", { name, sizeBytes: 32 * MiB, copies: 2, encrypt });
     await this.#until(() => this.#cluster.volumeAt(this.#gateway, name) !== undefined);
     const data = [Buffer.alloc(grainBytes, name)];
     assert.ok((await this.#cluster.volumeAt(this.#gateway, name)!.write(0, data)).ok);
@@ -122,54 +102,52 @@ export class Operator {
 
   async deletedVolume(): Promise<string> {
     const name = await this.volume();
-    await this.order("VolumeDelete", { name, force: false, now: false });
+    await this.order("POST /v1/volumes/{name}/delete", { name });
     return name;
   }
 
   async snapshot(): Promise<{ name: string; volume: string }> {
     const [name, volume] = [this.name(), await this.volume()];
-    await this.order("SnapshotCreate", { id: this.id(), name, volumes: [volume] });
+    await this.order("POST /v1/snapshots", { id: this.id(), name, volumes: [volume] });
     return { name, volume };
   }
 
   async host(): Promise<string> {
     const name = this.hostName();
-    await this.order("InitiatorSet", { name, chap: null, replace: false });
+    await this.order("POST /v1/hosts", { name });
     return name;
   }
 
   /** A volume, and a host that may use it. */
-  async access(): Promise<{ name: string; initiator: string }> {
-    const access = { name: await this.volume(), initiator: await this.host() };
-    await this.order("VolumeAllow", { ...access, lun: -1 });
+  async access(): Promise<{ name: string; to: string }> {
+    const access = { name: await this.volume(), to: await this.host() };
+    await this.order("POST /v1/volumes/{name}/allow", access);
     return access;
   }
 
-  newRepository(): NewRepository {
+  newRepository(): { name: string; address: string } {
     const name = this.name();
-    const s3 = { endpoint: "", region: "", accessKeyId: "", secretAccessKey: "" };
-    const usual = { encrypt: true, identity: "", rateBytes: 0, brick: 0 };
-    return { name, address: `/srv/${name}`, ...s3, ...usual };
+    return { name, address: `/srv/${name}` };
   }
 
-  /** `brick`: the only one that reaches it; 0: all do. */
-  async repository(brick = 0): Promise<string> {
+  /** If `brick` is given, only that brick can reach the repository. */
+  async repository(brick?: BrickNumber): Promise<string> {
     const repository = { ...this.newRepository(), brick };
-    await this.order("RepositoryCreate", repository);
+    await this.order("POST /v1/repositories", repository);
     return repository.name;
   }
 
   async backup(): Promise<{ repository: string; digest: string }> {
     const [volume, repository] = [await this.volume(), await this.repository()];
-    await this.order("BackupCreate", { volumes: [volume], repository });
+    await this.order("POST /v1/backups", { volumes: [volume], repository });
     const { uuid } = this.#node.control.state().volumes[volume]!;
-    const made = () => this.#node.control.state().backedUp.find((one) => one.uuid === uuid);
+    const made = () => this.#node.control.state().backedUp.find((backup) => backup.uuid === uuid);
     await this.#until(() => made() !== undefined);
     return { repository, digest: made()!.digest };
   }
 
   async loginCode(): Promise<string> {
-    const { links } = await this.order<{ links: string[] }>("POST /v1/login-links", {});
+    const { links } = await this.order("POST /v1/login-links");
     return links[0]!.split("#")[1]!;
   }
 
@@ -186,15 +164,19 @@ export class Operator {
 
 export const roles = ["the leader", "the gateway's brick", "another brick"] as const;
 
-/** Three voters with different roles. `role`: that of the brick which a test may take away. */
-export async function beginOperating(
-  seed: number,
-  role: (typeof roles)[number],
-): Promise<{ cluster: SimCluster; operator: Operator }> {
+/**
+ * Starts three voters with different roles. The brick with `role` becomes `operator.absent`.
+ * `store.pauseMs` is how long each step of a backup, restore or verify takes.
+ */
+export async function beginOperating(seed: number, role: (typeof roles)[number]) {
   const repositories = new MemoryRepositories();
-  const backupWorker = () => new MemoryWorker(repositories, () => Promise.resolve());
+  const store = { repositories, pauseMs: 0 };
+  const step = async (): Promise<void> => {
+    if (store.pauseMs > 0) await pause({ cluster }, store.pauseMs);
+  };
+  const backupWorker = () => new MemoryWorker(repositories, step);
   const sizes = { bricks: 3, shardCount: 4, volumeBytes: 64 * MiB, copies: 2 };
-  const cluster = new SimCluster({ seed, ...sizes, backupWorker });
+  const cluster: SimCluster = new SimCluster({ seed, ...sizes, backupWorker });
   await cluster.create();
   for (const { calls } of cluster.nodes.values()) {
     serveActivity(calls, { meter: new TrafficMeter(), hosts: () => [] });
@@ -205,5 +187,16 @@ export async function beginOperating(
   const [gateway, other] = cluster.bricks.filter((brick) => brick !== leader) as [number, number];
   const absent = [leader, gateway, other][roles.indexOf(role)]!;
   const asked = absent === other ? leader : other;
-  return { cluster, operator: new Operator(cluster, { asked, gateway, absent }) };
+  const operator = new Operator(cluster, { asked, gateway, absent });
+  const { world } = cluster;
+  /** Runs the simulation until a request has succeeded. */
+  const order = <Name extends RouteName>(route: Name, ...fields: FieldsOf<Name>) =>
+    world.complete(operator.order(route, ...fields));
+  /** Runs the simulation until a request has been refused, and returns "CODE: MESSAGE". */
+  const refusal = async (route: RouteName, fields: object) => {
+    const reply = await world.complete(operator.ask(route, fields));
+    assert.ok(!reply.ok, `${route} accepted ${JSON.stringify(fields)}`);
+    return `${reply.fault.code}: ${reply.fault.message}`;
+  };
+  return { cluster, world, operator, store, order, refusal, asked, gateway };
 }

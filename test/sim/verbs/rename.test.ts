@@ -1,71 +1,52 @@
 import assert from "node:assert/strict";
 import { mock, test } from "node:test";
 import { MiB } from "../../../brick/sizes.ts";
-import type { BackupStatusSummary, BackupSummary } from "../../../control/api/backup-api.ts";
-import type { Event, Volume } from "../../../control/api/resources/cluster-resources.ts";
-import type { FromPast, PastSummary } from "../../../control/api/snapshot-api.ts";
 import { ClusterScene } from "../rules/testing/cluster-scene.ts";
 import { volumeName } from "../sim-cluster.ts";
 import { apiAt } from "../testing/sim-api.ts";
 import { beginOperating } from "./operator.ts";
 
 test("all that a volume has follows it to its new name, and nothing to the old one", async () => {
-  const { cluster, operator } = await beginOperating(1, "another brick");
-  const { world } = cluster;
-  const order = <Value>(verb: string, fields: object) =>
-    world.complete(operator.order<Value>(verb, fields));
-  const { name, initiator } = await world.complete(operator.access());
+  const { cluster, world, operator, order, refusal } = await beginOperating(1, "another brick");
+  const { name, to: host } = await world.complete(operator.access());
   const repository = await world.complete(operator.repository());
   const [volumes, keep] = [[name], { daily: 7 }];
-  await order("SnapshotCreate", { id: operator.id(), name: "before", volumes });
-  await order("SnapshotSchedule", { volumes, keep });
-  await order("VolumeJournal", { name, rule: { windowMs: 3_600_000, everyMs: 10_000 } });
-  await order("BackupSchedule", { volumes, repository, rule: { everyMs: 86_400_000, keep } });
+  await order("POST /v1/snapshots", { name: "before", volumes });
+  await order("POST /v1/schedules", { volumes, keep });
+  await order("POST /v1/volumes/{name}/journal", { name, windowSeconds: 3600 });
+  await order("POST /v1/backup-schedules", { volumes, repository, keep });
   await world.runUntil(() => cluster.anyNode()!.control.state().backedUp.length === 1);
-  const before = await order<Volume>("VolumeShow", { name });
+  const before = await order("GET /v1/volumes/{name}", { name });
 
-  const rename = { name, to: "db", force: false };
-  const after = await order<Volume>("VolumeRename", rename);
+  const rename = ["POST /v1/volumes/{name}/rename", { name, to: "db" }] as const;
+  const after = await order(...rename);
   assert.deepEqual([after.uuid, after.wwn], [before.uuid, before.wwn]);
-  assert.deepEqual(
-    [after.target, after.access],
-    ["iqn.2026-11.endisk:db", [{ initiator, lun: -1 }]],
-  );
-  assert.deepEqual(await order("VolumeRename", rename), after, "it can be repeated");
-  const { events } = await order<{ events: Event[] }>("Events", { since: 0 });
+  assert.deepEqual([after.target, after.allowed], ["iqn.2026-11.endisk:db", [{ host }]]);
+  assert.deepEqual(await order(...rename), after, "it can be repeated");
+  const { items: events } = await order("GET /v1/events", { internal: true });
   const told = events.filter(({ subject }) => subject === "volume db");
   assert.deepEqual(
     told.filter(({ kind }) => kind.startsWith("volume_")).map(({ text }) => text),
     [`volume ${name} is renamed to db`],
   );
 
-  await order("VolumeCreate", { name, sizeBytes: MiB, copies: 2, encrypt: false });
-  const again = await world.complete(operator.ask("VolumeRename", rename));
-  assert.equal(again.ok || again.fault.code, "exists", "now another volume has the old name");
-  const none = { snapshots: [], schedules: [], journals: [] };
-  assert.deepEqual(await order("SnapshotList", { volume: name }), none);
-  const past = await order<PastSummary>("SnapshotList", { volume: "db" });
-  assert.deepEqual([past.schedules[0]!.volumes, past.journals[0]!.volume], [["db"], "db"]);
-  const { backupStatuses } = await order<{ backupStatuses: BackupStatusSummary[] }>("Backups", {});
+  await order("POST /v1/volumes", { name, sizeBytes: MiB });
+  assert.match(await refusal(...rename), /^exists/, "now another volume has the old name");
+  for (const route of ["GET /v1/snapshots", "GET /v1/schedules", "GET /v1/journals"] as const) {
+    assert.deepEqual(await order(route, { volume: name }), { items: [] });
+  }
+  const db = { volume: "db" };
+  assert.deepEqual((await order("GET /v1/schedules", db)).items[0]!.volumes, ["db"]);
+  assert.equal((await order("GET /v1/journals", db)).items[0]!.volume, "db");
+  const { items: statuses } = await order("GET /v1/backup-status");
   assert.deepEqual(
-    backupStatuses.map(({ volume, lastGoodMs }) => [volume, lastGoodMs > 0]),
+    statuses.map(({ volume, lastGoodAt }) => [volume, lastGoodAt !== undefined]),
     [["db", true]],
   );
-  const { backups } = await order<{ backups: BackupSummary[] }>("BackupList", {
-    repository,
-    volume: "db",
-  });
-  assert.deepEqual(
-    backups.map(({ volume }) => volume),
-    [name],
-  );
-  const from = { snapshot: "before", atMs: 0 };
-  const clone = await order<FromPast>("VolumeClone", {
-    source: "db",
-    name: "copy",
-    from,
-    readOnly: false,
-  });
+  const { items: backups } = await order("GET /v1/backups", { repository, ...db });
+  assert.deepEqual(backups.map(({ volume }) => volume), [name]);
+  const from = { name: "db", snapshot: "before" };
+  const clone = await order("POST /v1/volumes/{name}/clone", { ...from, as: "copy" });
   assert.equal(clone.volume.formerName, undefined);
   for (const volume of ["db", "copy"]) {
     const read = await world.complete(cluster.volumeAt(operator.absent, volume)!.read(0, 512));

@@ -1,3 +1,4 @@
+import { timeOf } from "../../../control/api/resources/fields.ts";
 import type { ClusterState } from "../../../brick/cluster/cluster-state.ts";
 import { volumeName } from "../sim-cluster.ts";
 import {
@@ -16,8 +17,10 @@ import type { VerbScene } from "./verb-scene.ts";
 const hourMs = 3_600_000;
 const monday = "monday";
 const mondayId = "5a".repeat(16);
-const choice = { name: monday, volume: "" };
-const past = { snapshot: monday, atMs: 0 };
+const choice = { name: monday };
+const past = { snapshot: monday };
+/** With an id, a repeated request must succeed and must not take effect twice. */
+const id = "6b".repeat(16);
 
 const namesOf = ({ snapshots }: ClusterState) => Object.values(snapshots).map(({ name }) => name);
 const isTaken = (state: ClusterState) => namesOf(state).includes(monday);
@@ -52,13 +55,13 @@ const snapshots: readonly Verb[] = [
   }),
   change("snapshot delete", {
     prepare: (scene) => take(scene, volumeName),
-    ask: (_scene, api) => api("POST /v1/snapshots/{name}/delete", { ...choice }),
+    ask: (_scene, api) => api("POST /v1/snapshots/{name}/delete", choice),
     isDone: (state) => !isTaken(state),
     refusedWhenDone: "not_found",
   }),
   change("snapshot lock", {
     prepare: (scene) => take(scene, volumeName),
-    ask: (scene, api) => api.snapshots.lock(choice, scene.state.wallTimeMs + hourMs),
+    ask: (scene, api) => api("POST /v1/snapshots/{name}/lock", { ...choice, until: timeOf(scene.state.wallTimeMs + hourMs) }),
     isDone: ({ snapshots: taken }) =>
       Object.values(taken).some(({ lockedUntilMs }) => lockedUntilMs > 0),
   }),
@@ -67,7 +70,7 @@ const snapshots: readonly Verb[] = [
     isDone: ({ schedules }) => schedules.length === 1,
   }),
   change("volume journal", {
-    ask: (_scene, api) => api.snapshots.journal(volumeName, { windowMs: hourMs, everyMs: 10_000 }),
+    ask: (_scene, api) => api("POST /v1/volumes/{name}/journal", { name: volumeName, windowSeconds: 3600 }),
     isDone: ({ journals }) => Object.keys(journals).length === 1,
   }),
 ];
@@ -81,19 +84,23 @@ const goingBack: readonly Verb[] = [
       scene.load.expectCopy(volumeName, spareName);
     },
     ask: (_scene, api) =>
-      api("POST /v1/volumes/{name}/clone", { name: volumeName, as: spareName, ...past }),
+      api("POST /v1/volumes/{name}/clone", { name: volumeName, as: spareName, ...past, uuid: id }),
     effect: (scene) => offered(scene, spareName, scene.state.volumes[spareName]?.sizeBytes ?? 0),
-    refusedWhenDone: "exists",
     spareData: (effect) => (effect === "whole" ? "kept" : "gone"),
   },
   {
     name: "volume rollback",
     prepare: withEmptyPast,
-    ask: (_scene, api) => api("POST /v1/volumes/{name}/rollback", { name: spareName, ...past }),
+    ask: (_scene, api) => api("POST /v1/volumes/{name}/rollback", { name: spareName, ...past, id }),
     effect: ({ state }) => {
-      if (state.volumes[spareName]!.origins.length === 0) return "absent";
-      const hasUndo = namesOf(state).some((name) => name.startsWith("before-rollback-"));
-      return hasUndo ? "whole" : { half: "it cannot be undone" };
+      const { uuid, origins } = state.volumes[spareName]!;
+if (origins.length === 0) return "absent";
+      const { branch } = state.snapshots.find(({ id }) => id === mondayId)!.volumes[uuid]!;
+      const undos = state.snapshots.filter(({ name }) => name.startsWith("before-rollback-"));
+      if (undos.some(({ volumes }) => volumes[uuid]!.branch !== branch)) {
+        return { half: "it was rolled back twice" };
+      }
+      return undos.length > 0 ? "whole" : { half: "it cannot be undone" };
     },
     spareData: (effect) => (effect === "whole" ? "erased" : "kept"),
   },

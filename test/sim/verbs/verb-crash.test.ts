@@ -11,11 +11,11 @@ import { verbNames } from "./verbs.ts";
 const seed = 1;
 /** Commands that are a single change of the cluster state. */
 const changes = [
-  "initiator add",
+  "host add",
   "volume allow",
   "volume deny",
   "volume allow --no-auth",
-  "initiator remove",
+  "host remove",
   "discovery chap set",
   "rebalance",
   "snapshot delete",
@@ -27,8 +27,8 @@ const changes = [
   "volume rename",
 ];
 /** Commands with a test of their own below. */
-const tender = [
-  "token",
+const delicate = [
+  "join-token",
   "volume delete",
   "volume delete --now, of an encrypted one",
   "volume undelete",
@@ -40,7 +40,7 @@ const tender = [
   "brick --join --spare",
 ];
 /** All other commands. */
-const others = verbNames.filter((name) => !changes.includes(name) && !tender.includes(name));
+const others = verbNames.filter((name) => !changes.includes(name) && !delicate.includes(name));
 
 async function cut(name: string, choose: (crashes: Crash[]) => Crash[]): Promise<void> {
   const crashes = choose(crashesOf(await countSteps(name, seed), 1));
@@ -63,7 +63,7 @@ const of = (role: Role, stride: number, stepMax: number) => (crashes: Crash[]) =
   );
 
 test("a change confirmed to the operator survives any power cut", async () => {
-  await cut("token", of("all", 2, 100));
+  await cut("join-token", of("all", 2, 100));
 });
 
 test("a change of a single step is made completely or not at all", async () => {

@@ -119,7 +119,7 @@ export class VerbScene {
     const endMs = clock.nowMs + settleMsMax;
     for (;;) {
       const told = await this.#answerTo(this.asking((api) => api("GET /v1/status")));
-      const wrong = told?.ok === true ? told.value.problems : null;
+      const wrong = told?.ok === true ? told.value.health.problems : null;
       if (wrong !== null && isHealthy(wrong)) return null;
       if (clock.nowMs >= endMs) return `status says ${JSON.stringify(wrong)}`;
       await this.cluster.world.runFor(askAgainMs);
@@ -130,8 +130,7 @@ export class VerbScene {
   asking<T>(ask: (api: Api) => Promise<AdminReply<T>>): Promise<AdminReply<T> | null> {
     const node = this.cluster.nodes.get(this.asked);
     if (node === undefined) return Promise.resolve(null);
-    const random = (bytes: number) => this.#prng.fill(Buffer.alloc(bytes));
-    const answered = ask(apiAt(node)).catch((error: unknown) => {
+    const answered = ask(apiAt(node, { prng: this.#prng })).catch((error: unknown) => {
       if (error instanceof BrickStopped) return null;
       throw error;
     });

@@ -1,5 +1,5 @@
+import { joiningAt } from "../../../control/api/bricks/joining.ts";
 import { isReachable, widenedVolumes } from "../../../brick/cluster/cluster-state.ts";
-import type { ChapRecord } from "../../../brick/cluster/initiator-records.ts";
 import type { FeatureLevels } from "../../../brick/rpc/feature-level.ts";
 import { type BrickNumber, MiB } from "../../../brick/sizes.ts";
 import type { Api } from "../../../control/api/client/api-call.ts";
@@ -31,8 +31,7 @@ const removalsMax = 120;
 /** Checks until a shard without a primary must have one again. */
 const ledLooksMax = 60;
 
-const secret = (digit: string) => ({ sealed: "00".repeat(60), fingerprint: digit.repeat(32) });
-const chap: ChapRecord = { user: "host", secret: secret("a"), weakest: "sha256", mutual: null };
+const chap = { user: "host", secret: "a long enough secret" };
 
 const withHost = (scene: VerbScene) => scene.order((api) => api("POST /v1/hosts", { name: host }));
 
@@ -44,10 +43,9 @@ async function withAccess(scene: VerbScene): Promise<void> {
 }
 
 const access: readonly Verb[] = [
-  change("initiator add", {
+  change("host add", {
     ask: (_scene, api) => api("POST /v1/hosts", { name: host, chap }),
     isDone: ({ initiators }) => initiators[host]?.chap?.user === "host",
-    refusedWhenDone: "exists",
   }),
   change("volume allow", {
     prepare: withHost,
@@ -62,29 +60,35 @@ const access: readonly Verb[] = [
     refusedWhenDone: "not_found",
   }),
   change("volume allow --no-auth", {
-    ask: (_scene, api) => api.volumeOpen(volumeName, true),
+    ask: (_scene, api) => api("POST /v1/volumes/{name}/allow", { name: volumeName, to: "everyone" }),
     isDone: ({ volumes }) => volumes[volumeName]!.open,
   }),
-  change("initiator remove", {
+  change("host remove", {
     prepare: withHost,
     ask: (_scene, api) => api("POST /v1/hosts/{name}/remove", { name: host }),
     isDone: ({ initiators }) => initiators[host] === undefined,
     refusedWhenDone: "not_found",
   }),
   change("discovery chap set", {
-    ask: (_scene, api) => api.discoveryChap(chap),
+    ask: (_scene, api) => api("POST /v1/discovery-chap", chap),
     isDone: ({ discoveryChap }) => discoveryChap?.user === "host",
   }),
   change("rebalance", {
     ask: (_scene, api) => api("POST /v1/rebalance", { mode: "on" }),
     isDone: ({ rebalance }) => rebalance === "on",
   }),
-  change("token", {
-    ask: (_scene, api) => api.tokenAdd(tokenId, tokenHash, hourMs),
-    isDone: ({ joinTokens }) => joinTokens[tokenId] !== undefined,
-    refusedWhenDone: "exists",
-  }),
 ];
+
+function joinToken(): Verb {
+  let known: string[] = [];
+  return change("join-token", {
+    prepare: async ({ state }) => {
+      known = Object.keys(state.joinTokens);
+    },
+    ask: (_scene, api) => api("POST /v1/join-tokens"),
+    isDone: ({ joinTokens }) => Object.keys(joinTokens).some((id) => !known.includes(id)),
+  });
+}
 
 function made(name: string, encrypt: boolean): Verb {
   return {
@@ -274,13 +278,12 @@ function joins(name: string, spare: boolean): Verb {
   return {
     name,
     prepare: async (scene) => {
-      await scene.order((api) => api.tokenAdd(tokenId, tokenHash, hourMs));
+      await scene.cluster.submit({ type: "addJoinToken", id: tokenId, hash: tokenHash, lifeMs: hourMs });
       scene.subject = scene.cluster.bricks.length + 1;
     },
     // Like `endisk brick --join`: the new brick runs once it has its number.
-    ask: async (scene, api) => {
-      const { subject, cluster } = scene;
-      const told = await api.join(tokenId, { ...cluster.factsOf(subject), spare });
+    ask: async ({ subject, cluster, asked }) => {
+      const told = await joiningAt(cluster.nodes.get(asked)!).join(tokenId, { ...cluster.factsOf(subject), spare });
       if (told.ok && told.value.number !== subject) throw new Error("the brick has two numbers");
       if (told.ok && !cluster.bricks.includes(subject)) cluster.admit(subject);
       return told;
@@ -482,7 +485,7 @@ function upgrade(): Verb {
 /** A function, because some commands keep state that each run needs anew. */
 function verbs(): readonly Verb[] {
   const backups = [...backupVerbs(), restoreVerb()];
-  return [...access, ...volumes, ...snapshotVerbs, ...backups, ...bricks, upgrade()];
+  return [...access, joinToken(), ...volumes, ...snapshotVerbs, ...backups, ...bricks, upgrade()];
 }
 
 export const verbNames: readonly string[] = verbs().map(({ name }) => name);

@@ -1,0 +1,78 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { memoryIdentity } from "../../brick/backup/worker/testing/memory-worker.ts";
+import type { RouteName } from "../../control/api/client/api-call.ts";
+import { beginOperating } from "./verbs/operator.ts";
+
+/** Defaults, limits and pages of the routes for backups and snapshots. */
+
+const usb = { name: "usb", address: "/srv/backup" };
+const begin = () => beginOperating(1, "another brick");
+
+test("a repository is encrypted and unthrottled by default; its key may be typed loosely", async () => {
+  const { order } = await begin();
+  const { repository } = await order("POST /v1/repositories", usb);
+  assert.deepEqual(repository, { ...usb, encrypted: true, confirmed: false });
+  const typed = { name: "usb", key: ` ${memoryIdentity.toLowerCase()}\n` };
+  assert.equal((await order("POST /v1/repositories/{name}/confirm", typed)).confirmed, true);
+});
+
+test("a refusal names a secret's field, but does not repeat its value", async () => {
+  const { refusal } = await begin();
+  const secrets = { secretAccessKey: ["hunter2"], key: "hunter3" };
+  const message = await refusal("POST /v1/repositories", { ...usb, ...secrets });
+  assert.match(message, /^invalid: secretAccessKey: .*key: must be/);
+  assert.doesNotMatch(message, /hunter/i);
+});
+
+test("backups are listed newest first and in pages, even if their digests are equal", async () => {
+  const { store, order } = await begin();
+  await order("POST /v1/repositories", usb);
+  const same = { digest: "60".repeat(32), volume: "old", sizeBytes: 1, uuid: "6".repeat(32) };
+  const rest = { clusterId: "", lockedUntilMs: 0, content: new Map() };
+  for (const [at, hour] of [3, 9, 6, 6].entries()) {
+    const backup = { backup: `${at}`, takenMs: hour * 3_600_000, ...same, ...rest };
+    store.repositories.backups.get(usb.address)!.push(backup);
+  }
+  const page = (after?: string) => order("GET /v1/backups", { repository: "usb", limit: 2, after });
+  const first = await page();
+  const last = await page(first.next);
+  const hours = [first, last].map(({ items }) => items.map(({ takenAt }) => takenAt.slice(11, 13)));
+  assert.deepEqual([hours.join(" "), last.next], ["09,06 06,03", undefined]);
+});
+
+test("a backup schedule is daily by default, and a request without retention removes it", async () => {
+  const { order } = await begin();
+  await order("POST /v1/repositories", usb);
+  const what = { volumes: ["disk0"], repository: "usb" };
+  const set = async (rule: object) => (await order("POST /v1/backup-schedules", { ...what, ...rule })).items;
+  const keep = { daily: 7 };
+  assert.deepEqual(await set({ keep }), [{ ...what, keep, everySeconds: 86_400 }]);
+  assert.deepEqual(await set({ keep, everySeconds: 300 }), [{ ...what, keep, everySeconds: 300 }]);
+  assert.deepEqual(await set({}), []);
+});
+
+test("values outside the limits are refused, with the field and what would be right", async () => {
+  const { refusal } = await begin();
+  const volumes = ["disk0"];
+  const schedule = { volumes, repository: "usb", keep: { daily: 7 } };
+  const cases: [RouteName, object, RegExp][] = [
+    ["POST /v1/repositories", { ...usb, address: "backup" }, /address "backup" is not/],
+    ["POST /v1/repositories", { ...usb, address: "s3://x" }, /write a folder such as \/srv/],
+    ["POST /v1/repositories", { ...usb, endpoint: "s3.example" }, /as in https:\/\/s3/],
+    ["POST /v1/backups/{digest}/delete", { digest: "60c", repository: "usb" }, /first 6 digits/],
+    ["POST /v1/backup-schedules", { ...schedule, everySeconds: 299 }, /299 must be from 300, five/],
+    ["POST /v1/backup-schedules", { ...schedule, everySeconds: 2_678_401 }, /to 2678400, 31 days/],
+    ["POST /v1/snapshots", { id: "x", name: "s", volumes }, /id "x" is not 32 lower-case hex/],
+    ["POST /v1/snapshots", { name: "-", volumes }, /name "-" is not a snapshot name/],
+    ["POST /v1/snapshots", { name: "s", volumes: [] }, /name at least one volume/],
+    ["POST /v1/snapshots", { name: "s", volumes: ["A"] }, /is not a volume name/],
+    ["POST /v1/schedules", { volumes, keep: { hourly: 100_000 } }, /hourly/],
+    ["POST /v1/volumes/{name}/clone", { name: "disk0", as: "b" }, /either `snapshot` or `at`/],
+  ];
+  for (const [route, fields, expected] of cases) {
+    const message = await refusal(route, fields);
+    assert.match(message, /^invalid: /);
+    assert.match(message, expected);
+  }
+});
