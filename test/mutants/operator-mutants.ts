@@ -84,7 +84,7 @@ export const operatorMutants: readonly Mutant[] = [
       file: "control/state/volume-commands.ts",
       text: "if ((command.uuid ?? volume.uuid) !== volume.uuid) {",
       instead: 'if (volume.uuid === "") {',
-      scenario: "a shrink that is under way does not hit the next volume of that name",
+      scenario: "a shrink in flight does not affect another volume that takes over the name",
     },
   ]),
   ...inFile("control/state/deletion-commands.test.ts", [

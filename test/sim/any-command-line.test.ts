@@ -13,14 +13,14 @@ import { oddText } from "./testing/odd-text.ts";
 
 /**
  * No command line ends in a stack trace. Every command gets usual values, of which some are
- * replaced by odd ones. There is no cluster, so a command ends once it has read its input.
- * COMMAND_LINES=1000 tries that many for each command.
+ * replaced by odd ones. There is no cluster, so a command fails after parsing its input.
+ * COMMAND_LINES=1000 tries that many for each command, and SEED=N tries other values.
  */
 
 const linesEach = Number(process.env.COMMAND_LINES ?? 60);
 const seed = Number(process.env.SEED ?? 1);
 
-/** By the placeholder in the help. */
+/** Valid values for each placeholder in the help text. */
 const usualValues: Readonly<Record<string, readonly string[]>> = {
   TIME: ["2026-12-25 19:25:20Z", "2026-12-25T19:02:49.000+01:00", "15m"],
   DURATION: ["2d", "1 h 30 min", "10m"],
@@ -41,7 +41,7 @@ const usualValues: Readonly<Record<string, readonly string[]>> = {
   FILE: ["secrets", "junk", "empty", "."],
 };
 
-/** These would run a cluster, so they only read their options. */
+/** These commands would start a cluster, so only their options are parsed. */
 const readersOnly: Readonly<Record<string, (options: never) => unknown>> = {
   up: upPlan,
   init: brickOptions,
@@ -57,14 +57,14 @@ function runnable(command: Command, words: string[] = []): { words: string[]; co
 function anyArguments(prng: Prng, command: Command): string[] {
   const value = (placeholder: string) => {
     const usual = prng.pick(usualValues[placeholder] ?? ["disk0", "iqn.2026-11.example:host"]);
-    // No odd text leads out of the test's folder, or to standard input.
+    // An odd value must not name standard input, or a path outside the test's folder.
     return prng.chance(0.3) ? oddText(prng, usual).replace(/^[/.-]+/, "x") : usual;
   };
   const options = command.options.flatMap(({ long, flags }) => {
     const placeholder = /<([^.,>]+)/.exec(flags)?.[1];
-    // A space would open in any folder that can be made.
+    // `backup-server open` would start serving in any folder that it can create.
     if (long === "--data") return ["--data", command.name() === "open" ? "empty/data" : "nothing"];
-    // That one goes on until it is interrupted.
+    // --watch runs until it is interrupted.
     if (long === "--watch" || !prng.chance(0.4)) return [];
     return [placeholder === undefined ? long! : `${long}=${value(placeholder)}`];
   });
@@ -84,7 +84,7 @@ test(`any command line is carried out or refused with a reason: SEED=${seed}`, a
   const exits = new Set<number>();
   for (const { words, command } of runnable(endiskCommands())) {
     const name = words.join(" ");
-    // One waits for a line of standard input, and the others print to standard output.
+    // The first waits for standard input, and the others print to standard output.
     if (["repository confirm", "completion", "complete"].includes(name)) continue;
     for (let count = 0; count < linesEach; count += 1) {
       const endisk = endiskCommands();

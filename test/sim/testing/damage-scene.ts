@@ -17,13 +17,13 @@ import type { DamageRow, RestDamage } from "./damage-table.ts";
 const pageBytes = 4 * KiB;
 const volumeBytes = 256 * MiB;
 const pieceCount = 24;
-/** Damage is found within seconds, as on a small brick. */
+/** Fast scrubbing, so that damage is found within seconds. */
 const healOptions: Partial<HealOptions> = {
   scrubBytesPerSecondMin: 16 * MiB,
   healRetryMs: 500,
 };
 
-/** The damaged bytes of one of the brick's files. */
+/** The file and offset at which to inject damage. */
 interface Target {
   readonly path: string;
   readonly atBytes: number;
@@ -58,7 +58,7 @@ export class DamageScene {
     await this.write();
   }
 
-  /** Writes small pieces, which travel inside map records, and whole grains, which are chunks. */
+  /** Writes 4 KiB pieces, which are stored in map records, and whole grains, stored as chunks. */
   async write(): Promise<void> {
     for (let index = 0; index < pieceCount; index += 1) {
       const offsetBytes = index * 170 * grainBytes;
@@ -74,7 +74,7 @@ export class DamageScene {
         through === undefined
           ? undefined
           : this.cluster.volumeAt(through)?.write(offsetBytes, [data]);
-      // Until the write is answered, the data may be there or not.
+      // An unanswered write may or may not be applied, so it is retried.
       const done = asked === undefined ? null : await this.#answer(asked);
       if (done?.ok) {
         this.#written.set(offsetBytes, data);
@@ -137,7 +137,7 @@ export class DamageScene {
     }
   }
 
-  /** Deletes every record except the newest batch, which proves that there was a log before it. */
+  /** Overwrites the log except its newest batch, which shows the brick that records are missing. */
   loseLog(brick: BrickNumber): void {
     const disk = this.disk(brick);
     let newest: { file: SimFile; atBytes: number; position: number } | null = null;
@@ -211,7 +211,7 @@ export class DamageScene {
     throw new Error("a volume is never made");
   }
 
-  /** Writes a checkpoint. Whether the brick survived it shows in the world's crashes. */
+  /** Writes a checkpoint. If that stops the brick, `world.crashes` records it. */
   async checkpoint(brick: BrickNumber): Promise<void> {
     this.cluster.world.after(0, () => {
       try {
@@ -223,7 +223,7 @@ export class DamageScene {
     await this.cluster.world.runFor(100);
   }
 
-  /** Copies the brick's files, to be restored later; it must not be running. */
+  /** Saves the files of a stopped brick, so that `putBack` can restore them. */
   keep(brick: BrickNumber): { putBack(): void } {
     const disk = this.disk(brick);
     const files = disk.paths().map((path) => {
@@ -258,7 +258,7 @@ export class DamageScene {
     return this.cluster.world.machine(brick).disk;
   }
 
-  /** The places that the row's damage hits. */
+  /** Chooses the files and offsets to damage for a row of the damage table. */
   targets(brick: BrickNumber, file: DamageRow["file"]): Target[] {
     const disk = this.disk(brick);
     const all = (pattern: RegExp) => disk.paths().filter((path) => pattern.test(path));
@@ -322,7 +322,7 @@ export class DamageScene {
     return { path: outboardsPath, atBytes };
   }
 
-  /** Finds a piece of that size on the brick, by its bytes. */
+  /** Searches the brick's log for the data of a write of this size. */
   #find(
     brick: BrickNumber,
     pieceBytes: number,
@@ -330,7 +330,7 @@ export class DamageScene {
   ): Target {
     const disk = this.disk(brick);
     const pieces = [...this.#written.values()].filter(({ length }) => length === pieceBytes);
-    // The last ones stay intact: damage there would make the end of the log unknown.
+    // Skip the last two writes: damage there would look like a torn tail of the log.
     for (const data of pieces.slice(0, -2).reverse()) {
       for (const path of disk.paths().filter((name) => name.startsWith("log/"))) {
         const file = disk.file(path)!;
@@ -356,7 +356,7 @@ function damageFile(
   const file = disk.file(path)!;
   const page = atBytes - (atBytes % pageBytes);
   const lengthBytes = Math.min(pageBytes, file.sizeBytes - page);
-  // A file of one page has no other page: then zeros, as beyond its end.
+  // A file with a single page gets zeros instead of another page's content.
   const otherPage = page >= pageBytes ? page - pageBytes : page + pageBytes;
   const other = Buffer.alloc(lengthBytes);
   file.read(otherPage, lengthBytes).copy(other);
@@ -394,7 +394,7 @@ function put(file: SimFile, atBytes: number, bytes: Buffer): void {
   file.endSync(file.beginSync());
 }
 
-/** The start of the batch that contains the place. */
+/** The offset of the log batch that contains `atBytes`. */
 function headerBefore(bytes: Buffer, atBytes: number): number {
   let page = atBytes - (atBytes % pageBytes);
   while (bytes.toString("latin1", page, page + 4) !== "ENDb") page -= pageBytes;

@@ -11,7 +11,7 @@ import { emptyEventLog } from "../../../control/state/events.ts";
 import { uuid } from "../../../control/state/testing/test-cluster.ts";
 import { apiAt } from "./sim-api.ts";
 
-/** A cluster with many of everything, and all the ways to list it. No brick has to run. */
+/** A large cluster state and the routes that list it, without running bricks. */
 
 const snapshotsPerVolume = 5;
 const repository = uuid(1);
@@ -19,7 +19,7 @@ const host = "iqn.2026-11.example:host";
 const keep = { daily: 7 };
 
 /**
- * Each volume has a pinned brick, a host, snapshots, a journal, both schedules, a backup and a run.
+ * Each volume has a pinned copy, a host, snapshots, a journal, both schedules, a backup and a run.
  */
 export function manyThings(volumeCount: number): ClusterState {
   const state = wellState();
@@ -65,7 +65,7 @@ export function manyThings(volumeCount: number): ClusterState {
   };
 }
 
-/** What the brick that leads all shards reports. */
+/** The report of a brick that is the primary of all shards. */
 function statsOf({ volumes, shards }: ClusterState): BrickStats {
   const all = Object.values(volumes);
   const counted = [...shards.keys()];

@@ -6,13 +6,13 @@ const pieces = [
   "x".repeat(300),
 ];
 
-/** A text that is nearly the usual one, or nothing like it. */
+/** Returns a slightly corrupted form of `usual`, or an unrelated awkward string. */
 export function oddText(prng: Prng, usual: string): string {
   const parts = usual.match(/\d+|[A-Za-z]+|./g) ?? [];
   if (parts.length === 0 || prng.chance(0.3)) return prng.pick(pieces);
   const numbers = [...parts.keys()].filter((at) => /\d/.test(parts[at]!));
   if (numbers.length > 0 && prng.chance(0.5)) {
-    // The same form with another number, as in the month 13.
+    // Keep the format but change a number, which gives values such as month 13.
     const at = prng.pick(numbers);
     parts[at] = parts[at]!.replaceAll(/\d/g, () => String(prng.between(0, 9)));
   } else parts.splice(prng.between(0, parts.length - 1), prng.between(0, 1), prng.pick(pieces));

@@ -6,14 +6,16 @@ import { SimCluster, type SimClusterOptions } from "../sim-cluster.ts";
 
 /** One run of grains for each of four shards. */
 const volumeBytes = 256 * MiB;
-/** Interval of the written places: small pieces, which travel with the map, and whole grains. */
+/**
+ * The distance between writes. They alternate between 4 KiB, stored in the map, and whole grains.
+ */
 const pieceEveryGrains = 80;
 const pieces = Array.from({ length: 48 }, (_, index) => ({
   offsetBytes: index * pieceEveryGrains * grainBytes,
   lengthBytes: index % 2 === 0 ? 4 * KiB : grainBytes,
 }));
 
-/** A cluster with a sparsely written volume, and the state of its copies. */
+/** A cluster with a sparsely written volume, and checks of how its data is replicated. */
 export class RepairScene {
   readonly cluster: SimCluster;
   readonly #written = new Map<number, Buffer>();
@@ -39,7 +41,7 @@ export class RepairScene {
     }
   }
 
-  /** Writes whole grains beside the pieces, a few at a time. */
+  /** Writes whole grains into the gaps between the first writes, eight at a time. */
   async fill(through: BrickNumber, grains: number): Promise<void> {
     assert(grains <= pieces.length * (pieceEveryGrains - 1));
     const next = Array.from({ length: grains }, (_, at) => at).reverse();
@@ -92,7 +94,7 @@ export class RepairScene {
     }
   }
 
-  /** Whether everything is mapped to, and stored on, at least two bricks that stay. */
+  /** Whether every shard has a primary, and every extent has copies on two bricks that are up. */
   isInOrder(): boolean {
     const { state, cluster } = this;
     const led = new Set<number>();
@@ -113,7 +115,7 @@ export class RepairScene {
     return true;
   }
 
-  /** Whether every shard has its intended primary and needs no more copies. */
+  /** Whether every shard has its intended primary, and no repair is pending. */
   isEmptied(): boolean {
     const { nodes } = this.cluster;
     const { shards } = this.state;

@@ -15,7 +15,7 @@ const volumeBytes = 128 * MiB;
 const workingSetSectors = 24 * sectorsPerGrain;
 const clientCount = 3;
 
-/** A busy volume, and what the disks of some bricks give back after the others are lost. */
+/** Runs a workload, then checks what can be rescued from the disks of some stopped bricks. */
 export class RescueScene {
   readonly cluster: SimCluster;
   readonly histories = new Histories();
@@ -52,7 +52,7 @@ export class RescueScene {
     await this.cluster.world.runFor(ms);
   }
 
-  /** Until so many more writes are acknowledged. */
+  /** Waits until `count` more writes are acknowledged. */
   async written(count: number): Promise<void> {
     const wanted = this.#writes + count;
     await this.cluster.world.runUntil(() => this.#writes >= wanted, 60_000);
@@ -64,22 +64,26 @@ export class RescueScene {
     this.cluster.world.crashAll();
   }
 
-  /** The shard of the data. */
+  /** The shard that maps the workload's sectors. */
   get shard(): ShardRecord {
     const state = this.cluster.anyNode()!.control.state();
     return state.shards[shardOf(state, state.volumes[volumeName]!.family, 0)]!;
   }
 
-  /** Until a brick that lacks older data takes part in every write; returns it. */
+  /**
+   * Waits for a candidate replica, which gets new writes but lacks older data. Returns its brick.
+   */
   async untilJoined(): Promise<BrickNumber> {
     await this.cluster.world.runUntil(() => this.shard.candidates.length > 0);
     const [joined] = this.shard.candidates;
-    // Every brick has heard of it.
+    // Let the new view reach every brick.
     await this.pass(20);
     return joined!;
   }
 
-  /** When the sector got data since `tick`; null: it did not, or may have been unmapped since. */
+  /**
+   * The time of the sector's last write, if that began after `tick` and was not unmapped; or null.
+   */
   writtenSince(tick: number, sector: number): number | null {
     if (this.histories.mayBeUnmapped(sector)) return null;
     const last = this.histories.lastWrite(sector);
@@ -96,8 +100,8 @@ export class RescueScene {
   }
 
   /**
-   * Reads the volume from the disks of these bricks alone. They must have each sector as it was at
-   * `knownAt` or later; null: it may be missing.
+   * Reads the volume from these bricks' disks alone. Each sector must be at least as new as
+   * `knownAt` says. If that is null, the sector may be missing.
    */
   async rescue(
     bricks: readonly BrickNumber[],
@@ -113,8 +117,8 @@ export class RescueScene {
   }
 
   /**
-   * Reads the same, whatever these bricks have. No sector may be older than the last answer of the
-   * cluster, unless it is said that some may be.
+   * Reads whatever these bricks have. No sector may be older than its last acknowledged write,
+   * unless the rescue reports the volume as incomplete.
    */
   async checkFreshness(bricks: readonly BrickNumber[], lost: string | null = null) {
     const opened = await this.open(bricks, lost);
@@ -125,10 +129,10 @@ export class RescueScene {
     return { code, missing };
   }
 
-  /** Checks each sector that is there, and returns the others. */
+  /** Checks each rescued sector against its history, and returns the missing sectors. */
   async #read(opened: StoppedBricks, knownAt: (sector: number) => number): Promise<Set<number>> {
     const now = this.histories.tick();
-    // Without a cluster state it has another name.
+    // Take the volume by position: its name is unknown if the cluster state is lost.
     const volume = opened.volume(opened.volumes[0]!);
     const bytes = Buffer.alloc(workingSetSectors * sectorBytes);
     const missing = new Set<number>();
@@ -144,7 +148,7 @@ export class RescueScene {
       if (missing.has(sector)) continue;
       const found = bytes.subarray(sector * sectorBytes, (sector + 1) * sectorBytes);
       const start = Math.min(knownAt(sector), now);
-      // These reads have no order: a write without an answer may be on one disk and not on another.
+      // Rescues are not ordered: an unacknowledged write may be on one disk and not on another.
       const mixed = this.histories.readBetween(start, Number.POSITIVE_INFINITY, sector, found);
       assert.equal(mixed, null);
     }

@@ -26,7 +26,7 @@ export interface KnownSnapshot {
  * of its own, and repeats a command until it is answered, so it knows what every sector must hold.
  */
 export class RestoreLoad {
-  /** What the range must hold now: at first, what the backup has there. */
+  /** The expected content of the range. It starts as the backup's content. */
   readonly content: Buffer;
   readonly snapshots: KnownSnapshot[] = [];
   readonly counts = { reads: 0, writes: 0, unmaps: 0, rollbacks: 0, unanswered: 0 };
@@ -95,7 +95,7 @@ export class RestoreLoad {
     return this.#firstGrain * grainBytes + at;
   }
 
-  /** Repeats the command, perhaps elsewhere, until it has succeeded. */
+  /** Retries the command at random portals until it succeeds. */
   async #answered<Result extends VolumeDone | VolumeRead>(
     prng: Prng,
     send: (volume: NonNullable<ReturnType<typeof choosePlace>>["volume"]) => Promise<Result>,
@@ -122,7 +122,7 @@ export class RestoreLoad {
     });
   }
 
-  /** Has the volume return to one of its snapshots. */
+  /** Rolls the volume back to a random snapshot. */
   async rollback(prng: Prng): Promise<void> {
     if (this.snapshots.length === 0) return;
     const { name, content } = prng.pick(this.snapshots);
@@ -135,7 +135,7 @@ export class RestoreLoad {
         force: true,
       });
       const told = await patiently(this.#scene, brick, back);
-      // Without an answer it may have taken effect all the same.
+      // A rollback that was not acknowledged may still take effect.
       if (told?.ok !== true) await pause(this.#scene, unansweredMs);
       if (branch() === before) return;
       content.copy(this.content);

@@ -17,7 +17,7 @@ const limitMs = 3_600_000;
 export class SpaceScene {
   readonly scene: ClusterScene;
   readonly volume: Ballast;
-  /** So many blocks at the volume's beginning have data. */
+  /** The number of blocks with data, counted from the start of the volume. */
   filledCount = 0;
   readonly #prng = new Prng(1);
 
@@ -31,7 +31,7 @@ export class SpaceScene {
     return new SpaceScene(await ClusterScene.begin({ ...sizes, ...options }));
   }
 
-  /** Runs the simulated time that the work takes. */
+  /** Runs the simulation until `work` completes. */
   complete<T>(work: Promise<T>): Promise<T> {
     return this.scene.cluster.world.complete(work, limitMs);
   }
@@ -45,19 +45,19 @@ export class SpaceScene {
     return this.ask((api) => api("POST /v1/snapshots", { id, name, volumes: [volumeName] }));
   }
 
-  /** The blocks whose copies take this share of all bricks' capacity. */
+  /** How many blocks, with their copies, fill this share of the cluster's capacity. */
   blocksFor(share: number): number {
     const { bricks, copies } = this.scene.cluster.options;
     return Math.floor((share * bricks * capacityBytes) / copies / blockBytes);
   }
 
-  /** Writes so many more blocks, in large commands. */
+  /** Appends `count` blocks, in large commands. */
   async fill(count: number): Promise<void> {
     assert.equal(await this.complete(this.volume.fill({ first: this.filledCount, count })), count);
     this.filledCount += count;
   }
 
-  /** Writes new data until they are refused. */
+  /** Appends data until a write is refused for lack of space. */
   async overfill(): Promise<void> {
     const rest = { first: this.filledCount, count: this.volume.blockCount - this.filledCount };
     this.filledCount += await this.complete(this.volume.fill(rest));
@@ -66,7 +66,7 @@ export class SpaceScene {
     this.volume.slowestMs = 0;
   }
 
-  /** Overwrites so many blocks at random, in commands of at most `countMax` blocks. */
+  /** Overwrites `count` random blocks, in commands of at most `countMax` blocks. */
   async overwrite(count: number, countMax = 1): Promise<void> {
     let leftCount = count;
     const host = async () => {
@@ -83,7 +83,7 @@ export class SpaceScene {
     assert.equal(await this.complete(this.volume.check(name, content)), null);
   }
 
-  /** Adds up a figure of all running bricks. */
+  /** Sums a counter over all running bricks. */
   sum(figureOf: (node: ReturnType<ClusterScene["node"]>) => number): number {
     return [...this.scene.cluster.nodes.values()].reduce((sum, node) => sum + figureOf(node), 0);
   }

@@ -6,9 +6,9 @@ import type { Problem, Status } from "../../../control/api/resources/cluster-res
 import type { ClusterScene } from "../rules/testing/cluster-scene.ts";
 import { apiAt } from "./sim-api.ts";
 
-/** Asks a simulated cluster as an operator does. */
+/** Helpers that call the API of a simulated cluster. */
 
-/** Runs the simulated time that the call takes. */
+/** Runs the simulation until the brick replies. */
 export function call<T>(
   scene: ClusterScene,
   brick: BrickNumber,
@@ -17,7 +17,7 @@ export function call<T>(
   return scene.cluster.world.complete(ask(apiAt(scene.node(brick))), 120_000);
 }
 
-/** The same for a call that must succeed. */
+/** Like `call`, but asserts success and returns the value. */
 export async function must<T>(
   scene: ClusterScene,
   brick: BrickNumber,
@@ -32,12 +32,11 @@ export function statusAt(scene: ClusterScene, brick: BrickNumber): Promise<Statu
   return must(scene, brick, (api) => api("GET /v1/status"));
 }
 
-/** The top of the dashboard's overview. */
 export async function healthAt(scene: ClusterScene, brick: BrickNumber) {
   return (await statusAt(scene, brick)).health;
 }
 
-/** Warnings and worse. */
+/** The problems with severity warning or critical. */
 export async function problemsAt(scene: ClusterScene, brick: BrickNumber): Promise<Problem[]> {
   const { problems } = await healthAt(scene, brick);
   return problems.filter(({ severity }) => severity !== "info");

@@ -4,10 +4,7 @@ import type { StoppedFiles } from "../../../brick/rescue/stopped-disk.ts";
 import type { SimDiskStore } from "../host/sim-disk.ts";
 import { openSimKv, SimKvStore } from "../host/sim-kv.ts";
 
-/**
- * The files of a simulated machine on which nothing runs. `lost`: those whose paths begin with this
- * are gone; null: none are.
- */
+/** The files of a stopped simulated machine. Paths that begin with `lost` appear to be missing. */
 export function stoppedFiles(disk: SimDiskStore, lost: string | null = null): StoppedFiles {
   const isLost = (path: string) => lost !== null && path.startsWith(lost);
   const openKv = (store: SimKvStore) => {

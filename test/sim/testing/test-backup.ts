@@ -5,19 +5,19 @@ import type { Prng } from "../../../brick/host/prng.ts";
 import { grainBytes } from "../../../brick/sizes.ts";
 import type { BackupSource } from "../../../brick/volume/restore/volume-restore.ts";
 
-/** How the cluster state names it. */
+/** How the cluster state refers to the test backup. */
 export const backupRecord = {
   repository: "7".repeat(32),
   digest: "5".repeat(64),
   backup: "monday",
 } as const;
 
-/** An backed up volume in memory. Its repository may be slow, or away. */
+/** A backup in memory, whose repository can be made slow or unreachable. */
 export class TestBackup {
   readonly sizeBytes: number;
   readonly grains: readonly (Buffer | null)[];
   isAway = false;
-  /** How long each grain of a request takes, after the first 100 ms. */
+  /** The latency per grain, on top of 100 ms per request. */
   grainMs = 1;
   readonly requests: { readonly firstGrain: number; readonly count: number }[] = [];
 
@@ -29,7 +29,9 @@ export class TestBackup {
     );
   }
 
-  /** The backup as one brick reads it: what a brick waits for ends with it. */
+  /**
+   * Opens the backup on a brick's clock, so that a crash of the brick cancels its pending reads.
+   */
   readonly openAt = (host: Host): BackupSource => {
     const answer = async (ms: number) => {
       await pauseFor(host.clock, ms);

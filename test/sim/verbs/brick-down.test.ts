@@ -41,7 +41,7 @@ async function inRealTime<Reply>({ world }: SimCluster, asked: Promise<Reply>): 
 
 for (const role of roles) {
   for (const fate of ["killed", "frozen"]) {
-    test(`every verb works while ${role} is ${fate}`, async () => {
+    test(`every route works while ${role} is ${fate}`, async () => {
       const scene = await beginOperating(1 + roles.indexOf(role), role);
       const { cluster, operator } = scene;
       const { world } = cluster;
@@ -62,7 +62,7 @@ for (const role of roles) {
   }
 }
 
-test("a verb that needs the brick that is down says so at once", async () => {
+test("a request that needs a brick which is down is refused at once, naming the brick", async () => {
   const scene = await beginOperating(3, "another brick");
   const { cluster, operator } = scene;
   const { world } = cluster;

@@ -4,8 +4,8 @@ import { type Crash, Steps } from "./verb-crash.ts";
 import { type Told, VerbScene } from "./verb-scene.ts";
 
 /**
- * `endisk force-quorum` begins where no other command can: without a quorum. So it has its own
- * scene, which the power is cut in as for the others (verb-crash.ts).
+ * Power cuts during `endisk force-quorum`, as verb-crash.ts does for other commands. It needs its
+ * own setup, because it is the only command that starts without a quorum.
  */
 
 export interface Outage {
@@ -14,14 +14,14 @@ export interface Outage {
   readonly lost: readonly BrickNumber[];
 }
 
-/** The survivors have all data in each of them. */
+/** In each outage, the surviving bricks together still have all data. */
 export const outages: readonly Outage[] = [
   { name: "one of two", cluster: { bricks: 2 }, lost: [1] },
   { name: "one of three", cluster: { bricks: 3, copies: 3 }, lost: [1, 3] },
   { name: "two of five", cluster: { bricks: 5, copies: 4 }, lost: [1, 2, 3] },
 ];
 
-/** A cluster that has lost these bricks under load. The operator asks the last survivor. */
+/** Starts a cluster that loses `lost` under load. The operator talks to the last survivor. */
 export async function afterOutage({ cluster: options, lost }: Outage, seed: number) {
   const scene = await VerbScene.begin(seed, options);
   const { cluster, load } = scene;
@@ -38,14 +38,14 @@ export function force(scene: VerbScene, lost: readonly BrickNumber[], acceptLoss
   return scene.ask((api) => api("POST /v1/force-quorum", { lost: [...lost], acceptLoss }));
 }
 
-/** Cuts the power before that step of the command; returns what is wrong then, and the steps. */
+/** Cuts the power at `crash`. Returns the number of steps, and a violation or null. */
 export async function forceWithCrash(outage: Outage, seed: number, crash: Crash | null) {
   const scene = await afterOutage(outage, seed);
   const { cluster, load } = scene;
   const { lost } = outage;
   const isForced = () =>
     [...cluster.nodes.values()].some((node) => node.control.members().expelled);
-  // Until then the command has only asked questions.
+  // Steps count from this log line on, because the command changes nothing before it.
   const first = scene.asking((api) => api("POST /v1/force-quorum", { lost: [...lost], acceptLoss: true }));
   let steps: Steps | undefined;
   cluster.world.onLog = (_brick, line) => {

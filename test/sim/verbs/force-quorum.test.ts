@@ -13,11 +13,11 @@ import { forceWithCrash, outages } from "./force-quorum-scene.ts";
 const isThorough = process.env.FORCE_EVERY_STEP === "1";
 
 for (const outage of outages) {
-  test(`${outage.name} goes on, wherever the power is cut`, async () => {
+  test(`force-quorum with ${outage.name} bricks left survives a power cut`, async () => {
     const { steps, wrong } = await forceWithCrash(outage, 1, null);
     assert.equal(wrong, null);
     assert.ok(steps > 20);
-    // The first steps change Raft's files.
+    // The first steps rewrite Raft's files, so the sampled cuts are early ones.
     const all = Array.from({ length: steps }, (_, at) => at + 1);
     for (const step of isThorough ? all : [2, 5, 19]) {
       const role = step % 2 === 0 || outage.lost.length < 3 ? "all" : "subject";
@@ -34,14 +34,14 @@ async function refusal(scene: ClusterScene, at: BrickNumber, lost: number[], acc
 const forceAt = (scene: ClusterScene, at: BrickNumber, lost: number[]) =>
   must(scene, at, (api) => api("POST /v1/force-quorum", { lost, acceptLoss: true }));
 
-test("the way out is named, says what it risks, and is refused where it is wrong", async () => {
+test("status recommends force-quorum, which lists its risks and refuses wrong bricks", async () => {
   const scene = await ClusterScene.begin({ bricks: 5 });
   await scene.write(1, 1, "data");
   scene.crash(1);
   await scene.run(5000);
   assert.match(await refusal(scene, 5, [1]), /there is a quorum/);
   scene.crash(2, 3);
-  // A brick that starts without a quorum knows its log, but has no state.
+  // A brick that restarts without a quorum has its Raft log, but no applied state.
   scene.kill(4);
   await scene.start(4);
   const status = await call(scene, 4, (api) => api("GET /v1/status"));
@@ -56,7 +56,7 @@ test("the way out is named, says what it risks, and is refused where it is wrong
   assert.deepEqual(eventTexts(scene, "quorum_forced"), []);
 });
 
-test("the risks include data that lack a copy since an earlier loss", async () => {
+test("force-quorum warns of data that is under-replicated since an earlier loss", async () => {
   const scene = await ClusterScene.begin();
   await scene.write(1, 1, "data", grainBytes);
   scene.cluster.dismiss(3);
@@ -72,7 +72,7 @@ test("the risks include data that lack a copy since an earlier loss", async () =
   assert.match(await refusal(scene, 2, [1], false), /Volume disk0 may have had all copies/);
 });
 
-test("a brick that starts without a quorum knows who may force it", async () => {
+test("a brick that restarts without a quorum still knows the API tokens", async () => {
   const scene = await ClusterScene.begin();
   await must(scene, 1, (api) => api("POST /v1/api-tokens", { name: "robot", role: "admin" }));
   await scene.run(1000);
@@ -83,7 +83,7 @@ test("a brick that starts without a quorum knows who may force it", async () => 
 assert.deepEqual(items.map(({ name }) => name), ["robot"]);
 });
 
-test("the survivor with the newest log leads, whichever is asked", async () => {
+test("force-quorum keeps the newest Raft log among the survivors", async () => {
   const scene = await ClusterScene.begin({ bricks: 5, copies: 4 });
   scene.crash(4);
   await scene.cluster.addVolume("newest", "1".repeat(32));
@@ -94,12 +94,12 @@ test("the survivor with the newest log leads, whichever is asked", async () => {
   await scene.until(() => scene.cluster.volumeAt(4, "newest") !== undefined);
 });
 
-test("a generation that only the survivor's map knows is not given out again", async () => {
+test("force-quorum does not reuse a generation that only the survivor's map knows", async () => {
   const scene = await ClusterScene.begin({ bricks: 2 });
   await scene.write(1, 1, "old");
   await scene.run(2000);
   scene.lose(1, messageType.raft);
-  // Brick 2 backs all this up, but hears nothing of the new generation.
+  // Brick 2 replicates these map changes, but misses the Raft entry with the new generation.
   await must(scene, 1, (api) => api("POST /v1/snapshots", { id: "1".repeat(32), name: "unseen", volumes: [volumeName] }));
   await scene.write(1, 1, "new");
   scene.cluster.dismiss(1);
@@ -114,7 +114,7 @@ test("a generation that only the survivor's map knows is not given out again", a
   assert.equal(await scene.read(2, 1), "new");
 });
 
-test("a branch that only the survivor's map knows is not given out again", async () => {
+test("force-quorum does not reuse a branch that only the survivor's map knows", async () => {
   const scene = await ClusterScene.begin({ bricks: 2 });
   const { cluster } = scene;
   await scene.run(2000);
@@ -130,7 +130,7 @@ test("a branch that only the survivor's map knows is not given out again", async
   assert.deepEqual(read.ok && Buffer.concat(read.buffers), Buffer.alloc(512));
 });
 
-test("an old majority that returns is stopped for good, and reported", async () => {
+test("an old majority that returns after force-quorum is expelled and reported", async () => {
   const scene = await ClusterScene.begin({ copies: 3 });
   const { cluster } = scene;
   await scene.write(1, 1, "before");
@@ -141,7 +141,7 @@ test("an old majority that returns is stopped for good, and reported", async () 
   await scene.start(2);
   await scene.run(120_000);
 
-  // They find a quorum, and give the survivor up: from then on they do not call it any more.
+  // The old majority forms a quorum and removes the survivor, so it no longer contacts it.
   scene.isolate(2);
   await scene.start(1, 3);
   await scene.write(1, 1, "astray");
@@ -169,7 +169,7 @@ test("an old majority that returns is stopped for good, and reported", async () 
   );
 });
 
-test("if the quorum was forced on both sides, both go on and both report it", async () => {
+test("if both sides of a partition force a quorum, both report a split brain", async () => {
   const scene = await ClusterScene.begin({ copies: 3 });
   scene.crash(3);
   scene.isolate(1);
@@ -180,7 +180,7 @@ test("if the quorum was forced on both sides, both go on and both report it", as
   for (const brick of [1, 2]) await untilProblems(scene, brick, ["too_few_bricks", "split_brain"]);
 });
 
-test("a lost brick that returns does not stop a survivor for being an older copy", async () => {
+test("a returning lost brick cannot expel a survivor that runs from an old disk image", async () => {
   const scene = await ClusterScene.begin({ bricks: 2 });
   const { cluster } = scene;
   const copy = copyDisk(cluster, 2);

@@ -28,7 +28,7 @@ function withOddValue(prng: Prng, value: unknown): unknown {
   return copy;
 }
 
-test("an odd value in any request is taken, or refused in plain words", async () => {
+test("every route accepts an odd value or refuses it without internal names", async () => {
   const { cluster, operator } = await beginOperating(seed, "another brick");
   const { world } = cluster;
   const prng = new Prng(seed);

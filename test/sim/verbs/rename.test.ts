@@ -6,7 +6,7 @@ import { volumeName } from "../sim-cluster.ts";
 import { apiAt } from "../testing/sim-api.ts";
 import { beginOperating } from "./operator.ts";
 
-test("all that a volume has follows it to its new name, and nothing to the old one", async () => {
+test("a renamed volume keeps its WWN, access, snapshots, schedules and backups", async () => {
   const { cluster, world, operator, order, refusal } = await beginOperating(1, "another brick");
   const { name, to: host } = await world.complete(operator.access());
   const repository = await world.complete(operator.repository());
@@ -54,7 +54,7 @@ test("all that a volume has follows it to its new name, and nothing to the old o
   }
 });
 
-test("a shrink that is under way does not hit the next volume of that name", async () => {
+test("a shrink in flight does not affect another volume that takes over the name", async () => {
   const scene = await ClusterScene.begin();
   const { cluster } = scene;
   const [first, next] = [scene.state.volumes[volumeName]!, "1".repeat(32)];

@@ -1,12 +1,12 @@
 import { Prng } from "../../../brick/host/prng.ts";
 import { grainBytes } from "../../../brick/sizes.ts";
-import { refused } from "../../../control/api/admin/refusal.ts";
+import { refusalOf } from "../../../control/api/admin/refusal.ts";
 import { backupRecord, TestBackup } from "../testing/test-backup.ts";
 import { extraBytes, offered, spareName, type Verb } from "./verb.ts";
 
 const checkedGrains = 12;
 
-/** Makes a volume from a backup. It is in flight until all backed up data are in the cluster. */
+/** Restores a backup to a new volume. The restore is in flight until all data is copied. */
 export function restoreVerb(): Verb {
   const backup = new TestBackup(new Prng(1), extraBytes, 0, checkedGrains);
   return {
@@ -28,7 +28,7 @@ export function restoreVerb(): Verb {
         degradedWrites: true,
         restore: backupRecord,
       });
-      return made.ok ? { ok: true, value: null } : refused(made.fault);
+      return made.ok ? { ok: true, value: null } : { ok: false, fault: refusalOf(made.fault) };
     },
     effect: (scene) => offered(scene, spareName, scene.state.volumes[spareName]?.sizeBytes ?? 0),
     isInFlight: ({ state }) => state.volumes[spareName]?.restore !== undefined,

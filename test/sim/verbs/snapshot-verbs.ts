@@ -31,7 +31,7 @@ function take(scene: VerbScene, volume: string): Promise<void> {
   );
 }
 
-/** Takes a snapshot of another volume while that is empty, and then writes to it. */
+/** Creates the second volume, snapshots it while it is empty, and then writes to it. */
 async function withEmptyPast(scene: VerbScene): Promise<void> {
   await scene.order((api) =>
     api("POST /v1/volumes", { name: spareName, sizeBytes: extraBytes, copies: 2 }),
@@ -75,7 +75,7 @@ const snapshots: readonly Verb[] = [
   }),
 ];
 
-/** A clone has all that the snapshot has; a volume that went back is as empty as it was. */
+/** A clone must have the snapshot's data. The rolled-back volume must be empty again. */
 const goingBack: readonly Verb[] = [
   {
     name: "volume clone",
@@ -106,7 +106,7 @@ if (origins.length === 0) return "absent";
   },
 ];
 
-/** A volume goes and comes back together with its snapshots. */
+/** A volume is deleted and restored together with its snapshots. */
 const withSnapshots: readonly Verb[] = [
   {
     name: "volume delete, with a snapshot",

@@ -3,10 +3,7 @@ import { test } from "node:test";
 import { type Crash, countSteps, crashAt, crashesOf, type Role } from "./verb-crash.ts";
 import { verbNames } from "./verbs.ts";
 
-/**
- * Some of the cases of `npm run crash:verbs`: a few steps of each command, more of the delicate
- * ones.
- */
+/** A sample of `npm run crash:verbs`: a few power cuts per command, more for delicate ones. */
 
 const seed = 1;
 /** Commands that are a single change of the cluster state. */
@@ -51,7 +48,7 @@ async function cut(name: string, choose: (crashes: Crash[]) => Crash[]): Promise
   }
 }
 
-/** Picks that many cuts, spread evenly over all victims and steps. */
+/** Picks `count` power cuts, spread evenly over all bricks and steps. */
 const some = (count: number) => (crashes: Crash[]) => {
   const stride = Math.ceil(crashes.length / count);
   return crashes.filter((_, at) => at % stride === Math.floor(stride / 2));
@@ -66,7 +63,7 @@ test("a change confirmed to the operator survives any power cut", async () => {
   await cut("join-token", of("all", 2, 100));
 });
 
-test("a change of a single step is made completely or not at all", async () => {
+test("a command with a single state change takes effect completely or not at all", async () => {
   for (const name of changes) await cut(name, some(1));
 });
 
@@ -94,6 +91,6 @@ test("a joining brick gets one number, even if the answer is lost", async () => 
   await cut("brick --join --spare", some(2));
 });
 
-test("every other command completes or has no effect", async () => {
+test("all remaining commands complete or have no effect after a power cut", async () => {
   for (const name of others) await cut(name, some(2));
 });

@@ -10,14 +10,14 @@ import { verbOf } from "./verbs.ts";
  * true, repeating the command must complete it, and no acknowledged data may be lost.
  */
 
-/** Shorter than a lease; longer, so that other bricks take over; long enough for a map transfer. */
+/** Outages: shorter than a lease, long enough for a failover, and long enough for a map rebuild. */
 const outagesMs = [150, 2_800, 7_000] as const;
 const startedMsMax = 60_000;
 
 export const roles = ["leader", "gateway", "asked", "subject", "all"] as const;
 export type Role = (typeof roles)[number];
 
-/** Which bricks lose power, and how many steps they take. */
+/** The role of the brick that loses power, and how many steps it takes during the command. */
 export interface Victim {
   readonly role: Role;
   readonly steps: number;
@@ -36,7 +36,7 @@ export class Steps {
   readonly #taken = new Map<BrickNumber, number>();
   #sum = 0;
   #over = false;
-  /** The step that was cut off; null if none was. */
+  /** Describes the step that the power cut prevented. Null until then. */
   cut: string | null = null;
 
   constructor(scene: VerbScene, crash: Crash | null) {
@@ -48,7 +48,7 @@ export class Steps {
       from === to || this.#meet(from, `message ${type} to brick ${to}`);
   }
 
-  /** The number of steps of that brick, or of all. */
+  /** The number of steps that the brick with this role has taken, or all bricks together. */
   of(role: Role): number {
     return role === "all" ? this.#sum : (this.#taken.get(this.#scene[role]) ?? 0);
   }
@@ -64,8 +64,8 @@ export class Steps {
     this.#sum += 1;
     const crash = this.#crash;
     if (crash === null) return true;
-    const isIts = crash.role === "all" || brick === this.#scene[crash.role];
-    if (!isIts || this.of(crash.role) !== crash.step) return true;
+    const isVictim = crash.role === "all" || brick === this.#scene[crash.role];
+    if (!isVictim || this.of(crash.role) !== crash.step) return true;
     this.#over = true;
     this.cut = `brick ${brick}: ${what}`;
     this.#cutPower(crash);
@@ -90,9 +90,7 @@ async function begin(verb: Verb, seed: number): Promise<VerbScene> {
   return scene;
 }
 
-/**
- * Waits until all bricks run and all background work is complete; returns what is wrong, or null.
- */
+/** Waits until all bricks run and background work is complete. Returns a violation or null. */
 async function rest(scene: VerbScene, verb: Verb): Promise<string | null> {
   const running = () => scene.cluster.bricks.every((brick) => scene.cluster.nodes.has(brick));
   await scene.until(running, startedMsMax);
@@ -102,7 +100,7 @@ async function rest(scene: VerbScene, verb: Verb): Promise<string | null> {
   return scene.settled();
 }
 
-/** Counts the steps of a command without a cut; it must complete. */
+/** Runs a command without a power cut and counts its steps. Throws if the command fails. */
 export async function countSteps(name: string, seed: number): Promise<Victim[]> {
   const verb = verbOf(name);
   const scene = await begin(verb, seed);
@@ -124,7 +122,7 @@ export async function countSteps(name: string, seed: number): Promise<Victim[]> 
   });
 }
 
-/** What is wrong after a command with this cut; null if nothing is. */
+/** Runs a command with this power cut. Returns a violation or null. */
 export async function crashAt(name: string, seed: number, crash: Crash): Promise<string | null> {
   const verb = verbOf(name);
   const scene = await begin(verb, seed);
@@ -163,7 +161,7 @@ async function cutAndCheck(scene: VerbScene, verb: Verb, steps: Steps): Promise<
   return (await checkData(scene, verb)) ?? (await scene.problems());
 }
 
-/** Whether the cluster is as the operator was told. */
+/** Checks that the command's effect matches its reply. Returns a violation or null. */
 function promised(verb: Verb, scene: VerbScene, told: Told): string | null {
   const effect = verb.effect(scene);
   if (typeof effect === "object") return `it is half done: ${effect.half}`;
@@ -183,7 +181,7 @@ function checkData(scene: VerbScene, verb: Verb): Promise<string | null> {
   return scene.load.check(scene.asked, (volume) => (volume === spareName ? spare : "kept"));
 }
 
-/** The cuts before every `stride`th step of every victim. */
+/** Lists a power cut before every `stride`th step of each victim. */
 export function crashesOf(victims: readonly Victim[], stride: number, first = 1): Crash[] {
   return victims.flatMap(({ role, steps }) => {
     const crashes: Crash[] = [];

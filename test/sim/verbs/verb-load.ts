@@ -7,7 +7,7 @@ const writeEveryMs = 200;
 const tryAgainMs = 250;
 const triesMax = 40;
 const smallBytes = 4 * KiB;
-/** Default number of pieces; small ones travel with the map, large ones do not. */
+/** Writes before the command. Small writes are stored in map records, large ones as chunks. */
 const firstPieces = 6;
 
 /** Data written once, to a grain of its own. */
@@ -15,7 +15,7 @@ interface Piece {
   readonly volume: string;
   readonly offsetBytes: number;
   readonly data: Buffer;
-  /** True if it was answered GOOD; otherwise each sector may be there or not. */
+  /** True once the write is acknowledged. Until then each sector may be old or new. */
   landed: boolean;
 }
 
@@ -39,7 +39,7 @@ export class VerbLoad {
     return this.#pieces.filter(({ landed }) => landed).length;
   }
 
-  /** Writes data before the command; all of it is answered GOOD. */
+  /** Writes data before the command, and retries each write until it is acknowledged. */
   async fill(through: BrickNumber, volume: string, largePieces = 0): Promise<void> {
     for (let count = 0; count < (largePieces || firstPieces); count += 1) {
       const piece = this.#newPiece(volume, largePieces > 0);
@@ -51,13 +51,13 @@ export class VerbLoad {
     }
   }
 
-  /** From now on the other volume, once there is one, must have what has landed in this one. */
+  /** Expects volume `to`, once it exists, to hold the acknowledged writes of `from`. */
   expectCopy(from: string, to: string): void {
     const landed = this.#pieces.filter((piece) => piece.volume === from && piece.landed);
     this.#pieces.push(...landed.map((piece) => ({ ...piece, volume: to })));
   }
 
-  /** From now on the volume must have these data, which came there otherwise. */
+  /** Expects the volume to hold data that this load did not write, such as restored data. */
   expect(volume: string, offsetBytes: number, data: Buffer): void {
     this.#pieces.push({ volume, offsetBytes, data, landed: true });
   }
@@ -112,8 +112,7 @@ export class VerbLoad {
   }
 
   /**
-   * Reads everything through a portal; returns what is wrong, or null. `erased` data reads as
-   * zeros.
+   * Reads all data back through a portal. Returns a violation or null. Erased data must be zeros.
    */
   async check(through: BrickNumber, isThere: (volume: string) => "kept" | "erased" | "gone") {
     for (const piece of this.#pieces) {

@@ -12,8 +12,8 @@ import { shortOfCopies } from "../copies.ts";
 import type { SimCluster } from "../sim-cluster.ts";
 
 /**
- * Unfinished work in a cluster whose machines all run, except lost ones; null if there is none. An
- * operator's command must have completed or have had no effect.
+ * Describes unfinished background work or the remains of a half-done command, or returns null. All
+ * machines except lost ones must be running.
  */
 export function disorder(cluster: SimCluster): string | null {
   const state = cluster.anyNode()?.control.state();
@@ -29,8 +29,8 @@ export function disorder(cluster: SimCluster): string | null {
 }
 
 /**
- * Chunks with fewer copies than they should have. A lost brick's copies are missing until it is
- * removed.
+ * Describes under-replicated chunks, or returns null. They are expected while a lost brick has not
+ * been removed yet.
  */
 export function copiesAmiss(cluster: SimCluster): string | null {
   const { bricks } = cluster.anyNode()!.control.state();
@@ -38,7 +38,7 @@ export function copiesAmiss(cluster: SimCluster): string | null {
   return lost.length > 0 ? null : shortOfCopies(cluster);
 }
 
-/** Bricks whose machines run or will run: neither lost, nor registered without a process yet. */
+/** The bricks that should be running: not lost, not removed, and started at least once. */
 function present(cluster: SimCluster, { bricks }: ClusterState): BrickRecord[] {
   const machines = new Set(cluster.bricks);
   return Object.values(bricks).filter(
@@ -84,7 +84,7 @@ function shardsAmiss(state: ClusterState): string | null {
   return null;
 }
 
-/** Remains of the first steps of a command that takes several. */
+/** Describes what an interrupted multi-step command has left in the cluster state. */
 function leftOver(state: ClusterState): string | null {
   const { attachments, units, cuts, pendingKeys, backupRuns } = state;
   const uuids = new Set(keptVolumes(state).map(({ uuid }) => uuid));
@@ -126,7 +126,7 @@ function keysAmiss(cluster: SimCluster, state: ClusterState): string | null {
   return null;
 }
 
-/** No brick may keep a replica that the cluster state does not give it. */
+/** No brick may run a map replica that the cluster state does not assign to it. */
 function replicasAmiss(cluster: SimCluster, state: ClusterState): string | null {
   for (const { number } of present(cluster, state)) {
     for (const { shard, role, view } of cluster.nodes.get(number)!.map.replicas()) {

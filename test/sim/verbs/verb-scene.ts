@@ -11,15 +11,15 @@ import { apiAt } from "../testing/sim-api.ts";
 import { VerbLoad } from "./verb-load.ts";
 import { copiesAmiss, disorder } from "./verb-order.ts";
 
-/** Everything settles within this time, whatever was cut; an unused key is kept for 60 s. */
+/** The cluster settles within this time after any power cut. An unused key is kept for 60 s. */
 export const settleMsMax = 180_000;
 const lookEveryMs = 100;
 const calmMs = 1_000;
-/** How often the operator repeats a request that no brick can answer. */
+/** How many times the operator sends a request while the cluster is unavailable. */
 const asksMax = 6;
 const askAgainMs = 1_000;
 
-/** The answer; null if the brick stopped or there was no leader for long. */
+/** The reply to the operator. Null if the brick stopped, or had no leader for too long. */
 export type Told = AdminReply<unknown> | null;
 
 export type Ask = (api: Api) => Promise<AdminReply<unknown>>;
@@ -45,7 +45,7 @@ export class VerbScene {
 
   static async begin(seed: number, options: Partial<SimClusterOptions> = {}): Promise<VerbScene> {
     const sizes = { seed, bricks: 3, shardCount: 4, volumeBytes: 128 * MiB, copies: 2 };
-    // Stand-ins for a lost brick soon receive the map.
+    // Short delays, so that a lost brick's map replicas are soon rebuilt elsewhere.
     const timing = { transferAfterMs: 3_000, stableAfterMs: 3_000 };
     const scene = new VerbScene({ ...sizes, timing, ...options });
     const { cluster } = scene;
@@ -78,7 +78,7 @@ export class VerbScene {
     return this.cluster.world.runUntil(holds, limitMs);
   }
 
-  /** Waits until everything is in order and the planners have nothing left to do. */
+  /** Waits until all background work is complete and the shards' views have stopped changing. */
   async calm(): Promise<void> {
     for (let before = -1; ; ) {
       const found = await this.settled();
@@ -91,7 +91,9 @@ export class VerbScene {
     this.leader = this.#raftLeader();
   }
 
-  /** What is not in order after reasonable time; null if nothing. */
+  /**
+   * Waits up to `settleMsMax` for background work. Describes what is unfinished, or returns null.
+   */
   async settled(): Promise<string | null> {
     const { clock } = this.cluster.world;
     const endMs = clock.nowMs + settleMsMax;
@@ -113,7 +115,7 @@ export class VerbScene {
     }
   }
 
-  /** The problems that `endisk status` shows; null if none. */
+  /** Waits until the status is healthy. Describes the remaining problems, or returns null. */
   async problems(): Promise<string | null> {
     const { clock } = this.cluster.world;
     const endMs = clock.nowMs + settleMsMax;
@@ -126,7 +128,7 @@ export class VerbScene {
     }
   }
 
-  /** Asks the operator's brick once. */
+  /** Sends a request to the operator's brick, without retries. */
   asking<T>(ask: (api: Api) => Promise<AdminReply<T>>): Promise<AdminReply<T> | null> {
     const node = this.cluster.nodes.get(this.asked);
     if (node === undefined) return Promise.resolve(null);
@@ -137,7 +139,7 @@ export class VerbScene {
     return patiently(this, this.asked, answered);
   }
 
-  /** Repeats the request until a brick can answer. */
+  /** Sends a request, and retries while the cluster is unavailable. */
   async ask(ask: Ask): Promise<Told> {
     let told: Told = null;
     for (let asks = 0; asks < asksMax; asks += 1) {

@@ -6,8 +6,8 @@ import type { SimClusterOptions } from "../sim-cluster.ts";
 import type { VerbScene } from "./verb-scene.ts";
 
 /**
- * How far a command took effect once the cluster is at rest. "begun": `endisk status` shows it and
- * repeating it continues, but nothing else waits for it.
+ * How far a command has taken effect once the cluster is quiescent. "begun" is a valid intermediate
+ * state: `endisk status` shows it, and repeating the command completes it.
  */
 export type Effect = "absent" | "begun" | "whole" | { readonly half: string };
 
@@ -17,14 +17,14 @@ export interface Verb {
   /** Prepares the cluster before the command. */
   prepare?(scene: VerbScene): Promise<void>;
   ask(scene: VerbScene, api: Api): Promise<AdminReply<unknown>>;
-  /** The request after a cut, when it may have to wait; absent: the same request. */
+  /** How to repeat the command after a power cut, if that differs from `ask`. */
   askAgain?(scene: VerbScene, api: Api): Promise<AdminReply<unknown>>;
   effect(scene: VerbScene): Effect;
-  /** The refusal if it is already done; absent: it is not refused. */
+  /** The fault code with which a repeat of the completed command may be refused. */
   readonly refusedWhenDone?: AdminFaultCode;
   /** For commands that are answered before they complete: whether the work still runs. */
   isInFlight?(scene: VerbScene): boolean;
-  /** What happened to the data of the other volume; absent: nothing. */
+  /** What the command does to the data of the second volume, `spareName`. The default is "kept". */
   spareData?(effect: Effect): "kept" | "erased" | "gone";
 }
 
@@ -40,7 +40,7 @@ export function change(
   return { name, ...rest, effect: ({ state }) => (isDone(state) ? "whole" : "absent") };
 }
 
-/** Whether every portal offers the volume in that size; 0: none offers it. */
+/** Checks that every portal offers the volume with this size, or that none does if it is 0. */
 export function offered(scene: VerbScene, name: string, sizeBytes: number): Effect {
   for (const brick of scene.cluster.bricks) {
     const found = scene.cluster.volumeAt(brick, name)?.info.sizeBytes ?? 0;
@@ -49,7 +49,7 @@ export function offered(scene: VerbScene, name: string, sizeBytes: number): Effe
   return sizeBytes === 0 ? "absent" : "whole";
 }
 
-/** Creates another volume with data. */
+/** Creates the second volume, `spareName`, and writes data to it. */
 export const withSpare = (encrypt: boolean) => async (scene: VerbScene) => {
   await scene.order((api) =>
     api("POST /v1/volumes", { name: spareName, sizeBytes: extraBytes, copies: 2, encrypt }),

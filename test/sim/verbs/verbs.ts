@@ -25,10 +25,10 @@ const host = "iqn.2026-11.example:host";
 const tokenId = "token-of-the-operator";
 const tokenHash = "5a".repeat(32);
 const hourMs = 3_600_000;
-/** The operator's pause between two tries, and the number of tries. */
+/** The operator's pause between two attempts to remove a brick, and the number of attempts. */
 const askAgainMs = 250;
 const removalsMax = 120;
-/** Checks until a shard without a primary must have one again. */
+/** How often to poll for a new primary before a shard without one counts as a failure. */
 const ledLooksMax = 60;
 
 const chap = { user: "host", secret: "a long enough secret" };
@@ -105,7 +105,7 @@ function made(name: string, encrypt: boolean): Verb {
   };
 }
 
-/** `now` destroys the volume at once. */
+/** With `now`, the volume is destroyed at once instead of being kept for a day. */
 function deleted(name: string, encrypt: boolean, now: boolean): Verb {
   return {
     name,
@@ -128,7 +128,7 @@ async function withDeleted(scene: VerbScene): Promise<void> {
   await scene.order((api) => api("POST /v1/volumes/{name}/delete", { name: spareName }));
 }
 
-/** A deleted volume comes back with its data and its key, or is destroyed for good. */
+/** Commands that restore a deleted volume with its data and key, or destroy it for good. */
 const afterDeletion: readonly Verb[] = [
   {
     name: "volume undelete",
@@ -244,7 +244,7 @@ const volumes: readonly Verb[] = [
   erase(),
 ];
 
-/** SANITIZE with CRYPTOGRAPHIC ERASE, which an initiator asks for: the volume gets another key. */
+/** SCSI SANITIZE with CRYPTOGRAPHIC ERASE, which replaces the volume's key. */
 function erase(): Verb {
   const keyOf = ({ state }: VerbScene) => state.volumes[spareName]!.keyDomain;
   return {
@@ -266,7 +266,7 @@ function erase(): Verb {
     // The first key of a cluster has the number 1, and no number is used again.
     effect: (scene) => (keyOf(scene) === 1 ? "absent" : "whole"),
     isInFlight: ({ state }) => {
-      // Right after a start, a brick may know only a state from before the volume.
+      // Right after a restart, a brick's state may predate the volume.
       const volume = state.volumes[spareName];
       return volume === undefined || (state.units[volume.uuid]?.sanitize ?? null) !== null;
     },
@@ -322,8 +322,8 @@ async function drainAndRemove(scene: VerbScene, api: Api) {
 }
 
 /**
- * Follows the advice of `endisk status`: repeats the removal until nothing needs the brick. Bricks
- * that lost power first check their chunks again.
+ * Retries the removal until the brick is drained, as `endisk status` advises. That takes longer
+ * after a power cut, because restarted bricks check their chunks again.
  */
 async function removeWhenEmpty(scene: VerbScene, api: Api) {
   const { subject, cluster } = scene;
@@ -336,19 +336,19 @@ async function removeWhenEmpty(scene: VerbScene, api: Api) {
       if (short !== null) throw new Error(`removed too early: ${short}`);
       return removed;
     }
-    // In the end the operator gives up, although the brick is still needed.
+    // The operator gives up after `removalsMax` refusals.
     if (removed.fault.code !== "conflict" || asks >= removalsMax) return removed;
     await pause(scene, askAgainMs);
   }
 }
 
-/** Switches the machine off once the brick is removed, and checks what then lacks copies. */
+/** Switches the removed brick's machine off, and describes any data that then lacks copies. */
 async function shortWithout(scene: VerbScene): Promise<string | null> {
   const { cluster, subject } = scene;
   cluster.dismiss(subject);
   const short = lackOfCopies(cluster);
   if (short !== null) return short;
-  // Shards of a brick that lost power soon have a primary again.
+  // Wait for the failover of shards whose primary lost power.
   for (let looks = 0; lackOfPrimaries(cluster) !== null; looks += 1) {
     if (looks === ledLooksMax) return lackOfPrimaries(cluster);
     await pause(scene, askAgainMs);
@@ -389,7 +389,7 @@ const bricks: readonly Verb[] = [
   drains("brick drain, of the leader", ({ leader }) => leader),
   {
     name: "brick drain, and remove",
-    // So much data at so low a speed that the map leaves the brick long before the chunks.
+    // Copying is throttled, so the map replicas leave the brick long before its chunks do.
     cluster: { ...four, copyRates: slowCopies },
     prepare: async (scene) => {
       scene.subject = scene.gateway;
@@ -454,7 +454,7 @@ const bricks: readonly Verb[] = [
   },
 ];
 
-/** Starts the last brick with the next build, which raises the feature level. */
+/** Restarts the last old brick with the next build, which raises the cluster's feature level. */
 function upgrade(): Verb {
   const builds = new Map<BrickNumber, FeatureLevels>();
   const restart = ({ cluster }: VerbScene, brick: BrickNumber) => {
@@ -482,7 +482,7 @@ function upgrade(): Verb {
   };
 }
 
-/** A function, because some commands keep state that each run needs anew. */
+/** Builds the list anew for each run, because some commands keep state. */
 function verbs(): readonly Verb[] {
   const backups = [...backupVerbs(), restoreVerb()];
   return [...access, joinToken(), ...volumes, ...snapshotVerbs, ...backups, ...bricks, upgrade()];
