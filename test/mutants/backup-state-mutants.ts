@@ -45,9 +45,9 @@ export const backupStateMutants: readonly Mutant[] = [
     {
       name: "a backup has what was written after the command was answered",
       file: "control/api/backups/backups.ts",
-text: "  await untilSnapshotTaken(admin, id);\n",
-instead: "",
-scenario: "a volume is backed up as it was when the command was answered",
+      text: "  await untilSnapshotTaken(admin, id);\n",
+      instead: "",
+      scenario: "a volume is backed up as it was when the command was answered",
     },
     {
       name: "a backup is compared with the wrong snapshot",

@@ -69,9 +69,9 @@ const identities = inFile("test/sim/repeated-creates.test.ts", [
   {
     name: "a repeated create answers with another volume than was asked for",
     file: "control/api/volumes/volume-changes.ts",
-text: "if (differences.length > 0) throw",
-instead: "if (false) throw",
-scenario: "a repeated create succeeds only if it asks for the same volume",
+    text: "if (differences.length > 0) throw",
+    instead: "if (false) throw",
+    scenario: "a repeated create succeeds only if it asks for the same volume",
   },
   {
     name: "a repeated uuid leads hosts of a destroyed volume to the new one",
@@ -190,9 +190,9 @@ export const oldDataMutants: readonly Mutant[] = [
   {
     name: "a repeated create of a repository ignores that encryption was asked for",
     file: "control/api/backups/repositories.ts",
-text: "request.encrypt && !known.isEncrypted",
-instead: "false",
-caughtBy: ["test/sim/backups.test.ts"],
+    text: "request.encrypt && !known.isEncrypted",
+    instead: "false",
+    caughtBy: ["test/sim/backups.test.ts"],
     scenario: "repeating a create with encryption fails if the repository is unencrypted",
   },
 ];

@@ -25,9 +25,9 @@ export const scaleMutants: readonly Mutant[] = [
     {
       name: "scale: a list of snapshots goes through all volumes for each",
       file: "control/api/snapshots/snapshots.ts",
-text: "volumeByUuid(state, uuid)?.name ?? `",
-instead: "Object.values(state.volumes).find((volume) => volume.uuid === uuid)?.name ?? `",
-scenario: "the cost of every listing is linear in volumes, snapshots and backups",
+      text: "volumeByUuid(state, uuid)?.name ?? `",
+      instead: "Object.values(state.volumes).find((volume) => volume.uuid === uuid)?.name ?? `",
+      scenario: "the cost of every listing is linear in volumes, snapshots and backups",
     },
   ]),
   ...inFile("test/sim/scrub.test.ts", [

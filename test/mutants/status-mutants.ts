@@ -60,9 +60,9 @@ export const statusMutants: readonly Mutant[] = [
     {
       name: "loss: a brick is removed without a look at its chunks",
       file: "control/api/bricks/brick-removal.ts",
-text: "  if (lost && !acceptLoss) await refuseLoss(admin, number);\n",
-instead: "",
-scenario: "the brick with the only good copy is removed only with --accept-loss",
+      text: "  if (lost && !acceptLoss) await refuseLoss(admin, number);\n",
+      instead: "",
+      scenario: "the brick with the only good copy is removed only with --accept-loss",
     },
     {
       name: "loss: repair waits for lost chunks that nobody reads",
@@ -134,9 +134,9 @@ scenario: "the brick with the only good copy is removed only with --accept-loss"
     {
       name: "status: data are always called safe",
       file: "control/api/admin/cluster-status.ts",
-text: "noLeader === undefined && isDataSafe(input, problems)",
-instead: "true",
-scenario: "status does not call data safe while its only copy is on a brick that is down",
+      text: "noLeader === undefined && isDataSafe(input, problems)",
+      instead: "true",
+      scenario: "status does not call data safe while its only copy is on a brick that is down",
     },
     {
       name: "status: forwarded commands that wait are not noticed",
@@ -191,9 +191,9 @@ scenario: "status does not call data safe while its only copy is on a brick that
     {
       name: "force: a brick without a quorum forgets its accounts",
       file: "control/api/admin/admin.ts",
-text: "control.loggedState().accounts",
-instead: "control.state().accounts",
-scenario: "a brick that restarts without a quorum still knows the API tokens",
+      text: "control.loggedState().accounts",
+      instead: "control.state().accounts",
+      scenario: "a brick that restarts without a quorum still knows the API tokens",
     },
   ]),
   ...inFile("test/sim/lost-data.test.ts", [

@@ -50,18 +50,18 @@ export const verbMutants: readonly Mutant[] = [
     {
       name: "a change without an answer is sent to the next brick",
       file: "control/api/client/api-client-io.ts",
-text: "if (!isSent || !isChange(route)) return String(error);",
-instead: "return String(error);",
-scenario: "a change goes to the next brick only if the first has certainly done nothing",
+      text: "if (!isSent || !isChange(route)) return String(error);",
+      instead: "return String(error);",
+      scenario: "a change goes to the next brick only if the first has certainly done nothing",
     },
   ]),
   ...inFile("test/sim/jobs.test.ts", [
     {
       name: "a brick is removed before its copies are elsewhere",
       file: "control/api/bricks/brick-removal.ts",
-text: "led === state.shards.length && reports.every(({ repairPending }) => repairPending === 0)",
-instead: "led <= state.shards.length",
-scenario: "a drained brick that received new data cannot be removed until that has moved",
+      text: "led === state.shards.length && reports.every(({ repairPending }) => repairPending === 0)",
+      instead: "led <= state.shards.length",
+      scenario: "a drained brick that received new data cannot be removed until that has moved",
     },
   ]),
   ...inFile("control/state/cluster-machine.test.ts", [

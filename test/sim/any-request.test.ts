@@ -1,7 +1,3 @@
-import { type SimCluster, volumeName } from "./sim-cluster.ts";
-import { withAnyValues } from "./testing/any-request.ts";
-import { type Example, examplesOf, routeNames, signInRoutes } from "./verbs/every-verb.ts";
-import { beginOperating, type Operator } from "./verbs/operator.ts";
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
@@ -15,6 +11,10 @@ import { runCommand } from "../../iscsi/scsi/device-server.ts";
 import { addNexus, type LogicalUnit, makeLogicalUnit } from "../../iscsi/scsi/logical-unit.ts";
 import { scsiStatus } from "../../iscsi/scsi/sense.ts";
 import { someCommand } from "../fuzz/cdb-source.ts";
+import { type SimCluster, volumeName } from "./sim-cluster.ts";
+import { withAnyValues } from "./testing/any-request.ts";
+import { type Example, examplesOf, routeNames, signInRoutes } from "./verbs/every-verb.ts";
+import { beginOperating, type Operator } from "./verbs/operator.ts";
 
 /** Seeds that once failed stay here. REQUEST_SEEDS=1000 tries 1000 more, and SEED=N only that. */
 const seeds = process.env.SEED ? [Number(process.env.SEED)] : [1, 2, 1_882_098_932, 686_374_247];

@@ -45,7 +45,8 @@ test("a backup schedule is daily by default, and a request without retention rem
   const { order } = await begin();
   await order("POST /v1/repositories", usb);
   const what = { volumes: ["disk0"], repository: "usb" };
-  const set = async (rule: object) => (await order("POST /v1/backup-schedules", { ...what, ...rule })).items;
+  const set = async (rule: object) =>
+    (await order("POST /v1/backup-schedules", { ...what, ...rule })).items;
   const keep = { daily: 7 };
   assert.deepEqual(await set({ keep }), [{ ...what, keep, everySeconds: 86_400 }]);
   assert.deepEqual(await set({ keep, everySeconds: 300 }), [{ ...what, keep, everySeconds: 300 }]);

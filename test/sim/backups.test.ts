@@ -1,4 +1,3 @@
-import { timeOf } from "../../control/api/resources/fields.ts";
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import {
@@ -13,6 +12,7 @@ import { Prng } from "../../brick/host/prng.ts";
 import { grainBytes, MiB } from "../../brick/sizes.ts";
 import type { AdminReply } from "../../control/api/api.ts";
 import type { Api } from "../../control/api/client/api-call.ts";
+import { timeOf } from "../../control/api/resources/fields.ts";
 import { Ballast } from "./ballast.ts";
 import { SimCluster, volumeName } from "./sim-cluster.ts";
 import { apiAt, resultOf } from "./testing/sim-api.ts";
@@ -344,7 +344,10 @@ test("a list of 8000 backups arrives whole, and a verify survives its worker's c
   );
   assert.ok(listed.ok && listed.value.items.length === 8000);
   cluster.stepMsMax = 8 * second;
-  const verified = resultOf(cluster.nodes.get(asked)!, api("POST /v1/repositories/{name}/verify", { name: "offsite" }));
+  const verified = resultOf(
+    cluster.nodes.get(asked)!,
+    api("POST /v1/repositories/{name}/verify", { name: "offsite" }),
+  );
   await cluster.world.runFor(second);
   cluster.crash(worker);
   const told = await cluster.world.complete(verified, 60 * second);
@@ -372,7 +375,11 @@ test("backups can be listed, locked and deleted; a wrong recovery key is rejecte
   const start = (await list()).items[0]!.digest.slice(0, 8);
   const untilMs = cluster.anyNode()!.host.clock.wallMs() + hour;
   const lock = (ms: number) => (api: Api) =>
-    api("POST /v1/backups/{digest}/lock", { repository: "offsite", digest: start, until: timeOf(ms) });
+    api("POST /v1/backups/{digest}/lock", {
+      repository: "offsite",
+      digest: start,
+      until: timeOf(ms),
+    });
   await cluster.ask(lock(untilMs));
   const shorter = untilMs - 60 * second;
   const remove = (api: Api) =>

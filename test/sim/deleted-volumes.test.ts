@@ -1,4 +1,3 @@
-import { apiAt } from "./testing/sim-api.ts";
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Prng } from "../../brick/host/prng.ts";
@@ -6,6 +5,7 @@ import { MiB } from "../../brick/sizes.ts";
 import { hostsReturnMs } from "../../control/node/volume-users.ts";
 import { SimCluster, volumeName } from "./sim-cluster.ts";
 import { RepairScene } from "./testing/repair-scene.ts";
+import { apiAt } from "./testing/sim-api.ts";
 
 /** Deleted volumes keep their data, but never take space that a live volume's write needs. */
 
@@ -86,7 +86,9 @@ async function deleteAfterKill(isUsed: boolean) {
   const { world } = cluster;
   if (isUsed) await world.complete(cluster.volumeAt(3)!.write(0, [Buffer.alloc(512, 1)]));
   cluster.crash(3);
-  const deletion = apiAt(cluster.nodes.get(1)!)("POST /v1/volumes/{name}/delete", { name: volumeName });
+  const deletion = apiAt(cluster.nodes.get(1)!)("POST /v1/volumes/{name}/delete", {
+    name: volumeName,
+  });
   return { cluster, world, deletion };
 }
 

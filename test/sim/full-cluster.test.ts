@@ -126,7 +126,9 @@ test("after a rollback, a volume that is trimmed shows no used space", async () 
   const all = { first: 0, count: 1024 };
   await space.fill(all.count);
   await space.snapshot("kept");
-  await space.ask((api) => api("POST /v1/volumes/{name}/rollback", { name: volumeName, snapshot: "kept", force: true }));
+  await space.ask((api) =>
+    api("POST /v1/volumes/{name}/rollback", { name: volumeName, snapshot: "kept", force: true }),
+  );
   await scene.run(10_000);
   const { items: taken } = await space.ask((api) => api("GET /v1/snapshots"));
   assert.deepEqual(
@@ -134,7 +136,8 @@ test("after a rollback, a volume that is trimmed shows no used space", async () 
     [0, 0],
   );
   assert.equal(await space.complete(volume.unmap(all)), "good");
-  for (const { name } of taken) await space.ask((api) => api("POST /v1/snapshots/{name}/delete", { name }));
+  for (const { name } of taken)
+    await space.ask((api) => api("POST /v1/snapshots/{name}/delete", { name }));
   await scene.run(130_000);
   assert.equal(
     (await space.ask((api) => api("GET /v1/volumes/{name}", { name: volumeName }))).usedBytes,

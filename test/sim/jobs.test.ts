@@ -177,7 +177,8 @@ test("a repeated admin request succeeds and returns the current state", async ()
   );
   assert.deepEqual([pin!.brick, pin!.complete], [4, false]);
   assert.equal(
-    (await twice((api) => api("POST /v1/volumes/{name}/pin", { name: volumeName }))).pin, undefined,
+    (await twice((api) => api("POST /v1/volumes/{name}/pin", { name: volumeName }))).pin,
+    undefined,
   );
   await twice((api) => api("POST /v1/volumes/{name}/resize", { name: volumeName, sizeBytes }));
   await twice((api) => api("POST /v1/schedules", { volumes: [volumeName], keep: { daily: 3 } }));

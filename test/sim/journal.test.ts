@@ -1,10 +1,10 @@
-import { timeOf } from "../../control/api/resources/fields.ts";
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Prng } from "../../brick/host/prng.ts";
 import { MiB, sectorBytes } from "../../brick/sizes.ts";
 import type { AdminReply } from "../../control/api/api.ts";
 import type { Api } from "../../control/api/client/api-call.ts";
+import { timeOf } from "../../control/api/resources/fields.ts";
 import { pastPointAt } from "../../control/state/past-points.ts";
 import { SimCluster, volumeName } from "./sim-cluster.ts";
 import { apiAt } from "./testing/sim-api.ts";

@@ -67,7 +67,9 @@ async function refusalToRemove(scene: ClusterScene, at: BrickNumber, brick: Bric
 }
 
 const snapshot = (scene: ClusterScene, digit: number, name: string) =>
-  must(scene, 1, (api) => api("POST /v1/snapshots", { id: String(digit).repeat(32), name, volumes: [volumeName] }));
+  must(scene, 1, (api) =>
+    api("POST /v1/snapshots", { id: String(digit).repeat(32), name, volumes: [volumeName] }),
+  );
 
 async function untilSaid(scene: ClusterScene, what: string): Promise<void> {
   await scene.run(7000);

@@ -25,7 +25,9 @@ test("a command that loses its leader reports that it may have been applied", as
   const gateway = cluster.volumeHolder(name)!;
   for (const brick of [operator.absent, gateway]) cluster.crash(brick);
   const message = async () => {
-    const reply = await cluster.world.complete(operator.ask("POST /v1/volumes/{name}/set", { name, copies: 3 }));
+    const reply = await cluster.world.complete(
+      operator.ask("POST /v1/volumes/{name}/set", { name, copies: 3 }),
+    );
     return reply.ok ? "" : reply.fault.message;
   };
   assert.match(

@@ -43,7 +43,9 @@ test("a nearly full cluster accepts overwrites of a volume that always has a sna
     await space.ask((api) => api("POST /v1/snapshots/{name}/delete", { name: `s${round - 1}` }));
   }
   const from = { name: volumeName, snapshot: "s7" };
-  await space.ask((api) => api("POST /v1/volumes/{name}/clone", { ...from, as: "before", readOnly: true }));
+  await space.ask((api) =>
+    api("POST /v1/volumes/{name}/clone", { ...from, as: "before", readOnly: true }),
+  );
   await space.check("before", content);
   await space.check();
 });
@@ -117,7 +119,9 @@ test("with ample space, dead bytes in chunks count as reclaimable but are not sp
     await space.complete(space.volume.write({ first: 16 * grain, count: 8 }));
   }
   await space.scene.run(700_000);
-  const { hiddenBytes, reclaimableBytes, usedBytes } = (await space.ask((api) => api("GET /v1/status"))).space;
+  const { hiddenBytes, reclaimableBytes, usedBytes } = (
+    await space.ask((api) => api("GET /v1/status"))
+  ).space;
   const writtenBytes = 2 * space.filledCount * blockBytes;
   assert.ok(Math.abs(hiddenBytes - writtenBytes / 2) < MiB, `${hiddenBytes} hidden`);
   assert.ok(reclaimableBytes >= hiddenBytes);

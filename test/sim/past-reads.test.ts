@@ -169,7 +169,8 @@ test("a backup program can update its copy from the changes between two snapshot
   const { world } = cluster;
   const all = await takeRounds(cluster, new Prng(4));
   const api = apiAt(cluster.nodes.get(2)!);
-  const readAt = (name: string, offset: number, length: number) => api("GET /v1/snapshots/{name}/data", { name, offset, length });
+  const readAt = (name: string, offset: number, length: number) =>
+    api("GET /v1/snapshots/{name}/data", { name, offset, length });
   const copy = new Map<number, Buffer>();
   for (const [since, { round, held }] of [
     [undefined, all[0]!],
@@ -191,9 +192,7 @@ test("a backup program can update its copy from the changes between two snapshot
     const around = [held.get(0)!.subarray(-3), held.get(1)!.subarray(0, 2)];
     assert.deepEqual(few, { ok: true, value: Buffer.concat(around) });
   }
-  const beyond = await world.complete(
-    readAt("round-1", volumeBytes - 1, 2),
-  );
+  const beyond = await world.complete(readAt("round-1", volumeBytes - 1, 2));
   assert.ok(!beyond.ok && beyond.fault.code === "invalid");
 });
 

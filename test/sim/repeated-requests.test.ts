@@ -124,7 +124,13 @@ test("a repeated repository create gets the recovery file until the key is confi
   const first = await order(create, request);
   assert.match(first.recoveryFile, new RegExp(memoryIdentity));
   assert.deepEqual(await order(create, request), first);
-  const differences = [{ id: operator.id() }, { secretAccessKey: "guess" }, { address: "/srv/b" }, { encrypt: false }, { name: "other" }];
+  const differences = [
+    { id: operator.id() },
+    { secretAccessKey: "guess" },
+    { address: "/srv/b" },
+    { encrypt: false },
+    { name: "other" },
+  ];
   for (const difference of differences) {
     assert.match(await refusal(create, { ...request, ...difference }), /^exists: /);
   }

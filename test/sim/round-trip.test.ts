@@ -1,4 +1,3 @@
-import type { FieldsOf, RouteName } from "../../control/api/client/api-call.ts";
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Command } from "commander";
@@ -7,6 +6,7 @@ import { keepText } from "../../brick/cluster/keep-rule.ts";
 import { durationText, exactDurationText } from "../../brick/metrics/duration-text.ts";
 import { exactSizeText, sizeText } from "../../brick/metrics/size-text.ts";
 import { MiB, volumeBytesMax } from "../../brick/sizes.ts";
+import type { FieldsOf, RouteName } from "../../control/api/client/api-call.ts";
 import { timeField } from "../../control/api/read-time.ts";
 import { timeOf } from "../../control/api/resources/fields.ts";
 import { sizeText as sizeInDashboard } from "../../control/dashboard/page/text/size.ts";

@@ -1,8 +1,8 @@
-import type { BrickNode } from "../../control/node/brick-node.ts";
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { messageType } from "../../brick/rpc/message-types.ts";
 import { MiB } from "../../brick/sizes.ts";
+import type { BrickNode } from "../../control/node/brick-node.ts";
 import { RaftNode } from "../../control/raft/raft-driver.ts";
 import { type Command, encodeEnvelope } from "../../control/state/commands.ts";
 import { SimCluster } from "./sim-cluster.ts";

@@ -1,10 +1,10 @@
-import { timeOf } from "../../control/api/resources/fields.ts";
 import type { Prng } from "../../brick/host/prng.ts";
 import { MiB, sectorBytes, sectorsPerGrain } from "../../brick/sizes.ts";
 import { SnapshotFault } from "../../brick/volume/past/snapshot-fault.ts";
 import type { Volume } from "../../brick/volume/volume.ts";
 import type { AdminReply } from "../../control/api/api.ts";
 import type { Api } from "../../control/api/client/api-call.ts";
+import { timeOf } from "../../control/api/resources/fields.ts";
 import { type Link, linkData, Moments, numberIn, type Span } from "./moments.ts";
 import { choosePlace, patiently, type Scene } from "./scene.ts";
 import { apiAt } from "./testing/sim-api.ts";
@@ -143,7 +143,9 @@ export class SnapshotChain {
       await this.#take(prng);
     } else if (prng.chance(0.3)) {
       this.#taken.splice(this.#taken.indexOf(taken), 1);
-      await this.#call(prng, (api) => api("POST /v1/snapshots/{name}/delete", { name: taken.name }));
+      await this.#call(prng, (api) =>
+        api("POST /v1/snapshots/{name}/delete", { name: taken.name }),
+      );
     } else await this.#check(prng, taken);
   }
 
@@ -157,7 +159,9 @@ export class SnapshotChain {
 
   async #create(prng: Prng, name: string, volumes: readonly string[]): Promise<boolean> {
     const id = prng.fill(Buffer.alloc(16)).toString("hex");
-    const reply = await this.#call(prng, (api) => api("POST /v1/snapshots", { id, name, volumes: [...volumes] }));
+    const reply = await this.#call(prng, (api) =>
+      api("POST /v1/snapshots", { id, name, volumes: [...volumes] }),
+    );
     return reply?.ok === true;
   }
 
@@ -229,7 +233,9 @@ export class SnapshotChain {
   async #travel(prng: Prng): Promise<void> {
     const [volume] = this.#volumes as [string];
     if (this.#journalFromMs === null) {
-      const set = await this.#call(prng, (api) => api("POST /v1/volumes/{name}/journal", { name: volume, ...journal }));
+      const set = await this.#call(prng, (api) =>
+        api("POST /v1/volumes/{name}/journal", { name: volume, ...journal }),
+      );
       if (set?.ok === true) this.#journalFromMs = this.#nowMs;
       return;
     }

@@ -35,7 +35,10 @@ test("every brick shows a job while it runs, and its result afterwards", async (
   await world.runFor(2 * verifyMs);
   const result = { readBytes: grainBytes, damagedCount: 0, damaged: [] };
   const ended = { ...started, state: "done", result };
-  assert.deepEqual(await world.complete(other("GET /v1/jobs")), { ok: true, value: { items: [ended] } });
+  assert.deepEqual(await world.complete(other("GET /v1/jobs")), {
+    ok: true,
+    value: { items: [ended] },
+  });
   assert.deepEqual((await order("GET /v1/status")).jobs, []);
 });
 
@@ -76,7 +79,10 @@ test("a job whose brick is killed is reported as gone, and can be started again"
   cluster.crash(asked);
   await world.runFor(10_000);
   const gone = await world.complete(other("GET /v1/jobs/{id}", { id }));
-  assert.match(gone.ok ? "" : gone.fault.message, /the brick that ran it has stopped; start it again/);
+  assert.match(
+    gone.ok ? "" : gone.fault.message,
+    /the brick that ran it has stopped; start it again/,
+  );
   assert.ok((await world.complete(other(verify, { name, id }))).ok);
   await world.runFor(2 * verifyMs);
   assert.equal((await show(id)).state, "done");
@@ -91,6 +97,11 @@ test("the digest job tells snapshots of equal content from those that differ", a
   const { id, kind } = await order("POST /v1/snapshots/{name}/digests", { name: "all" });
   await world.runFor(5000);
   const { result } = await order("GET /v1/jobs/{id}", { id: id! });
-  const digests = volumes.map((name) => result!.digests!.find(({ volume }) => volume === name)!.digest);
-  assert.deepEqual([kind, digests[1] === digests[0], digests[2] === digests[0]], ["digest", true, false]);
+  const digests = volumes.map(
+    (name) => result!.digests!.find(({ volume }) => volume === name)!.digest,
+  );
+  assert.deepEqual(
+    [kind, digests[1] === digests[0], digests[2] === digests[0]],
+    ["digest", true, false],
+  );
 });

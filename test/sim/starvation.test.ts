@@ -62,6 +62,8 @@ test("a snapshot succeeds although all bricks are starved of CPU", async () => {
     await scene.run(100);
   }
   const id = "5".repeat(32);
-  await must(scene, scene.raftLeader, (api) => api("POST /v1/snapshots", { id, name: "s1", volumes: [volumeName] }));
+  await must(scene, scene.raftLeader, (api) =>
+    api("POST /v1/snapshots", { id, name: "s1", volumes: [volumeName] }),
+  );
   assert.equal(scene.state.snapshots.length, 1);
 });

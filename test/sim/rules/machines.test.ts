@@ -43,8 +43,8 @@ async function statusOf(scene: ClusterScene) {
   const asked = Promise.all(bricks.map((brick) => askStats(node.calls, brick)));
   const stats = await scene.cluster.world.complete(asked);
   const reports = new Map(bricks.map((brick, at) => [brick, stats[at]!]));
-const activity = { traffic: new Map(), connected: new Map() };
-const status = clusterStatus({ node, stats: reports, activity });
+  const activity = { traffic: new Map(), connected: new Map() };
+  const status = clusterStatus({ node, stats: reports, activity });
   const told = status.health.problems.flatMap((problem) => [problem, ...problem.effects]);
   return { ...status, ...status.health, told: told.map(({ code, what }) => `${code}: ${what}`) };
 }

@@ -154,7 +154,9 @@ test("when all file systems are full, a volume with a snapshot can still be trim
   const scene = await ClusterScene.begin({ shardCount: 4 });
   const { bricks } = scene.cluster;
   await scene.write(1, 0, "old", grainBytes);
-  await must(scene, 1, (api) => api("POST /v1/snapshots", { id: "5a".repeat(16), name: "kept", volumes: [volumeName] }));
+  await must(scene, 1, (api) =>
+    api("POST /v1/snapshots", { id: "5a".repeat(16), name: "kept", volumes: [volumeName] }),
+  );
   for (const brick of bricks) fill(scene, brick);
   await scene.until(() => bricks.every((brick) => isFull(scene, brick)));
   assert.equal(await scene.answerTo(scene.askUnmap(1, 0)), "good");

@@ -2,7 +2,19 @@ import type { Prng } from "../../../brick/host/prng.ts";
 
 /** Turns a valid request into one with boundary values and values of the wrong type. */
 
-const numbers = [0, 1, 5, 255, 65_535, 65_536, 2 ** 31, 2 ** 52, 2 ** 53 - 2 ** 20, 2 ** 53, 2 ** 62];
+const numbers = [
+  0,
+  1,
+  5,
+  255,
+  65_535,
+  65_536,
+  2 ** 31,
+  2 ** 52,
+  2 ** 53 - 2 ** 20,
+  2 ** 53,
+  2 ** 62,
+];
 const texts = ["", " ", "-", "constructor", "__proto__", "a".repeat(63), "b".repeat(300), "\u0130"];
 
 export function withAnyValues(prng: Prng, usualFields: object): object {

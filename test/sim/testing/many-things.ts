@@ -1,7 +1,7 @@
-import type { RouteName } from "../../../control/api/client/api-call.ts";
 import type { ClusterState } from "../../../brick/cluster/cluster-state.ts";
 import { encodeRecoveryPoints } from "../../../brick/cluster/recovery-points.ts";
 import { messageType } from "../../../brick/rpc/message-types.ts";
+import type { RouteName } from "../../../control/api/client/api-call.ts";
 import { routes } from "../../../control/api/http/routes.ts";
 import { stats, wallMs, wellState } from "../../../control/health/testing/well-facts.ts";
 import { defaultTiming } from "../../../control/membership/membership.ts";

@@ -11,7 +11,12 @@ import type { VerbScene } from "./verb-scene.ts";
 const name = "offsite";
 /** Not encrypted, so that there is no recovery key to confirm. */
 const repository = { name, address: "/srv/backup", encrypt: false };
-const schedule = { volumes: [volumeName], repository: name, everySeconds: 3600, keep: { daily: 7 } };
+const schedule = {
+  volumes: [volumeName],
+  repository: name,
+  everySeconds: 3600,
+  keep: { daily: 7 },
+};
 
 const withRepository = (scene: VerbScene) =>
   scene.order((api) => api("POST /v1/repositories", repository));
@@ -31,15 +36,17 @@ export function backupVerbs(): readonly Verb[] {
       isDone: (state) => state.repositories[name] === undefined,
       refusedWhenDone: "not_found",
     }),
-    { name: "backup create",
+    {
+      name: "backup create",
       prepare: withRepository,
       ask: (_scene, api) =>
         api("POST /v1/backups", { volumes: [volumeName], repository: name, id: "b1".repeat(16) }),
       effect: ({ state }) => {
-const count = repositories.backups.get(repository.address)!.length;
-if (count > 1) return { half: `it has made ${count} backups` };
-return state.backedUp.length === 1 ? "whole" : "absent"; },
-},
+        const count = repositories.backups.get(repository.address)!.length;
+        if (count > 1) return { half: `it has made ${count} backups` };
+        return state.backedUp.length === 1 ? "whole" : "absent";
+      },
+    },
     change("backup schedule", {
       prepare: withRepository,
       ask: (_scene, api) => api("POST /v1/backup-schedules", schedule),

@@ -1,11 +1,11 @@
-import type { RouteName } from "../../../control/api/client/api-call.ts";
-import { type Example, examplesOf, independentRoutes, orderedRoutes } from "./every-verb.ts";
-import { beginOperating, type Operator, roles } from "./operator.ts";
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { MiB } from "../../../brick/sizes.ts";
+import type { RouteName } from "../../../control/api/client/api-call.ts";
 import type { SimCluster } from "../sim-cluster.ts";
+import { type Example, examplesOf, independentRoutes, orderedRoutes } from "./every-verb.ts";
+import { beginOperating, type Operator, roles } from "./operator.ts";
 
 /** The failure of one brick must not stop the operator, so every route is tried during one. */
 

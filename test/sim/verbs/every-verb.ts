@@ -1,7 +1,7 @@
-import type { RouteName } from "../../../control/api/client/api-call.ts";
 import { generateKeyPairSync } from "node:crypto";
 import { memoryIdentity } from "../../../brick/backup/worker/testing/memory-worker.ts";
 import { MiB } from "../../../brick/sizes.ts";
+import type { RouteName } from "../../../control/api/client/api-call.ts";
 import { selfSignedCertificate } from "../../../control/api/self-signed.ts";
 import { type Operator, password } from "./operator.ts";
 
@@ -83,7 +83,7 @@ const table: Readonly<Record<RouteName, Fields | Fields[]>> = {
   "GET /v1/snapshots": none,
   "POST /v1/snapshots": newSnapshot,
   "GET /v1/snapshots/{name}": ofSnapshot,
-"POST /v1/snapshots/{name}/digests": ofSnapshot,
+  "POST /v1/snapshots/{name}/digests": ofSnapshot,
   "POST /v1/snapshots/{name}/delete": ofSnapshot,
   "POST /v1/snapshots/{name}/lock": async (has) => ({
     ...(await has.snapshot()),
@@ -131,7 +131,11 @@ const table: Readonly<Record<RouteName, Fields | Fields[]>> = {
   }),
   "POST /v1/backups/{digest}/delete": ofBackup,
   "GET /v1/backup-schedules": none,
-  "POST /v1/backup-schedules": async (has) => ({ ...(await newBackup(has)), everySeconds: 86_400, keep }),
+  "POST /v1/backup-schedules": async (has) => ({
+    ...(await newBackup(has)),
+    everySeconds: 86_400,
+    keep,
+  }),
   "GET /v1/bricks": none,
   "GET /v1/bricks/{number}": ofBrick(),
   "POST /v1/bricks/{number}/use": ofBrick(),

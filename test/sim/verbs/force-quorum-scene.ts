@@ -46,7 +46,9 @@ export async function forceWithCrash(outage: Outage, seed: number, crash: Crash 
   const isForced = () =>
     [...cluster.nodes.values()].some((node) => node.control.members().expelled);
   // Steps count from this log line on, because the command changes nothing before it.
-  const first = scene.asking((api) => api("POST /v1/force-quorum", { lost: [...lost], acceptLoss: true }));
+  const first = scene.asking((api) =>
+    api("POST /v1/force-quorum", { lost: [...lost], acceptLoss: true }),
+  );
   let steps: Steps | undefined;
   cluster.world.onLog = (_brick, line) => {
     if (line.startsWith("the quorum is forced")) steps ??= new Steps(scene, crash);

@@ -80,7 +80,10 @@ test("a brick that restarts without a quorum still knows the API tokens", async 
   scene.kill(2);
   await scene.start(2);
   const { items } = await must(scene, 2, (api) => api("GET /v1/api-tokens"));
-assert.deepEqual(items.map(({ name }) => name), ["robot"]);
+  assert.deepEqual(
+    items.map(({ name }) => name),
+    ["robot"],
+  );
 });
 
 test("force-quorum keeps the newest Raft log among the survivors", async () => {
@@ -100,13 +103,17 @@ test("force-quorum does not reuse a generation that only the survivor's map know
   await scene.run(2000);
   scene.lose(1, messageType.raft);
   // Brick 2 replicates these map changes, but misses the Raft entry with the new generation.
-  await must(scene, 1, (api) => api("POST /v1/snapshots", { id: "1".repeat(32), name: "unseen", volumes: [volumeName] }));
+  await must(scene, 1, (api) =>
+    api("POST /v1/snapshots", { id: "1".repeat(32), name: "unseen", volumes: [volumeName] }),
+  );
   await scene.write(1, 1, "new");
   scene.cluster.dismiss(1);
   await forceAt(scene, 2, [1]);
 
   assert.equal(await scene.read(2, 1), "new");
-  await must(scene, 2, (api) => api("POST /v1/snapshots", { id: "3".repeat(32), name: "later", volumes: [volumeName] }));
+  await must(scene, 2, (api) =>
+    api("POST /v1/snapshots", { id: "3".repeat(32), name: "later", volumes: [volumeName] }),
+  );
   await scene.write(2, 1, "newer");
   await must(scene, 2, (api) =>
     api("POST /v1/volumes/{name}/rollback", { name: volumeName, snapshot: "later", force: true }),

@@ -1,8 +1,8 @@
-import { examplesOf, independentRoutes } from "./every-verb.ts";
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Prng } from "../../../brick/host/prng.ts";
 import { oddText } from "../testing/odd-text.ts";
+import { examplesOf, independentRoutes } from "./every-verb.ts";
 import { beginOperating } from "./operator.ts";
 
 /**

@@ -1,10 +1,3 @@
-import { pause } from "../scene.ts";
-import type { Requester } from "../../../control/api/admin/admin.ts";
-import type { AdminReply } from "../../../control/api/api.ts";
-import type { Api, FieldsOf, ReplyOf, RouteName } from "../../../control/api/client/api-call.ts";
-import { routes } from "../../../control/api/http/routes.ts";
-import { type Job, job } from "../../../control/api/resources/cluster-resources.ts";
-import { apiAt, resultOf } from "../testing/sim-api.ts";
 import assert from "node:assert/strict";
 import {
   MemoryRepositories,
@@ -14,10 +7,17 @@ import { pauseFor } from "../../../brick/host/pause.ts";
 import { Prng } from "../../../brick/host/prng.ts";
 import { type BrickNumber, grainBytes, MiB } from "../../../brick/sizes.ts";
 import { secretHash } from "../../../control/api/accounts/secrets.ts";
+import type { Requester } from "../../../control/api/admin/admin.ts";
+import type { AdminReply } from "../../../control/api/api.ts";
+import type { Api, FieldsOf, ReplyOf, RouteName } from "../../../control/api/client/api-call.ts";
+import { routes } from "../../../control/api/http/routes.ts";
+import { type Job, job } from "../../../control/api/resources/cluster-resources.ts";
 import { serveActivity } from "../../../control/node/activity.ts";
 import type { BrickNode } from "../../../control/node/brick-node.ts";
 import { TrafficMeter } from "../../../control/node/traffic.ts";
+import { pause } from "../scene.ts";
 import { SimCluster } from "../sim-cluster.ts";
+import { apiAt, resultOf } from "../testing/sim-api.ts";
 
 export const password = "a long password";
 

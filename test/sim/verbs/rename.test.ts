@@ -44,7 +44,10 @@ test("a renamed volume keeps its WWN, access, snapshots, schedules and backups",
     [["db", true]],
   );
   const { items: backups } = await order("GET /v1/backups", { repository, ...db });
-  assert.deepEqual(backups.map(({ volume }) => volume), [name]);
+  assert.deepEqual(
+    backups.map(({ volume }) => volume),
+    [name],
+  );
   const from = { name: "db", snapshot: "before" };
   const clone = await order("POST /v1/volumes/{name}/clone", { ...from, as: "copy" });
   assert.equal(clone.volume.formerName, undefined);

@@ -1,5 +1,5 @@
-import { timeOf } from "../../../control/api/resources/fields.ts";
 import type { ClusterState } from "../../../brick/cluster/cluster-state.ts";
+import { timeOf } from "../../../control/api/resources/fields.ts";
 import { volumeName } from "../sim-cluster.ts";
 import {
   change,
@@ -61,7 +61,11 @@ const snapshots: readonly Verb[] = [
   }),
   change("snapshot lock", {
     prepare: (scene) => take(scene, volumeName),
-    ask: (scene, api) => api("POST /v1/snapshots/{name}/lock", { ...choice, until: timeOf(scene.state.wallTimeMs + hourMs) }),
+    ask: (scene, api) =>
+      api("POST /v1/snapshots/{name}/lock", {
+        ...choice,
+        until: timeOf(scene.state.wallTimeMs + hourMs),
+      }),
     isDone: ({ snapshots: taken }) =>
       Object.values(taken).some(({ lockedUntilMs }) => lockedUntilMs > 0),
   }),
@@ -70,7 +74,8 @@ const snapshots: readonly Verb[] = [
     isDone: ({ schedules }) => schedules.length === 1,
   }),
   change("volume journal", {
-    ask: (_scene, api) => api("POST /v1/volumes/{name}/journal", { name: volumeName, windowSeconds: 3600 }),
+    ask: (_scene, api) =>
+      api("POST /v1/volumes/{name}/journal", { name: volumeName, windowSeconds: 3600 }),
     isDone: ({ journals }) => Object.keys(journals).length === 1,
   }),
 ];
@@ -94,7 +99,7 @@ const goingBack: readonly Verb[] = [
     ask: (_scene, api) => api("POST /v1/volumes/{name}/rollback", { name: spareName, ...past, id }),
     effect: ({ state }) => {
       const { uuid, origins } = state.volumes[spareName]!;
-if (origins.length === 0) return "absent";
+      if (origins.length === 0) return "absent";
       const { branch } = state.snapshots.find(({ id }) => id === mondayId)!.volumes[uuid]!;
       const undos = state.snapshots.filter(({ name }) => name.startsWith("before-rollback-"));
       if (undos.some(({ volumes }) => volumes[uuid]!.branch !== branch)) {

@@ -1,7 +1,7 @@
-import { joiningAt } from "../../../control/api/bricks/joining.ts";
 import { isReachable, widenedVolumes } from "../../../brick/cluster/cluster-state.ts";
 import type { FeatureLevels } from "../../../brick/rpc/feature-level.ts";
 import { type BrickNumber, MiB } from "../../../brick/sizes.ts";
+import { joiningAt } from "../../../control/api/bricks/joining.ts";
 import type { Api } from "../../../control/api/client/api-call.ts";
 import { lackOfCopies, lackOfPrimaries, missingOnPin } from "../copies.ts";
 import { nextBuild, previousBuild } from "../next-build.ts";
@@ -60,7 +60,8 @@ const access: readonly Verb[] = [
     refusedWhenDone: "not_found",
   }),
   change("volume allow --no-auth", {
-    ask: (_scene, api) => api("POST /v1/volumes/{name}/allow", { name: volumeName, to: "everyone" }),
+    ask: (_scene, api) =>
+      api("POST /v1/volumes/{name}/allow", { name: volumeName, to: "everyone" }),
     isDone: ({ volumes }) => volumes[volumeName]!.open,
   }),
   change("host remove", {
@@ -278,12 +279,20 @@ function joins(name: string, spare: boolean): Verb {
   return {
     name,
     prepare: async (scene) => {
-      await scene.cluster.submit({ type: "addJoinToken", id: tokenId, hash: tokenHash, lifeMs: hourMs });
+      await scene.cluster.submit({
+        type: "addJoinToken",
+        id: tokenId,
+        hash: tokenHash,
+        lifeMs: hourMs,
+      });
       scene.subject = scene.cluster.bricks.length + 1;
     },
     // Like `endisk brick --join`: the new brick runs once it has its number.
     ask: async ({ subject, cluster, asked }) => {
-      const told = await joiningAt(cluster.nodes.get(asked)!).join(tokenId, { ...cluster.factsOf(subject), spare });
+      const told = await joiningAt(cluster.nodes.get(asked)!).join(tokenId, {
+        ...cluster.factsOf(subject),
+        spare,
+      });
       if (told.ok && told.value.number !== subject) throw new Error("the brick has two numbers");
       if (told.ok && !cluster.bricks.includes(subject)) cluster.admit(subject);
       return told;
