@@ -162,7 +162,7 @@ test("writes continue while the pinned brick is down, and it catches up afterwar
   await scene.stop(scene.pin);
   await scene.written(300);
   assert.equal(scene.copy.complete, false);
-  assert.match(scene.copy.waitsFor, /^brick 4 must be up/);
+  assert.match(scene.copy.waitsFor ?? "", /^brick 4 must be up/);
   scene.cluster.start(scene.pin);
   await scene.complete();
   assert.ok(scene.cluster.fetchedBytes > before);
