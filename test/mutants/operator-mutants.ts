@@ -31,7 +31,7 @@ export const operatorMutants: readonly Mutant[] = [
       file: "control/api/client/api-client-io.ts",
       text: "refusal ??= reply;",
       instead: "unreached.set(address, reply.fault.message);",
-      scenario: "what a brick says does not begin with the addresses of the others",
+      scenario: "a brick's refusal is not mixed with the addresses of bricks that are down",
     },
   ]),
   ...inFile("test/sim/round-trip.test.ts", [
@@ -84,7 +84,7 @@ export const operatorMutants: readonly Mutant[] = [
       file: "control/state/volume-commands.ts",
       text: "if ((command.uuid ?? volume.uuid) !== volume.uuid) {",
       instead: 'if (volume.uuid === "") {',
-      scenario: "a shrink that is under way does not hit the next volume of that name",
+      scenario: "a shrink in flight does not affect another volume that takes over the name",
     },
   ]),
   ...inFile("control/state/deletion-commands.test.ts", [

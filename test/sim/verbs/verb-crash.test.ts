@@ -3,19 +3,16 @@ import { test } from "node:test";
 import { type Crash, countSteps, crashAt, crashesOf, type Role } from "./verb-crash.ts";
 import { verbNames } from "./verbs.ts";
 
-/**
- * Some of the cases of `npm run crash:verbs`: a few steps of each command, more of the delicate
- * ones.
- */
+/** A sample of `npm run crash:verbs`: a few power cuts per command, more for delicate ones. */
 
 const seed = 1;
 /** Commands that are a single change of the cluster state. */
 const changes = [
-  "initiator add",
+  "host add",
   "volume allow",
   "volume deny",
   "volume allow --no-auth",
-  "initiator remove",
+  "host remove",
   "discovery chap set",
   "rebalance",
   "snapshot delete",
@@ -27,8 +24,8 @@ const changes = [
   "volume rename",
 ];
 /** Commands with a test of their own below. */
-const tender = [
-  "token",
+const delicate = [
+  "join-token",
   "volume delete",
   "volume delete --now, of an encrypted one",
   "volume undelete",
@@ -40,7 +37,7 @@ const tender = [
   "brick --join --spare",
 ];
 /** All other commands. */
-const others = verbNames.filter((name) => !changes.includes(name) && !tender.includes(name));
+const others = verbNames.filter((name) => !changes.includes(name) && !delicate.includes(name));
 
 async function cut(name: string, choose: (crashes: Crash[]) => Crash[]): Promise<void> {
   const crashes = choose(crashesOf(await countSteps(name, seed), 1));
@@ -51,7 +48,7 @@ async function cut(name: string, choose: (crashes: Crash[]) => Crash[]): Promise
   }
 }
 
-/** Picks that many cuts, spread evenly over all victims and steps. */
+/** Picks `count` power cuts, spread evenly over all bricks and steps. */
 const some = (count: number) => (crashes: Crash[]) => {
   const stride = Math.ceil(crashes.length / count);
   return crashes.filter((_, at) => at % stride === Math.floor(stride / 2));
@@ -63,10 +60,10 @@ const of = (role: Role, stride: number, stepMax: number) => (crashes: Crash[]) =
   );
 
 test("a change confirmed to the operator survives any power cut", async () => {
-  await cut("token", of("all", 2, 100));
+  await cut("join-token", of("all", 2, 100));
 });
 
-test("a change of a single step is made completely or not at all", async () => {
+test("a command with a single state change takes effect completely or not at all", async () => {
   for (const name of changes) await cut(name, some(1));
 });
 
@@ -94,6 +91,6 @@ test("a joining brick gets one number, even if the answer is lost", async () => 
   await cut("brick --join --spare", some(2));
 });
 
-test("every other command completes or has no effect", async () => {
+test("all remaining commands complete or have no effect after a power cut", async () => {
   for (const name of others) await cut(name, some(2));
 });

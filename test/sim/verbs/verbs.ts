@@ -1,7 +1,7 @@
 import { isReachable, widenedVolumes } from "../../../brick/cluster/cluster-state.ts";
-import type { ChapRecord } from "../../../brick/cluster/initiator-records.ts";
 import type { FeatureLevels } from "../../../brick/rpc/feature-level.ts";
 import { type BrickNumber, MiB } from "../../../brick/sizes.ts";
+import { joiningAt } from "../../../control/api/bricks/joining.ts";
 import type { Api } from "../../../control/api/client/api-call.ts";
 import { lackOfCopies, lackOfPrimaries, missingOnPin } from "../copies.ts";
 import { nextBuild, previousBuild } from "../next-build.ts";
@@ -25,14 +25,13 @@ const host = "iqn.2026-11.example:host";
 const tokenId = "token-of-the-operator";
 const tokenHash = "5a".repeat(32);
 const hourMs = 3_600_000;
-/** The operator's pause between two tries, and the number of tries. */
+/** The operator's pause between two attempts to remove a brick, and the number of attempts. */
 const askAgainMs = 250;
 const removalsMax = 120;
-/** Checks until a shard without a primary must have one again. */
+/** How often to poll for a new primary before a shard without one counts as a failure. */
 const ledLooksMax = 60;
 
-const secret = (digit: string) => ({ sealed: "00".repeat(60), fingerprint: digit.repeat(32) });
-const chap: ChapRecord = { user: "host", secret: secret("a"), weakest: "sha256", mutual: null };
+const chap = { user: "host", secret: "a long enough secret" };
 
 const withHost = (scene: VerbScene) => scene.order((api) => api("POST /v1/hosts", { name: host }));
 
@@ -44,10 +43,9 @@ async function withAccess(scene: VerbScene): Promise<void> {
 }
 
 const access: readonly Verb[] = [
-  change("initiator add", {
+  change("host add", {
     ask: (_scene, api) => api("POST /v1/hosts", { name: host, chap }),
     isDone: ({ initiators }) => initiators[host]?.chap?.user === "host",
-    refusedWhenDone: "exists",
   }),
   change("volume allow", {
     prepare: withHost,
@@ -62,29 +60,36 @@ const access: readonly Verb[] = [
     refusedWhenDone: "not_found",
   }),
   change("volume allow --no-auth", {
-    ask: (_scene, api) => api.volumeOpen(volumeName, true),
+    ask: (_scene, api) =>
+      api("POST /v1/volumes/{name}/allow", { name: volumeName, to: "everyone" }),
     isDone: ({ volumes }) => volumes[volumeName]!.open,
   }),
-  change("initiator remove", {
+  change("host remove", {
     prepare: withHost,
     ask: (_scene, api) => api("POST /v1/hosts/{name}/remove", { name: host }),
     isDone: ({ initiators }) => initiators[host] === undefined,
     refusedWhenDone: "not_found",
   }),
   change("discovery chap set", {
-    ask: (_scene, api) => api.discoveryChap(chap),
+    ask: (_scene, api) => api("POST /v1/discovery-chap", chap),
     isDone: ({ discoveryChap }) => discoveryChap?.user === "host",
   }),
   change("rebalance", {
     ask: (_scene, api) => api("POST /v1/rebalance", { mode: "on" }),
     isDone: ({ rebalance }) => rebalance === "on",
   }),
-  change("token", {
-    ask: (_scene, api) => api.tokenAdd(tokenId, tokenHash, hourMs),
-    isDone: ({ joinTokens }) => joinTokens[tokenId] !== undefined,
-    refusedWhenDone: "exists",
-  }),
 ];
+
+function joinToken(): Verb {
+  let known: string[] = [];
+  return change("join-token", {
+    prepare: async ({ state }) => {
+      known = Object.keys(state.joinTokens);
+    },
+    ask: (_scene, api) => api("POST /v1/join-tokens"),
+    isDone: ({ joinTokens }) => Object.keys(joinTokens).some((id) => !known.includes(id)),
+  });
+}
 
 function made(name: string, encrypt: boolean): Verb {
   return {
@@ -101,7 +106,7 @@ function made(name: string, encrypt: boolean): Verb {
   };
 }
 
-/** `now` destroys the volume at once. */
+/** With `now`, the volume is destroyed at once instead of being kept for a day. */
 function deleted(name: string, encrypt: boolean, now: boolean): Verb {
   return {
     name,
@@ -124,7 +129,7 @@ async function withDeleted(scene: VerbScene): Promise<void> {
   await scene.order((api) => api("POST /v1/volumes/{name}/delete", { name: spareName }));
 }
 
-/** A deleted volume comes back with its data and its key, or is destroyed for good. */
+/** Commands that restore a deleted volume with its data and key, or destroy it for good. */
 const afterDeletion: readonly Verb[] = [
   {
     name: "volume undelete",
@@ -240,7 +245,7 @@ const volumes: readonly Verb[] = [
   erase(),
 ];
 
-/** SANITIZE with CRYPTOGRAPHIC ERASE, which an initiator asks for: the volume gets another key. */
+/** SCSI SANITIZE with CRYPTOGRAPHIC ERASE, which replaces the volume's key. */
 function erase(): Verb {
   const keyOf = ({ state }: VerbScene) => state.volumes[spareName]!.keyDomain;
   return {
@@ -262,7 +267,7 @@ function erase(): Verb {
     // The first key of a cluster has the number 1, and no number is used again.
     effect: (scene) => (keyOf(scene) === 1 ? "absent" : "whole"),
     isInFlight: ({ state }) => {
-      // Right after a start, a brick may know only a state from before the volume.
+      // Right after a restart, a brick's state may predate the volume.
       const volume = state.volumes[spareName];
       return volume === undefined || (state.units[volume.uuid]?.sanitize ?? null) !== null;
     },
@@ -274,13 +279,20 @@ function joins(name: string, spare: boolean): Verb {
   return {
     name,
     prepare: async (scene) => {
-      await scene.order((api) => api.tokenAdd(tokenId, tokenHash, hourMs));
+      await scene.cluster.submit({
+        type: "addJoinToken",
+        id: tokenId,
+        hash: tokenHash,
+        lifeMs: hourMs,
+      });
       scene.subject = scene.cluster.bricks.length + 1;
     },
     // Like `endisk brick --join`: the new brick runs once it has its number.
-    ask: async (scene, api) => {
-      const { subject, cluster } = scene;
-      const told = await api.join(tokenId, { ...cluster.factsOf(subject), spare });
+    ask: async ({ subject, cluster, asked }) => {
+      const told = await joiningAt(cluster.nodes.get(asked)!).join(tokenId, {
+        ...cluster.factsOf(subject),
+        spare,
+      });
       if (told.ok && told.value.number !== subject) throw new Error("the brick has two numbers");
       if (told.ok && !cluster.bricks.includes(subject)) cluster.admit(subject);
       return told;
@@ -319,8 +331,8 @@ async function drainAndRemove(scene: VerbScene, api: Api) {
 }
 
 /**
- * Follows the advice of `endisk status`: repeats the removal until nothing needs the brick. Bricks
- * that lost power first check their chunks again.
+ * Retries the removal until the brick is drained, as `endisk status` advises. That takes longer
+ * after a power cut, because restarted bricks check their chunks again.
  */
 async function removeWhenEmpty(scene: VerbScene, api: Api) {
   const { subject, cluster } = scene;
@@ -333,19 +345,19 @@ async function removeWhenEmpty(scene: VerbScene, api: Api) {
       if (short !== null) throw new Error(`removed too early: ${short}`);
       return removed;
     }
-    // In the end the operator gives up, although the brick is still needed.
+    // The operator gives up after `removalsMax` refusals.
     if (removed.fault.code !== "conflict" || asks >= removalsMax) return removed;
     await pause(scene, askAgainMs);
   }
 }
 
-/** Switches the machine off once the brick is removed, and checks what then lacks copies. */
+/** Switches the removed brick's machine off, and describes any data that then lacks copies. */
 async function shortWithout(scene: VerbScene): Promise<string | null> {
   const { cluster, subject } = scene;
   cluster.dismiss(subject);
   const short = lackOfCopies(cluster);
   if (short !== null) return short;
-  // Shards of a brick that lost power soon have a primary again.
+  // Wait for the failover of shards whose primary lost power.
   for (let looks = 0; lackOfPrimaries(cluster) !== null; looks += 1) {
     if (looks === ledLooksMax) return lackOfPrimaries(cluster);
     await pause(scene, askAgainMs);
@@ -386,7 +398,7 @@ const bricks: readonly Verb[] = [
   drains("brick drain, of the leader", ({ leader }) => leader),
   {
     name: "brick drain, and remove",
-    // So much data at so low a speed that the map leaves the brick long before the chunks.
+    // Copying is throttled, so the map replicas leave the brick long before its chunks do.
     cluster: { ...four, copyRates: slowCopies },
     prepare: async (scene) => {
       scene.subject = scene.gateway;
@@ -451,7 +463,7 @@ const bricks: readonly Verb[] = [
   },
 ];
 
-/** Starts the last brick with the next build, which raises the feature level. */
+/** Restarts the last old brick with the next build, which raises the cluster's feature level. */
 function upgrade(): Verb {
   const builds = new Map<BrickNumber, FeatureLevels>();
   const restart = ({ cluster }: VerbScene, brick: BrickNumber) => {
@@ -479,10 +491,10 @@ function upgrade(): Verb {
   };
 }
 
-/** A function, because some commands keep state that each run needs anew. */
+/** Builds the list anew for each run, because some commands keep state. */
 function verbs(): readonly Verb[] {
   const backups = [...backupVerbs(), restoreVerb()];
-  return [...access, ...volumes, ...snapshotVerbs, ...backups, ...bricks, upgrade()];
+  return [...access, joinToken(), ...volumes, ...snapshotVerbs, ...backups, ...bricks, upgrade()];
 }
 
 export const verbNames: readonly string[] = verbs().map(({ name }) => name);
