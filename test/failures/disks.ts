@@ -71,7 +71,7 @@ export const diskScenarios: readonly Scenario[] = [
       await disk.fill();
       await saysItIsFull(cluster);
       await stage.progress(6_000);
-      const { problems } = await cluster.status();
+      const { problems } = (await cluster.status()).health;
       const told = problems.some(({ what }) => what.includes(`the file system of brick ${victim}`));
       if (!told) throw new Error(`nobody says so: ${JSON.stringify(problems)}`);
       await stage.rejoin([victim], () => disk.makeSpace());

@@ -83,7 +83,7 @@ export class Stage {
   /** The brick that serves the volume, or brick 1 if none does. */
   async gateway(): Promise<number> {
     const volume = await this.cluster.callApi("GET /v1/volumes/{name}", { name: "disk0" });
-    return volume.attachedBrick || 1;
+    return volume.servedBy ?? 1;
   }
 
   /** Sets the portals that the load uses from its next login on. */

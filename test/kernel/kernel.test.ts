@@ -114,7 +114,7 @@ async function insist(cluster: RealCluster, ...args: string[]): Promise<void> {
       await cluster.endisk(...args);
       return;
     } catch (error) {
-      if (tries === triesMax || !/try again|unavailable/.test(String(error))) throw error;
+      if (tries === triesMax || !/: exit 3: |try again/.test(String(error))) throw error;
     }
   }
 }

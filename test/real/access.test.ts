@@ -7,8 +7,8 @@ import { RealCluster, targetOf } from "../../tools/harness/real-cluster-io.ts";
 import { runTool } from "../../tools/harness/run-tool-io.ts";
 
 /**
- * Access control on real processes, tested with libiscsi's tools at a portal beyond loopback; and
- * that no secret appears anywhere.
+ * Tests access control with libiscsi's tools, at a portal that is not bound to loopback. Also
+ * checks that no CHAP secret leaks into files, logs or output.
  */
 
 const endiskPath = fileURLToPath(new URL("../../tools/bin/endisk", import.meta.url));
@@ -19,9 +19,9 @@ const cluster = new RealCluster({
 });
 const host = "iqn.2026-11.test:host";
 const other = "iqn.2026-11.test:other";
-/** The secrets, which must not appear anywhere; no other text contains them. */
+/** Distinctive strings, so that a search finds them only if they have leaked. */
 const secrets = { host: "Zq7-host-secret", other: "Zq7-other-secret", target: "Zq7-its-own-one" };
-/** Everything that a command printed. */
+/** The output of every command, which is searched for secrets at the end. */
 const printed: string[] = [];
 
 before(() => cluster.start());
@@ -40,21 +40,21 @@ async function done(args: readonly string[], input?: string): Promise<string> {
   return output;
 }
 
-interface Asking {
+interface Login {
   readonly name?: string;
   readonly secret?: string;
   readonly volume?: string;
   readonly lun?: number;
   readonly brick?: number;
-  /** The secret that the target must prove in return. */
+  /** The target's secret, for mutual CHAP. */
   readonly target?: string;
 }
 
-/** Whether an INQUIRY by libiscsi (CHAP with MD5) is admitted. */
-async function isLetIn(asking: Asking): Promise<boolean> {
-  const { name, secret, volume, lun, brick } = asking;
+/** Whether libiscsi, which uses CHAP with MD5, can log in and send an INQUIRY. */
+async function canLogIn(login: Login): Promise<boolean> {
+  const { name, secret, volume, lun, brick } = login;
   const account = secret === undefined ? "" : `user%${secret}@`;
-  const mutual = asking.target === undefined ? "" : mutualPart(asking.target);
+  const mutual = login.target === undefined ? "" : mutualPart(login.target);
   const path = `${targetOf(volume ?? "disk0")}/${lun ?? 0}${mutual}`;
   const url = `iscsi://${account}${cluster.portal(brick ?? 1)}/${path}`;
   const { code, output } = await runTool("iscsi-inq", ["-i", name ?? host, url]);
@@ -80,13 +80,13 @@ function secretFile(name: string, secret: string, mode = 0o600): string {
 /** Credentials for libiscsi 1.19, which supports only MD5. */
 const md5 = ["--chap-user", "user", "--weakest", "md5"];
 
-test("a portal beyond loopback admits no initiator until one is allowed", async () => {
-  assert.equal(await isLetIn({}), false);
+test("a portal that is not on loopback admits no host until one is allowed", async () => {
+  assert.equal(await canLogIn({}), false);
   const { output } = await runTool("iscsi-ls", ["-i", host, `iscsi://${cluster.portal(1)}`]);
   assert.doesNotMatch(output, /Target:/);
 });
 
-test("a secret is read from a private file or standard input only", async () => {
+test("a CHAP secret must be long enough, and its file must be private", async () => {
   const open = secretFile("open", secrets.host, 0o644);
   const refused = await endisk(["host", "add", host, "--secret-file", open]);
   assert.equal(refused.code, 6, refused.output);
@@ -98,27 +98,27 @@ test("a secret is read from a private file or standard input only", async () => 
   assert.equal(bare.code, 2, bare.output);
 });
 
-test("one-way CHAP: the right name and secret, through any portal, and nothing else", async () => {
+test("one-way CHAP admits only the right host and secret, at every portal", async () => {
   const file = secretFile("host", secrets.host);
   await done(["host", "add", host, ...md5, "--secret-file", file]);
-  assert.equal(await isLetIn({ secret: secrets.host }), false, "known, but not allowed");
+  assert.equal(await canLogIn({ secret: secrets.host }), false, "known, but not allowed");
   await done(["volume", "allow", "disk0", host]);
-  assert.equal(await isLetIn({ secret: secrets.host }), true);
-  assert.equal(await isLetIn({ secret: secrets.host, brick: 2 }), true);
-  assert.equal(await isLetIn({ secret: "Zq7-not-the-one" }), false);
-  assert.equal(await isLetIn({}), false);
-  assert.equal(await isLetIn({ name: other, secret: secrets.host }), false);
-  assert.equal(await isLetIn({ volume: "disk1", secret: secrets.host }), false);
+  assert.equal(await canLogIn({ secret: secrets.host }), true);
+  assert.equal(await canLogIn({ secret: secrets.host, brick: 2 }), true);
+  assert.equal(await canLogIn({ secret: "Zq7-not-the-one" }), false);
+  assert.equal(await canLogIn({}), false);
+  assert.equal(await canLogIn({ name: other, secret: secrets.host }), false);
+  assert.equal(await canLogIn({ volume: "disk1", secret: secrets.host }), false);
 });
 
-test("LUNs of the common target are each initiator's own", async () => {
+test("a host sees only its own LUNs in the common target", async () => {
   const status = await cluster.status();
   const common = status.commonTarget.slice(targetOf("").length);
   await done(["host", "add", other, ...md5, "--secret-file", "-"], secrets.other);
   await done(["volume", "allow", "disk1", other, "--lun", "3"]);
-  const asking = { name: other, secret: secrets.other, volume: common };
-  assert.equal(await isLetIn({ ...asking, lun: 3 }), true);
-  assert.equal(await isLetIn({ secret: secrets.host, volume: common, lun: 3 }), false);
+  const login = { name: other, secret: secrets.other, volume: common };
+  assert.equal(await canLogIn({ ...login, lun: 3 }), true);
+  assert.equal(await canLogIn({ secret: secrets.host, volume: common, lun: 3 }), false);
   const portal = `iscsi://user%${secrets.other}@${cluster.portal(1)}`;
   const { output } = await runTool("iscsi-ls", ["-i", other, portal]);
   assert.match(output, new RegExp(`Target:${status.commonTarget} `));
@@ -126,24 +126,24 @@ test("LUNs of the common target are each initiator's own", async () => {
   assert.doesNotMatch(output, new RegExp(targetOf("disk0")));
 });
 
-test("an initiator that is weaker than its account asks is refused", async () => {
+test("a host that offers only MD5 is refused if its account requires SHA-256", async () => {
   await done(
     ["host", "add", other, "--replace", "--chap-user", "user", "--secret-file", "-"],
     secrets.other,
   );
-  assert.equal(await isLetIn({ name: other, secret: secrets.other, volume: "disk1" }), false);
+  assert.equal(await canLogIn({ name: other, secret: secrets.other, volume: "disk1" }), false);
 });
 
-test("one secret is not taken for two initiators, nor for both directions", async () => {
+test("a secret cannot be shared by two hosts, or by a host and the target", async () => {
   const twice = await endisk(
     ["host", "add", other, "--replace", "--secret-file", "-"],
     secrets.host,
   );
   assert.equal(twice.code, 2, twice.output);
-  assert.match(twice.output, /initiator iqn.2026-11.test:host has the same secret/);
+  assert.match(twice.output, / iqn.2026-11.test:host has the same secret/);
   const known = await endisk(["host", "add", other, "--secret-file", "-"], secrets.other);
   assert.equal(known.code, 5, known.output);
-  assert.match(known.output, /would lose its secret; say so with --replace/);
+  assert.match(known.output, /would lose its secret; .*--replace/);
   const file = secretFile("same", secrets.other);
   const mutual = ["--mutual-user", "disks", "--mutual-secret-file", file];
   const both = await endisk(
@@ -160,31 +160,25 @@ test("one secret is not taken for two initiators, nor for both directions", asyn
   );
 });
 
-test("mutual CHAP: the target proves itself to initiators that ask for it", async () => {
-  const asking = { name: other, secret: secrets.other, volume: "disk1" };
-  assert.equal(await isLetIn({ ...asking, target: secrets.target }), true);
-  assert.equal(await isLetIn({ ...asking, target: "Zq7-someone-else" }), false);
-  assert.equal(await isLetIn(asking), true, "it is for the initiator to ask");
+test("with mutual CHAP, the target authenticates itself if the host requests it", async () => {
+  const login = { name: other, secret: secrets.other, volume: "disk1" };
+  assert.equal(await canLogIn({ ...login, target: secrets.target }), true);
+  assert.equal(await canLogIn({ ...login, target: "Zq7-someone-else" }), false);
+  assert.equal(await canLogIn(login), true, "mutual CHAP is optional for the host");
 });
 
-test("a generated secret is shown once, and serves", async () => {
+test("a generated secret allows a login, and `host show` does not reveal it", async () => {
   const name = "iqn.2026-11.test:generated";
   const made = JSON.parse(await done(["host", "add", name, ...md5, "--generate", "--json"]));
   printed.pop();
   assert.match(made.secret, /^[A-Za-z0-9_-]{16}$/);
   await done(["volume", "allow", "disk1", name]);
-  assert.equal(await isLetIn({ name, secret: made.secret, volume: "disk1" }), true);
-  const shown = JSON.parse(await done(["host", "show", name, "--json"]));
-  assert.deepEqual(shown, {
-    name,
-    user: "user",
-    weakest: "md5",
-    mutualUser: "",
-    volumes: [{ name: "disk1", lun: -1 }],
-  });
+  assert.equal(await canLogIn({ name, secret: made.secret, volume: "disk1" }), true);
+  const { connected: _, ...shown } = JSON.parse(await done(["host", "show", name, "--json"]));
+  assert.deepEqual(shown, { name, chapUser: "user", weakest: "md5", volumes: [{ name: "disk1" }] });
 });
 
-test("discovery proves its own credentials when they are set", async () => {
+test("discovery requires its own CHAP credentials while they are set", async () => {
   const found = async (account: string) => {
     const portal = `iscsi://${account}${cluster.portal(1)}`;
     const { output } = await runTool("iscsi-ls", ["-i", host, portal]);
@@ -198,17 +192,17 @@ test("discovery proves its own credentials when they are set", async () => {
   assert.equal(await found("user%Zq7-for-discovery@"), false);
 });
 
-test("a denied initiator is locked out, and an open volume is everyone's", async () => {
+test("a denied host cannot log in, and any host can log in to an open volume", async () => {
   const early = await endisk(["host", "remove", host]);
   assert.equal(early.code, 5, early.output);
   await done(["volume", "deny", "disk0", host]);
   await done(["host", "remove", host]);
-  assert.equal(await isLetIn({ secret: secrets.host }), false);
+  assert.equal(await canLogIn({ secret: secrets.host }), false);
   await done(["volume", "allow", "disk0", "--no-auth"]);
-  assert.equal(await isLetIn({}), true);
-  assert.equal(await isLetIn({ name: "iqn.2026-11.test:anyone" }), true);
+  assert.equal(await canLogIn({}), true);
+  assert.equal(await canLogIn({ name: "iqn.2026-11.test:anyone" }), true);
   await done(["volume", "deny", "disk0", "--no-auth"]);
-  assert.equal(await isLetIn({}), false);
+  assert.equal(await canLogIn({}), false);
 });
 
 test("no secret appears in files, logs, command lines, metrics or output", async () => {
@@ -231,7 +225,7 @@ test("no secret appears in files, logs, command lines, metrics or output", async
       places.set(path, readFileSync(path, "latin1"));
     }
   }
-  // The searched places include those where secrets would appear.
+  // The search must cover the Raft log, which stores the hosts' credentials.
   const raft = [...places].filter(([place]) => place.includes("/raft/"));
   assert.ok(raft.some(([, text]) => text.includes("setInitiator") && text.includes(other)));
   const hits: string[] = [];
@@ -243,7 +237,7 @@ test("no secret appears in files, logs, command lines, metrics or output", async
   assert.deepEqual(hits, []);
 });
 
-test("the command that brings a secret does not show it while it runs", async () => {
+test("the command line of a running `host add` does not contain the secret", async () => {
   const file = secretFile("host-again", secrets.host);
   const running = endisk(["host", "add", host, "--replace", ...md5, "--secret-file", file]);
   let seen = 0;
@@ -254,15 +248,15 @@ test("the command that brings a secret does not show it while it runs", async ()
   while (!ended) {
     for (const line of commandLines()) {
       assert.equal(line.includes(secrets.host), false, line);
-      if (line.includes("initiator") && line.includes(host)) seen += 1;
+      if (line.includes(`host\0add\0${host}`)) seen += 1;
     }
     await new Promise((resolve) => setTimeout(resolve, 5));
   }
   assert.equal((await running).code, 0);
-  assert.ok(seen > 0, "its command line was looked at");
+  assert.ok(seen > 0, "its command line was checked");
 });
 
-/** The secret as text, JSON bytes, hex and base64. */
+/** The secret as plain text, hex and base64. */
 function formsOf(secret: string): string[] {
   const bytes = Buffer.from(secret);
   return [secret, bytes.toString("hex"), bytes.toString("base64").replace(/=+$/, "")];
@@ -282,7 +276,7 @@ function commandLines(): string[] {
     try {
       return [readFileSync(`/proc/${pid}/cmdline`, "latin1")];
     } catch {
-      // The process has ended meanwhile.
+      // The process has exited since the directory was read.
       return [];
     }
   });

@@ -3,7 +3,7 @@ import { after, test } from "node:test";
 import { Initiator } from "../../tools/harness/load/initiator-io.ts";
 import { RealCluster, targetOf } from "../../tools/harness/real-cluster-io.ts";
 
-/** Bricks find their cluster again at new addresses. */
+/** Bricks find each other again after their network addresses have changed. */
 
 const bricks = [1, 2, 3];
 const cluster = new RealCluster({
@@ -19,7 +19,7 @@ async function peerAddresses(): Promise<string[]> {
   return known.map(({ peerAddress }) => peerAddress);
 }
 
-test("`endisk up` finds its cluster again when all its addresses are others", async () => {
+test("`endisk up` restarts its cluster after all addresses have changed", async () => {
   await cluster.start();
   await cluster.stop();
   await cluster.changeAddresses();
@@ -30,7 +30,7 @@ test("`endisk up` finds its cluster again when all its addresses are others", as
   );
 });
 
-test("discovery at any address of the machine names portals that are reached there", async () => {
+test("discovery reports wildcard portals with the address that the host connected to", async () => {
   await cluster.endisk("volume", "allow", "disk0", "--no-auth");
   for (const host of ["127.0.0.1", "127.0.0.2"]) {
     const ports = bricks.map((number) => Number(cluster.portal(number).split(":")[1]));
@@ -42,7 +42,7 @@ test("discovery at any address of the machine names portals that are reached the
   await cluster.stop();
 });
 
-test("bricks at new addresses find each other through one known address", async () => {
+test("bricks with new addresses find each other through one --peer address", async () => {
   await cluster.changeAddresses();
   cluster.startAtNewAddresses(1, []);
   for (const number of [2, 3]) cluster.startAtNewAddresses(number, [cluster.listen(1)]);
@@ -54,12 +54,12 @@ test("bricks at new addresses find each other through one known address", async 
   await cluster.stop();
 });
 
-test("bricks that do not find their cluster say why, and what to do", async () => {
+test("bricks that cannot find their peers report it, and suggest --peer", async () => {
   await cluster.changeAddresses();
   for (const number of bricks) cluster.startAtNewAddresses(number, []);
   const isUp = async (number: number) => (await cluster.healthStatus(number)) !== null;
   await cluster.waitFor("the bricks answer", 60_000, () => isUp(1));
-  // Whichever brick answers names the two others.
+  // The brick that answers names the other two as unreachable.
   await assert.rejects(cluster.status(), /(?:brick \d \(127\.0\.0\.1:\d+\).*){2}--peer HOST:PORT/s);
   const saysSo = () => cluster.lines.some((line) => /no quorum.*--peer HOST:PORT/.test(line));
   await cluster.waitFor("a brick says so by itself", 60_000, async () => saysSo());

@@ -47,8 +47,7 @@ describe("COMPARE AND WRITE through three portals", () => {
     assert.deepEqual(await storm.violations(cluster.portal(3)), [], shown);
     assert.deepEqual(report.refusals, {}, shown);
     assert.equal(report.disconnects, 0, shown);
-    // Each worker uses the shared sectors half of the time; without conflicts this would test
-    // nothing.
+    // Workers share sectors half of the time. Without any conflict, the test would prove nothing.
     assert.ok(report.miscompared > 0, shown);
   });
 
@@ -57,7 +56,7 @@ describe("COMPARE AND WRITE through three portals", () => {
     storm.start();
     assert.ok(await storm.progress(500, 60_000), JSON.stringify(storm.report));
     const { volumes: now } = await cluster.status();
-    const victim = now.find((volume) => volume.name === "killed")!.attachedBrick;
+    const victim = now.find((volume) => volume.name === "killed")!.servedBy!;
     cluster.kill(victim);
     assert.ok(await storm.progress(500, 60_000), JSON.stringify(storm.report));
     cluster.restartBrick(victim);

@@ -10,7 +10,7 @@ import { RealCluster } from "../../tools/harness/real-cluster-io.ts";
 import { runTool } from "../../tools/harness/run-tool-io.ts";
 
 /**
- * A cluster backups to the backup servers of four friends. Two of them are gone when it is lost.
+ * A cluster backs a volume up to four backup servers. Then the cluster and two servers are lost.
  */
 
 const cluster = new RealCluster({ bricks: 1, volumes: ["disk0:64MiB"] });
@@ -31,16 +31,16 @@ after(async () => {
   await cluster.dispose();
 });
 
-test("friends' backup servers give a volume back when half of them and the cluster are gone", async () => {
+test("a volume is restored after the cluster and two of four backup servers are lost", async () => {
   const { code, output } = await runTool("qemu-io", [
     ...["-f", "raw", "-c", "write -P 7 1M 3M", "-c", "write -P 9 40M 1M"],
     cluster.url(1),
   ]);
   assert.equal(code, 0, output);
   const place = ["--access-tokens", at("tokens.txt"), "--recovery-file", at("recovery.txt")];
-  await cluster.endisk("repository", "create", "friends", ...place);
-  await cluster.endisk("repository", "test", "friends");
-  const backedUp = await cluster.endisk("backup", "create", "disk0", "--to", "friends");
+  await cluster.endisk("repository", "create", "offsite", ...place);
+  await cluster.endisk("repository", "test", "offsite");
+  const backedUp = await cluster.endisk("backup", "create", "disk0", "--to", "offsite");
   const [digest] = /\b[0-9a-f]{64}\b/.exec(backedUp)!;
   for (const name of ["lab1", "lab4"]) assert.ok(existsSync(at(`${name}/objects/repository.json`)));
 

@@ -8,8 +8,8 @@ import { RealCluster } from "../../tools/harness/real-cluster-io.ts";
 import { runTool } from "../../tools/harness/run-tool-io.ts";
 
 /**
- * A cluster backups its own source tree to a folder and is lost with everything in it. The tree
- * comes back from the repository and its recovery file alone.
+ * A cluster backs up a volume that holds END's source tree, and is then lost completely. The tree
+ * is restored with only the repository and its recovery file.
  */
 
 const cluster = new RealCluster({ volumes: ["disk0:192MiB"] });
@@ -31,7 +31,7 @@ async function backup(): Promise<string> {
   return /\b[0-9a-f]{64}\b/.exec(output)![0];
 }
 
-/** The source tree as a file system in a file. */
+/** Builds an ext4 image that contains the source tree. */
 async function makeTree(): Promise<void> {
   mkdirSync(at("tree"));
   const files = execFileSync("git", ["ls-files", "-z"], { cwd: root });
@@ -69,7 +69,7 @@ before(async () => {
 });
 after(() => cluster.dispose());
 
-test("the recovery file alone gives the disk back, and its file system passes its checks", async () => {
+test("a backup is restored to a file without a cluster, and its file system is intact", async () => {
   const recoveryFile = ["--recovery-file", at("recovery.txt")];
   await run(endisk, "backup", "restore", digests[0]!, ...recoveryFile, "--to", at("disk0.img"));
   await run("cmp", at("written.img"), at("disk0.img"));
@@ -77,7 +77,7 @@ test("the recovery file alone gives the disk back, and its file system passes it
   mkdirSync(at("found"));
   await run("debugfs", "-R", `rdump / ${at("found")}`, at("disk0.img"));
   await run("diff", "-r", "--exclude=lost+found", at("tree"), at("found"));
-  // The restored source tree passes its own tests of code and documents.
+  // The restored source tree must pass one of its own tests.
   symlinkSync(join(root, "node_modules"), at("found/node_modules"));
   await run("env", "-C", at("found"), process.execPath, "--test", "test/prose.test.ts");
 });
@@ -86,14 +86,14 @@ test("a snapshot has the same digest as its backup", () => {
   assert.match(snapshotDigest, new RegExp(`disk0 +${digests[0]}`));
 });
 
-test("so does the script in the repository, without END", async () => {
+test("the repository's restore.py lists and restores backups without END", async () => {
   const script = [at("away/restore.py"), "--key", at("recovery.txt")];
   assert.match(await run("python3", ...script), new RegExp(`${digests[1]} disk0`));
   await run("python3", ...script, digests[0]!.slice(0, 8), at("bare.img"));
   await run("cmp", at("written.img"), at("bare.img"));
 });
 
-test("a new cluster serves the disk at once, and gives its content the same digest", async () => {
+test("a new cluster restores a backup, and backs it up again without sending a block", async () => {
   await cluster.start({ volumes: ["other:64MiB"] });
   const known = ["--at", at("away"), "--recovery-file", at("recovery.txt")];
   await cluster.endisk("repository", "create", "away", ...known);

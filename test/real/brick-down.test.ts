@@ -3,14 +3,14 @@ import { after, before, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { RealCluster } from "../../tools/harness/real-cluster-io.ts";
 
-/** The command line while the brick that it asks first is frozen, dead or starting. */
+/** Tests the command line while the first brick that it contacts is frozen, dead or starting. */
 
 const cluster = new RealCluster({ bricks: 3, restart: false, capacity: "256MiB" });
 
 before(() => cluster.start());
 after(() => cluster.dispose());
 
-test("commands pass over a frozen brick, and delete a volume without it", async () => {
+test("commands fail over from a frozen brick, and can delete a volume without it", async () => {
   cluster.signal(1, "SIGSTOP");
   try {
     await cluster.endisk("volume", "create", "unused", "--size", "1GiB");
@@ -21,10 +21,10 @@ test("commands pass over a frozen brick, and delete a volume without it", async 
   await cluster.waitGone(1);
 });
 
-test("a command waits for a brick of this machine that is starting", async () => {
+test("a command waits for a local brick that is still starting", async () => {
   cluster.restartBrick(1);
   await cluster.waitFor("brick 1 holds its folder", 60_000, async () => cluster.isRunning(1));
-  // A slow start, from the moment at which the file names the new process.
+  // Simulate a slow start: freeze the brick as soon as its pid file names the new process.
   await cluster.waitFor("its id", 60_000, async () => isAlive(cluster.pidOrNull(1)));
   cluster.signal(1, "SIGSTOP");
   const token = cluster.endisk("join-token", "--api", cluster.api(1));

@@ -4,7 +4,7 @@ import { Initiator } from "../../tools/harness/load/initiator-io.ts";
 import { RealCluster, targetOf } from "../../tools/harness/real-cluster-io.ts";
 import { runTool } from "../../tools/harness/run-tool-io.ts";
 
-/** libiscsi's and QEMU's initiators against a cluster of three bricks, through each portal. */
+/** Runs libiscsi's and QEMU's initiators against each portal of a cluster of three bricks. */
 
 const cluster = new RealCluster({ volumes: ["disk0:1TiB", "small:64MiB"] });
 const portals = [1, 2, 3];
@@ -13,7 +13,7 @@ before(() => cluster.start());
 after(() => cluster.dispose());
 
 for (const number of portals) {
-  test(`iscsi-inq knows the disk at portal ${number}`, async () => {
+  test(`iscsi-inq reports a block device at portal ${number}`, async () => {
     const { code, output } = await runTool("iscsi-inq", [cluster.url(number)]);
     assert.equal(code, 0, output);
     assert.match(output, /Peripheral Device Type:DIRECT_ACCESS/);
@@ -25,7 +25,7 @@ for (const number of portals) {
     assert.equal(output.trim(), String(2 ** 40));
   });
 
-  test(`a thin disk is announced in the block limits at portal ${number}`, async () => {
+  test(`the VPD pages announce thin provisioning at portal ${number}`, async () => {
     const inquiry = (page: number) =>
       runTool("iscsi-inq", ["-e", "1", "-c", String(page), cluster.url(number)]);
     const thin = await inquiry(0xb2);
@@ -76,7 +76,7 @@ for (const number of portals) {
     ]);
   });
 
-  test(`what portal ${number} wrote is read through the others`, async () => {
+  test(`data written at portal ${number} is read at the other portals`, async () => {
     for (const other of portals.filter((portal) => portal !== number)) {
       await qemuIo(cluster.url(other), [`read -P 0xa${number} ${number * 1024 + 7}M 1M`]);
     }
@@ -114,7 +114,7 @@ test("qemu-img reads the size and copies an image in and out", async () => {
   assert.equal(same.code, 0, same.output);
 });
 
-test("QEMU reads the block status before uncached reads, and is never told to wait", async () => {
+test("QEMU's block status queries before uncached reads never get BUSY", async () => {
   for (const number of [1, 2]) {
     const reads = ["-t", "none", "-c", "4000", "-d", "8", "-s", "131072"];
     const args = ["bench", "-f", "raw", ...reads, cluster.url(number)];
@@ -125,7 +125,7 @@ test("QEMU reads the block status before uncached reads, and is never told to wa
   }
 });
 
-test("a volume that grows is seen larger by the next initiator", async () => {
+test("a new session sees the larger size of a resized volume", async () => {
   await cluster.endisk("volume", "resize", "small", "--size", "128MiB");
   const { output } = await runTool("iscsi-readcapacity16", ["-s", cluster.url(3, "small")]);
   assert.equal(output.trim(), String(128 * 2 ** 20));
@@ -137,11 +137,11 @@ test("identical data is stored once, and status shows it", async () => {
   const before = await cluster.status();
   await qemuIo(cluster.url(1, "twins"), ["write -P 0xc1 512M 4M"]);
   const after = await cluster.status();
-  assert.ok(after.dedupHits > before.dedupHits, JSON.stringify({ before, after }));
-  assert.ok(after.chunkBytes - before.chunkBytes < 1024 * 1024);
+  assert.ok(after.chunks.dedupHits > before.chunks.dedupHits, JSON.stringify({ before, after }));
+  assert.ok(after.chunks.bytes - before.chunks.bytes < 1024 * 1024);
 });
 
-test("a volume of 64 TiB is created, used at its end and deleted", async () => {
+test("a 64 TiB volume can be created, written at its end, and deleted", async () => {
   await cluster.endisk("volume", "create", "huge", "--size", "64TiB");
   await qemuIo(cluster.url(2, "huge"), ["write -P 0x3c 65535G 1M", "read -P 0x3c 65535G 1M"]);
   await cluster.endisk("volume", "delete", "huge");
@@ -149,13 +149,13 @@ test("a volume of 64 TiB is created, used at its end and deleted", async () => {
   assert.ok(volumes.every((volume) => volume.name !== "huge"));
 });
 
-test("the metrics of the brick that answered count the commands", async () => {
+test("the bricks' metrics count the SCSI commands that they served", async () => {
   let commands = 0;
   for (const number of portals) commands += await cluster.metric(number, "endisk_commands_total");
   assert.ok(commands > 50, `${commands} commands`);
 });
 
-test("a clean stop ends with exit code 0, and the data is there after the next start", async () => {
+test("a clean stop exits with code 0, and the data survives the restart", async () => {
   assert.equal(await cluster.stop(), 0);
   await cluster.start();
   for (const number of portals) {
@@ -167,6 +167,6 @@ async function qemuIo(url: string, commands: readonly string[]): Promise<void> {
   const args = ["-f", "raw", "-t", "none", ...commands.flatMap((command) => ["-c", command]), url];
   const { code, output } = await runTool("qemu-io", args);
   assert.equal(code, 0, output);
-  // qemu-io reports a pattern that does not match in its output.
+  // A pattern mismatch is reported in qemu-io's output.
   assert.doesNotMatch(output, /fail|error|mismatch/i);
 }

@@ -1,13 +1,24 @@
 import assert from "node:assert/strict";
-import { chmodSync, cpSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import {
+  chmodSync,
+  cpSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { fileURLToPath } from "node:url";
+import type { RouteName } from "../../control/api/client/api-call.ts";
+import { routes } from "../../control/api/http/routes.ts";
+import type { Job } from "../../control/api/resources/cluster-resources.ts";
 import { RealCluster } from "../../tools/harness/real-cluster-io.ts";
 import { runTool } from "../../tools/harness/run-tool-io.ts";
 
-/** The executable as people and scripts see it: its output, refusals and exit codes. */
+/** Tests the `endisk` executable: its output, error messages and exit codes. */
 
 const endiskPath = fileURLToPath(new URL("../../tools/bin/endisk", import.meta.url));
 const cluster = new RealCluster({ bricks: 1 });
@@ -43,7 +54,10 @@ test("every command has help", async () => {
     ["volume", "undelete"],
     ["volume", "allow"],
     ["volume", "deny"],
-    ["initiator"],
+    ["job", "show"],
+    ["backup", "create"],
+    ["backup-server", "open"],
+    ["host"],
     ["host", "add"],
     ["host", "remove"],
     ["host", "list"],
@@ -58,7 +72,7 @@ test("every command has help", async () => {
   }
 });
 
-test("a wrong value is refused with exit code 2 and what would be right", async () => {
+test("an invalid argument gives exit code 2, and a message that says what is valid", async () => {
   for (const [args, expected] of [
     [["volume", "create", "disk1", "--size", "big"], /--size "big" is not a size/],
     [["volume", "create", "Disk"], /NAME "Disk" is not a volume name/],
@@ -73,11 +87,11 @@ test("a wrong value is refused with exit code 2 and what would be right", async 
     [["up", "--listen", "[::]:3300"], /--listen "\[::\]:3300" stands for every address/],
     [["brick", "--data", "/nonexistent", "--join", "127.0.0.1:1"], /belong together/],
     [["host", "add", "host", "--no-auth"], /NAME "host" is not an iSCSI name: iqn/],
-    [["volume", "allow", "disk0"], /give one of these: the iSCSI name of an INITIATOR/],
-    [["volume", "allow", "disk0", "--no-auth", "--lun", "1"], /--lun needs an INITIATOR/],
+    [["volume", "allow", "disk0"], /give one of these: the iSCSI name of a HOST/],
+    [["volume", "allow", "disk0", "--no-auth", "--lun", "1"], /--lun needs a HOST/],
     [["volume", "allow", "disk0", "iqn.2026-11.test:a", "--lun", "256"], /must be from 0 to 255/],
     [["events", "--since", "yesterday"], /--since "yesterday" is not the number of an event/],
-    [["brick", "--data", "/nonexistent", "list"], /write --data behind the subcommand/],
+    [["brick", "--data", "/nonexistent", "list"], /write --data after the subcommand/],
     [["frobnicate"], /unknown command/],
   ] as const) {
     const { code, output } = await endisk(...args);
@@ -87,7 +101,7 @@ test("a wrong value is refused with exit code 2 and what would be right", async 
   }
 });
 
-test("`endisk up` makes no second cluster beside the bricks of another one", async (t) => {
+test("`endisk up` refuses to create a cluster in a folder that has other bricks", async (t) => {
   const folder = mkdtempSync(join(tmpdir(), "endisk-up-"));
   t.after(() => rmSync(folder, { recursive: true }));
   cpSync(cluster.brickFolder(1), join(folder, "brick-2"), { recursive: true });
@@ -100,7 +114,7 @@ test("`endisk up` makes no second cluster beside the bricks of another one", asy
   assert.deepEqual(readdirSync(folder), ["brick-2"]);
 });
 
-test("a volume's life on the command line", async () => {
+test("a volume can be created, resized, listed and deleted, and its name reused", async () => {
   const data = ["--data", cluster.data];
   const made = await endisk(
     "volume",
@@ -115,18 +129,18 @@ test("a volume's life on the command line", async () => {
   );
   assert.equal(made.code, 0, made.output);
   assert.equal(JSON.parse(made.output).sizeBytes, 2 * 2 ** 30);
-  assert.equal(JSON.parse(made.output).loopback, true, "a new volume is open at loopback portals");
+  assert.equal(JSON.parse(made.output).access, "loopback");
   assert.equal((await endisk("volume", "create", "v1", "--copies", "1", ...data)).code, 5);
   const grown = await endisk("volume", "resize", "v1", "--size", "3GiB", "--json", ...data);
   assert.equal(JSON.parse(grown.output).sizeBytes, 3 * 2 ** 30);
   const listed = JSON.parse((await endisk("volume", "list", "--json", ...data)).output);
   assert.deepEqual(
-    listed.map((volume: { name: string }) => volume.name),
+    listed.items.map((volume: { name: string }) => volume.name),
     ["disk0", "v1"],
   );
   assert.equal((await endisk("volume", "delete", "v1", ...data)).code, 0);
   assert.equal((await endisk("volume", "show", "v1", ...data)).code, 4);
-  // The name is free again, and the new volume is another one.
+  // The name is free again, and the new volume gets a new uuid.
   const again = await endisk("volume", "create", "v1", "--size", "1GiB", "--json", ...data);
   assert.equal(again.code, 0, again.output);
   assert.notEqual(JSON.parse(again.output).uuid, JSON.parse(made.output).uuid);
@@ -142,7 +156,7 @@ test("a data directory in use is refused", async () => {
   assert.equal(brick.code, 7, brick.output);
 });
 
-test("an address in use is named at once", async () => {
+test("`endisk up` fails at once if an address is in use, and names it", async () => {
   const other = join(cluster.folder, "other");
   const args = ["--data", other, "--api", cluster.api(5), "--portal", cluster.portal(1)];
   const { code, output } = await endisk("up", ...args);
@@ -184,12 +198,12 @@ test("a wrong secret is refused, and a secret file that others can read is not u
   }
 });
 
-test("no cluster there: exit code 3", async () => {
+test("a command exits with code 3 if the data folder has no cluster", async () => {
   const { code, output } = await endisk("status", "--data", "/nonexistent");
   assert.equal(code, 3, output);
 });
 
-test("an operating system error is one line that says what to do, and an exit code", async () => {
+test("an operating system error is reported in one line, with a fitting exit code", async () => {
   const folder = mkdtempSync(join(tmpdir(), "endisk-refused-"));
   const file = join(folder, "file");
   writeFileSync(file, "");
@@ -222,7 +236,7 @@ test("an operating system error is one line that says what to do, and an exit co
   }
 });
 
-test("a cluster of which no brick can run ends at once, and says why", async () => {
+test("`endisk up` exits at once with the reason if no brick can start", async () => {
   const folder = mkdtempSync(join(tmpdir(), "endisk-none-"));
   try {
     const data = ["--data", join(folder, "data"), "--bricks", "1", "--capacity", "256MiB"];
@@ -241,4 +255,108 @@ test("a cluster of which no brick can run ends at once, and says why", async () 
   } finally {
     rmSync(folder, { recursive: true });
   }
+});
+
+/** Creates a volume with some data and a repository, both of this name, and makes one backup. */
+async function backUpNewVolume(name: string): Promise<void> {
+  await cluster.endisk("volume", "create", name, "--size", "64MiB", "--copies", "1");
+  const write = ["-f", "raw", "-c", "write -P 7 0 1M", cluster.url(1, name)];
+  const { code, output } = await runTool("qemu-io", write);
+  assert.equal(code, 0, output);
+  mkdirSync(join(cluster.folder, name));
+  await cluster.endisk("repository", "create", name, "--at", join(cluster.folder, name));
+  await cluster.endisk("backup", "create", name, "--to", name);
+}
+
+/** Fields that change continuously on an idle cluster. Only their types are compared. */
+const movingField =
+  /^(?:version|deletedAt|restorableUntil|(?:memory|used|free|writable|reclaimable|reserve)Bytes)$/;
+
+function parseSteady(json: string) {
+  return JSON.parse(json, (key, value) => (movingField.test(key) ? typeof value : value));
+}
+
+test("every list and show command prints its route's reply with --json", async (t) => {
+  // 1. Create one resource of each kind, so that no list is empty.
+  const host = "iqn.2026-12.example:host1";
+  await backUpNewVolume("db");
+  await cluster.callApi("POST /v1/volumes", { name: "gone", sizeBytes: 2 ** 26, copies: 1 });
+  await cluster.callApi("POST /v1/volumes/{name}/delete", { name: "gone" });
+  await cluster.callApi("POST /v1/snapshots", { name: "noon", volumes: ["db"] });
+  const schedule = { volumes: ["db"], keep: { daily: 3 } };
+  await cluster.callApi("POST /v1/schedules", schedule);
+  await cluster.callApi("POST /v1/backup-schedules", { ...schedule, repository: "db" });
+  await cluster.callApi("POST /v1/volumes/{name}/journal", { name: "db", windowSeconds: 7200 });
+  await cluster.callApi("POST /v1/hosts", { name: host, chap: {} });
+  await cluster.callApi("POST /v1/certificate/make");
+  const { id } = await cluster.callApi("POST /v1/snapshots/{name}/digests", { name: "noon" });
+  const { token } = await cluster.callApi("POST /v1/api-tokens", { name: "reader" });
+  const code = (await cluster.callApi("POST /v1/login-links")).links[0]!.split("#")[1]!;
+  await cluster.callApi("POST /v1/session/first", { code, name: "ada", password: "correct horse" });
+
+  // 2. Compare each command with a plain HTTP request. The path is the route's, unless it is given.
+  const listings: [command: string, route: RouteName, path?: string][] = [
+    ["status", "GET /v1/status"],
+    ["events", "GET /v1/events"],
+    ["job list", "GET /v1/jobs"],
+    [`job show ${id}`, "GET /v1/jobs/{id}", `/v1/jobs/${id}`],
+    ["volume list", "GET /v1/volumes"],
+    ["volume list --deleted", "GET /v1/deleted-volumes"],
+    ["volume show db", "GET /v1/volumes/{name}", "/v1/volumes/db"],
+    ["snapshot list", "GET /v1/snapshots"],
+    ["snapshot list --schedules", "GET /v1/schedules"],
+    ["snapshot list --journals", "GET /v1/journals"],
+    ["snapshot show noon", "GET /v1/snapshots/{name}", "/v1/snapshots/noon"],
+    ["repository list", "GET /v1/repositories"],
+    ["backup status", "GET /v1/backup-status"],
+    ["backup status --schedules", "GET /v1/backup-schedules"],
+    ["backup list --repository db", "GET /v1/backups", "/v1/backups?repository=db"],
+    ["brick list", "GET /v1/bricks"],
+    ["brick show 1", "GET /v1/bricks/{number}", "/v1/bricks/1"],
+    ["host list", "GET /v1/hosts"],
+    [`host show ${host}`, "GET /v1/hosts/{name}", `/v1/hosts/${host}`],
+    ["user list", "GET /v1/users"],
+    ["api-token list", "GET /v1/api-tokens"],
+    ["certificate show", "GET /v1/certificate"],
+  ];
+  const headers = { authorization: `Bearer ${token}` };
+  for (const [command, route, path = route.slice("GET ".length)] of listings) {
+    const compare = async () => {
+      const printed = parseSteady(await cluster.endisk(...command.split(" "), "--json"));
+      const reply = await fetch(`http://${cluster.api(1)}${path}`, { headers });
+      assert.deepEqual(printed, parseSteady(await reply.text()));
+      assert.notEqual(printed.items?.length, 0, command);
+    };
+    // A schedule or garbage collection may change the state between the two reads.
+    await t.waitFor(compare, { timeout: 60_000 });
+  }
+
+  // 3. No GET route that has a command is left out.
+  const withCommand = Object.entries(routes)
+    .filter(([name, { commands }]) => name.startsWith("GET ") && commands !== undefined)
+    .map(([name]) => name);
+  assert.deepEqual(listings.map(([, route]) => route).sort(), withCommand.sort());
+});
+
+test("`repository verify` runs as a job, whose result `job show` prints again", async () => {
+  const data = ["--data", cluster.data];
+  await backUpNewVolume("usb");
+  const intact: Job = JSON.parse(await cluster.endisk("repository", "verify", "usb", "--json"));
+  assert.deepEqual([intact.kind, intact.state, intact.result?.damagedCount], ["verify", "done", 0]);
+  assert.ok(intact.result!.readBytes! > 0);
+  assert.deepEqual(JSON.parse(await cluster.endisk("job", "show", intact.id!, "--json")), intact);
+  const row = new RegExp(`^${intact.id} +verifying repository usb +done$`, "m");
+  assert.match(await cluster.endisk("job", "list"), row);
+
+  const blocks = join(cluster.folder, "usb/blocks");
+  for (const pack of readdirSync(blocks)) rmSync(join(blocks, pack), { recursive: true });
+  const damaged = await endisk("repository", "verify", "usb", "--json", ...data);
+  assert.equal(damaged.code, 8, damaged.output);
+  const shown = await endisk("job", "show", JSON.parse(damaged.output).id, ...data);
+  assert.equal(shown.code, 8, shown.output);
+  assert.match(shown.output, /These backups are DAMAGED:\n\n.*\n[0-9a-f]{8} +usb /);
+
+  // Each job keeps its own result.
+  assert.match(await cluster.endisk("job", "show", intact.id!), /read, and nothing is damaged/);
+  assert.equal((await endisk("job", "show", "0".repeat(32), ...data)).code, 4);
 });

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 import { fileURLToPath } from "node:url";
+import type { DeletedVolume } from "../../control/api/resources/cluster-resources.ts";
 import {
   type CommandResult,
   Initiator,
@@ -9,7 +10,7 @@ import {
 import { RealCluster, targetOf } from "../../tools/harness/real-cluster-io.ts";
 import { runTool } from "../../tools/harness/run-tool-io.ts";
 
-/** A volume is deleted, restored and destroyed on the command line, while a host has it in use. */
+/** Deletes, undeletes, destroys and renames volumes on the command line while hosts use them. */
 
 const endiskPath = fileURLToPath(new URL("../../tools/bin/endisk", import.meta.url));
 const host = "iqn.2026-11.example:host";
@@ -28,6 +29,10 @@ async function endisk(exit: number, ...args: string[]): Promise<string> {
   return output;
 }
 
+async function deletedVolumes(): Promise<DeletedVolume[]> {
+  return JSON.parse(await endisk(0, "volume", "list", "--deleted", "--json")).items;
+}
+
 function login(brick: number, volume: string, as = isid, initiator = host): Promise<Initiator> {
   const [address, port] = cluster.portal(brick).split(":");
   return Initiator.connect({
@@ -40,7 +45,7 @@ function login(brick: number, volume: string, as = isid, initiator = host): Prom
   });
 }
 
-/** Repeats the command while the logical unit reports unit attentions. */
+/** Reads or writes the first block, and retries after unit attentions. */
 async function command(initiator: Initiator, write: Buffer | null): Promise<CommandResult> {
   const cdb = transferCdb(write === null ? "read" : "write", 0, blockBytes);
   const transfer = write === null ? { readBytes: blockBytes } : { write };
@@ -60,7 +65,7 @@ async function contentOf(volume: string): Promise<Buffer> {
 
 const written = Buffer.alloc(blockBytes, "kept");
 
-test("a volume in use needs --force; its host never writes to a successor", async () => {
+test("deleting a used volume needs --force; its host never reaches a new one of that name", async () => {
   const session = await login(1, "db");
   assert.equal((await command(session, written)).status, 0);
   const refusal = await endisk(5, "volume", "delete", "db");
@@ -83,11 +88,11 @@ test("a volume in use needs --force; its host never writes to a successor", asyn
   assert.ok((await contentOf("db")).equals(Buffer.alloc(blockBytes)), "the new volume is empty");
 });
 
-test("the deleted volume comes back with its data, beside the new one", async () => {
+test("a deleted volume is restored with its data, under another name if its own is taken", async () => {
   assert.match(await endisk(0, "status"), /deleted 4KiB of the used space is in 1 deleted volume/);
-  const [listed] = JSON.parse(await endisk(0, "volume", "list", "--deleted", "--json"));
+  const listed = (await deletedVolumes())[0]!;
   assert.equal(listed.name, "db");
-  assert.equal(listed.untilMs - listed.deletedMs, 24 * 3_600_000);
+  assert.equal(Date.parse(listed.restorableUntil) - Date.parse(listed.deletedAt), 24 * 3_600_000);
   assert.match(await endisk(5, "volume", "undelete", "db"), /give a new one with --as/);
   await endisk(0, "volume", "undelete", "db", "--as", "db-old");
   assert.ok((await contentOf("db-old")).equals(written));
@@ -95,7 +100,7 @@ test("the deleted volume comes back with its data, beside the new one", async ()
   await endisk(4, "volume", "undelete", "db");
 });
 
-test("its own host finds a restored volume where it was", async () => {
+test("an open session works again after its volume is deleted and undeleted", async () => {
   const session = await login(1, "db-old");
   await endisk(0, "volume", "delete", "db-old", "--force");
   await endisk(0, "volume", "undelete", "db-old");
@@ -104,14 +109,14 @@ test("its own host finds a restored volume where it was", async () => {
   await session.logout();
 });
 
-test("a destroyed volume cannot be restored, and none is destroyed by mistake", async () => {
+test("a destroyed volume cannot be restored, and an ambiguous name destroys nothing", async () => {
   await endisk(0, "volume", "delete", "db-old");
   assert.match(await endisk(4, "volume", "delete", "db-old"), /is already deleted/);
   await endisk(0, "volume", "create", "db-old", "--size", "64MiB");
   await endisk(0, "volume", "delete", "db-old");
   const several = await endisk(5, "volume", "delete", "db-old", "--now");
   assert.match(several, /2 deleted volumes had the name db-old: choose one by its uuid/);
-  for (const { uuid } of JSON.parse(await endisk(0, "volume", "list", "--deleted", "--json"))) {
+  for (const { uuid } of await deletedVolumes()) {
     assert.match(await endisk(0, "volume", "delete", uuid, "--now"), /is destroyed/);
   }
   await endisk(4, "volume", "undelete", "db-old");
@@ -119,7 +124,7 @@ test("a destroyed volume cannot be restored, and none is destroyed by mistake", 
   await endisk(4, "volume", "undelete", "db");
 });
 
-test("a renamed volume keeps its WWN and its LUN; its host never writes to a successor", async () => {
+test("a renamed volume keeps its WWN and LUN; its host never reaches the name's new owner", async () => {
   const made = JSON.parse(await endisk(0, "volume", "create", "app", "--size", "64MiB", "--json"));
   await endisk(0, "volume", "create", "app-new", "--size", "64MiB");
   await endisk(0, "host", "add", host, "--no-auth");

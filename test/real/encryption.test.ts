@@ -8,7 +8,7 @@ const cluster = new RealCluster({ restart: false, volumes: ["disk0:1GiB"], capac
 
 after(() => cluster.dispose());
 
-/** Connections of each brick with the other two, and how many of them are encrypted. */
+/** Returns, for each brick, how many peer connections it has and how many are encrypted. */
 async function connections(): Promise<[number, number][]> {
   const found = bricks.map(async (number): Promise<[number, number]> => {
     const all = await cluster.metric(number, "endisk_brick_connections");
@@ -45,7 +45,7 @@ test("encryption between bricks is switched on brick by brick, under load", asyn
     cluster.restartBrick(number, ["--peer-encryption", "on"]);
     await cluster.waitHealthy(number);
   };
-  // One brick that wants encryption is enough for a connection.
+  // A connection is encrypted if either of its bricks requires it.
   await restartEncrypting(2);
   await waitEncrypted([1, 2, 1]);
   await restartEncrypting(3);

@@ -16,14 +16,14 @@ before(() => cluster.start());
 after(() => cluster.dispose());
 
 async function problem(code: string): Promise<Problem | undefined> {
-  return (await cluster.status()).problems.find((problem) => problem.code === code);
+  return (await cluster.status()).health.problems.find((problem) => problem.code === code);
 }
 
 async function events(since = 0): Promise<Event[]> {
-  return JSON.parse(await cluster.endisk("events", "--since", String(since), "--json"));
+  return JSON.parse(await cluster.endisk("events", "--since", String(since), "--json")).items;
 }
 
-/** `endisk events --follow --json`, which goes on until it is killed. */
+/** Starts `endisk events --follow --json`, which runs until it is killed. */
 function follow(since: number): { process: ChildProcess; kinds: () => string[] } {
   const args = ["events", "--follow", "--json", "--since", String(since), "--data", cluster.data];
   const process = spawn(endiskPath, args, { stdio: ["ignore", "pipe", "inherit"] });
@@ -43,13 +43,13 @@ async function waitUntilHealthy(): Promise<void> {
   await cluster.waitFor("status OK", waitMsMax, async () => (await check()).code === 0);
 }
 
-test("a brick is killed: status names it, and all is well again once it is back", async () => {
+test("status and events report a killed brick, and its return", async () => {
   await waitUntilHealthy();
   assert.match((await check()).output, /^health {2}OK$/m);
   const started = await events();
   assert.equal(started[0]?.kind, "cluster_begun");
   assert.ok(started.every(({ internal }) => !internal));
-  const all: Event[] = JSON.parse(await cluster.endisk("events", "--all", "--json"));
+  const all: Event[] = JSON.parse(await cluster.endisk("events", "--all", "--json")).items;
   assert.equal(all[0]?.kind, "leader_elected");
   assert.ok(started.some(({ kind, subject }) => kind === "brick_joined" && subject === "brick 3"));
   assert.ok(started.some(({ kind }) => kind === "volume_created"));
@@ -58,12 +58,13 @@ test("a brick is killed: status names it, and all is well again once it is back"
   const followed = follow(last);
   const killedMs = Date.now();
   cluster.kill(3);
-  await cluster.waitFor("status tells of brick 3", waitMsMax, async () => {
+  await cluster.waitFor("status reports brick 3", waitMsMax, async () => {
     return (await problem("brick_down")) !== undefined;
   });
   const down = (await problem("brick_down"))!;
   assert.equal(down.subject, "brick 3");
-  assert.ok(down.sinceMs >= killedMs && down.sinceMs <= Date.now(), `since ${down.sinceMs}`);
+  const sinceMs = Date.parse(down.since!);
+  assert.ok(sinceMs >= killedMs && sinceMs <= Date.now(), `since ${down.since}`);
   const { code, output } = await check();
   assert.equal(code, 8, output);
   assert.match(output, /^health {2}1 problem$/m, "one dead brick is one problem");
@@ -73,7 +74,7 @@ test("a brick is killed: status names it, and all is well again once it is back"
 
   cluster.restartBrick(3);
   try {
-    await cluster.waitFor("the follower tells of the return", waitMsMax, async () =>
+    await cluster.waitFor("the follower prints the return", waitMsMax, async () =>
       followed.kinds().includes("brick_returned"),
     );
     assert.ok(followed.kinds().includes("brick_down"));

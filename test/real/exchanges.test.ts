@@ -5,15 +5,15 @@ import { replay } from "../exchanges/replay.ts";
 import { clusterScene } from "../exchanges/scene.ts";
 import { storiesOver } from "../exchanges/stories.ts";
 
-/** The exchanges of initiators in test/exchanges/, against a cluster of three bricks. */
+/** Replays the iSCSI exchanges in test/exchanges/ against a cluster of three bricks. */
 
 const stories = storiesOver("cluster");
 /** Exchanges that stop bricks run last, so that they don't disturb the others. */
-const endangers = ({ story }: (typeof stories)[number]) =>
+const stopsBricks = ({ story }: (typeof stories)[number]) =>
   story.steps.some((step) => step.kind === "brick");
 const ordered = [
-  ...stories.filter((story) => !endangers(story)),
-  ...stories.filter((story) => endangers(story)),
+  ...stories.filter((story) => !stopsBricks(story)),
+  ...stories.filter((story) => stopsBricks(story)),
 ];
 
 describe("exchanges with a cluster", () => {
@@ -31,13 +31,16 @@ describe("exchanges with a cluster", () => {
   for (const telling of ordered) {
     const { file, story } = telling;
     test(`${file}: ${story.title}`, async () => {
-      if (endangers(telling)) await mayLoseABrick(cluster);
+      if (stopsBricks(telling)) await mayLoseABrick(cluster);
       await replay(story, clusterScene(cluster));
     });
   }
 });
 
-/** A new cluster has one voter, and a brick that has just returned is behind. */
+/**
+ * Waits until one brick may fail. A new cluster has only one voter, and a restarted brick has stale
+ * replicas.
+ */
 async function mayLoseABrick(cluster: RealCluster): Promise<void> {
   await cluster.waitFor("three voters and every shard whole", 60_000, async () => {
     const { bricks, shards } = await cluster.status();

@@ -72,7 +72,7 @@ describe("one brick dies under load", () => {
     });
   }
 
-  test("data written while a brick was away is on two bricks", async () => {
+  test("data written while a brick was down has two copies", async () => {
     const load = loadOn(cluster, [1], area);
     cluster.kill(2);
     load.start();
@@ -81,7 +81,7 @@ describe("one brick dies under load", () => {
     cluster.restartBrick(2);
     await cluster.waitHealthy(2);
     await allWhole(cluster);
-    // Kills the other holder of the new data: the copies must suffice without it.
+    // Kill one of the two bricks that have the new data. The other copy must be enough.
     cluster.kill(3);
     assert.deepEqual(await load.verify(cluster.portal(1)), []);
     cluster.restartBrick(3);
@@ -89,7 +89,7 @@ describe("one brick dies under load", () => {
     await assertNothingCopied(cluster, [1, 2, 3]);
   });
 
-  test("kill -9 of brick 1: all acknowledged writes are there through another portal", async () => {
+  test("kill -9 of brick 1: another portal reads every acknowledged write", async () => {
     const load = loadOn(cluster, [1, 2, 3], area);
     load.start();
     assert.ok(await load.progress(500, 30_000), "the load makes progress");
@@ -133,7 +133,7 @@ describe("the supervisor", () => {
   const cluster = new RealCluster({ restart: true });
   after(() => cluster.dispose());
 
-  test("reports a brick that died and starts it again", async () => {
+  test("reports a brick that died, and restarts it", async () => {
     await cluster.start();
     const pid = cluster.pid(2);
     cluster.kill(2);
@@ -145,14 +145,14 @@ describe("the supervisor", () => {
     assert.equal(await cluster.stop(), 0);
   });
 
-  test("killed itself, leaves bricks that stop, and a cluster that starts again", async () => {
+  test("can be killed: its bricks stop, and the cluster can be restarted", async () => {
     await cluster.start();
     await cluster.killAll([]);
     await cluster.start();
     assert.equal(await cluster.stop(), 0);
   });
 
-  test("a start that is cut short leaves nothing running", async () => {
+  test("leaves no brick running if the start is interrupted", async () => {
     for (const cut of ["stopped", "its starter killed"]) {
       cluster.lines.length = 0;
       const start = cluster.start().then(
@@ -182,7 +182,7 @@ describe("all bricks die at once under load", () => {
   const cluster = new RealCluster({ restart: false });
   after(() => cluster.dispose());
 
-  test("kill -9 of all three, twice, and every acknowledged write is there", async () => {
+  test("after kill -9 of all three bricks, twice, every acknowledged write survives", async () => {
     await cluster.start();
     const load = loadOn(cluster, [1]);
     for (let round = 1; round <= 2; round += 1) {
@@ -210,7 +210,7 @@ describe("the first brick after a power cut", () => {
     return Initiator.connect({ host: host!, port: Number(port), target, initiator });
   }
 
-  test("asks hosts to come back until it has a quorum", async () => {
+  test("refuses logins with 'service unavailable' until it has a quorum", async () => {
     await cluster.start();
     await cluster.killAll([1, 2, 3]);
     cluster.restartBrick(1);

@@ -3,11 +3,11 @@ import { test } from "node:test";
 import { MiB } from "../../brick/sizes.ts";
 import { showFilm, startCluster, storeFilm, type Trial } from "../../tools/bench/film/trial.ts";
 
-/** The film of `npm run film`, shown eight times as fast. */
+/** The film of `npm run film`, played at eight times its speed. */
 const film = { filmBytes: 30 * MiB, bytesPerSecond: 4 * MiB, bufferMs: 2_000 };
 const attemptsMax = 3;
 
-test("a film is shown without a stall while two of five bricks are killed", async () => {
+test("a film plays without a stall while two of five bricks are killed", async () => {
   const cluster = await startCluster();
   try {
     const trial: Trial = { ...film, killed: "others" };
@@ -21,10 +21,11 @@ test("a film is shown without a stall while two of five bricks are killed", asyn
         cluster.restartBrick(brick);
         await cluster.waitHealthy(brick);
       }
-      // A machine that is too busy for the film alone says nothing about the losses.
+      // Retry only if the film also stalls without failures, which means that the machine is
+      // overloaded.
       const undisturbed = await showFilm(cluster, { ...film, killed: "none" });
-      const facts = `stalls ${stallsMs.map(Math.round)}, longest read ${longestReadMs} ms`;
-      assert.ok(undisturbed.stallsMs.length > 0 && attempt < attemptsMax, facts);
+      const measured = `stalls ${stallsMs.map(Math.round)}, longest read ${longestReadMs} ms`;
+      assert.ok(undisturbed.stallsMs.length > 0 && attempt < attemptsMax, measured);
     }
   } finally {
     await cluster.dispose();

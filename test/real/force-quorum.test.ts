@@ -7,7 +7,7 @@ import { RealCluster, targetOf } from "../../tools/harness/real-cluster-io.ts";
 const cluster = new RealCluster({ bricks: 2, volumes: ["disk0:1GiB"], capacity: "512MiB" });
 after(() => cluster.dispose());
 
-test("one survivor of two bricks goes on, and a new brick joins it", async () => {
+test("after force-quorum, the survivor of two bricks serves, and a new brick can join", async () => {
   await cluster.startSeparately();
   const load = new VerifiedLoad({
     portals: [cluster.portal(1)],
@@ -32,7 +32,7 @@ test("one survivor of two bricks goes on, and a new brick joins it", async () =>
   await cluster.startBrick(3, 2);
   await cluster.waitHealthy(3);
   await cluster.waitFor("two copies again", 120_000, async () => {
-    const { problems } = await cluster.callApi("GET /v1/status");
+    const { problems } = (await cluster.callApi("GET /v1/status")).health;
     const codes = problems.filter(({ severity }) => severity !== "info").map(({ code }) => code);
     return codes.includes("split_brain") && !codes.includes("brick_removed");
   });

@@ -3,12 +3,12 @@ import { mkdirSync } from "node:fs";
 import { type IncomingMessage, request } from "node:http";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
-import type { Route } from "../../control/api/admin/route.ts";
+import type { RouteName } from "../../control/api/client/api-call.ts";
 import { routes } from "../../control/api/http/routes.ts";
 import { fault } from "../../control/api/resources/cluster-resources.ts";
 import { RealCluster } from "../../tools/harness/real-cluster-io.ts";
 
-/** The HTTP API of a real cluster: what it answers, and whom. */
+/** Tests the HTTP API of a real cluster: the replies of all routes, and authentication. */
 
 const cluster = new RealCluster({ bricks: 3, restart: false, capacity: "1GiB" });
 before(() => {
@@ -21,7 +21,7 @@ interface Answer {
   readonly status: number;
   // biome-ignore lint/suspicious/noExplicitAny: the schemas of the routes say what it is.
   readonly body: any;
-  /** "NAME=VALUE" that the reply sets. */
+  /** The cookie that the reply sets, as "NAME=VALUE". */
   readonly cookie: string;
 }
 
@@ -46,12 +46,9 @@ async function ask(
   return { status: reply.statusCode!, body: JSON.parse(text), cookie };
 }
 
-/** The request that gives a route these fields. */
-function call(
-  { method, path }: Route,
-  fields: Readonly<Record<string, unknown>>,
-  headers: Headers,
-) {
+/** Calls a route at brick 1, with the fields in its path, query or body. */
+function call(route: RouteName, fields: Readonly<Record<string, unknown>>, headers: Headers) {
+  const [method, path] = route.split(" ") as [string, string];
   const others = { ...fields };
   const filled = path.replace(/\{(\w+)\}/g, (_whole, name: string) => {
     delete others[name];
@@ -65,19 +62,22 @@ function call(
 const host = "iqn.2026-12.example:host1";
 const password = "correct horse";
 const inAnHour = new Date(Date.now() + 3_600_000).toISOString();
+const jobId = "7".repeat(32);
 const noBackup = { digest: "0badc0de", repository: "usb" };
 type Fields = Readonly<Record<string, unknown>>;
 
 /**
- * Calls of every route, in an order that makes sense; the number is the status of an answer that is
- * no 200. `made`: the answers so far, by path.
+ * A call of every route, in dependency order: the route, its fields, and the expected status if
+ * that is not 200. A function computes the fields from the earlier answers, which are keyed by
+ * route.
  */
 const calls: readonly (readonly [
-  string,
+  RouteName,
   Fields | ((made: Map<string, Answer>) => Fields),
   number?,
 ])[] = [
   ["GET /v1/session", {}],
+  ["GET /v1/status", {}],
   ["GET /v1/overview", {}],
   ["GET /v1/history", {}],
   ["GET /v1/events", { limit: 5, internal: "true" }],
@@ -91,12 +91,15 @@ const calls: readonly (readonly [
   ["POST /v1/volumes/{name}/resize", { name: "a", sizeBytes: 2 ** 31 }],
   ["POST /v1/volumes/{name}/rename", { name: "a", to: "renamed" }],
   ["POST /v1/volumes/{name}/rename", { name: "renamed", to: "a" }],
-  ["POST /v1/volumes/{name}/protect", { name: "a", copies: 3 }],
+  ["POST /v1/volumes/{name}/set", { name: "a", copies: 3 }],
   ["POST /v1/volumes/{name}/pin", { name: "a", brick: 2 }],
   ["POST /v1/volumes/{name}/pin", { name: "a", brick: 9 }, 404],
   ["POST /v1/snapshots", { name: "before", volumes: ["a"] }],
   ["GET /v1/snapshots", { volume: "a" }],
-  ["GET /v1/snapshots/{name}/digests", { name: "before" }],
+  ["GET /v1/snapshots/{name}", { name: "before" }],
+  ["POST /v1/snapshots/{name}/digests", { name: "before", id: jobId }],
+  ["GET /v1/jobs/{id}", { id: jobId }],
+  ["GET /v1/jobs/{id}", { id: "0".repeat(32) }, 404],
   ["GET /v1/snapshots/{name}/changes", { name: "before" }],
   ["GET /v1/snapshots/{name}/changes", { name: "before", since: "never" }, 404],
   ["POST /v1/volumes/{name}/journal", { name: "a", windowSeconds: 7200 }],
@@ -136,6 +139,7 @@ const calls: readonly (readonly [
   ["POST /v1/backups/{digest}/delete", noBackup, 404],
   ["POST /v1/repositories/{name}/prune", { name: "usb" }],
   ["POST /v1/repositories/{name}/verify", { name: "usb" }],
+  ["GET /v1/jobs", {}],
   ["POST /v1/repositories/{name}/forget", { name: "usb" }],
   ["POST /v1/volumes/{name}/delete", { name: "a" }],
   ["GET /v1/deleted-volumes", {}],
@@ -165,7 +169,7 @@ const calls: readonly (readonly [
   ["POST /v1/users/{name}/remove", { name: "ada" }],
 ];
 
-/** The recovery key on the recovery file of the repository. */
+/** The recovery key in the repository's recovery file. */
 function keyIn(made: Map<string, Answer>): string {
   return /AGE-SECRET-KEY-\w+/.exec(made.get("POST /v1/repositories")!.body.recoveryFile)![0];
 }
@@ -174,36 +178,35 @@ function codeIn(made: Map<string, Answer>): string {
   return made.get("POST /v1/login-links")!.body.links[0].split("#")[1];
 }
 
-test("every route answers as its description says, also when it refuses", async () => {
-  const left = new Set(routes.filter(({ isStream, isBytes }) => !isStream && !isBytes));
+test("every route's reply or refusal matches its schema", async () => {
+  const jsonRoutes = Object.entries(routes).filter(([, row]) => !row.isStream && !row.isBytes);
+  const left = new Set(jsonRoutes.map(([name]) => name));
   const made = new Map<string, Answer>();
   let cookie = "";
   for (const [name, fields, status = 200] of calls) {
-    const route = routes.find(({ method, path }) => `${method} ${path}` === name);
-    assert.ok(route, name);
-    left.delete(route);
+    left.delete(name);
     const given = typeof fields === "function" ? fields(made) : fields;
-    const answer = await call(route, given, { cookie });
+    const answer = await call(name, given, { cookie });
     assert.equal(answer.status, status, `${name}: ${JSON.stringify(answer.body)}`);
-    const schema = status === 200 ? route.reply : fault;
+    const schema = status === 200 ? routes[name].reply : fault;
     assert.deepEqual(schema.parse(answer.body), answer.body, name);
     made.set(name, answer);
     if (answer.cookie !== "") cookie = answer.cookie;
   }
-  assert.deepEqual(
-    [...left].map(({ method, path }) => `${method} ${path}`),
-    [],
-  );
+  assert.deepEqual([...left], []);
 });
 
-test("the description names every route, and only parts that it has", async () => {
+test("the OpenAPI description has every route, and no dangling reference", async () => {
   const { body } = await ask(1, "GET", "/v1/openapi.json");
-  for (const { method, path } of routes) assert.ok(body.paths[path][method.toLowerCase()], path);
+  for (const name of Object.keys(routes)) {
+    const [method, path] = name.split(" ");
+    assert.ok(body.paths[path!][method!.toLowerCase()], name);
+  }
   const named = JSON.stringify(body).matchAll(/"#\/components\/schemas\/(\w+)"/g);
   for (const [, name] of named) assert.ok(body.components.schemas[name!], name);
 });
 
-test("a session outlives the brick where it began, and strangers stay out", async () => {
+test("a session survives the death of its brick, and unauthorized requests are refused", async () => {
   const links = JSON.parse(await cluster.endisk("login", "--json")).links as string[];
   const [, code] = links[0]!.split("#");
   const input = { code, name: "ada", password };
@@ -218,7 +221,7 @@ test("a session outlives the brick where it began, and strangers stay out", asyn
   const own = `http://${cluster.api(2)}`;
   assert.equal(await statusOf("POST", "/v1/rebalance", { cookie, origin: own }, off), 200);
   assert.equal(await statusOf("GET", "/v1/overview", bearer), 200);
-  // The first user ends the rule that this machine's owner needs no password.
+  // Once a user exists, the machine's owner needs a password, too.
   assert.equal(await statusOf("GET", "/v1/overview", {}), 401);
   assert.equal(await statusOf("POST", "/v1/rebalance", bearer, off), 403);
   assert.equal(await statusOf("POST", "/v1/rebalance", { cookie, origin: "http://x.y" }, off), 403);

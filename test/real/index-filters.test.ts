@@ -9,7 +9,7 @@ import { KiB, MiB } from "../../brick/sizes.ts";
 
 const keyCount = 200_000;
 const lookUps = 2000;
-/** The filters of so many keys take 250 KiB, as those of a large brick exceed its cache. */
+/** The filters of these keys take 250 KiB. They exceed the cache, as on a large brick. */
 const memory = { kvCacheBytes: 64 * KiB, kvMemtableBytes: 4 * MiB, kvThreads: 0 } as const;
 
 const bytesRead = () => Number(/rchar: (\d+)/.exec(readFileSync("/proc/self/io", "utf8"))![1]);

@@ -17,13 +17,13 @@ async function until(holds: (status: Status) => boolean): Promise<void> {
   assert.fail(await cluster.endisk("status"));
 }
 
-test("bricks find their machine, and copies are spread when one is on another", async () => {
+test("bricks detect their machine, and a brick on a second machine gets a copy of all data", async () => {
   await cluster.start();
   await cluster.waitFullyReplicated();
   const { name } = ownMachine("");
   const first = await cluster.status();
   assert.deepEqual(
-    [first.bricks.map(({ machine }) => machine), first.problems],
+    [first.bricks.map(({ machine }) => machine), first.health.problems],
     [[name, name, name], []],
   );
   const writes = Array.from({ length: 24 }, (_, at) => ["-c", `write -P ${at + 1} ${at}M 64K`]);
@@ -37,12 +37,14 @@ test("bricks find their machine, and copies are spread when one is on another", 
 
   cluster.kill(3);
   await cluster.waitGone(3);
-  await until(({ problems }) => problems.some(({ what }) => what === "brick 3 is down"));
+  await until(({ health }) => health.problems.some(({ what }) => what === "brick 3 is down"));
   cluster.restartBrick(3, ["--machine", "other"]);
-  await until(({ problems }) => problems.map((one) => one.code).join() === "domain_decides");
+  await until(
+    ({ health }) => health.problems.map((problem) => problem.code).join() === "domain_decides",
+  );
   assert.match(await cluster.endisk("status"), /machine \S+ has 2 of 3 voters/);
   assert.match(await cluster.endisk("events"), /brick 3 on other is back/);
-  const holder = async () => cluster.metric(3, "endisk_chunks");
-  for (let attempt = 0; attempt < 240 && (await holder()) < 24; attempt += 1) await sleep(250);
-  assert.ok((await holder()) >= 24, "the other machine has a copy of every chunk");
+  const chunkCount = async () => cluster.metric(3, "endisk_chunks");
+  for (let attempt = 0; attempt < 240 && (await chunkCount()) < 24; attempt += 1) await sleep(250);
+  assert.ok((await chunkCount()) >= 24, "the other machine has a copy of every chunk");
 });

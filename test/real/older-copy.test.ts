@@ -25,14 +25,12 @@ async function qemuIo(command: string): Promise<void> {
 
 const events = () => cluster.endisk("events");
 
-test("a clone of a brick is refused, and an older copy in its place is repaired", async () => {
+test("a clone of a running brick is refused, and a brick restored from an old copy is repaired", async () => {
   await cluster.start();
   await cluster.waitFullyReplicated();
   await qemuIo("write -P 1 0 1M");
-  const [older, clone] = ["older", "clone"].map((name) => join(cluster.folder, name)) as [
-    string,
-    string,
-  ];
+  const older = join(cluster.folder, "older");
+  const clone = join(cluster.folder, "clone");
   cluster.signal(3, "SIGSTOP");
   cpSync(cluster.brickFolder(3), older, { recursive: true });
   cluster.signal(3, "SIGCONT");
@@ -40,7 +38,7 @@ test("a clone of a brick is refused, and an older copy in its place is repaired"
   for (let grain = 0; grain < 4; grain += 1)
     await qemuIo(`write -P ${2 + grain} ${grain * 64}k 64k`);
   await cluster.waitFullyReplicated();
-  // Time for brick 3 to tell the others of its progress.
+  // Give brick 3 time to report its progress to the other bricks.
   await sleep(2000);
 
   const args = ["brick", "--data", clone];
@@ -56,7 +54,10 @@ test("a clone of a brick is refused, and an older copy in its place is repaired"
   rmSync(cluster.brickFolder(3), { recursive: true });
   renameSync(older, cluster.brickFolder(3));
   cluster.restartBrick(3);
-  await cluster.waitFor("its repair", 120_000, async () => /has again all/.test(await events()));
+  await cluster.waitFor("its repair", 120_000, async () => {
+    const { items } = await cluster.callApi("GET /v1/events");
+    return items.some(({ kind }) => kind === "brick_refilled");
+  });
   assert.match(await events(), /brick 3\b.* was started from an older copy/);
   await cluster.waitFullyReplicated();
   cluster.kill(1);

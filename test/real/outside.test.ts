@@ -11,7 +11,9 @@ import { endProcess } from "../../tools/harness/end-process-io.ts";
 import { freePort } from "../../tools/harness/free-port-io.ts";
 import { runTool } from "../../tools/harness/run-tool-io.ts";
 
-/** `endisk up` in a terminal: its reader or the terminal itself goes away. */
+/**
+ * Tests how `endisk up` and bricks cope with closed pipes, closed terminals and missing addresses.
+ */
 
 const endiskPath = fileURLToPath(new URL("../../tools/bin/endisk", import.meta.url));
 
@@ -70,30 +72,29 @@ class Up {
 
 const threePorts = () => Promise.all([freePort(), freePort(), freePort()]);
 
-test("`endisk up | grep -m1 ready` leaves a cluster that goes on", async (t) => {
+test("the cluster keeps running after `endisk up | grep -m1 ready` closes its pipe", async (t) => {
   const up = new Up(t, await threePorts());
   await up.untilReady(t);
   up.process.stdout!.destroy();
   up.process.stderr!.destroy();
   const pid = readPid(up.pidFile)!;
   process.kill(pid, "SIGKILL");
-  // The supervisor prints two lines that nobody reads.
+  // The supervisor now prints two lines into the closed pipe.
   await t.waitFor(() => assert.notEqual(readPid(up.pidFile), pid), { timeout: 30_000 });
   await up.untilHealthy(t);
   assert.equal(up.process.exitCode, null);
-  // `npm start` forwards Ctrl-C to a process that has received it already: the bricks must still
-  // stop cleanly.
+  // `npm start` forwards Ctrl-C, so the signal arrives twice. The bricks must still stop cleanly.
   up.process.kill("SIGINT");
   up.process.kill("SIGINT");
   assert.deepEqual(await once(up.process, "exit"), [0, null]);
   assert.equal(readPid(up.pidFile), null, "the brick did not end by itself");
 });
 
-test("a closed terminal is a clean stop", async (t) => {
+test("closing the terminal stops the cluster cleanly", async (t) => {
   const up = new Up(t, await threePorts());
   await up.untilReady(t);
   up.hangUp();
-  // The shell repeats the signal of the kernel, which must not kill the bricks.
+  // The shell sends a second SIGHUP after the kernel's. It must not kill the bricks.
   up.hangUp();
   assert.deepEqual(await once(up.process, "exit"), [0, null]);
   assert.ok(existsSync(up.pidFile));
@@ -113,7 +114,7 @@ test("with nohup, bricks keep running when the terminal closes", async (t) => {
   await up.untilHealthy(t);
 });
 
-test("a brick whose portal's address is missing serves the others until it is there", async (t) => {
+test("a brick whose portal address does not exist yet keeps running, and retries it", async (t) => {
   const ports = await threePorts();
   const [portal, api, listen] = ports.map((port) => `127.0.0.1:${port}`);
   const folder = mkdtempSync(join(tmpdir(), "endisk-outside-"));

@@ -21,7 +21,7 @@ async function run(tool: string, ...args: readonly string[]): Promise<string> {
   return output;
 }
 
-/** Fills that range of the volume, in MiB, and of the file that it must equal. */
+/** Writes the same pattern to the volume and to the expected image. Offsets are in MiB. */
 async function fill(byte: number, from: number, count: number): Promise<void> {
   const command = ["-f", "raw", "-c", `write -P ${byte} ${from}M ${count}M`];
   for (const target of [cluster.url(1), at("expected.img")])
@@ -33,13 +33,13 @@ async function total(metric: string): Promise<number> {
   return values.reduce((sum, value) => sum + value, 0);
 }
 
-test("the pinned brick's folder alone gives the volume back, also after the pinned brick was away", async () => {
+test("the pinned brick's folder alone restores the volume, even after that brick was down", async () => {
   await cluster.start();
   await cluster.waitFullyReplicated();
   writeFileSync(at("expected.img"), new Prng(39).fill(Buffer.alloc(64 * MiB)));
   const convert = ["convert", "-n", "-f", "raw", "-O", "raw"];
   await run("qemu-img", ...convert, at("expected.img"), cluster.url(1));
-  // The pinned brick is to have this snapshot, too, although it was taken before.
+  // The pinned copy must include this snapshot, although it is older than the pin.
   await cluster.endisk("snapshot", "create", "noon", "--volume", "disk0");
   copyFileSync(at("expected.img"), at("noon.img"));
   await fill(9, 20, 4);

@@ -7,7 +7,7 @@ import { RealCluster, targetOf } from "../../tools/harness/real-cluster-io.ts";
 const cluster = new RealCluster({ bricks: 5, restart: false, volumes: ["disk0:1GiB"] });
 after(() => cluster.dispose());
 
-test("a volume in use gets a third copy, although the brick that serves it is killed", async () => {
+test("a volume in use gets a third copy even if its gateway is killed meanwhile", async () => {
   await cluster.start();
   await cluster.waitFullyReplicated();
   const load = new VerifiedLoad({
@@ -22,13 +22,14 @@ test("a volume in use gets a third copy, although the brick that serves it is ki
   assert.ok(await load.progress(500, 60_000));
   await cluster.endisk("volume", "set", "disk0", "--copies", "3");
   const show = () => cluster.callApi("GET /v1/volumes/{name}", { name: "disk0" });
-  const { attachedBrick, copies, copiesMade } = await show();
+  const { servedBy, copies, copiesMade } = await show();
+  assert.ok(servedBy !== undefined);
   assert.deepEqual([copies, copiesMade], [3, 2]);
-  cluster.kill(attachedBrick);
-  await cluster.waitGone(attachedBrick);
+  cluster.kill(servedBy);
+  await cluster.waitGone(servedBy);
   assert.ok(await load.progress(200, 60_000));
-  cluster.restartBrick(attachedBrick);
-  await cluster.waitHealthy(attachedBrick);
+  cluster.restartBrick(servedBy);
+  await cluster.waitHealthy(servedBy);
   await cluster.waitFor("three copies", 120_000, async () => (await show()).copiesMade === 3);
   const report = await load.stop();
   assert.deepEqual(report.violations, []);

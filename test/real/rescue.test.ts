@@ -21,7 +21,7 @@ import { KiB, MiB } from "../../brick/sizes.ts";
 import { RealCluster } from "../../tools/harness/real-cluster-io.ts";
 import { runTool } from "../../tools/harness/run-tool-io.ts";
 
-/** `endisk rescue` on the folder of the only brick that is left of three. */
+/** Runs `endisk rescue` on the folder of the only surviving brick of three. */
 
 const cluster = new RealCluster({ volumes: ["other:64MiB"] });
 const endisk = fileURLToPath(new URL("../../tools/bin/endisk", import.meta.url));
@@ -29,7 +29,7 @@ const files = new Map<string, Buffer>();
 
 const at = (name: string) => join(cluster.folder, name);
 
-/** Every file and folder with its content and its times. */
+/** Lists every file and folder with its mode, size, times and checksum. */
 function treeOf(folder: string): string[] {
   const names = readdirSync(folder, { recursive: true, encoding: "utf8" }).sort();
   return ["", ...names].map((name) => {
@@ -41,7 +41,7 @@ function treeOf(folder: string): string[] {
   });
 }
 
-/** Runs the command, and makes sure that it leaves the folder as it is. */
+/** Runs `endisk rescue`, and asserts that it does not modify the data folder. */
 async function rescue(
   ...args: readonly string[]
 ): Promise<{ code: number | null; output: string }> {
@@ -57,7 +57,7 @@ async function run(tool: string, ...args: readonly string[]): Promise<string> {
   return output;
 }
 
-/** Copies the folder that is left. */
+/** Copies the surviving brick's folder. */
 function copyOfBrick(name: string): string {
   cpSync(cluster.brickFolder(2), at(name), { recursive: true });
   return at(name);
@@ -97,14 +97,14 @@ before(async () => {
 });
 after(() => cluster.dispose());
 
-test("it shows the volumes, and how recent they are", async () => {
+test("rescue lists the volumes, and when the brick last wrote", async () => {
   const { code, output } = await rescue();
   assert.equal(code, 0, output);
   assert.match(output, /disk0 +256MiB .*nothing/);
   assert.match(output, /Bricks 1, 3 are not here.* wrote last: 20\d\d-/);
 });
 
-test("the file system in the image is clean, and has every file", async () => {
+test("a rescued image is sparse, and has a clean file system with every file", async () => {
   const { code, output } = await rescue("disk0", "--to", at("rescued.img"));
   assert.equal(code, 0, output);
   await run("e2fsck", "-f", "-n", at("rescued.img"));
@@ -117,7 +117,7 @@ test("the file system in the image is clean, and has every file", async () => {
   assert.ok(blocks * 512 < size / 2, "the image is sparse");
 });
 
-test("snapshots, encrypted and deleted volumes are there, too", async () => {
+test("snapshots, encrypted volumes and deleted volumes can be rescued", async () => {
   const cases = [
     [["secret"], 2],
     [["secret", "--snapshot", "noon"], 1],
@@ -150,11 +150,11 @@ test("an encrypted volume needs a brick's master key", async () => {
   await run(endisk, ...args, "--master-key-file", key);
 });
 
-test("it does not call a folder sound whose cluster state is damaged", async () => {
+test("rescue reports a damaged cluster state, and still finds the volumes", async () => {
   const copy = copyOfBrick("damaged-state");
   const log = join(copy, "store/raft/log-0000000000000001");
   const bytes = readFileSync(log);
-  // Here the second volume was created.
+  // Damage the block of the Raft log that records the creation of disk0.
   const createdBytes = bytes.indexOf('"name":"disk0"');
   assert.ok(createdBytes > 0);
   const damagedBytes = createdBytes - (createdBytes % 4096);
@@ -192,7 +192,7 @@ test("without any cluster state, volumes are found by their data", async () => {
   }
 });
 
-test("the list notices that a part of the log is missing", async () => {
+test("rescue reports missing data if a log segment is truncated", async () => {
   const copy = copyOfBrick("short-log");
   const folder = join(copy, "store/log");
   const sizeOf = (name: string) => statSync(join(folder, name)).blocks;
@@ -203,7 +203,7 @@ test("the list notices that a part of the log is missing", async () => {
   assert.equal(code, 8, output);
 });
 
-test("initiators see the volume as a write-protected disk", async () => {
+test("rescue --portal serves the volume as a write-protected disk", async () => {
   const before = treeOf(cluster.data);
   const listen = cluster.portal(1);
   const args = ["rescue", "disk0", "--portal", listen, "--data", cluster.data];
@@ -224,7 +224,7 @@ test("initiators see the volume as a write-protected disk", async () => {
   assert.deepEqual(treeOf(cluster.data), before);
 });
 
-test("it names what is wrong with a request", async () => {
+test("rescue rejects invalid arguments with a message and an exit code", async () => {
   const cases: [readonly string[], number, RegExp][] = [
     [
       ["disk9", "--to", at("disk9.img")],

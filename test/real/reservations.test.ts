@@ -8,8 +8,8 @@ import {
 import { RealCluster, targetOf } from "../../tools/harness/real-cluster-io.ts";
 
 /**
- * Persistent reservations survive the brick that received them and, with APTPL, a stop of the whole
- * cluster.
+ * Persistent reservations survive the death of the brick that received them. With APTPL they also
+ * survive a stop of the whole cluster.
  */
 
 const goodStatus = 0x00;
@@ -34,7 +34,7 @@ class Host {
     this.#volume = volume;
   }
 
-  /** Runs `work` in a session at one portal: always the same initiator port. */
+  /** Runs `work` in a new session at a portal. Every session uses the same initiator port. */
   async at<T>(portal: number, work: (session: Initiator) => Promise<T>): Promise<T> {
     const [host, port] = this.#cluster.portal(portal).split(":");
     const session = await Initiator.connect({
@@ -52,7 +52,7 @@ class Host {
   }
 }
 
-/** Skips unit attentions and retries on BUSY. */
+/** Sends a command, and retries it after UNIT ATTENTION or NOT READY. */
 async function ask(
   session: Initiator,
   cdb: Buffer,
@@ -80,7 +80,7 @@ function reserveOut(
   return ask(session, cdb, { write });
 }
 
-/** The data after the header of eight bytes: keys, or the reservation. */
+/** Sends PERSISTENT RESERVE IN, and returns the data after the 8-byte header. */
 async function reserveIn(session: Initiator, action: number): Promise<Buffer> {
   const cdb = Buffer.alloc(10);
   cdb[0] = 0x5e;
@@ -118,25 +118,25 @@ describe("a persistent reservation made at portal 1", () => {
   before(() => cluster.start());
   after(() => cluster.dispose());
 
-  test("holds at every portal", async () => {
+  test("is enforced at every portal", async () => {
     await holder.at(1, (session) => registerAndReserve(session, true));
     await other.at(2, assertReserved);
     assert.equal(await other.at(3, write), reservationConflict);
     assert.equal(await holder.at(1, write), goodStatus);
   });
 
-  test("holds when brick 1 has died", async () => {
+  test("is still enforced after brick 1 has died", async () => {
     cluster.kill(1);
     await other.at(2, assertReserved);
     assert.equal(await other.at(3, write), reservationConflict);
-    // The holder's registration is that of its nexus with portal 1 (SPC-4 §5.13.4.1).
+    // A registration belongs to an I_T nexus, here the one with portal 1 (SPC-4 §5.13.4.1).
     assert.equal(await holder.at(2, write), reservationConflict);
     cluster.restartBrick(1);
     await cluster.waitHealthy(1);
     assert.equal(await holder.at(1, write), goodStatus);
   });
 
-  test("holds over the death of all bricks with APTPL, and not without", async () => {
+  test("survives the death of all bricks only with APTPL", async () => {
     const fleeting = new Host(cluster, "holder", "lost");
     await fleeting.at(1, (session) => registerAndReserve(session, false));
     await fleeting.at(2, assertReserved);
@@ -149,7 +149,7 @@ describe("a persistent reservation made at portal 1", () => {
     assert.equal(await fleeting.at(2, write), goodStatus);
   });
 
-  test("is released by its holder, for everybody", async () => {
+  test("no longer blocks other hosts once its holder releases it", async () => {
     const type = writeExclusiveRegistrantsOnly;
     const released = await holder.at(1, (session) => reserveOut(session, "release", { key, type }));
     assert.equal(released.status, goodStatus, released.sense);

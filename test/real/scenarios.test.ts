@@ -5,8 +5,8 @@ import type { Promised } from "../failures/rounds.ts";
 import { runScenario } from "../failures/run-io.ts";
 
 /**
- * A few rounds of some scenarios of `npm run failures`. The length of a pause depends on the
- * machine: here it only has to end.
+ * Runs a few rounds of some scenarios of `npm run failures`. I/O pauses are not limited here,
+ * because their length depends on the machine.
  */
 
 const rounds: Readonly<Record<string, number>> = {

@@ -4,13 +4,13 @@ import { after, test } from "node:test";
 import { GiB, MiB } from "../../brick/sizes.ts";
 import { RealCluster } from "../../tools/harness/real-cluster-io.ts";
 
-/** The options of `endisk up` apply at every start, or it says why not. */
+/** `endisk up` applies its options at every start, or reports why it cannot. */
 
 const cluster = new RealCluster({ bricks: 2, volumes: ["disk0:1GiB"], capacity: "512MiB" });
 
 after(() => cluster.dispose());
 
-test("a second start applies new options where it can, and says where it cannot", async () => {
+test("a second start adds bricks and grows volumes, but removes and shrinks nothing", async () => {
   await cluster.start();
   await cluster.stop();
   await cluster.start({ bricks: 3, volumes: ["disk0:2GiB", "disk1:10GB"], capacity: "768MiB" });
@@ -65,7 +65,7 @@ test("only a new cluster gets the default volume, and a deleted volume is not re
   await cluster.stop();
 });
 
-test("a start says so when the folder of a brick is gone and another brick takes its place", async (t) => {
+test("a start warns if a brick's folder is missing and a new brick joins in its place", async (t) => {
   const cluster = new RealCluster({ bricks: 3, volumes: ["disk0:1GiB"], capacity: "512MiB" });
   t.after(() => cluster.dispose());
   await cluster.start();
@@ -81,26 +81,25 @@ test("a start says so when the folder of a brick is gone and another brick takes
   await cluster.stop();
 });
 
-test("a start does without a brick that was removed, and says that its folder can go", async (t) => {
+test("a start skips a removed brick, and says that its folder can be deleted", async (t) => {
   const cluster = new RealCluster({ bricks: 3, volumes: ["disk0:1GiB"], capacity: "512MiB" });
   t.after(() => cluster.dispose());
   await cluster.start();
   await cluster.endisk("brick", "drain", "3");
-  await cluster.waitFor("brick 3 removed", 60_000, async () => {
-    const reply = await cluster.callApi(async (client) => ({
-      ok: true,
-      value: await client("POST /v1/bricks/{number}/remove", { number: 3 }),
-    }));
-    return reply.ok;
-  });
+  await cluster.waitFor("brick 3 removed", 60_000, () =>
+    cluster.callApi("POST /v1/bricks/{number}/remove", { number: 3 }).then(
+      () => true,
+      () => false,
+    ),
+  );
   await cluster.stop();
 
   cluster.lines.length = 0;
   await cluster.start();
   const folder = cluster.brickFolder(3);
   const line = `brick 3 was removed from the cluster: its folder ${folder} can be deleted`;
-  assert.equal(cluster.lines.filter((one) => one === line).length, 1);
-  assert.ok(!cluster.lines.some((one) => /waiting for|NOT ready/.test(one)));
+  assert.equal(cluster.lines.filter((printed) => printed === line).length, 1);
+  assert.ok(!cluster.lines.some((printed) => /waiting for|NOT ready/.test(printed)));
   await cluster.waitGone(3);
   assert.ok(cluster.isRunning(1) && cluster.isRunning(2));
   await cluster.stop();

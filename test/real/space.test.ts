@@ -3,11 +3,11 @@ import { after, test } from "node:test";
 import { VerifiedLoad } from "../../tools/harness/load/verified-load-io.ts";
 import { RealCluster, targetOf } from "../../tools/harness/real-cluster-io.ts";
 
-/** Small bricks under a small volume that is overwritten again and again. */
+/** Overwrites a small volume until more than the bricks' capacity has been written. */
 
 const MiB = 1024 * 1024;
 const capacityBytes = 512 * MiB;
-/** Sizes in the log of a brick of this capacity. */
+/** The size of a log segment on a brick of this capacity. */
 const segmentBytes = 4 * MiB;
 const areaBytes = 64 * MiB;
 const bricks = [1, 2, 3];
@@ -19,7 +19,7 @@ const sum = async (name: string) => {
   return values.reduce((total, value) => total + value, 0);
 };
 
-test("overwriting never fills the bricks, and a destroyed volume's space comes back", async () => {
+test("overwrites never fill the bricks, and a destroyed volume's space is reclaimed", async () => {
   await cluster.start();
   for (const number of bricks) await cluster.waitHealthy(number);
   const load = new VerifiedLoad({
@@ -32,7 +32,7 @@ test("overwriting never fills the bricks, and a destroyed volume's space comes b
     sizesBytes: [4096, 16_384, 65_536, 262_144],
   });
   load.start();
-  // Without garbage collection every brick would be full long before.
+  // Without garbage collection, this much would overfill every brick.
   const wanted = 1.5 * bricks.length * capacityBytes;
   const isEnough = async () => (await sum("endisk_log_written_bytes_total")) > wanted;
   await cluster.waitFor("more than the capacity is written", 600_000, isEnough);
@@ -43,16 +43,15 @@ test("overwriting never fills the bricks, and a destroyed volume's space comes b
   assert.deepEqual(await load.verify(cluster.portal(2)), []);
   assert.ok((await sum("endisk_gc_recycled_segments_total")) > 10);
 
-  const status = await cluster.status();
-  const { usedBytes, freeBytes, reserveBytes, chunkBytes, overheadBytes } = status;
-  assert.equal(usedBytes + freeBytes + reserveBytes, status.capacityBytes);
-  assert.ok(usedBytes + status.reclaimableBytes >= chunkBytes + overheadBytes);
+  const { space, chunks } = await cluster.status();
+  assert.equal(space.usedBytes + space.freeBytes + space.reserveBytes, space.capacityBytes);
+  assert.ok(space.usedBytes + space.reclaimableBytes >= chunks.bytes + chunks.overheadBytes);
 
   await cluster.endisk("volume", "delete", "disk0", "--now");
   const isBack = async () => {
     for (const number of bricks) {
       if ((await cluster.metric(number, "endisk_chunks")) > 0) return false;
-      // The segment being written.
+      // The open segment may still contain garbage.
       if ((await cluster.metric(number, "endisk_reclaimable_bytes")) > segmentBytes) return false;
     }
     return true;

@@ -124,7 +124,8 @@ function sourceFinder(state: ClusterState): (volume: VolumeRecord) => Volume["so
 export function deletedVolumeViews({ node, stats }: Omit<Reports, "activity">): DeletedVolume[] {
   const { deleted, clusterTimeMs } = node.control.state();
   const mapped = mappedBytes(stats);
-  const wallOf = (ms: number) => timeOf(Math.max(0, node.host.clock.wallMs() + ms - clusterTimeMs));
+  const wallMs = node.host.clock.wallMs();
+  const wallOf = (ms: number) => timeOf(Math.max(0, wallMs + ms - clusterTimeMs));
   const viewOf = ({ name, uuid, sizeBytes, copies, branch, deletedMs, endsMs }: DeletedRecord) => {
     const times = { deletedAt: wallOf(deletedMs), restorableUntil: wallOf(endsMs) };
     return { name, uuid, sizeBytes, usedBytes: mapped.get(branch) ?? 0, copies, ...times };

@@ -118,7 +118,9 @@ export async function storeFilm(cluster: RealCluster, { filmBytes }: Trial): Pro
 }
 
 async function servingBrick(cluster: RealCluster): Promise<number> {
-  return (await cluster.callApi("GET /v1/volumes/{name}", { name: "film" })).attachedBrick;
+  const { servedBy } = await cluster.callApi("GET /v1/volumes/{name}", { name: "film" });
+  if (servedBy === undefined) throw new Error("no brick serves the film");
+  return servedBy;
 }
 
 /** Plays the film while the bricks are killed. Throws if any byte is wrong. */

@@ -69,12 +69,11 @@ async function measure(cluster: RealCluster, count: number, turnMs: number): Pro
   await measurePauses(cluster, snapshotted);
   const cloneMs: number[] = [];
   for (let at = 1; at <= clones; at += 1) {
-    const from = { snapshot: "snapshot1", atMs: 0 };
     const startMs = performance.now();
     await cluster.callApi("POST /v1/volumes/{name}/clone", {
       name: "disk0",
       as: `clone${at}`,
-      ...from,
+      snapshot: "snapshot1",
     });
     cloneMs.push(performance.now() - startMs);
   }
@@ -115,9 +114,8 @@ async function longestWrite(initiator: Initiator, work: Promise<void>): Promise<
   return longestMs;
 }
 
-function takeSnapshot(cluster: RealCluster, name: string): Promise<void> {
-  const id = prng.fill(Buffer.alloc(16)).toString("hex");
-  return cluster.callApi("POST /v1/snapshots", { id, name, volumes: ["disk0"] }).then(() => {});
+async function takeSnapshot(cluster: RealCluster, name: string): Promise<void> {
+  await cluster.callApi("POST /v1/snapshots", { name, volumes: ["disk0"] });
 }
 
 /** Runs reads or writes for `ms`, and returns how many completed. */
