@@ -117,10 +117,10 @@ export async function storeFilm(cluster: RealCluster, { filmBytes }: Trial): Pro
   writer.close();
 }
 
+/** The volume's gateway. If it has none, the first read at brick 1 makes that brick the gateway. */
 async function servingBrick(cluster: RealCluster): Promise<number> {
   const { servedBy } = await cluster.callApi("GET /v1/volumes/{name}", { name: "film" });
-  if (servedBy === undefined) throw new Error("no brick serves the film");
-  return servedBy;
+  return servedBy ?? 1;
 }
 
 /** Plays the film while the bricks are killed. Throws if any byte is wrong. */
