@@ -117,8 +117,10 @@ export async function storeFilm(cluster: RealCluster, { filmBytes }: Trial): Pro
   writer.close();
 }
 
+/** The volume's gateway. If it has none, the first read at brick 1 makes that brick the gateway. */
 async function servingBrick(cluster: RealCluster): Promise<number> {
-  return (await cluster.callApi("GET /v1/volumes/{name}", { name: "film" })).attachedBrick;
+  const { servedBy } = await cluster.callApi("GET /v1/volumes/{name}", { name: "film" });
+  return servedBy ?? 1;
 }
 
 /** Plays the film while the bricks are killed. Throws if any byte is wrong. */
