@@ -25,6 +25,8 @@ const types: Readonly<Record<string, string>> = {
   ".svg": "image/svg+xml",
 };
 
+/** The only module from outside the folder. It must import nothing but types. */
+const apiClient = "../../api/client/api-call.ts";
 const firstModule = "main.ts";
 /** Not a module: it runs before the page is drawn. */
 const firstScript = "theme-first.ts";
@@ -42,7 +44,7 @@ function readPage(): Map<string, string> {
     .filter((name) => types[extname(name)] !== undefined && !name.endsWith(".test.ts"))
     .sort();
   const textOf = (name: string) => readFileSync(`${pageFolder}${name}`, "utf8");
-  return new Map(names.map((name) => [name.replaceAll("\\", "/"), textOf(name)]));
+  return new Map([...names, apiClient].map((name) => [name.replaceAll("\\", "/"), textOf(name)]));
 }
 
 function readPackages(): Map<string, string> {

@@ -182,7 +182,7 @@ test("when the brick that serves the page dies, the page leads on to the next", 
 test("a user signs in by a link, and other people's pages get nowhere", async () => {
   await page.goto(at(2, "/access"));
   await button("Add user").click();
-  await page.getByRole("radio", { name: "May change" }).check();
+  await page.getByRole("radio", { name: /^Admin/ }).check();
   await button("Make the link").click();
   const link = await copied(page.getByRole("button", { name: "Copy: Link for the new user" }));
   const { page: own, context } = await visit(browser, desk);

@@ -148,13 +148,13 @@ test("a new repository's recovery file is shown, and its key has to be typed in 
   assert.deepEqual(await accessibilityFaults(page), [], "form");
   await page.getByRole("dialog").getByRole("button", { name: "Add repository" }).click();
   await page.getByText(key).waitFor();
-  assert.deepEqual(await accessibilityFaults(page), [], "recoveryFile");
+  assert.deepEqual(await accessibilityFaults(page), [], "recovery file");
   await page.getByRole("button", { name: "I have kept it" }).click();
   assert.equal(await page.getByText(key).count(), 0, "the key can be copied from the page");
   await page.getByLabel(/^Type the recovery key/).fill(key);
   await page.getByRole("button", { name: "Check the key" }).click();
   await page.getByRole("dialog").waitFor({ state: "detached" });
-  const made = { name: "office", encrypt: true, address: "/srv/end", brick: 0 };
+  const made = { name: "office", encrypt: true, address: "/srv/end" };
   assert.deepEqual(asked, [made, { key }]);
   assert.deepEqual(faults.texts, []);
   await context.close();

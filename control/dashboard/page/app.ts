@@ -1,9 +1,10 @@
 import { useEffect, useState } from "preact/hooks";
+import type { AdminReply } from "../../api/api.ts";
 import type { Session } from "../../api/resources/cluster-resources.ts";
 import { AccessPage } from "./access/access-page.ts";
 import { BackupsPage } from "./backups/backups-page.ts";
 import { BricksPage } from "./bricks/bricks-page.ts";
-import { type Answer, change, look } from "./cluster/ask.ts";
+import { api } from "./cluster/api.ts";
 import { useLive } from "./cluster/live.ts";
 import { EventsPage } from "./events/events-page.ts";
 import { Frame } from "./frame/frame.ts";
@@ -25,10 +26,10 @@ const retryMs = 2_000;
 
 /** Asks for a name and password when the cluster does, and shows the dashboard otherwise. */
 export function App() {
-  const [answer, setAnswer] = useState<Answer<Session> | null>(null);
-  const ask = () => look<Session>("/v1/session").then(setAnswer);
+  const [answer, setAnswer] = useState<AdminReply<Session> | null>(null);
+  const ask = () => api("GET /v1/session").then(setAnswer);
   useEffect(() => void ask(), []);
-  const code = answer === null || answer.ok ? "" : answer.refusal.code;
+  const code = answer === null || answer.ok ? "" : answer.fault.code;
   useEffect(() => {
     if (code === "" || code === "sign_in") return;
     const timer = setInterval(ask, retryMs);
@@ -38,8 +39,8 @@ export function App() {
   const hasLink = location.pathname === "/login" && location.hash !== "";
   if (answer === null) return null;
   if (code === "sign_in" || hasLink) return html`<${LoginPage} onSignedIn=${ask} />`;
-  if (!answer.ok) return noDashboard(sentence(answer.refusal.message));
-  const onSignOut = () => change("/v1/session/end").then(ask);
+  if (!answer.ok) return noDashboard(sentence(answer.fault.message));
+  const onSignOut = () => api("POST /v1/session/end").then(ask);
   return html`<${Dashboard} session=${answer.value} onRefused=${ask} onSignOut=${onSignOut} />`;
 }
 

@@ -1,6 +1,6 @@
 import type {
   Backup,
-  BackupScheduleView,
+  BackupSchedule,
   BackupStatus,
   Repository,
 } from "../../api/resources/backup-resources.ts";
@@ -48,7 +48,7 @@ export const sampleBackupStatuses: readonly BackupStatus[] = [
   backupStatusOf("win-profiles", 52),
 ];
 
-export const sampleBackupSchedules: readonly BackupScheduleView[] = [
+export const sampleBackupSchedules: readonly BackupSchedule[] = [
   {
     volumes: ["postgres-main", "web-projects", "win-profiles"],
     repository: "offsite",

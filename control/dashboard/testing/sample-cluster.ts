@@ -71,6 +71,7 @@ function sampleVolume(facts: VolumeFacts, number: number): Volume {
     copies,
     copiesMade: copies,
     encrypted,
+    readOnly: false,
     ...(hosts.length > 0 && { servedBy: brick }),
     access: "named",
     allowed: hosts.map((host) => ({ host: iscsiNameOf(host) })),
@@ -138,11 +139,15 @@ const volumes: readonly VolumeFacts[] = [
 function sampleBrick(number: number, used: number): Brick {
   return {
     number,
+    uuid: uuidOf(200 + number),
     status: "up",
     reachable: true,
+    voter: number <= 3,
+    leader: number === 1,
+    boot: 1,
     full: false,
     spare: false,
-    filling: false,
+    rebalancing: false,
     capacityBytes: inTib(8),
     usedBytes: inTib(used),
     memoryBytes: (300 + number * 9) * 1024 ** 2,
@@ -159,10 +164,10 @@ type EventFacts = readonly [minutes: number, subject: string, text: string, by?:
 
 const happened: readonly EventFacts[] = [
   [7, "volume web-projects", "volume web-projects created, 4.0 TiB", "admin"],
-  [65, "initiator db1", "initiator db1 may use volume postgres-main", "admin"],
+  [65, "host db1", "host db1 may use volume postgres-main", "admin"],
   [1047, "brick 2", "brick 2 is back; nothing had to be copied"],
   [1051, "brick 2", "brick 2 does not answer"],
-  [1125, "initiator web1", "initiator web1 may use volume media", "admin"],
+  [1125, "host web1", "host web1 may use volume media", "admin"],
   [2819, "volume win-profiles", "volume win-profiles created, 1.0 TiB", "admin"],
   [4100, "brick 4", "brick 4 joined, 8.0 TiB"],
   [4400, "volume media", "volume media grew from 4.0 TiB to 6.0 TiB", "anna"],
@@ -211,11 +216,15 @@ export function sampleCluster(): SampleCluster {
         writableBytes: inTib(7.65),
         copies: 2,
         reclaimableBytes: 120 * gib,
+        hiddenBytes: 8 * gib,
+        reserveBytes: 64 * gib,
+        writtenBytes: 6748 * gib,
       },
       traffic: trafficOf(122, 107, 0.6),
       counts: { volumes: list.length, bricks: bricks.length, hosts: 11 },
       rebalance: "idle",
-      tasks: [],
+      // Jobs of this kind report no byte counts.
+      jobs: [{ kind: "verify", state: "running", what: "verifying repository offsite" }],
       events,
     },
     bricks: byKey(bricks, ({ number }) => number),
@@ -322,6 +331,7 @@ export function sampleRepair(): SampleCluster {
     since: timeBefore(155),
     doing: "copies what brick 3 held to the other bricks; while hosts are busy, it copies slowly",
     advice: "keep bricks 1, 2 and 4 running until then; add a brick when you can",
+    effects: [],
   };
   const story: readonly EventFacts[] = [
     [154, "brick 3", "brick 3 was given up", "admin"],
@@ -339,9 +349,11 @@ export function sampleRepair(): SampleCluster {
         problems: [problem],
       },
       events: [...story.map(sampleEvent), ...overview.events],
-      tasks: [
+      jobs: [
+        ...overview.jobs,
         {
           kind: "repair",
+          state: "running",
           what: "missing copies are made again",
           doneBytes: inTib(1.5),
           totalBytes: inTib(3.6),

@@ -1,5 +1,4 @@
 import { useState } from "preact/hooks";
-import type { ApiToken, User } from "../../../api/resources/cluster-resources.ts";
 import { useList } from "../cluster/list.ts";
 import { usePage } from "../frame/page-context.ts";
 import { useTitle } from "../frame/title.ts";
@@ -13,8 +12,8 @@ export function AccessPage() {
   const { live } = usePage();
   const [changes, setChanges] = useState(0);
   const version = `${live.overview.events[0]?.sequence} ${changes}`;
-  const users = useList<User>("/v1/users", version);
-  const tokens = useList<ApiToken>("/v1/api-tokens", version);
+  const users = useList("GET /v1/users", {}, version);
+  const tokens = useList("GET /v1/api-tokens", {}, version);
   useTitle("Users and tokens");
   const onChange = () => setChanges(changes + 1);
   return html`<div class="page">

@@ -1,5 +1,5 @@
 import { useId, useState } from "preact/hooks";
-import { change } from "../cluster/ask.ts";
+import { api } from "../cluster/api.ts";
 import { CodeBlock } from "../parts/code-block.ts";
 import { Dialog, useChange } from "../parts/dialog.ts";
 import { html, typed } from "../parts/html.ts";
@@ -22,7 +22,7 @@ export function AddApiToken({ onClose }: { onClose: () => void }) {
   const onSubmit = async (event: SubmitEvent) => {
     event.preventDefault();
     const input = { name, role, ...(days !== "" && { days: Number(days) }) };
-    const made = await carryOut(change<{ token: string }>("/v1/api-tokens", input));
+    const made = await carryOut(api("POST /v1/api-tokens", input));
     if (made !== null) setToken(made.token);
   };
   if (token !== null) {

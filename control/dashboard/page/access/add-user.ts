@@ -1,27 +1,21 @@
 import { useState } from "preact/hooks";
-import { change } from "../cluster/ask.ts";
+import type { ReplyOf } from "../../../api/client/api-call.ts";
+import { api } from "../cluster/api.ts";
 import { CodeBlock } from "../parts/code-block.ts";
 import { Dialog, useChange } from "../parts/dialog.ts";
 import { html } from "../parts/html.ts";
 import { notice, refusalNotice } from "../parts/notice.ts";
 import { type Role, roleChoice } from "./role-choice.ts";
 
-interface LoginLinks {
-  readonly links: readonly string[];
-  readonly minutes: number;
-  /** SHA-256 of a certificate that END has made itself. */
-  readonly fingerprint?: string;
-}
-
 /** Makes a link, with which the new user chooses a name and a password. */
 export function AddUser({ isFirst, onClose }: { isFirst: boolean; onClose: () => void }) {
   // From then on everybody must log in, so somebody must be able to change things.
   const [role, setRole] = useState<Role>(isFirst ? "admin" : "viewer");
-  const [made, setMade] = useState<LoginLinks | null>(null);
+  const [made, setMade] = useState<ReplyOf<"POST /v1/login-links"> | null>(null);
   const { isBusy, refusal, carryOut } = useChange();
   const onSubmit = async (event: SubmitEvent) => {
     event.preventDefault();
-    setMade(await carryOut(change<LoginLinks>("/v1/login-links", { role })));
+    setMade(await carryOut(api("POST /v1/login-links", { role })));
   };
   if (made !== null) {
     // The same brick as here, if it is among them: the others have the same page.

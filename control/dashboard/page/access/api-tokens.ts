@@ -1,6 +1,7 @@
 import { useState } from "preact/hooks";
+import type { AdminReply } from "../../../api/api.ts";
 import type { ApiToken } from "../../../api/resources/cluster-resources.ts";
-import { type Answer, change } from "../cluster/ask.ts";
+import { api } from "../cluster/api.ts";
 import { usePage } from "../frame/page-context.ts";
 import { Confirm } from "../parts/dialog.ts";
 import { whenThere } from "../parts/empty.ts";
@@ -12,7 +13,7 @@ import { AddApiToken } from "./add-api-token.ts";
 import { roleText } from "./role-choice.ts";
 
 interface ApiTokensProps {
-  readonly tokens: Answer<ApiToken[]>;
+  readonly tokens: AdminReply<ApiToken[]>;
   readonly onChange: () => void;
 }
 
@@ -51,7 +52,7 @@ export function ApiTokens({ tokens, onChange }: ApiTokensProps) {
     ${
       removed !== null &&
       html`<${Confirm} title=${`Remove ${removed}?`} verb="Remove" onDone=${onRemoved}
-        act=${() => change(`/v1/api-tokens/${removed}/remove`)} onClose=${() => remove(null)}>
+        act=${() => api("POST /v1/api-tokens/{name}/remove", { name: removed })} onClose=${() => remove(null)}>
         <p>Programs that use this token are refused at once.</p><//>`
     }
   </section>`;

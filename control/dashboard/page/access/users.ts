@@ -1,6 +1,7 @@
 import { useState } from "preact/hooks";
+import type { AdminReply } from "../../../api/api.ts";
 import type { User } from "../../../api/resources/cluster-resources.ts";
-import { type Answer, change } from "../cluster/ask.ts";
+import { api } from "../cluster/api.ts";
 import { usePage } from "../frame/page-context.ts";
 import { Confirm } from "../parts/dialog.ts";
 import { whenThere } from "../parts/empty.ts";
@@ -12,7 +13,7 @@ import { AddUser } from "./add-user.ts";
 import { roleText } from "./role-choice.ts";
 
 interface UsersProps {
-  readonly users: Answer<User[]>;
+  readonly users: AdminReply<User[]>;
   readonly onChange: () => void;
 }
 
@@ -46,7 +47,7 @@ export function Users({ users, onChange }: UsersProps) {
     ${
       removed !== null &&
       html`<${Confirm} title=${`Remove ${removed}?`} verb="Remove" onDone=${onDone}
-        act=${() => change(`/v1/users/${removed}/remove`)} onClose=${() => remove(null)}>
+        act=${() => api("POST /v1/users/{name}/remove", { name: removed })} onClose=${() => remove(null)}>
         <p>${removed} is signed out everywhere at once.</p><//>`
     }
   </section>`;

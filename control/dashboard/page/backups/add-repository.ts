@@ -1,15 +1,12 @@
 import { useId, useState } from "preact/hooks";
-import type { Repository } from "../../../api/resources/backup-resources.ts";
-import { change } from "../cluster/ask.ts";
+import type { ReplyOf } from "../../../api/client/api-call.ts";
+import { api } from "../cluster/api.ts";
 import { Dialog, useChange } from "../parts/dialog.ts";
 import { html, typed } from "../parts/html.ts";
 import { refusalNotice } from "../parts/notice.ts";
 import { emptyStore, StoreFields, type StoreInput, storeIn } from "./store-fields.ts";
 
-export interface NewRepository {
-  readonly repository: Repository;
-  readonly recoveryFile: string;
-}
+export type NewRepository = ReplyOf<"POST /v1/repositories">;
 
 interface AddRepositoryProps {
   readonly onAdded: (made: NewRepository) => void;
@@ -30,12 +27,12 @@ export function AddRepository({ onAdded, onClose }: AddRepositoryProps) {
   const [key, setKey] = useState("");
   const { isBusy, refusal, carryOut } = useChange();
   const id = useId();
-  const isOfFriends = store.kind === "servers";
-  const encrypt = wantsKey || isOfFriends;
+  const isOnServers = store.kind === "servers";
+  const encrypt = wantsKey || isOnServers;
   const onSubmit = async (event: SubmitEvent) => {
     event.preventDefault();
     const input = { name, encrypt, ...storeIn(store, name), ...(isThere && encrypt && { key }) };
-    const made = await carryOut(change<NewRepository>("/v1/repositories", input));
+    const made = await carryOut(api("POST /v1/repositories", input));
     if (made !== null) onAdded(made);
   };
   const text = (label: string, value: string, set: (text: string) => void, placeholder: string) =>
@@ -51,7 +48,7 @@ export function AddRepository({ onAdded, onClose }: AddRepositoryProps) {
       )}</div></fieldset>
       ${text("Name", name, setName, "offsite")}
       <${StoreFields} input=${store} onInput=${setStore} />
-      <label class="check"><input type="checkbox" checked=${encrypt} disabled=${isOfFriends}
+      <label class="check"><input type="checkbox" checked=${encrypt} disabled=${isOnServers}
           onChange=${() => setWantsKey(!wantsKey)} />
         <span><b>Encrypt</b><small>Those who store the backups cannot read them. You get a key to keep.</small></span></label>
       <label class="check"><input type="checkbox" checked=${isThere} onChange=${() => setThere(!isThere)} />

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { BackupScheduleView, BackupStatus } from "../../../api/resources/backup-resources.ts";
+import type { BackupSchedule, BackupStatus } from "../../../api/resources/backup-resources.ts";
 import { backupHeadline, backupRows } from "./backup-rows.ts";
 
 const now = new Date("2026-12-24T12:00:00Z");
@@ -11,7 +11,7 @@ const backupStatusOf = (volume: string, more: Partial<BackupStatus>): BackupStat
   repository: "offsite",
   ...more,
 });
-const daily: BackupScheduleView = {
+const daily: BackupSchedule = {
   volumes: ["db", "web"],
   repository: "offsite",
   everySeconds: 86_400,

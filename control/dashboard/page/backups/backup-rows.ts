@@ -1,4 +1,4 @@
-import type { BackupScheduleView, BackupStatus } from "../../../api/resources/backup-resources.ts";
+import type { BackupSchedule, BackupStatus } from "../../../api/resources/backup-resources.ts";
 import { counted, firstOf } from "../text/words.ts";
 
 /** How well each volume is backed up, and what to say of all together. */
@@ -17,7 +17,7 @@ const unscheduledSeconds = 7 * 24 * 3600;
 export function backupRows(
   volumes: readonly string[],
   backupStatuses: readonly BackupStatus[],
-  schedules: readonly BackupScheduleView[],
+  schedules: readonly BackupSchedule[],
   now: Date,
 ): BackupRow[] {
   const backupStatusesOf = Map.groupBy(backupStatuses, ({ volume }) => volume);
@@ -37,7 +37,7 @@ export function backupRows(
 /** The next backup may take as long as there is between two of them. */
 function isOld(
   { lastGoodAt, run }: BackupStatus,
-  schedule: BackupScheduleView | undefined,
+  schedule: BackupSchedule | undefined,
   now: Date,
 ): boolean {
   if (lastGoodAt === undefined) return run === undefined;

@@ -1,4 +1,4 @@
-import type { Backup } from "../../../api/resources/backup-resources.ts";
+import type { BackupStatus } from "../../../api/resources/backup-resources.ts";
 import { volumePath } from "../frame/places.ts";
 import { gauge } from "../parts/gauge.ts";
 import { html } from "../parts/html.ts";
@@ -26,25 +26,25 @@ export function backupTable(
 }
 
 function backupRow(row: BackupRow, now: Date, ask: ((verb: BackupVerb) => void) | null) {
-  const { volume, backup } = row;
+  const { volume, backupStatus } = row;
   const items: MenuItem[] = [
     { text: "Back up now", act: () => ask!("begin") },
     { text: "Change schedule", act: () => ask!("schedule") },
   ];
-  if (backup?.lastGoodAt !== undefined) {
+  if (backupStatus?.lastGoodAt !== undefined) {
     items.push({ text: "Restore", act: () => ask!("restore") });
   }
-  return html`<tr key=${`${volume} ${backup?.repository}`}>
+  return html`<tr key=${`${volume} ${backupStatus?.repository}`}>
     <th scope="row"><a href=${volumePath(volume)}>${volume}</a>
-      ${backup !== null && html`<small>${backup.repository}</small>`}</th>
+      ${backupStatus !== null && html`<small>${backupStatus.repository}</small>`}</th>
     <td>${lastGood(row, now)}</td>
-    <td>${backup === null ? "–" : happening(backup)}</td>
+    <td>${backupStatus === null ? "–" : happening(backupStatus)}</td>
     <td>${ask !== null && html`<${Menu} isSmall label=${`More for ${volume}`} items=${items} />`}</td>
   </tr>`;
 }
 
-function lastGood({ backup, isOld }: BackupRow, now: Date) {
-  if (backup === null) return tag("plain", "None");
+function lastGood({ backupStatus, isOld }: BackupRow, now: Date) {
+  if (backupStatus === null) return tag("plain", "None");
   const { lastGoodAt } = backup;
   if (lastGoodAt === undefined) {
     return isOld ? tag("warning", "None yet", "warning") : tag("plain", "None yet");
@@ -53,13 +53,13 @@ function lastGood({ backup, isOld }: BackupRow, now: Date) {
   return isOld ? tag("warning", text, "warning") : text;
 }
 
-function happening({ run, fault }: Backup) {
+function happening({ run, fault }: BackupStatus) {
   if (fault !== undefined) {
     return html`${tag("warning", "Waits", "warning")}<small>${withCode(sentence(fault))}</small>`;
   }
   if (run === undefined) return "–";
-  const { doneBytes, totalBytes, leftSeconds } = run;
-  if (totalBytes === 0) return "Looks for what is new";
+  const { doneBytes = 0, totalBytes, leftSeconds } = run;
+  if (totalBytes === undefined) return "Scanning for changes";
   return html`${partText(doneBytes, totalBytes)}
     ${leftSeconds !== undefined && html`<small>about ${spanText(leftSeconds)} left</small>`}
     ${gauge(doneBytes, totalBytes)}`;

@@ -1,10 +1,6 @@
 import { useRef, useState } from "preact/hooks";
-import type {
-  BackupScheduleView,
-  BackupStatus,
-  Repository,
-} from "../../../api/resources/backup-resources.ts";
-import { change } from "../cluster/ask.ts";
+import type { BackupSchedule, Repository } from "../../../api/resources/backup-resources.ts";
+import { api } from "../cluster/api.ts";
 import { useList } from "../cluster/list.ts";
 import { usePage } from "../frame/page-context.ts";
 import { useTitle } from "../frame/title.ts";
@@ -40,13 +36,13 @@ export function BackupsPage() {
   const [asked, ask] = useState<Asked>(null);
   const [changes, setChanges] = useState(0);
   /** New recovery files, which this page alone still knows. */
-  const [recoveryFiles, setCards] = useState<Readonly<Record<string, string>>>({});
+  const [recoveryFiles, setRecoveryFiles] = useState<Readonly<Record<string, string>>>({});
   const isMaking = useRef(false);
   const everyMs = isMaking.current ? watchEveryMs : lookEveryMs;
   const version = `${changes} ${Math.floor(now.getTime() / everyMs)}`;
-  const repositories = useList<Repository>("/v1/repositories", version);
-  const backupStatuses = useList<BackupStatus>("/v1/backup-status", version);
-  const schedules = useList<BackupScheduleView>("/v1/backup-schedules", version);
+  const repositories = useList("GET /v1/repositories", {}, version);
+  const backupStatuses = useList("GET /v1/backup-status", {}, version);
+  const schedules = useList("GET /v1/backup-schedules", {}, version);
   isMaking.current =
     backupStatuses?.ok === true && backupStatuses.value.some(({ run }) => run !== undefined);
   useTitle("Backups");
@@ -55,7 +51,7 @@ export function BackupsPage() {
     setChanges(changes + 1);
   };
   const onAdded = ({ repository, recoveryFile }: NewRepository) => {
-    setCards({ ...recoveryFiles, [repository.name]: recoveryFile });
+    setRecoveryFiles({ ...recoveryFiles, [repository.name]: recoveryFile });
     setChanges(changes + 1);
     ask({ verb: "confirm", repository });
   };
@@ -66,14 +62,14 @@ export function BackupsPage() {
     return html`<div class="page">${head()}${loadingRows()}</div>`;
   }
   for (const answer of [repositories, backupStatuses, schedules]) {
-    if (!answer.ok) return html`<div class="page">${head()}${refusalNotice(answer.refusal)}</div>`;
+    if (!answer.ok) return html`<div class="page">${head()}${refusalNotice(answer.fault)}</div>`;
   }
   const known = repositories.ok ? repositories.value : [];
   const planned = schedules.ok ? schedules.value : [];
   const names = Object.keys(live.volumes).sort();
   const rows = backupRows(names, backupStatuses.ok ? backupStatuses.value : [], planned, now);
   const dialogs = html`<${Dialogs} asked=${asked} names=${names} known=${known} planned=${planned}
-    recovery files=${recoveryFiles} onAdded=${onAdded} onClose=${onClose} />`;
+    recoveryFiles=${recoveryFiles} onAdded=${onAdded} onClose=${onClose} />`;
   if (known.length === 0) {
     const add = html`<button class="button main" onClick=${() => ask("add")}>${icon("plus")}Add repository</button>`;
     return html`<div class="page">${head()}${emptyPanel(
@@ -104,7 +100,7 @@ interface DialogsProps {
   readonly asked: Asked;
   readonly names: readonly string[];
   readonly known: readonly Repository[];
-  readonly planned: readonly BackupScheduleView[];
+  readonly planned: readonly BackupSchedule[];
   readonly recoveryFiles: Readonly<Record<string, string>>;
   readonly onAdded: (made: NewRepository) => void;
   readonly onClose: () => void;
@@ -122,7 +118,7 @@ function Dialogs({ asked, names, known, planned, recoveryFiles, onAdded, onClose
     const { name } = repository;
     switch (verb) {
       case "confirm":
-        return html`<${RecoveryFile} repository=${repository} recovery file=${recoveryFiles[name] ?? null}
+        return html`<${RecoveryFile} repository=${repository} recoveryFile=${recoveryFiles[name] ?? null}
           onDone=${onClose} onClose=${onClose} />`;
       case "restore":
         return html`<${RestoreBackup} repository=${name} volume=${null} onClose=${onClose} />`;
@@ -159,7 +155,7 @@ function ForgetRepository({ repository, onClose }: ForgetRepositoryProps) {
     onClose();
   };
   return html`<${Confirm} title=${`Forget ${name}?`} verb="Forget" mustType=${name} onDone=${onDone} onClose=${onClose}
-    act=${() => change(`/v1/repositories/${encodeURIComponent(name)}/forget`)}>
+    act=${() => api("POST /v1/repositories/{name}/forget", { name })}>
     <p>Nothing is backed up there any more. The backups stay in <code>${address}</code>, and can be used again
       with the recovery file.</p>
   <//>`;

@@ -1,6 +1,6 @@
 import { useState } from "preact/hooks";
 import type { Repository } from "../../../api/resources/backup-resources.ts";
-import { change } from "../cluster/ask.ts";
+import { api } from "../cluster/api.ts";
 import { usePage } from "../frame/page-context.ts";
 import { Confirm } from "../parts/dialog.ts";
 import { html } from "../parts/html.ts";
@@ -22,7 +22,7 @@ export function BeginBackup({ volume, repositories, usual, onClose }: BeginBacku
     onClose();
   };
   return html`<${Confirm} title=${`Back up ${volume} now`} verb="Back up" isDanger=${false}
-    act=${() => change("/v1/backups", { volumes: [volume], repository })} onDone=${onDone} onClose=${onClose}>
+    act=${() => api("POST /v1/backups", { volumes: [volume], repository })} onDone=${onDone} onClose=${onClose}>
     <${RepositoryChoice} repositories=${repositories} chosen=${repository} choose=${choose} />
     <p class="soft">It keeps the volume as it is now. Hosts go on working, and only what is new is sent.</p>
   <//>`;

@@ -1,6 +1,6 @@
 import { useId, useState } from "preact/hooks";
 import type { Repository } from "../../../api/resources/backup-resources.ts";
-import { change } from "../cluster/ask.ts";
+import { api } from "../cluster/api.ts";
 import { CodeBlock } from "../parts/code-block.ts";
 import { Dialog, useChange } from "../parts/dialog.ts";
 import { html, typed } from "../parts/html.ts";
@@ -26,8 +26,8 @@ export function RecoveryFile({ repository, recoveryFile, onDone, onClose }: Reco
   const id = useId();
   const onSubmit = async (event: SubmitEvent) => {
     event.preventDefault();
-    const path = `/v1/repositories/${encodeURIComponent(name)}/confirm`;
-    if ((await carryOut(change(path, { key }))) !== null) onDone();
+    const reply = api("POST /v1/repositories/{name}/confirm", { name, key });
+    if ((await carryOut(reply)) !== null) onDone();
   };
   if (isShown) {
     return html`<${Dialog} title=${`Recovery file of ${name}`} onClose=${onClose}>

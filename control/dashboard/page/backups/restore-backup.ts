@@ -1,6 +1,6 @@
 import { useId, useState } from "preact/hooks";
 import type { Backup } from "../../../api/resources/backup-resources.ts";
-import { change } from "../cluster/ask.ts";
+import { api } from "../cluster/api.ts";
 import { useList } from "../cluster/list.ts";
 import { usePage } from "../frame/page-context.ts";
 import { volumePath } from "../frame/places.ts";
@@ -18,8 +18,7 @@ interface RestoreBackupProps {
 }
 
 export function RestoreBackup({ repository, volume, onClose }: RestoreBackupProps) {
-  const query = new URLSearchParams({ repository, ...(volume !== null && { volume }) });
-  const backups = useList<Backup>(`/v1/backups?${query}`, "");
+  const backups = useList("GET /v1/backups", { repository, volume: volume ?? undefined }, "");
   if (backups?.ok && backups.value.length > 0) {
     return html`<${Choose} backups=${backups.value} repository=${repository} onClose=${onClose} />`;
   }
@@ -44,7 +43,8 @@ function Choose({ repository, backups, onClose }: ChooseProps) {
   const id = useId();
   const names = [...new Set(backups.map(({ volume }) => volume))].sort();
   const as = name ?? `${chosen.volume}-restored`;
-  const act = () => change(`/v1/backups/${chosen.digest}/restore`, { repository, as });
+  const act = () =>
+    api("POST /v1/backups/{digest}/restore", { digest: chosen.digest, repository, as });
   const onDone = () => {
     say(`${as} can be used already; its data follow`);
     go(volumePath(as));
@@ -58,8 +58,8 @@ function Choose({ repository, backups, onClose }: ChooseProps) {
       <div><label for=${`${id}-volume`}>Volume</label>
         <select id=${`${id}-volume`} class="field" onChange=${onVolume}>
           ${names.map((one) => html`<option selected=${one === chosen.volume}>${one}</option>`)}</select></div>
-      <div><label for=${`${id}-moment`}>As it was</label>
-        <select id=${`${id}-moment`} class="field"
+      <div><label for=${`${id}-time`}>As it was</label>
+        <select id=${`${id}-time`} class="field"
           onChange=${(event: Event) => choose(own[Number(typed(event))]!)}>
           ${own.map(
             (one, at) =>

@@ -1,6 +1,6 @@
 import { useId, useState } from "preact/hooks";
-import type { BackupScheduleView, Repository } from "../../../api/resources/backup-resources.ts";
-import { change } from "../cluster/ask.ts";
+import type { BackupSchedule, Repository } from "../../../api/resources/backup-resources.ts";
+import { api } from "../cluster/api.ts";
 import { usePage } from "../frame/page-context.ts";
 import { Confirm } from "../parts/dialog.ts";
 import { html, typed } from "../parts/html.ts";
@@ -24,7 +24,7 @@ interface ScheduleBackupsProps {
   /** All volumes that can be chosen, and those that are at first. */
   readonly volumes: readonly string[];
   readonly first: readonly string[];
-  readonly schedule: BackupScheduleView | null;
+  readonly schedule: BackupSchedule | null;
   readonly repositories: readonly Repository[];
   readonly onClose: () => void;
 }
@@ -39,7 +39,7 @@ export function ScheduleBackups(props: ScheduleBackupsProps) {
   const id = useId();
   const act = () => {
     const rule = everySeconds === 0 ? {} : { everySeconds, keep };
-    return change("/v1/backup-schedules", { volumes: chosen, repository, ...rule });
+    return api("POST /v1/backup-schedules", { volumes: chosen, repository, ...rule });
   };
   const onDone = () => {
     const names = listed(chosen.slice(0, 3));

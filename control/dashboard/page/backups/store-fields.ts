@@ -27,10 +27,11 @@ export const emptyStore: StoreInput = {
 };
 
 /** As the API takes it. */
-export function storeIn({ kind, brick, ...s3 }: StoreInput, name: string): object {
+export function storeIn({ kind, brick, ...s3 }: StoreInput, name: string) {
   const { address, secretAccessKey } = s3;
   if (kind === "s3") return { ...s3, address: `s3://${address}` };
-  return kind === "folder" ? { address, brick } : { address: `servers:${name}`, secretAccessKey };
+  if (kind === "servers") return { address: `servers:${name}`, secretAccessKey };
+  return { address, ...(brick !== 0 && { brick }) };
 }
 
 type Texts = Exclude<keyof StoreInput, "kind" | "brick">;

@@ -1,6 +1,7 @@
 import { useEffect, useState } from "preact/hooks";
-import type { StoreCheck } from "../../../api/resources/backup-resources.ts";
-import { type Answer, change } from "../cluster/ask.ts";
+import type { AdminReply } from "../../../api/api.ts";
+import type { ReplyOf } from "../../../api/client/api-call.ts";
+import { api } from "../cluster/api.ts";
 import { Dialog } from "../parts/dialog.ts";
 import { whenThere } from "../parts/empty.ts";
 import { html } from "../parts/html.ts";
@@ -10,10 +11,11 @@ import { capital, sentence } from "../text/words.ts";
 
 /** Tries what a repository's store really does, and says what it found. */
 export function TestRepository({ name, onClose }: { name: string; onClose: () => void }) {
-  const [answer, setAnswer] = useState<Answer<{ items: StoreCheck[] }> | null>(null);
+  const [answer, setAnswer] = useState<AdminReply<
+    ReplyOf<"POST /v1/repositories/{name}/test">
+  > | null>(null);
   useEffect(() => {
-    const path = `/v1/repositories/${encodeURIComponent(name)}/test`;
-    change<{ items: StoreCheck[] }>(path).then(setAnswer);
+    api("POST /v1/repositories/{name}/test", { name }).then(setAnswer);
   }, [name]);
   return html`<${Dialog} title=${`Test of ${name}`} onClose=${onClose}>
     ${whenThere(

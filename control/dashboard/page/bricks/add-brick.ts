@@ -1,5 +1,6 @@
 import { useId, useState } from "preact/hooks";
-import { change } from "../cluster/ask.ts";
+import type { ReplyOf } from "../../../api/client/api-call.ts";
+import { api } from "../cluster/api.ts";
 import { usePage } from "../frame/page-context.ts";
 import { CodeBlock } from "../parts/code-block.ts";
 import { Dialog, useChange } from "../parts/dialog.ts";
@@ -9,24 +10,19 @@ import { notice, refusalNotice } from "../parts/notice.ts";
 import { spanText } from "../text/date-time.ts";
 import { hostPattern, isLoopback, joinCommand } from "./join-command.ts";
 
-interface Token {
-  readonly token: string;
-  readonly minutes: number;
-}
-
 /** Gives the command that starts a new brick, and waits until the brick has joined. */
 export function AddBrick({ onClose }: { onClose: () => void }) {
   const { live } = usePage();
   const [host, setHost] = useState("");
-  const [token, setToken] = useState<Token | null>(null);
+  const [token, setToken] = useState<ReplyOf<"POST /v1/join-tokens"> | null>(null);
   const [before] = useState(() => new Set(Object.keys(live.bricks)));
   const { isBusy, refusal, carryOut } = useChange();
   const id = useId();
-  const api = live.bricks[String(live.overview.brick)]!.apiAddress;
+  const apiAddress = live.bricks[String(live.overview.brick)]!.apiAddress;
   const joined = Object.values(live.bricks).find(({ number }) => !before.has(String(number)));
   const onSubmit = async (event: SubmitEvent) => {
     event.preventDefault();
-    setToken(await carryOut(change<Token>("/v1/join-tokens")));
+    setToken(await carryOut(api("POST /v1/join-tokens")));
   };
   return html`<${Dialog} title="Add a brick" onClose=${onClose}>
     <form class="stack" onSubmit=${onSubmit}>
@@ -38,7 +34,7 @@ export function AddBrick({ onClose }: { onClose: () => void }) {
         <p class="hint">The other bricks and your hosts must reach it there.</p></div>
       ${
         host !== "" &&
-        isLoopback(api) &&
+        isLoopback(apiAddress) &&
         !isLoopback(host) &&
         notice(
           "warning",
@@ -49,7 +45,7 @@ export function AddBrick({ onClose }: { onClose: () => void }) {
       ${
         token !== null &&
         html`<div><p><b>Run this there</b></p>
-            <${CodeBlock} text=${joinCommand({ host, api, token: token.token })}
+            <${CodeBlock} text=${joinCommand({ host, api: apiAddress, token: token.token })}
               label="Command that starts the new brick" secret=${token.token} />
             <p class="hint">END must be installed on that machine. The token is shown only now. It lets
               one brick in, within ${spanText(token.minutes * 60)}.</p></div>

@@ -1,5 +1,6 @@
+import type { AdminReply } from "../../../api/api.ts";
 import type { Brick } from "../../../api/resources/cluster-resources.ts";
-import { change } from "../cluster/ask.ts";
+import { api } from "../cluster/api.ts";
 import { usePage } from "../frame/page-context.ts";
 import { Confirm } from "../parts/dialog.ts";
 import { html } from "../parts/html.ts";
@@ -13,8 +14,7 @@ interface Question {
   readonly title: string;
   readonly button: string;
   readonly text: string;
-  readonly path: string;
-  readonly input: object;
+  readonly act: (number: number) => Promise<AdminReply<Brick>>;
   readonly said: string;
   readonly isDanger: boolean;
 }
@@ -24,8 +24,7 @@ const questions: Readonly<Record<BrickVerb, (name: string) => Question>> = {
     title: `Empty ${name}?`,
     button: "Empty it",
     text: "Its data move to the other bricks, and it goes on serving until they are there. Then you can remove it.",
-    path: "drain",
-    input: {},
+    act: (number) => api("POST /v1/bricks/{number}/drain", { number }),
     said: `${name} is being emptied`,
     isDanger: false,
   }),
@@ -33,8 +32,7 @@ const questions: Readonly<Record<BrickVerb, (name: string) => Question>> = {
     title: `Keep ${name}?`,
     button: "Keep it",
     text: "It is emptied no further, and takes new data again. What has moved stays where it is.",
-    path: "drain",
-    input: { cancel: true },
+    act: (number) => api("POST /v1/bricks/{number}/drain", { number, cancel: true }),
     said: `${name} stays`,
     isDanger: false,
   }),
@@ -42,8 +40,7 @@ const questions: Readonly<Record<BrickVerb, (name: string) => Question>> = {
     title: `Use ${name} now?`,
     button: "Use it",
     text: "It is a spare, which waits until another brick is lost. If it takes data now, it cannot become a spare again.",
-    path: "use",
-    input: {},
+    act: (number) => api("POST /v1/bricks/{number}/use", { number }),
     said: `${name} takes data now`,
     isDanger: false,
   }),
@@ -51,8 +48,7 @@ const questions: Readonly<Record<BrickVerb, (name: string) => Question>> = {
     title: `Remove ${name}?`,
     button: "Remove",
     text: "It leaves the cluster, and its keys are destroyed. It can come back only as a new brick.",
-    path: "remove",
-    input: {},
+    act: (number) => api("POST /v1/bricks/{number}/remove", { number }),
     said: `${name} is removed`,
     isDanger: true,
   }),
@@ -60,8 +56,7 @@ const questions: Readonly<Record<BrickVerb, (name: string) => Question>> = {
     title: `Give up ${name}?`,
     button: "Give it up",
     text: "Do this if its disk or machine is gone. END makes its copies again on the other bricks. If it only restarts, wait: then nothing has to be copied.",
-    path: "remove",
-    input: { lost: true },
+    act: (number) => api("POST /v1/bricks/{number}/remove", { number, lost: true }),
     said: `${name} is given up; its copies are being made again`,
     isDanger: true,
   }),
@@ -82,14 +77,13 @@ interface BrickQuestionProps {
 export function BrickQuestion({ brick, verb, onClose }: BrickQuestionProps) {
   const { live, say } = usePage();
   const name = `brick ${brick.number}`;
-  const { title, button, text, path, input, said, isDanger } = questions[verb](name);
-  const act = () => change(`/v1/bricks/${brick.number}/${path}`, input);
+  const { title, button, text, act, said, isDanger } = questions[verb](name);
   const onDone = () => {
     say(capital(said));
     onClose();
   };
   return html`<${Confirm} title=${title} verb=${button} isDanger=${isDanger}
-    ...${isDanger ? { mustType: name } : {}} act=${act} onDone=${onDone} onClose=${onClose}>
+    ...${isDanger ? { mustType: name } : {}} act=${() => act(brick.number)} onDone=${onDone} onClose=${onClose}>
     <p>${text}</p>
     ${
       verb === "drain" &&

@@ -1,4 +1,4 @@
-import type { Brick, Task, Volume } from "../../../api/resources/cluster-resources.ts";
+import type { Brick, Job, Volume } from "../../../api/resources/cluster-resources.ts";
 import { html } from "../parts/html.ts";
 import { Menu, type MenuItem } from "../parts/menu.ts";
 import { tag } from "../parts/notice.ts";
@@ -16,7 +16,7 @@ export function brickRow(
   mayChange: boolean,
   ask: (verb: BrickVerb) => void,
 ) {
-  const { number, memoryBytes, memoryBytesMax, task, machine, domain } = brick;
+  const { number, memoryBytes, memoryBytesMax, job, machine, domain } = brick;
   const place = [machine, hostOf(brick.portalAddress), domain].filter((part) => part !== undefined);
   const { word, tone, picture } = stateOf(brick);
   const served = servedNames(brick, volumes);
@@ -29,7 +29,7 @@ export function brickRow(
     <th scope="row">Brick ${number}
       <small>${place.join(", ")}</small></th>
     <td>${brickWall(brick)}
-      <small class="ends"><span>${brickSpaceText(brick)}</span>${leftText(task)}</small></td>
+      <small class="ends"><span>${brickSpaceText(brick)}</span>${leftText(job)}</small></td>
     <td>${tag(tone, word, picture)}</td>
     <td>${served.length === 0 ? "–" : firstOf(served, namesMax)}</td>
     <td>${memory}</td>
@@ -39,10 +39,10 @@ export function brickRow(
 
 const hostOf = (address: string) => address.slice(0, address.lastIndexOf(":"));
 
-function leftText(task: Task | undefined) {
-  if (task?.waitsFor !== undefined) return html`<span>${sentence(task.waitsFor)}</span>`;
-  if (task?.leftSeconds === undefined) return null;
-  return html`<span>About ${spanText(task.leftSeconds)} left</span>`;
+function leftText(job: Job | undefined) {
+  if (job?.waitsFor !== undefined) return html`<span>${sentence(job.waitsFor)}</span>`;
+  if (job?.leftSeconds === undefined) return null;
+  return html`<span>About ${spanText(job.leftSeconds)} left</span>`;
 }
 
 /** What can be done with a brick in its state; the cluster says why if it is too early. */

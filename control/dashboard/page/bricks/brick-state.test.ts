@@ -6,9 +6,9 @@ import { stateOf } from "./brick-state.ts";
 
 test("a brick is being emptied while its data move, and emptied once none is left", () => {
   const { "1": brick } = sampleCluster().live.bricks;
-  const task: Brick["task"] = { kind: "drain", what: "moving the data of brick 1" };
+  const job: Brick["job"] = { kind: "drain", state: "running", what: "moving the data of brick 1" };
   const draining = { ...brick!, status: "draining" as const };
   assert.equal(stateOf(brick!).word, "Up");
-  assert.equal(stateOf({ ...draining, task }).word, "Emptying");
+  assert.equal(stateOf({ ...draining, job }).word, "Emptying");
   assert.equal(stateOf(draining).word, "Emptied");
 });

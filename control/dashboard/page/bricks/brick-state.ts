@@ -24,12 +24,12 @@ export function stateOf(brick: Brick): BrickState {
   if (!brick.reachable || brick.status === "down") return unusual("Down", "warning", "warning");
   if (brick.status === "joining") return unusual("Joining", "plain", "fill");
   if (brick.status === "draining") {
-    // Its task ends with the last of its data.
-    return unusual(brick.task === undefined ? "Emptied" : "Emptying", "plain", "empty");
+    // Its job ends with the last of its data.
+    return unusual(brick.job === undefined ? "Emptied" : "Emptying", "plain", "empty");
   }
   if (brick.full) return unusual("Full", "warning", "warning");
   if (brick.spare) return unusual("Spare", "plain", "away");
-  if (brick.filling) return unusual("Filling", "plain", "fill");
+  if (brick.rebalancing) return unusual("Rebalancing", "plain", "fill");
   return { word: "Up", tone: "good", picture: "check", isUsual: true };
 }
 

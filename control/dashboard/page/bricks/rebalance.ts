@@ -1,5 +1,5 @@
 import type { Overview } from "../../../api/resources/cluster-resources.ts";
-import { change } from "../cluster/ask.ts";
+import { api } from "../cluster/api.ts";
 import { usePage } from "../frame/page-context.ts";
 import { useChange } from "../parts/dialog.ts";
 import { html } from "../parts/html.ts";
@@ -25,7 +25,7 @@ export function Rebalance({ mode }: { mode: Mode }) {
           value,
           text,
         ]) => html`<button aria-pressed=${value === mode} disabled=${isBusy || !mayChange}
-          onClick=${() => carryOut(change("/v1/rebalance", { mode: value }))}>${text}</button>`,
+          onClick=${() => carryOut(api("POST /v1/rebalance", { mode: value }))}>${text}</button>`,
       )}
     </div>
     ${refusalNotice(refusal)}

@@ -1,6 +1,6 @@
 import { useEffect, useRef, useState } from "preact/hooks";
 import type { History, Traffic } from "../../../api/resources/cluster-resources.ts";
-import { look } from "./ask.ts";
+import { api } from "./api.ts";
 
 /** The lines of a chart, oldest first. */
 export interface Lines {
@@ -15,15 +15,17 @@ export interface Lines {
 export const shownSeconds = 15 * 60;
 
 /** The last 15 minutes of a volume or of the whole cluster, going on with what comes live. */
-export function useHistory(path: string, traffic: Traffic, at: string): Lines | null {
+export function useHistory(name: string | null, traffic: Traffic, at: string): Lines | null {
   const [lines, setLines] = useState<Lines | null>(null);
-  const asked = useRef("");
+  const asked = useRef(name);
   useEffect(() => {
-    asked.current = path;
-    look<History>(path).then((answer) => {
-      if (answer.ok && asked.current === path) setLines(linesOf(answer.value));
+    asked.current = name;
+    const reply =
+      name === null ? api("GET /v1/history") : api("GET /v1/volumes/{name}/history", { name });
+    reply.then((answer) => {
+      if (answer.ok && asked.current === name) setLines(linesOf(answer.value));
     });
-  }, [path]);
+  }, [name]);
   useEffect(() => setLines((old) => old && withTraffic(old, traffic, Date.parse(at))), [at]);
   return lines;
 }

@@ -1,16 +1,30 @@
 import { useEffect, useRef, useState } from "preact/hooks";
-import { type Answer, lookAtAll } from "./ask.ts";
+import type { AdminReply } from "../../../api/api.ts";
+import type { FieldsOf, InputOf, ReplyOf, RouteName } from "../../../api/client/api-call.ts";
+import { api } from "./api.ts";
 
-/** A list that is not part of the live data. It is asked for again whenever `version` changes. */
-export function useList<Item>(path: string, version: unknown): Answer<Item[]> | null {
-  const [answer, setAnswer] = useState<Answer<Item[]> | null>(null);
+type ItemOf<Name extends RouteName> =
+  ReplyOf<Name> extends { items: (infer Item)[] } ? Item : never;
+type ListRoute = {
+  [Name in RouteName & `GET ${string}`]: [ItemOf<Name>] extends [never] ? never : Name;
+}[RouteName & `GET ${string}`];
+
+/** Fetches a list that the live stream lacks, and again whenever `version` changes. */
+export function useList<Name extends ListRoute>(
+  route: Name,
+  fields: InputOf<Name>,
+  version: unknown,
+): AdminReply<ItemOf<Name>[]> | null {
+  const [list, setList] = useState<AdminReply<ItemOf<Name>[]> | null>(null);
   const newest = useRef(0);
   useEffect(() => {
     const turn = ++newest.current;
-    lookAtAll<Item>(path).then((given) => {
-      // An older answer may come later. A failure does not replace what is shown.
-      if (turn === newest.current) setAnswer((old) => (given.ok || !old?.ok ? given : old));
+    api(route, ...([fields] as FieldsOf<Name>)).then((reply) => {
+      // Replies can arrive out of order. A failure does not replace a list that is shown.
+      if (turn !== newest.current) return;
+      if (reply.ok) setList({ ok: true, value: (reply.value as { items: ItemOf<Name>[] }).items });
+      else setList((old) => (old?.ok ? old : reply));
     });
-  }, [path, version]);
-  return answer;
+  }, [route, JSON.stringify(fields), version]);
+  return list;
 }

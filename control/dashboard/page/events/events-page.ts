@@ -16,8 +16,11 @@ export function EventsPage() {
   const [showsInternal, setShowsInternal] = useState(false);
   const [rows, setRows] = useState(rowsAtOnce);
   useTitle("Events");
-  const path = showsInternal ? "/v1/events?internal=true" : "/v1/events";
-  const events = useList<ClusterEvent>(path, live.overview.events[0]?.sequence);
+  const events = useList(
+    "GET /v1/events",
+    { internal: showsInternal },
+    live.overview.events[0]?.sequence,
+  );
   const isWanted = ({ text }: ClusterEvent) =>
     text.toLowerCase().includes(wanted.trim().toLowerCase());
   return html`<div class="page">

@@ -1,5 +1,5 @@
 import { useId, useState } from "preact/hooks";
-import { change } from "../cluster/ask.ts";
+import { api } from "../cluster/api.ts";
 import { Confirm } from "../parts/dialog.ts";
 import { html, typed } from "../parts/html.ts";
 
@@ -13,7 +13,7 @@ export function ChangePassword({ user, onDone, onClose }: ChangePasswordProps) {
   const [password, setPassword] = useState("");
   const [newPassword, setNewPassword] = useState("");
   const id = useId();
-  const act = () => change("/v1/session/password", { password, newPassword });
+  const act = () => api("POST /v1/session/password", { password, newPassword });
   return html`<${Confirm} title="Change your password" verb="Change password" isDanger=${false}
     act=${act} onDone=${onDone} onClose=${onClose}>
     <input type="hidden" autocomplete="username" value=${user} />

@@ -22,7 +22,7 @@ export function HostsPage() {
     connected.map(({ host, brick }) => `${name} ${host} ${brick}`),
   );
   const newest = live.overview.events[0]?.sequence;
-  const hosts = useList<Host>("/v1/hosts", `${connections.join()} ${newest} ${changes}`);
+  const hosts = useList("GET /v1/hosts", {}, `${connections.join()} ${newest} ${changes}`);
   const onClose = () => {
     setAdding(false);
     ask(null);

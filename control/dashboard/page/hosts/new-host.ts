@@ -1,6 +1,6 @@
 import { useId } from "preact/hooks";
-import type { Host } from "../../../api/resources/cluster-resources.ts";
-import { type Answer, change } from "../cluster/ask.ts";
+import type { AdminReply } from "../../../api/api.ts";
+import { api } from "../cluster/api.ts";
 import { type HostSystem, hostSystems, type NewHost } from "../frame/page-context.ts";
 import { html, typed } from "../parts/html.ts";
 import { notice } from "../parts/notice.ts";
@@ -27,9 +27,9 @@ const nameHints: Readonly<Record<HostSystem, string>> = {
 const knowsOnlyMd5 = (system: HostSystem) => system !== "Linux";
 
 /** Adds the host, and gets the secret that the cluster has made for it. */
-export async function addHost(input: HostInput, replace: boolean): Promise<Answer<NewHost>> {
+export async function addHost(input: HostInput, replace: boolean): Promise<AdminReply<NewHost>> {
   const user = input.user.trim();
-  const answer = await change<{ host: Host; secret: string }>("/v1/hosts", {
+  const answer = await api("POST /v1/hosts", {
     name: input.name.trim(),
     chap: {
       ...(user !== "" && { user }),
@@ -40,7 +40,7 @@ export async function addHost(input: HostInput, replace: boolean): Promise<Answe
   if (!answer.ok) return answer;
   const { host, secret } = answer.value;
   const { name, chapUser = name } = host;
-  return { ok: true, value: { name, user: chapUser, secret, system: input.system } };
+  return { ok: true, value: { name, user: chapUser, secret: secret!, system: input.system } };
 }
 
 function md5Text(system: HostSystem): string {

@@ -1,5 +1,6 @@
+import type { AdminReply } from "../../../api/api.ts";
 import type { Host } from "../../../api/resources/cluster-resources.ts";
-import { type Answer, change } from "../cluster/ask.ts";
+import { api } from "../cluster/api.ts";
 import { usePage } from "../frame/page-context.ts";
 import { Confirm } from "../parts/dialog.ts";
 import { html } from "../parts/html.ts";
@@ -11,14 +12,12 @@ export function RemoveHost({ host, onClose }: { host: Host; onClose: () => void 
   const { say } = usePage();
   const title = hostTitle(host);
   const names = host.volumes.map(({ name }) => name);
-  const act = async (): Promise<Answer<unknown>> => {
+  const act = async (): Promise<AdminReply<unknown>> => {
     for (const name of names) {
-      const denied = await change(`/v1/volumes/${encodeURIComponent(name)}/deny`, {
-        to: host.name,
-      });
+      const denied = await api("POST /v1/volumes/{name}/deny", { name, to: host.name });
       if (!denied.ok) return denied;
     }
-    return change(`/v1/hosts/${encodeURIComponent(host.name)}/remove`);
+    return api("POST /v1/hosts/{name}/remove", { name: host.name });
   };
   const onDone = () => {
     say(`${title} is removed`);

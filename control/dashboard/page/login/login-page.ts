@@ -1,5 +1,5 @@
 import { useId, useState } from "preact/hooks";
-import { change } from "../cluster/ask.ts";
+import { api } from "../cluster/api.ts";
 import { useTitle } from "../frame/title.ts";
 import { CodeBlock } from "../parts/code-block.ts";
 import { useChange } from "../parts/dialog.ts";
@@ -19,9 +19,10 @@ export function LoginPage({ onSignedIn }: { onSignedIn: () => void }) {
   useTitle(isFirst ? "Choose a password" : "Sign in");
   const onSubmit = async (event: SubmitEvent) => {
     event.preventDefault();
-    const input = isFirst ? { code, name, password } : { name, password };
-    const path = isFirst ? "/v1/session/first" : "/v1/session";
-    if ((await carryOut(change(path, input))) === null) return;
+    const reply = isFirst
+      ? api("POST /v1/session/first", { code, name, password })
+      : api("POST /v1/session", { name, password });
+    if ((await carryOut(reply)) === null) return;
     history.replaceState(null, "", location.pathname === "/login" ? "/" : location.pathname);
     onSignedIn();
   };

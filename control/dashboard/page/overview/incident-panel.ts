@@ -1,4 +1,4 @@
-import type { Problem, Task } from "../../../api/resources/cluster-resources.ts";
+import type { Job, Problem } from "../../../api/resources/cluster-resources.ts";
 import { subjectPath } from "../frame/places.ts";
 import { gauge } from "../parts/gauge.ts";
 import { html } from "../parts/html.ts";
@@ -10,16 +10,16 @@ import { capital, sentence } from "../text/words.ts";
 import type { Incident } from "./incidents.ts";
 
 /** `isOver` leaves it as it was, in calm colours. */
-export function incidentPanel({ problem, task, events }: Incident, now: Date, isOver: boolean) {
+export function incidentPanel({ problem, job, events }: Incident, now: Date, isOver: boolean) {
   const { severity, subject, what, since, advice, doing, effects } = problem;
   const path = subjectPath(subject);
   const begun = since === undefined ? "" : `Since ${sinceText(new Date(since), now)}`;
   return html`<section class=${`panel incident ${isOver ? "over" : severity}`} aria-label=${sentence(what)}>
     ${
-      task === null || isOver
+      job === null || isOver
         ? html`<header><h2>${sentence(what)}</h2>
             <span class="end">${isOver ? "Over" : begun}</span></header>`
-        : repairProgress(task, now)
+        : repairProgress(job, now)
     }
     <div class="three">
       <div><h3>What you should do</h3><p>${withCode(sentence(advice))}</p>
@@ -34,7 +34,7 @@ export function incidentPanel({ problem, task, events }: Incident, now: Date, is
           ${events.length === 0 && html`<li><time>${since !== undefined && clockText(new Date(since))}</time>${capital(what)}</li>`}
         </ol>
         ${
-          effects !== undefined &&
+          effects.length > 0 &&
           html`<h3>Because of it</h3>
             <ul class="story">${effects.map(({ what: text }) => html`<li class="whole">${capital(text)}</li>`)}</ul>`
         }</div>
@@ -42,8 +42,8 @@ export function incidentPanel({ problem, task, events }: Incident, now: Date, is
   </section>`;
 }
 
-function repairProgress(task: Task, now: Date) {
-  const { doneBytes, totalBytes, bytesPerSecond, leftSeconds, what, waitsFor } = task;
+function repairProgress(job: Job, now: Date) {
+  const { doneBytes, totalBytes, bytesPerSecond, leftSeconds, what, waitsFor } = job;
   const end = leftSeconds === undefined ? null : new Date(now.getTime() + leftSeconds * 1000);
   const hasBytes = doneBytes !== undefined && totalBytes !== undefined;
   return html`<header class="progress">

@@ -6,7 +6,7 @@ import { incidentsOf } from "./incidents.ts";
 test("an incident has its repair and its story, oldest first", () => {
   const [incident, ...others] = incidentsOf(sampleRepair().live.overview);
   assert.deepEqual(others, []);
-  assert.equal(incident!.task?.kind, "repair");
+  assert.equal(incident!.job?.kind, "repair");
   const texts = incident!.events.map(({ text }) => text);
   assert.deepEqual(texts, ["brick 3 does not answer", "brick 3 was given up"]);
 });

@@ -10,7 +10,7 @@ import { counted } from "../text/words.ts";
 /** The space that is left, and what all hosts do together. */
 export function Numbers({ overview, at }: { overview: Overview; at: string }) {
   const { space, traffic } = overview;
-  const lines = useHistory("/v1/history", traffic, at);
+  const lines = useHistory(null, traffic, at);
   const writable = size(space.writableBytes);
   return html`<section class="panel numbers" aria-label="Space and traffic">
     <div>

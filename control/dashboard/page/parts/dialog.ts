@@ -1,5 +1,5 @@
 import { useEffect, useId, useRef, useState } from "preact/hooks";
-import type { Answer, Refusal } from "../cluster/ask.ts";
+import type { AdminFault, AdminReply } from "../../../api/api.ts";
 import { type Children, html, typed } from "./html.ts";
 import { refusalNotice } from "./notice.ts";
 
@@ -32,15 +32,15 @@ export function Dialog({ title, onClose, children }: DialogProps) {
 
 /** Carries out one change at a time, and remembers why the last one was refused. */
 export function useChange() {
-  const [refusal, setRefusal] = useState<Refusal | null>(null);
+  const [refusal, setRefusal] = useState<AdminFault | null>(null);
   const [isBusy, setBusy] = useState(false);
-  const carryOut = async <Value>(work: Promise<Answer<Value>>): Promise<Value | null> => {
+  const carryOut = async <Value>(work: Promise<AdminReply<Value>>): Promise<Value | null> => {
     setBusy(true);
     setRefusal(null);
     const answer = await work;
     setBusy(false);
     if (answer.ok) return answer.value;
-    setRefusal(answer.refusal);
+    setRefusal(answer.fault);
     return null;
   };
   return { isBusy, refusal, carryOut };
@@ -55,7 +55,7 @@ interface ConfirmProps {
   readonly isDanger?: boolean;
   /** What happens, and what is lost. */
   readonly children?: Children;
-  readonly act: () => Promise<Answer<unknown>>;
+  readonly act: () => Promise<AdminReply<unknown>>;
   readonly onDone: () => void;
   readonly onClose: () => void;
 }

@@ -1,4 +1,4 @@
-import type { Answer } from "../cluster/ask.ts";
+import type { AdminReply } from "../../../api/api.ts";
 import { type Children, html } from "./html.ts";
 import { refusalNotice } from "./notice.ts";
 
@@ -22,13 +22,13 @@ export function loadingRows(count = 3) {
 
 /** Rows once they are there; until then, that they are coming or why they are not. */
 export function whenThere<Value>(
-  answer: Answer<Value> | null,
+  answer: AdminReply<Value> | null,
   show: (value: Value) => Children,
 ): Children {
   if (answer === null) return loadingRows();
   return answer.ok
     ? show(answer.value)
-    : html`<div class="pad">${refusalNotice(answer.refusal)}</div>`;
+    : html`<div class="pad">${refusalNotice(answer.fault)}</div>`;
 }
 
 /** A wall with a place for one more brick. */

@@ -1,4 +1,4 @@
-import type { Refusal } from "../cluster/ask.ts";
+import type { AdminFault } from "../../../api/api.ts";
 import { sentence } from "../text/words.ts";
 import { type Children, html } from "./html.ts";
 import { type IconName, icon } from "./icon.ts";
@@ -17,7 +17,7 @@ export function notice(tone: Tone, children: Children) {
 }
 
 /** Why something was not done. It is read out as soon as it appears. */
-export function refusalNotice(refusal: Refusal | null) {
+export function refusalNotice(refusal: AdminFault | null) {
   return html`<div role="alert">
     ${refusal && notice("critical", withCode(sentence(refusal.message)))}
   </div>`;

@@ -1,6 +1,7 @@
 import { useId, useState } from "preact/hooks";
+import type { AdminReply } from "../../../api/api.ts";
 import type { Journal, Schedule } from "../../../api/resources/snapshot-resources.ts";
-import { type Answer, change } from "../cluster/ask.ts";
+import { api } from "../cluster/api.ts";
 import { usePage } from "../frame/page-context.ts";
 import { Confirm } from "../parts/dialog.ts";
 import { html, typed } from "../parts/html.ts";
@@ -30,16 +31,16 @@ export function ChangeRules({ volume, schedule, journal, onClose }: ChangeRulesP
   const [hours, setHours] = useState((journal?.windowSeconds ?? 0) / 3600);
   const id = useId();
   const volumes = schedule?.volumes ?? [volume];
-  const act = async (): Promise<Answer<unknown>> => {
+  const act = async (): Promise<AdminReply<unknown>> => {
     const isKept = Object.keys(keep).length > 0;
     const isNew = offered.some((period) => keep[period] !== schedule?.keep[period]);
     if (isNew) {
-      const set = await change("/v1/schedules", { volumes, ...(isKept && { keep }) });
+      const set = await api("POST /v1/schedules", { volumes, ...(isKept && { keep }) });
       if (!set.ok) return set;
     }
     if (hours === (journal?.windowSeconds ?? 0) / 3600) return { ok: true, value: null };
     const window = hours === 0 ? {} : { windowSeconds: hours * 3600 };
-    return change(`/v1/volumes/${encodeURIComponent(volume)}/journal`, window);
+    return api("POST /v1/volumes/{name}/journal", { name: volume, ...window });
   };
   const onCount = (period: (typeof offered)[number], text: string) => {
     const { [period]: _, ...others } = keep;

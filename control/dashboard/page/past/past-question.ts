@@ -1,6 +1,6 @@
 import { useId, useState } from "preact/hooks";
 import type { Volume } from "../../../api/resources/cluster-resources.ts";
-import { change } from "../cluster/ask.ts";
+import { api } from "../cluster/api.ts";
 import { usePage } from "../frame/page-context.ts";
 import { volumePath } from "../frame/places.ts";
 import { Confirm } from "../parts/dialog.ts";
@@ -19,8 +19,6 @@ export interface PastQuestionProps {
   readonly onClose: () => void;
 }
 
-const pathOf = ({ name }: Volume) => `/v1/volumes/${encodeURIComponent(name)}`;
-
 export function RollBack({ volume, recoveryPoint, onClose }: PastQuestionProps) {
   const { now, say } = usePage();
   const [isForced, setForced] = useState(false);
@@ -28,7 +26,7 @@ export function RollBack({ volume, recoveryPoint, onClose }: PastQuestionProps) 
   const hosts = new Set(connected.map(({ host }) => host)).size;
   const text = exactText(new Date(recoveryPoint.ms), now);
   const act = () =>
-    change(`${pathOf(volume)}/rollback`, { ...choiceOf(recoveryPoint), force: isForced });
+    api("POST /v1/volumes/{name}/rollback", { name, ...choiceOf(recoveryPoint), force: isForced });
   const onDone = () => {
     say(`${name} is as it was: ${text}`);
     onClose();
@@ -50,7 +48,12 @@ export function OpenCopy({ volume, recoveryPoint, onClose }: PastQuestionProps) 
   const { now, go, say } = usePage();
   const [name, setName] = useState(`${volume.name}-copy`);
   const id = useId();
-  const act = () => change(`${pathOf(volume)}/clone`, { as: name, ...choiceOf(recoveryPoint) });
+  const act = () =>
+    api("POST /v1/volumes/{name}/clone", {
+      name: volume.name,
+      as: name,
+      ...choiceOf(recoveryPoint),
+    });
   const onDone = () => {
     say(`${name} is ready`);
     go(volumePath(name));
@@ -73,8 +76,8 @@ export function LockSnapshot({ volume, recoveryPoint, onClose }: PastQuestionPro
   const tomorrow = new Date(now.getTime() + 24 * 3_600_000).toISOString().slice(0, 10);
   const act = () => {
     // Until the end of that day, in the time zone of the reader.
-    const input = { volume: volume.name, until: new Date(`${until}T23:59:59`).toISOString() };
-    return change(`/v1/snapshots/${encodeURIComponent(name)}/lock`, input);
+    const end = new Date(`${until}T23:59:59`).toISOString();
+    return api("POST /v1/snapshots/{name}/lock", { name, volume: volume.name, until: end });
   };
   const onDone = () => {
     say(`${name} is locked`);
@@ -93,8 +96,7 @@ export function LockSnapshot({ volume, recoveryPoint, onClose }: PastQuestionPro
 export function DeleteSnapshot({ volume, recoveryPoint, onClose }: PastQuestionProps) {
   const { say } = usePage();
   const { name, volumes } = recoveryPoint.snapshot!;
-  const act = () =>
-    change(`/v1/snapshots/${encodeURIComponent(name)}/delete`, { volume: volume.name });
+  const act = () => api("POST /v1/snapshots/{name}/delete", { name, volume: volume.name });
   const onDone = () => {
     say(`${name} is deleted`);
     onClose();

@@ -1,5 +1,5 @@
 import { useId, useState } from "preact/hooks";
-import { change } from "../cluster/ask.ts";
+import { api } from "../cluster/api.ts";
 import { usePage } from "../frame/page-context.ts";
 import { Confirm } from "../parts/dialog.ts";
 import { html, typed } from "../parts/html.ts";
@@ -20,7 +20,7 @@ export function TakeSnapshot({ volume, onClose }: TakeSnapshotProps) {
     onClose();
   };
   return html`<${Confirm} title=${`Take a snapshot of ${volume}`} verb="Take snapshot" isDanger=${false}
-    act=${() => change("/v1/snapshots", { name, volumes: [volume] })} onDone=${onDone} onClose=${onClose}>
+    act=${() => api("POST /v1/snapshots", { name, volumes: [volume] })} onDone=${onDone} onClose=${onClose}>
     <div><label for=${id}>Name</label>
       <input id=${id} class="field" autocomplete="off" spellcheck=${false} required value=${name}
         onInput=${(event: Event) => setName(typed(event))} />

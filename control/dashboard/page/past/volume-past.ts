@@ -1,6 +1,5 @@
 import { useState } from "preact/hooks";
 import type { Volume } from "../../../api/resources/cluster-resources.ts";
-import type { Journal, Schedule, Snapshot } from "../../../api/resources/snapshot-resources.ts";
 import { useList } from "../cluster/list.ts";
 import { usePage } from "../frame/page-context.ts";
 import { loadingRows } from "../parts/empty.ts";
@@ -53,9 +52,9 @@ export function VolumePast({ volume, children }: VolumePastProps) {
   // Schedules and journals work by themselves, so the lists are asked for once a minute, too.
   const minute = Math.floor(now.getTime() / 60_000);
   const version = `${live.overview.events[0]?.sequence} ${changes} ${minute}`;
-  const snapshots = useList<Snapshot>(`/v1/snapshots?volume=${encodeURIComponent(name)}`, version);
-  const schedules = useList<Schedule>("/v1/schedules", version);
-  const journals = useList<Journal>("/v1/journals", version);
+  const snapshots = useList("GET /v1/snapshots", { volume: name }, version);
+  const schedules = useList("GET /v1/schedules", {}, version);
+  const journals = useList("GET /v1/journals", {}, version);
   // All at once, so that nothing moves when one of them comes.
   if (snapshots === null || schedules === null || journals === null) return loadingRows();
   const schedule =
@@ -77,7 +76,7 @@ export function VolumePast({ volume, children }: VolumePastProps) {
             <button class="button small" onClick=${() => ask("snapshot")}>${icon("camera")}Take snapshot</button></span>`
         }</header>
       <p class="soft pad">${pastText(schedule, journal)}.</p>
-      ${!snapshots.ok && html`<div class="pad">${refusalNotice(snapshots.refusal)}</div>`}
+      ${!snapshots.ok && html`<div class="pad">${refusalNotice(snapshots.fault)}</div>`}
       ${list.length > 0 && snapshotTable(list.slice(0, rows), now, mayChange ? onAsk : null)}
       ${
         list.length > rows &&
@@ -90,6 +89,6 @@ export function VolumePast({ volume, children }: VolumePastProps) {
     ${
       asked !== null &&
       typeof asked === "object" &&
-      html`<${questions[asked.verb]} volume=${volume} recovery point=${asked.recoveryPoint} onClose=${onClose} />`
+      html`<${questions[asked.verb]} volume=${volume} recoveryPoint=${asked.recoveryPoint} onClose=${onClose} />`
     }`;
 }

@@ -1,6 +1,5 @@
 import { useState } from "preact/hooks";
-import type { Host } from "../../../api/resources/cluster-resources.ts";
-import { change } from "../cluster/ask.ts";
+import { api } from "../cluster/api.ts";
 import { useList } from "../cluster/list.ts";
 import { type NewHost, usePage } from "../frame/page-context.ts";
 import { volumePath } from "../frame/places.ts";
@@ -13,7 +12,7 @@ import { refusalNotice } from "../parts/notice.ts";
 /** Lets a known host or a new one use a volume. */
 export function AllowHost({ volume, onClose }: { volume: string; onClose: () => void }) {
   const { go, say } = usePage();
-  const hosts = useList<Host>("/v1/hosts", volume);
+  const hosts = useList("GET /v1/hosts", {}, volume);
   const [chosen, choose] = useState("");
   const [input, setInput] = useState(emptyHost);
   const [added, setAdded] = useState<NewHost | null>(null);
@@ -30,8 +29,8 @@ export function AllowHost({ volume, onClose }: { volume: string; onClose: () => 
     if (isNew && made === null) return;
     setAdded(made);
     const to = made?.name ?? chosen;
-    const path = `/v1/volumes/${encodeURIComponent(volume)}/allow`;
-    if ((await carryOut(change(path, { to }))) === null) return;
+    const reply = api("POST /v1/volumes/{name}/allow", { name: volume, to });
+    if ((await carryOut(reply)) === null) return;
     const title = made?.user ?? hostTitle(known.find((host) => host.name === to)!);
     say(`${title} may use ${volume}`);
     if (made === null) onClose();

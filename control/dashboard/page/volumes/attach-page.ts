@@ -1,5 +1,5 @@
 import { useState } from "preact/hooks";
-import type { Brick, Host, Volume } from "../../../api/resources/cluster-resources.ts";
+import type { Brick, Volume } from "../../../api/resources/cluster-resources.ts";
 import { useList } from "../cluster/list.ts";
 import { type HostSystem, type NewHost, usePage } from "../frame/page-context.ts";
 import { volumePath } from "../frame/places.ts";
@@ -25,7 +25,7 @@ const hiddenSecret = "ITS-SECRET";
 /** How to attach a volume to a host, until the host has connected. */
 export function AttachPage({ name, newHost }: AttachPageProps) {
   const { live } = usePage();
-  const hosts = useList<Host>("/v1/hosts", name);
+  const hosts = useList("GET /v1/hosts", {}, name);
   const found = useVolume(name);
   const [system, setSystem] = useState<HostSystem>(newHost?.system ?? "Linux");
   useTitle(`Attach ${name}`);

@@ -1,6 +1,6 @@
 import { useId, useState } from "preact/hooks";
 import type { Host } from "../../../api/resources/cluster-resources.ts";
-import { change } from "../cluster/ask.ts";
+import { api } from "../cluster/api.ts";
 import { useList } from "../cluster/list.ts";
 import { type NewHost, usePage } from "../frame/page-context.ts";
 import { volumePath } from "../frame/places.ts";
@@ -39,11 +39,10 @@ export function CreateVolumePage() {
   const [newHost, setNewHost] = useState(emptyHost);
   const [done, setDone] = useState<Done>({});
   const { isBusy, refusal, carryOut } = useChange();
-  const known = useList<Host>("/v1/hosts", "");
+  const known = useList("GET /v1/hosts", {}, "");
   const id = useId();
   useTitle("Create volume");
   const { name } = input;
-  const path = volumePath(name);
   if (known === null) return loadingRows();
 
   const onSubmit = async (event: SubmitEvent) => {
@@ -51,13 +50,13 @@ export function CreateVolumePage() {
     const sizeBytes = sizeBytesOf(input.size) ?? 0;
     if (done.volume !== name) {
       const { copies, encrypt } = input;
-      const made = await carryOut(change("/v1/volumes", { name, sizeBytes, copies, encrypt }));
+      const made = await carryOut(api("POST /v1/volumes", { name, sizeBytes, copies, encrypt }));
       if (made === null) return;
       setDone({ ...done, volume: name });
     }
     if (input.snapshots) {
       const schedule = { volumes: [name], keep: usualKeep };
-      if ((await carryOut(change("/v1/schedules", schedule))) === null) return;
+      if ((await carryOut(api("POST /v1/schedules", schedule))) === null) return;
     }
     let added = done.host;
     if (hosts.includes(newHostChoice) && added === undefined) {
@@ -67,9 +66,9 @@ export function CreateVolumePage() {
     }
     const allowed = hosts.filter((host) => host !== newHostChoice);
     for (const to of [...allowed, ...(added === undefined ? [] : [added.name])]) {
-      if ((await carryOut(change(`/v1${path}/allow`, { to }))) === null) return;
+      if ((await carryOut(api("POST /v1/volumes/{name}/allow", { name, to }))) === null) return;
     }
-    go(`${path}/attach`, added === undefined ? {} : { newHost: added });
+    go(`${volumePath(name)}/attach`, added === undefined ? {} : { newHost: added });
   };
 
   const toggle = (host: string) =>

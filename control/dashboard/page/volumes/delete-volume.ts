@@ -1,6 +1,6 @@
 import { useState } from "preact/hooks";
 import type { Volume } from "../../../api/resources/cluster-resources.ts";
-import { change } from "../cluster/ask.ts";
+import { api } from "../cluster/api.ts";
 import { usePage } from "../frame/page-context.ts";
 import { Confirm } from "../parts/dialog.ts";
 import { html } from "../parts/html.ts";
@@ -14,7 +14,7 @@ export function DeleteVolume({ volume, onClose }: { volume: Volume; onClose: () 
   const { name, usedBytes } = volume;
   const hosts = new Set(volume.connected.map(({ host }) => host)).size;
   const act = () =>
-    change(`/v1/volumes/${encodeURIComponent(name)}/delete`, { force: hosts > 0, now: isForGood });
+    api("POST /v1/volumes/{name}/delete", { name, force: hosts > 0, now: isForGood });
   const onDone = () => {
     say(isForGood ? `${name} is destroyed` : `${name} is deleted`);
     go("/volumes");

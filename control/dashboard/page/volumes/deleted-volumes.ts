@@ -1,6 +1,6 @@
 import { useId, useState } from "preact/hooks";
 import type { DeletedVolume } from "../../../api/resources/cluster-resources.ts";
-import { change } from "../cluster/ask.ts";
+import { api } from "../cluster/api.ts";
 import { useList } from "../cluster/list.ts";
 import { usePage } from "../frame/page-context.ts";
 import { Confirm } from "../parts/dialog.ts";
@@ -16,7 +16,7 @@ export function DeletedVolumes() {
   const [restored, restore] = useState<DeletedVolume | null>(null);
   const [destroyed, destroy] = useState<DeletedVolume | null>(null);
   const count = live.overview.counts.volumes;
-  const answer = useList<DeletedVolume>("/v1/deleted-volumes", `${count} ${changes}`);
+  const answer = useList("GET /v1/deleted-volumes", {}, `${count} ${changes}`);
   if (!answer?.ok || answer.value.length === 0) return null;
   const onClose = () => {
     restore(null);
@@ -59,7 +59,8 @@ function Restore({ volume, onClose }: DeletedProps) {
   const isTaken = live.volumes[volume.name] !== undefined;
   const [name, setName] = useState(isTaken ? `${volume.name}-restored` : volume.name);
   const id = useId();
-  const act = () => change(`/v1/deleted-volumes/${volume.uuid}/restore`, { as: name });
+  const act = () =>
+    api("POST /v1/deleted-volumes/{volume}/restore", { volume: volume.uuid, as: name });
   const onDone = () => {
     say(`${name} is back`);
     onClose();
@@ -76,7 +77,7 @@ function Restore({ volume, onClose }: DeletedProps) {
 
 function Destroy({ volume, onClose }: DeletedProps) {
   const { say } = usePage();
-  const act = () => change(`/v1/volumes/${volume.uuid}/delete`, { now: true });
+  const act = () => api("POST /v1/volumes/{name}/delete", { name: volume.uuid, now: true });
   const onDone = () => {
     say(`${volume.name} is destroyed`);
     onClose();

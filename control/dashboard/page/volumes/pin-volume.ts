@@ -1,6 +1,6 @@
 import { useId, useState } from "preact/hooks";
 import type { Volume } from "../../../api/resources/cluster-resources.ts";
-import { change } from "../cluster/ask.ts";
+import { api } from "../cluster/api.ts";
 import { usePage } from "../frame/page-context.ts";
 import { Confirm } from "../parts/dialog.ts";
 import { html, typed } from "../parts/html.ts";
@@ -19,10 +19,7 @@ export function PinVolume({ volume, onClose }: VolumeDialogProps) {
   const bricks = Object.values(live.bricks)
     .filter(({ number, status, spare }) => (status === "up" && !spare) || number === pin?.brick)
     .sort((one, other) => one.number - other.number);
-  const act = () => {
-    const wanted = chosen === 0 ? {} : { brick: chosen };
-    return change(`/v1/volumes/${encodeURIComponent(name)}/pin`, wanted);
-  };
+  const act = () => api("POST /v1/volumes/{name}/pin", { name, brick: chosen || undefined });
   const onDone = () => {
     say(
       chosen === 0 ? `No brick keeps a full copy of ${name}` : `Brick ${chosen} gets a full copy`,

@@ -1,6 +1,6 @@
 import { useState } from "preact/hooks";
 import type { Volume } from "../../../api/resources/cluster-resources.ts";
-import { change } from "../cluster/ask.ts";
+import { api } from "../cluster/api.ts";
 import { usePage } from "../frame/page-context.ts";
 import { Confirm } from "../parts/dialog.ts";
 import { html } from "../parts/html.ts";
@@ -17,7 +17,7 @@ export function ProtectVolume({ volume, onClose }: VolumeDialogProps) {
   const { name } = volume;
   const [copies, setCopies] = useState(volume.copies);
   const bricks = Object.values(live.bricks).filter(({ status }) => status === "up").length;
-  const act = () => change(`/v1/volumes/${encodeURIComponent(name)}/protect`, { copies });
+  const act = () => api("POST /v1/volumes/{name}/set", { name, copies });
   const onDone = () => {
     say(
       copies > volume.copies

@@ -1,6 +1,6 @@
 import { useState } from "preact/hooks";
 import type { Volume } from "../../../api/resources/cluster-resources.ts";
-import { change } from "../cluster/ask.ts";
+import { api } from "../cluster/api.ts";
 import { usePage } from "../frame/page-context.ts";
 import { Confirm } from "../parts/dialog.ts";
 import { html } from "../parts/html.ts";
@@ -20,7 +20,8 @@ export function ResizeVolume({ volume, onClose }: VolumeDialogProps) {
   const wanted = sizeBytesOf(input);
   const isSmaller = wanted !== null && wanted < sizeBytes;
   const act = () =>
-    change(`/v1/volumes/${encodeURIComponent(name)}/resize`, {
+    api("POST /v1/volumes/{name}/resize", {
+      name,
       sizeBytes: wanted ?? 0,
       ...(isSmaller && { shrink: true, force: connected.length > 0 }),
     });

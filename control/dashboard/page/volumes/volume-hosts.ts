@@ -1,6 +1,6 @@
 import { useState } from "preact/hooks";
-import type { Host, Volume } from "../../../api/resources/cluster-resources.ts";
-import { change } from "../cluster/ask.ts";
+import type { Volume } from "../../../api/resources/cluster-resources.ts";
+import { api } from "../cluster/api.ts";
 import { useList } from "../cluster/list.ts";
 import { usePage } from "../frame/page-context.ts";
 import { hostTitle } from "../hosts/host-name.ts";
@@ -26,7 +26,7 @@ export function VolumeHosts({ volume }: { volume: Volume }) {
   const [denied, deny] = useState<string | null>(null);
   const { name, access, allowed, connected } = volume;
   const names = new Set([...allowed, ...connected].map(({ host }) => host));
-  const hosts = useList<Host>("/v1/hosts", [...names].join());
+  const hosts = useList("GET /v1/hosts", {}, [...names].join());
   const row = (host: string) => {
     const sessions = connected.filter((one) => one.host === host);
     const known = hosts?.ok ? hosts.value.find((one) => one.name === host) : undefined;
@@ -63,7 +63,7 @@ interface DenyHostProps {
 
 function DenyHost({ volume, host, onClose }: DenyHostProps) {
   const { say } = usePage();
-  const act = () => change(`/v1/volumes/${encodeURIComponent(volume)}/deny`, { to: host });
+  const act = () => api("POST /v1/volumes/{name}/deny", { name: volume, to: host });
   const onDone = () => {
     say(`${host} may no longer use ${volume}`);
     onClose();

@@ -1,5 +1,5 @@
 import { useState } from "preact/hooks";
-import type { Task, Volume } from "../../../api/resources/cluster-resources.ts";
+import type { Job, Volume } from "../../../api/resources/cluster-resources.ts";
 import { usePage } from "../frame/page-context.ts";
 import { volumePath } from "../frame/places.ts";
 import { useTitle } from "../frame/title.ts";
@@ -48,7 +48,7 @@ export function VolumePage({ name }: { name: string }) {
         ${mayChange && html`<${Menu} label=${`More for ${name}`} items=${items} />`}
       </div>
     </header>
-    ${restoring(live.overview.tasks.find((task) => task.kind === "restore" && task.volume === name))}
+    ${restoring(live.overview.jobs.find((job) => job.kind === "restore" && job.volume === name))}
     <${VolumeTraffic} volume=${volume} />
     <${VolumePast} volume=${volume}>
       ${about(volume, live.overview.failuresMax)}
@@ -62,12 +62,13 @@ export function VolumePage({ name }: { name: string }) {
   </div>`;
 }
 
-function tagsOf({ connected, copies, copiesMade, encrypted }: Volume) {
+function tagsOf({ connected, copies, copiesMade, encrypted, readOnly }: Volume) {
   const hosts = new Set(connected.map(({ host }) => host)).size;
   return [
     hosts > 0
       ? tag("good", `${counted(hosts, "host")} connected`, "check")
       : tag("plain", "Not in use"),
+    readOnly && tag("plain", "Read-only"),
     encrypted && tag("plain", "Encrypted", "lock"),
     tag("plain", copies === 1 ? "1 copy" : `${copies} copies`),
     copiesMade < copies && tag("plain", "Making more copies"),
@@ -75,11 +76,13 @@ function tagsOf({ connected, copies, copiesMade, encrypted }: Volume) {
 }
 
 /** A volume that is made from a backup can be used while its data are still on their way. */
-function restoring(task: Task | undefined) {
-  if (task === undefined) return null;
-  const { doneBytes = 0, totalBytes = 0, leftSeconds, waitsFor } = task;
+function restoring(job: Job | undefined) {
+  if (job === undefined) return null;
+  const { doneBytes = 0, totalBytes, leftSeconds, waitsFor } = job;
   const left = leftSeconds === undefined ? "" : `, about ${spanText(leftSeconds)} left`;
-  const text = html`<b>${partText(doneBytes, totalBytes)} restored${left}.</b> Hosts can use it already.`;
+  const done =
+    totalBytes === undefined ? "Restoring" : `${partText(doneBytes, totalBytes)} restored`;
+  const text = html`<b>${done}${left}.</b> Hosts can use it already.`;
   return waitsFor === undefined
     ? notice("plain", text)
     : notice("warning", html`${text} The rest waits: ${withCode(sentence(waitsFor))}`);
@@ -92,10 +95,16 @@ function about(volume: Volume, failuresMax: number) {
     ...(usedKnown ? [["Space for", `${sizeText(freeBytes)} more`]] : []),
     ["Keeps running if", protectionOf(copiesMade, failuresMax)],
     ...(volume.pin === undefined ? [] : [["Full copy", pinWords(volume.pin)]]),
+    ...(volume.source === undefined ? [] : [["Source", sourceText(volume.source)]]),
     ["Served by", servedBy === undefined ? "No brick until a host connects" : `Brick ${servedBy}`],
     ["iSCSI target", target],
   ];
   return html`<section class="panel"><header><h2>About</h2></header>
     <dl class="facts">${facts.map(([term, fact]) => html`<div><dt>${term}</dt><dd>${fact}</dd></div>`)}</dl>
   </section>`;
+}
+
+function sourceText({ volume, snapshot, backup }: NonNullable<Volume["source"]>): string {
+  if (backup !== undefined) return `Backup ${backup.slice(0, 12)}`;
+  return snapshot === undefined ? `Volume ${volume}` : `Snapshot ${snapshot} of ${volume}`;
 }

@@ -10,8 +10,7 @@ import { bigNumber, trafficLines } from "../parts/traffic.ts";
 export function VolumeTraffic({ volume }: { volume: Volume }) {
   const { live } = usePage();
   const [mark, setMark] = useState<Mark>(null);
-  const path = `/v1/volumes/${encodeURIComponent(volume.name)}/history`;
-  const lines = useHistory(path, volume.traffic, live.at);
+  const lines = useHistory(volume.name, volume.traffic, live.at);
   const times = { untilMs: lines?.untilMs ?? 0, spanMs: shownSeconds * 1000, mark };
   return html`<section class="panel numbers charts" aria-label="Traffic">
     ${trafficLines(volume.traffic, lines).map(
