@@ -64,8 +64,8 @@ function downProblem(facts: HealthInput, down: readonly BrickRecord[]): Finding 
       ? start
       : `${bricksText(starved)} got too little processor time and may still run: ${starvationAdvice}; otherwise ${start}`;
   const waits = numbers.every((number) => isAwaited(state, number))
-    ? `END waits for ${them}, however long ${stay} away`
-    : `if ${stay} away for another ${lostIn}, ${their} copies are made again on other bricks`;
+    ? `END waits for ${them}, however long ${stay} down`
+    : `if ${stay} down for another ${lostIn}, ${their} copies are rebuilt on other bricks`;
   return {
     code: "brick_down",
     subject: named,
@@ -117,7 +117,7 @@ function leavingProblem(facts: HealthInput, brick: BrickRecord): Finding | null 
     code: isRemoved ? "brick_removed" : "brick_failed",
     subject,
     what: isRemoved
-      ? `brick ${number} was removed, and not all copies that it had are made again yet`
+      ? `brick ${number} was removed, and not all of its copies are rebuilt yet`
       : `brick ${number} counts as lost for good`,
     sinceMs: notedAt(facts, isRemoved ? "brick_removed" : "brick_failed", subject),
     doing: copyingText(facts, brick, limit),

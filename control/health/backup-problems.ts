@@ -29,15 +29,15 @@ function stuckRuns({ state }: HealthInput): Finding[] {
     const lacksSnapshot = obstacle.why === run.fault && !snapshotById(state, run.snapshot);
     // A full store, or one that denies some calls, may well pass the test.
     const advice = lacksSnapshot
-      ? "the repository is not the cause: see to the other problems first, and check that the bricks' processors and disks are not overloaded"
-      : `mend what it says; \`endisk repository test ${name}\` tells whether the store can be reached`;
+      ? "the repository is not the cause: fix the other problems first, and check that the bricks' processors and disks are not overloaded"
+      : `fix the error; \`endisk repository test ${name}\` shows whether the store can be reached`;
     return [
       {
         code: "backup_stuck",
         subject: `repository ${name}`,
         what,
         sinceMs: obstacle.sinceMs,
-        doing: "it is tried again by itself, and goes on where it was",
+        doing: "it is retried automatically, and resumes where it stopped",
         advice,
         isCause: [`repository ${name}`],
         because: lacksSnapshot ? ["starvation"] : causesOf([brick]),
@@ -53,10 +53,10 @@ function givenUp({ state }: HealthInput): Finding[] {
     return {
       code: "backup_failed",
       subject: `volume ${volume.name}`,
-      what: `the last backup of volume ${volume.name} to ${repository.name} was given up: ${fault}`,
+      what: `the last backup of volume ${volume.name} to ${repository.name} failed: ${fault}`,
       sinceMs,
-      doing: "older backups are not affected, and a schedule goes on trying",
-      advice: `mend what it says, then \`endisk backup create ${volume.name} --to ${repository.name}\``,
+      doing: "older backups are not affected, and a schedule keeps trying",
+      advice: `fix the error, then \`endisk backup create ${volume.name} --to ${repository.name}\``,
       isCause: [`backup of ${uuid} to ${id}`],
       because: [`loss in ${uuid}`],
     };
@@ -71,7 +71,7 @@ function oldBackup({ volume, repository, everyMs, sinceMs, isFirst }: OldBackup)
     what: `volume ${volume.name} has ${none} in ${repository.name}, though one is due every ${durationText(everyMs)}`,
     sinceMs,
     doing: "the next backup has everything that was written meanwhile",
-    advice: "`endisk backup status` shows what goes on; if it only takes long, backup less often",
+    advice: "`endisk backup status` shows its progress; if it is only slow, back up less often",
     because: [`repository ${repository.name}`, `backup of ${volume.uuid} to ${repository.id}`],
   };
 }
@@ -82,10 +82,10 @@ function damagedBackups({ state }: HealthInput): Finding[] {
     .map(({ name, damagedCount, tendedMs }) => ({
       code: "backups_damaged",
       subject: `repository ${name}`,
-      what: `${counted(damagedCount, "backup")} in repository ${name} cannot be read whole`,
+      what: `${counted(damagedCount, "backup")} in repository ${name} cannot be read completely`,
       sinceMs: tendedMs,
       doing: "the other backups are not affected",
-      advice: `\`endisk repository verify ${name}\` names them; backup what you need again`,
+      advice: `\`endisk repository verify ${name}\` names them; back up again what you need`,
     }));
 }
 
@@ -95,9 +95,9 @@ function unconfirmedKeys({ state }: HealthInput): Finding[] {
     .map(({ name }) => ({
       code: "recovery_key_unconfirmed",
       subject: `repository ${name}`,
-      what: `nobody has confirmed that the recovery key of repository ${name} is written down`,
+      what: `nobody has confirmed that the recovery key of repository ${name} is saved`,
       sinceMs: 0,
-      doing: "backups go on, but if the cluster is lost, nobody can read them without that key",
-      advice: `type the key on its recovery file into \`endisk repository confirm ${name}\``,
+      doing: "backups continue, but if the cluster is lost, nobody can read them without that key",
+      advice: `type the key from its recovery file into \`endisk repository confirm ${name}\``,
     }));
 }

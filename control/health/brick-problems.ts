@@ -151,7 +151,7 @@ function differentClocks({ stats, wallMs }: HealthInput): Finding[] {
     {
       code: "clocks_differ",
       subject: named,
-      what: `the ${clocks} of ${named} ${isAre(others.length)} ${upTo}${durationText(mostMs)} away from that of another brick`,
+      what: `the ${clocks} of ${named} ${isAre(others.length)} ${upTo}${durationText(mostMs)} off from that of another brick`,
       sinceMs: 0,
       doing: "data is safe; but times of events are wrong, and commands may be refused",
       advice: "synchronize the clocks by NTP",

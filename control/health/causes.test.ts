@@ -91,7 +91,7 @@ test("full bricks of a full cluster, and damage on one disk, are told once", () 
 
 test("a clock that is wrong at the reporting brick is one problem", () => {
   const facts = { ...healthyInput(), wallMs: wallMs + 3_600_000 };
-  assert.match(problemsOf(facts)[0]!.what, /^the clocks of bricks 1, 2, 3 are up to 1 h away/);
+  assert.match(problemsOf(facts)[0]!.what, /^the clocks of bricks 1, 2, 3 are up to 1 h off/);
   assert.equal(problemsOf(facts).length, 1);
 });
 

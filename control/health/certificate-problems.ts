@@ -10,7 +10,7 @@ export function certificateProblems({ state, wallMs }: HealthInput): Finding[] {
   const ends = readCertificate(state.certificate.chain)?.validToDate;
   const leftMs = ends === undefined ? 0 : ends.getTime() - wallMs;
   if (leftMs > certificateWarnMs) return [];
-  const when = `${leftMs > 0 ? "ends" : "ended"} on ${ends?.toISOString().slice(0, 10)}`;
+  const when = `${leftMs > 0 ? "expires" : "expired"} on ${ends?.toISOString().slice(0, 10)}`;
   return [
     {
       code: "certificate_ends",

@@ -87,7 +87,7 @@ test("a new brick is filled until it has its share, if it may be", () => {
   assert.equal(job!.totalBytes, Math.round(0.45 * GiB));
   assert.equal(job!.doneBytes, 100 * MiB);
   const waits = (facts: HealthInput) => jobsOf(facts)[0]!.waitsFor!;
-  assert.match(waits(filling()), /hosts must be quiet/);
+  assert.match(waits(filling()), /hosts must be idle/);
   assert.match(waits(withState(filling(), { rebalance: "off" })), /endisk rebalance idle/);
   assert.match(waits(withStats(filling(), 1, { repairPending: 1 })), /missing copies come first/);
 });

@@ -52,7 +52,7 @@ function pinJobs(facts: HealthInput): Job[] {
     const pin = pinnedCopyOf(facts, volume);
     if (pin === undefined || pin.doneBytes === pin.totalBytes) return [];
     const { brick, complete: _complete, ...progress } = pin;
-    const what = `copying to brick ${brick} what it lacks of volume ${volume.name}`;
+    const what = `updating the pinned copy of volume ${volume.name} on brick ${brick}`;
     return [{ kind: "pin", state: "running", what, volume: volume.name, ...progress }];
   });
 }
@@ -62,7 +62,7 @@ function missingCopies(facts: HealthInput): Job[] {
   const widened = widenedVolumes(facts.state);
   if (widened.length > 0) return [protectJob(facts, widened, progress)];
   if (progress.totalBytes === progress.doneBytes) return [];
-  const what = "making copies that could not be made while bricks were away";
+  const what = "rebuilding copies that were missed while bricks were down";
   return [running({ kind: "repair", what }, progress, "")];
 }
 
@@ -128,8 +128,8 @@ function oldKeyWaitsFor({ bricks }: ClusterState): string {
 function moveJob(facts: HealthInput, { number, status }: BrickRecord): Job {
   const isDrain = status === "draining";
   const what = isDrain
-    ? `moving the data of brick ${number} to other bricks`
-    : `making the copies that brick ${number} had again on other bricks`;
+    ? `draining brick ${number}: moving its data to other bricks`
+    : `rebuilding the copies of brick ${number} on other bricks`;
   const job = { kind: isDrain ? "drain" : "repair", brick: number, what } as const;
   return running(job, copyProgress(facts, number), copiesWaitFor(facts));
 }
@@ -189,7 +189,7 @@ function fillJob(facts: HealthInput, brick: BrickRecord): Job {
   const bytesPerSecond = sumOf(stats, ({ fillBytesPerSecond }) => fillBytesPerSecond);
   const leftBytes = leftOf(brick);
   const rate = shareOf(bytesPerSecond, leftBytes, allLeftBytes);
-  const what = `moving data to brick ${brick.number}, until it has its share`;
+  const what = `rebalancing: moving data to brick ${brick.number}`;
   const progress = progressOf(brick.usedBytes, Math.round(leftBytes), rate);
   const job = { kind: "rebalance", brick: brick.number, what } as const;
   return running(job, progress, rate > 0 ? "" : fillWaitsFor(facts));
@@ -199,7 +199,7 @@ function fillWaitsFor({ state, stats }: HealthInput): string {
   if (state.rebalance === "off") return "`endisk rebalance idle` lets data move again";
   if (sumOf(stats, ({ repairPending }) => repairPending) > 0) return "missing copies come first";
   if (state.rebalance === "on") return "";
-  return "hosts must be quiet for this; `endisk rebalance on` does not wait for that";
+  return "hosts must be idle for this; `endisk rebalance on` does not wait for that";
 }
 
 /** Jobs that go on at the same time end at the same time. */

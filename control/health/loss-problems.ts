@@ -62,7 +62,7 @@ function lostMaps(facts: HealthInput): Finding[] {
     subject: `volume ${name}`,
     what: `${volumeText(state, uuid, name)} and its snapshots have lost data for good: all replicas of a part of its address map are gone`,
     sinceMs: notedAt(facts, "data_lost", `volume ${name}`),
-    doing: "reads of that part end with a medium error, and writes to it are not carried out",
+    doing: "reads of that part fail with a medium error, and writes to it are not carried out",
     advice: `restore a backup as a new volume, or copy what can be read; then \`endisk volume delete ${uuid} --now\`. \`endisk rescue\` can read the folder of a removed brick`,
     isCause: [`loss in ${uuid}`],
   }));
@@ -107,7 +107,7 @@ function lostChunks({ state }: HealthInput): Finding[] {
         what: `${what.join("; ")}${more}`,
         sinceMs,
         doing:
-          "no brick has a good copy: reads of these bytes end with a medium error, and backups that need them are given up; everything else is served",
+          "no brick has a good copy: reads of these bytes fail with a medium error, and backups that need them fail; everything else is served",
         advice: `${revive}${advice}`,
         isCause: [`loss in ${uuid}`],
       },

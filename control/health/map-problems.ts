@@ -44,7 +44,7 @@ function unavailable(facts: HealthInput): Finding[] {
   const hopeless = [...state.shards.keys()].filter((at) => awaitsNobody(state, state.shards[at]!));
   const doomed = volumesIn(state, hopeless);
   const names = doomed.map(({ name }) => name);
-  let advice = "wait a moment; if it persists, read the logs of the bricks";
+  let advice = "wait briefly; if it persists, read the logs of the bricks";
   if (needed.length > 0) advice = `start ${bricksText(needed)} again`;
   else if (doomed.length > 0) {
     advice = `if it persists, what the remaining bricks hold is not enough: restore ${listText(names, volumesNamedMax)} from backups as new volumes, or save what is left with \`endisk rescue\`, and destroy the old ones`;
@@ -223,9 +223,8 @@ function stuckGarbage(facts: HealthInput): Finding[] {
       subject: "cluster",
       what: `garbage collection is stuck after epoch ${marked}: ${why}`,
       sinceMs: facts.wallMs - tookMs,
-      doing: "deleted data keeps its space until collection continues, which it does by itself",
-      advice:
-        "mend the other problems shown here first: collection needs every brick and map shard",
+      doing: "deleted data keeps its space until collection resumes, which is automatic",
+      advice: "fix the other problems shown here first: collection needs every brick and map shard",
       because: [...causesIn(state, unserved), ...causesOf(silent.map(({ number }) => number))],
     },
   ];

@@ -34,12 +34,12 @@ test("the copying to a pinned brick is a job with progress, and says what it wai
   const facts = factsWith({ doneBytes: 700, leftBytes: 300, counted: shards });
   const [job] = jobsOf(facts);
   assert.equal(job!.kind, "pin");
-  assert.equal(job!.what, "copying to brick 3 what it lacks of volume disk0");
+  assert.equal(job!.what, "updating the pinned copy of volume disk0 on brick 3");
   assert.deepEqual([job!.doneBytes, job!.totalBytes], [700, 1000]);
   assert.equal(job!.leftSeconds, 6);
   assert.equal(job!.waitsFor, undefined);
   const cases = [
-    [{ full: true }, /^brick 3 is full: make space there, or choose another one/],
+    [{ full: true }, /^brick 3 is full: free some space there, or choose another brick/],
     [{ status: "down", reachable: false }, /^brick 3 must be up/],
     [{ status: "draining" }, /^brick 3 is being drained/],
     [{ status: "failed", reachable: false }, /^brick 3 counts as lost/],

@@ -65,11 +65,11 @@ function speedOf(all: PinReports, leftBytes: number): number {
 /** Why the pinned brick cannot get what it lacks now; "": it can. */
 function waitsFor(state: ClusterState, pin: BrickNumber): string {
   const brick = brickOf(state, pin);
-  const another = "or choose another one with `endisk volume pin`";
+  const another = "or choose another brick with `endisk volume pin`";
   if (brick === undefined || brick.status === "failed") {
     return `brick ${pin} counts as lost: start it, ${another}`;
   }
   if (brick.status === "draining") return `brick ${pin} is being drained: cancel that, ${another}`;
-  if (!brick.reachable) return `brick ${pin} must be up; it then gets what it lacks`;
-  return brick.full ? `brick ${pin} is full: make space there, ${another}` : "";
+  if (!brick.reachable) return `brick ${pin} must be up; its pinned copy then catches up`;
+  return brick.full ? `brick ${pin} is full: free some space there, ${another}` : "";
 }

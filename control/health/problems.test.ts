@@ -106,7 +106,7 @@ const cases: readonly Case[] = [
     agoMs: 9 * hourMs,
     what: /^volume disk0 has no backup in offsite/,
     doing: /^the next backup/,
-    advice: /backup less often$/,
+    advice: /back up less often$/,
   },
   {
     code: "backup_stuck",
@@ -114,8 +114,8 @@ const cases: readonly Case[] = [
     healed: (broken) => stuckRun(broken, ""),
     agoMs: hourMs,
     what: /^volume disk0 cannot be backed up to offsite: access denied$/,
-    doing: /^it is tried again by itself/,
-    advice: /^mend what it says; `endisk repository test offsite` tells whether/,
+    doing: /^it is retried automatically/,
+    advice: /^fix the error; `endisk repository test offsite` shows whether/,
   },
   {
     code: "backup_stuck",
@@ -123,7 +123,7 @@ const cases: readonly Case[] = [
     healed: (broken) => stuckRun(broken, ""),
     agoMs: hourMs,
     what: /^volume disk0 cannot be backed up to offsite: cannot take snapshot$/,
-    doing: /^it is tried again by itself/,
+    doing: /^it is retried automatically/,
     advice: /^the repository is not the cause/,
   },
   {
@@ -132,7 +132,7 @@ const cases: readonly Case[] = [
       withState(well, { repositories: { offsite: { ...offsite, damagedCount: 2 } } }),
     healed: (broken) => withState(broken, { repositories: { offsite } }),
     agoMs: hourMs,
-    what: /^2 backups in repository offsite cannot be read whole$/,
+    what: /^2 backups in repository offsite cannot be read completely$/,
     doing: /^the other backups/,
     advice: /`endisk repository verify offsite` names them/,
   },
@@ -141,7 +141,7 @@ const cases: readonly Case[] = [
     broken: (well) =>
       withState(well, { repositories: { offsite: { ...offsite, isConfirmed: false } } }),
     healed: (broken) => withState(broken, { repositories: { offsite } }),
-    what: /^nobody has confirmed that the recovery key of repository offsite is written down$/,
+    what: /^nobody has confirmed that the recovery key of repository offsite is saved$/,
     doing: /nobody can read them without that key$/,
     advice: /`endisk repository confirm offsite`$/,
   },
@@ -158,7 +158,7 @@ const cases: readonly Case[] = [
       withState(well, { certificate: certificateOf(wallMs + certificateWarnMs - 1000) }),
     healed: (broken) =>
       withState(broken, { certificate: certificateOf(wallMs + certificateWarnMs + 1000) }),
-    what: /^the certificate for browsers ends on 2026-10-21$/,
+    what: /^the certificate for browsers expires on 2026-10-21$/,
     doing: /hosts are not affected/,
     advice: /`endisk certificate set`/,
   },
@@ -180,7 +180,7 @@ const cases: readonly Case[] = [
     agoMs: 5 * hourMs,
     what: /^volume disk0 had no scheduled snapshot$/,
     doing: /makes up for those that were missed$/,
-    advice: /^see to other problems first/,
+    advice: /^fix the other problems first/,
   },
   {
     code: "journals_short",
@@ -200,7 +200,7 @@ const cases: readonly Case[] = [
     broken: (well) => downFor(without(well, 3), 90_000),
     agoMs: 90_000,
     what: /^brick 3 is down$/,
-    doing: /if it stays away for another 23 h 58 min, its copies are made again on other bricks$/,
+    doing: /if it stays down for another 23 h 58 min, its copies are rebuilt on other bricks$/,
     advice:
       /start it again, by .*`endisk brick --data DIR`; .* come back: `endisk brick remove 3 --lost`$/,
   },
@@ -240,7 +240,7 @@ const cases: readonly Case[] = [
     broken: (well) =>
       moving(without(well, 3), { status: "removed", reachable: false, voter: false }),
     healed: (broken) => withBrick(broken, 3, { moving: false }),
-    what: /^brick 3 was removed, and not all copies that it had are made again yet$/,
+    what: /^brick 3 was removed, and not all of its copies are rebuilt yet$/,
     doing: /: 1MiB of 4MiB/,
     advice: /^wait$/,
   },
@@ -282,7 +282,7 @@ const cases: readonly Case[] = [
     broken: (well) => noted(withBrick(well, 2, { full: true }), "brick_full", "brick 2", 7000),
     agoMs: 7000,
     what: /^brick 2 is full: 10B used/,
-    doing: /^new data go to other bricks$/,
+    doing: /^new data goes to other bricks$/,
     advice: /add a brick/,
   },
   {
@@ -365,7 +365,7 @@ const cases: readonly Case[] = [
     code: "clocks_differ",
     broken: (well) => withStats(well, 2, { wallMs: wallMs - clockDifferenceMsMax - 1 }),
     healed: (broken) => withStats(broken, 2, { wallMs: wallMs - clockDifferenceMsMax }),
-    what: /^the clock of brick 2 is 10 s away/,
+    what: /^the clock of brick 2 is 10 s off/,
     doing: /data is safe/,
     advice: /NTP/,
   },
@@ -409,7 +409,7 @@ const cases: readonly Case[] = [
     agoMs: 40,
     what: /^1 of 4 map shards is unavailable/,
     doing: /BUSY/,
-    advice: /^wait a moment/,
+    advice: /^wait briefly/,
   },
   {
     code: "shards_unled",

@@ -30,7 +30,7 @@ function lateSchedule({ state, wallMs }: HealthInput, schedule: ScheduleRecord):
       what: `volume ${name}${others} had no scheduled snapshot`,
       sinceMs,
       doing: "another one is tried every minute, and makes up for those that were missed",
-      advice: `see to other problems first; \`endisk snapshot create NAME --volume ${name}\` tells what is in the way`,
+      advice: `fix the other problems first; \`endisk snapshot create NAME --volume ${name}\` shows the cause`,
       because: ["starvation"],
     },
   ];
@@ -47,7 +47,7 @@ function shortJournals(facts: HealthInput): Finding[] {
         subject: "cluster",
         what: "journals lost their oldest recovery points when the bricks were nearly full",
         sinceMs,
-        doing: "there is space again, and they grow back to their windows",
+        doing: "there is space again, and they return to their full retention",
         advice: "nothing; `endisk snapshot list` shows how far back each reaches",
       },
     ];

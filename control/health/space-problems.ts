@@ -55,7 +55,7 @@ function stoppedWrites(facts: HealthInput, holders: SpaceHolders): Finding[] | n
           : `too few bricks have space for ${copies} copies: writes of new data to ${names} ${fate}`,
       sinceMs: Math.max(...bricks.map(({ number }) => notedFull(facts, number))),
       doing: isExternal
-        ? "reads go on; writes go on by themselves once there is space"
+        ? "reads continue; writes resume automatically once there is free space"
         : `reads and trims go on, and overwrites while the reserve lasts${holders.what}`,
       advice: start + (isExternal ? "free some space in the full file systems" : holders.advice),
       isCause: ["space"],
@@ -115,7 +115,7 @@ function fullBrick(facts: HealthInput, brick: BrickRecord, holders: SpaceHolders
     {
       ...common,
       what: `brick ${number} is full: ${sizeText(usedBytes)} used`,
-      doing: `new data go to other bricks${holders.what}`,
+      doing: `new data goes to other bricks${holders.what}`,
       advice: holders.advice,
       because: ["space"],
     },

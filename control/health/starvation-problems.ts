@@ -3,7 +3,7 @@ import { bricksText } from "../state/counted-text.ts";
 import { type Finding, type HealthInput, notedAt, processorOf } from "./facts.ts";
 
 export const starvationAdvice =
-  "look at the machine's load, CPU limits and swapping, and move other work away";
+  "look at the machine's load, CPU limits and swapping, and move other workloads elsewhere";
 
 export function starvationText(bricks: readonly number[]): string {
   return `${bricksText(bricks)} ${bricks.length === 1 ? "gets" : "get"} too little processor time`;
@@ -22,7 +22,7 @@ export function starvationProblems(facts: HealthInput): Finding[] {
       what: starvationText(starved),
       sinceMs: notedAt(facts, "brick_starved", `brick ${starved[0]}`),
       doing:
-        "commands, snapshots and backups take longer, and a brick that misses its lease counts as down for a moment",
+        "commands, snapshots and backups take longer, and a brick that misses its lease briefly counts as down",
       advice: starvationAdvice,
       isCause: ["starvation", ...starved.map(processorOf)],
     },

@@ -85,15 +85,15 @@ test("a snapshot is taken, and a copy of the volume opened as it was", async () 
   await page.getByRole("textbox", { name: "Name" }).fill("before-upgrade");
   await page.getByRole("dialog").getByRole("button", { name: "Take snapshot" }).click();
   await page.getByRole("rowheader", { name: "before-upgrade" }).waitFor();
-  await button("Open a copy").click();
-  await page.getByRole("dialog").getByRole("button", { name: "Open a copy" }).click();
-  await page.getByRole("heading", { name: "projects-copy", exact: true }).waitFor();
-  assert.match(await cluster.endisk("volume", "list"), /projects-copy/);
+  await button("Clone").click();
+  await page.getByRole("dialog").getByRole("button", { name: "Clone" }).click();
+  await page.getByRole("heading", { name: "projects-clone", exact: true }).waitFor();
+  assert.match(await cluster.endisk("volume", "list"), /projects-clone/);
 });
 
 test("a volume is renamed, and its page follows", async () => {
-  await page.goto(at(1, "/volumes/projects-copy"));
-  await button("More for projects-copy").click();
+  await page.goto(at(1, "/volumes/projects-clone"));
+  await button("More for projects-clone").click();
   await button("Rename").click();
   await page.getByLabel("New name").fill("trial");
   await page.getByRole("dialog").getByRole("button", { name: "Rename" }).click();
@@ -112,7 +112,7 @@ test("a volume is backed up to a folder, and restored from there", async () => {
   await page.getByLabel("Folder", { exact: true }).fill(folder);
   await dialog.getByRole("button", { name: "Add repository" }).click();
   const recoveryFile = await copied(page.getByRole("button", { name: "Copy: Recovery file" }));
-  await button("I have kept it").click();
+  await button("I have saved it").click();
   await page
     .getByLabel(/^Type the recovery key/)
     .fill(/AGE-SECRET-KEY-1\w+/.exec(recoveryFile)![0]);
@@ -172,7 +172,7 @@ test("when the brick that serves the page dies, the page leads on to the next", 
   await page.goto(at(1, "/volumes/disk0"));
   await page.getByRole("heading", { name: "disk0" }).waitFor();
   cluster.kill(1);
-  const next = page.getByRole("link", { name: "Go on at brick 2" });
+  const next = page.getByRole("link", { name: "Continue at brick 2" });
   await next.click();
   await page.getByText("at brick 2").waitFor();
   assert.equal(page.url(), at(2, "/volumes/disk0"));
@@ -183,7 +183,7 @@ test("a user signs in by a link, and other people's pages get nowhere", async ()
   await page.goto(at(2, "/access"));
   await button("Add user").click();
   await page.getByRole("radio", { name: /^Admin/ }).check();
-  await button("Make the link").click();
+  await button("Create link").click();
   const link = await copied(page.getByRole("button", { name: "Copy: Link for the new user" }));
   const { page: own, context } = await visit(browser, desk);
   await own.goto(link);

@@ -149,7 +149,7 @@ test("a new repository's recovery file is shown, and its key has to be typed in 
   await page.getByRole("dialog").getByRole("button", { name: "Add repository" }).click();
   await page.getByText(key).waitFor();
   assert.deepEqual(await accessibilityFaults(page), [], "recovery file");
-  await page.getByRole("button", { name: "I have kept it" }).click();
+  await page.getByRole("button", { name: "I have saved it" }).click();
   assert.equal(await page.getByText(key).count(), 0, "the key can be copied from the page");
   await page.getByLabel(/^Type the recovery key/).fill(key);
   await page.getByRole("button", { name: "Check the key" }).click();
@@ -170,7 +170,7 @@ test("a backup is restored from a list, as a new volume", async () => {
   await page.goto(`${server.url}/backups`);
   await page.getByRole("button", { name: "More for postgres-main" }).click();
   await page.getByRole("button", { name: "Restore", exact: true }).click();
-  await page.getByLabel("As it was").selectOption({ index: 3 });
+  await page.getByRole("combobox", { name: "Backup" }).selectOption({ index: 3 });
   await page.getByRole("dialog").getByRole("button", { name: "Restore" }).click();
   await page.getByRole("heading", { name: "postgres-main-restored" }).waitFor();
   const path = `/v1/backups/${"04".repeat(32)}/restore`;

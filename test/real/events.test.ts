@@ -68,7 +68,7 @@ test("a brick is killed: status names it, and all is well again once it is back"
   assert.equal(code, 8, output);
   assert.match(output, /^health {2}1 problem$/m, "one dead brick is one problem");
   assert.match(output, /warning: brick 3 is down, since \d{4}-.*Z \(for \d+ s\)/);
-  assert.match(output, /END: .*if it stays away for another 23 h/);
+  assert.match(output, /END: .*if it stays down for another 23 h/);
   assert.match(output, /you: start it again/);
 
   cluster.restartBrick(3);

@@ -126,7 +126,7 @@ test("an abandoned backup is reported as a problem until the next one succeeds",
     const all = problems.flatMap((problem) => [problem, ...problem.effects]);
     return all.find(({ code }) => code === "backup_failed")?.what;
   };
-  const told = /^the last backup of volume disk0 to offsite was given up: no brick has the data/;
+  const told = /^the last backup of volume disk0 to offsite failed: no brick has the data/;
   assert.match((await failedAfterRun()) ?? "", told);
   await cluster.write(8);
   assert.equal(await failedAfterRun(), undefined);

@@ -27,7 +27,7 @@ const dayMs = 24 * 3_600_000;
 const apiTokenDaysMax = 3650;
 
 const role = z.enum(roles).meta({
-  description: "viewer: sees everything but secrets; admin: all that the command line can do",
+  description: "viewer: sees everything except secrets; admin: can also change everything",
 });
 const newPassword = z
   .string()
@@ -38,7 +38,7 @@ const password = z.string().max(passwordCharactersMax);
 
 const sessionRoutes = {
   "GET /v1/session": route({
-    summary: "Who you are, and what you may do",
+    summary: "Show who you are, and your role",
     role: "viewer",
     input: z.object({}),
     reply: session,
@@ -141,7 +141,7 @@ const userRoutes = {
         .meta({ description: "one for each brick that runs; the code is shown only here" }),
       minutes: z.int().meta({ description: "until they expire" }),
       fingerprint: z.string().optional().meta({
-        description: "of a certificate that browsers warn of: compare it with the one they show",
+        description: "the fingerprint of a self-signed certificate, to compare with the browser's",
       }),
     }),
     act: async (admin, { role }) => {

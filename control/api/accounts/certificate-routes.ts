@@ -33,7 +33,7 @@ export const certificateRoutes = {
     },
   }),
   "POST /v1/certificate/make": route({
-    summary: "Make a self-signed certificate; browsers warn of it",
+    summary: "Make a self-signed certificate; browsers warn about it",
     role: "admin",
     commands: ["certificate make"],
     input: z.object({
@@ -51,7 +51,9 @@ export const certificateRoutes = {
     role: "admin",
     commands: ["certificate set"],
     input: z.object({
-      chain: pem.meta({ description: "PEM text: the certificate, then those that vouch for it" }),
+      chain: pem.meta({
+        description: "PEM text: the certificate, then its intermediate certificates",
+      }),
       key: pem.meta({ description: "PEM text of its private key, without a password" }),
     }),
     reply: certificate,

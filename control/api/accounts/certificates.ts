@@ -71,13 +71,13 @@ export async function useCertificate(
 /** Why browsers could not use it; null: they can. */
 export function wrongCertificate(chain: string, key: string, nowMs: number): string | null {
   const certificate = readCertificate(chain);
-  if (certificate === null) return "chain: this is no certificate in PEM text";
+  if (certificate === null) return "chain: this is not a certificate in PEM text";
   try {
     if (!certificate.checkPrivateKey(createPrivateKey(key))) {
       return "key: this key belongs to another certificate; the first one of the chain must be yours";
     }
   } catch {
-    return "key: this is no private key in PEM text without a password";
+    return "key: this is not a private key in PEM text without a password";
   }
   const endsMs = certificate.validToDate.getTime();
   return endsMs > nowMs ? null : `chain: this certificate expired at ${timeOf(endsMs)}`;

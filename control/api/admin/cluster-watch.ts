@@ -88,7 +88,7 @@ async function noLeaderProblem(node: BrickNode): Promise<Problem | undefined> {
     code: "no_leader",
     severity: problemSeverity.no_leader,
     subject: "cluster",
-    what: `brick ${node.number} hears of no leader, so it serves nothing`,
+    what: `brick ${node.number} cannot reach a leader, so it serves nothing`,
     doing: "no data is lost; service resumes once enough bricks reach each other",
     advice: await noQuorumText(node),
     effects: [],

@@ -166,7 +166,7 @@ export const backupRoutes = {
     act: async (admin, input) => ({ items: await startBackup(admin, input) }),
   }),
   "POST /v1/backups/{digest}/restore": route({
-    summary: "Make a new volume from a backup; it can be used at once, while its data follow",
+    summary: "Make a new volume from a backup; it can be used while it is being restored",
     role: "admin",
     commands: ["backup restore"],
     input: chosen.extend({ as: about(volumeName, "the name of the new volume"), uuid: uuidField }),
@@ -182,7 +182,7 @@ export const backupRoutes = {
     act: (admin, input) => lockBackup(admin, input, input.until.ms),
   }),
   "POST /v1/backups/{digest}/delete": route({
-    summary: "Delete a backup; the others stay whole",
+    summary: "Delete a backup; other backups are not affected",
     role: "admin",
     commands: ["backup delete"],
     input: chosen,

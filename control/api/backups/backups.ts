@@ -99,12 +99,12 @@ export async function lockBackup(admin: Admin, choice: BackupChoice, untilMs: nu
   const newest = equal[0]!;
   const { backup, lockedUntilMs } = newest;
   if (untilMs <= admin.wallMs()) {
-    throw new Refusal("invalid", `cannot lock backup ${choice.digest}: that time is past`);
+    throw new Refusal("invalid", `cannot lock backup ${choice.digest}: that time is in the past`);
   }
   if (untilMs < lockedUntilMs) {
     // Lists show the end of a lock in whole seconds.
     if (lockedUntilMs - untilMs < 1000) return backupView(repository.name, newest);
-    const message = `backup ${choice.digest} is locked until ${timeOf(lockedUntilMs)}, and a lock is never made shorter`;
+    const message = `backup ${choice.digest} is locked until ${timeOf(lockedUntilMs)}, and a lock is never shortened`;
     throw new Refusal("conflict", message);
   }
   await work(admin, repository, { name: "lock", backup, untilMs });

@@ -36,7 +36,7 @@ export const newRepository = z.object({
   endpoint: about(storeEndpoint.default(""), "S3 only; absent: Amazon's own"),
   region: about(storeRegion.default(""), "S3 only"),
   accessKeyId: about(credential, "S3 only"),
-  secretAccessKey: about(credential, "for backup servers: their access tokens, one a line"),
+  secretAccessKey: about(credential, "for backup servers: their access tokens, one per line"),
   encrypt: z.boolean().default(true),
   key: about(recoveryKey.optional(), "the key in its recovery file, if it exists there already"),
   bytesPerSecondMax: about(backupRate.optional(), "a bandwidth limit for backups"),
@@ -55,7 +55,7 @@ export async function createRepository(admin: Admin, request: NewRepository) {
   const known = repositoryNamed(state, name);
   if (known !== undefined) return changeCredentials(admin, known, request);
   if (brick !== 0 && brickOf(state, brick) === undefined) {
-    throw new Refusal("not_found", `there is no brick ${brick}, which shall reach ${address}`);
+    throw new Refusal("not_found", `there is no brick ${brick}, which should reach ${address}`);
   }
   if ((repositoryById(state, id) ?? keptVolume(state, id)) !== undefined) {
     throw new Refusal("exists", `id ${id} is that of another repository or volume: choose another`);

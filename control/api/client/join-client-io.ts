@@ -29,7 +29,7 @@ export async function joinCluster(
   }
   if (!reply.ok) {
     if (reply.fault.code !== "refused") return reply;
-    const why = "it is spent, old or another's";
+    const why = "it was used already, has expired, or is for another cluster";
     return faultReply("refused", `the brick at ${address} does not take this token: ${why}`);
   }
   const grant = openGrant(token.hash, nonce, Buffer.from(reply.value, "hex"));

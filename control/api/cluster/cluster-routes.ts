@@ -98,7 +98,7 @@ export const clusterRoutes = {
     },
   }),
   "POST /v1/rebalance": route({
-    summary: "Choose when data moves to new bricks",
+    summary: "Choose when rebalancing moves data to new bricks",
     role: "admin",
     commands: ["rebalance"],
     input: rebalancing,

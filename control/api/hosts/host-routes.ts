@@ -33,11 +33,11 @@ const chap = z.object({
   weakest: z
     .enum(chapAlgorithms)
     .default("sha256")
-    .meta({ description: "the weakest hash to accept; Windows, ESXi and QEMU know only md5" }),
+    .meta({ description: "the weakest hash to accept; Windows, ESXi and QEMU support only md5" }),
   mutual: z
     .object({ user: chapUser, secret })
     .optional()
-    .meta({ description: "how the target proves itself in return" }),
+    .meta({ description: "the target's credentials, for mutual CHAP" }),
 });
 
 const madeSecret = z

@@ -31,7 +31,7 @@ export const backup = z
     sizeBytes: bytes,
     takenAt: about(time, "when its snapshot was taken"),
     clusterId: about(z.string(), "the cluster that it came from"),
-    lockedUntil: about(time.optional(), "nobody can delete it before"),
+    lockedUntil: about(time.optional(), "it cannot be deleted before this time"),
   })
   .meta({ id: "Backup" });
 export type Backup = z.infer<typeof backup>;
@@ -53,7 +53,7 @@ export const backupStatus = z
     lastGoodAt: about(time.optional(), "when the snapshot of its newest backup was taken"),
     digest: about(z.string().optional(), "the digest of that backup"),
     run: about(z.object(progressFields).optional(), "the progress of a running backup"),
-    fault: about(z.string().optional(), "why that is stalled, and what would help"),
+    fault: about(z.string().optional(), "why the backup is stalled, and what would help"),
     faultSince: time.optional(),
   })
   .meta({ id: "BackupStatus" });

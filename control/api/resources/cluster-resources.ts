@@ -22,7 +22,7 @@ export const traffic = z
     writeBytesPerSecond: rate,
     readsPerSecond: rate,
     writesPerSecond: rate,
-    responseMs: about(rate.optional(), "mean time until an answer; absent without commands"),
+    responseMs: about(rate.optional(), "mean response time; absent if there were no commands"),
   })
   .meta({ id: "Traffic" });
 export type Traffic = z.infer<typeof traffic>;
@@ -42,7 +42,7 @@ export type History = z.infer<typeof history>;
 export const refusal = z.object({
   code: z.enum(Object.keys(statusOfFault) as AdminFaultCode[]),
   message: about(z.string(), "what was wrong, the value, and what would be right"),
-  askAnother: about(z.literal(true).optional(), "nothing was changed; another brick may do better"),
+  askAnother: about(z.literal(true).optional(), "nothing was changed; try another brick"),
 });
 
 export const fault = z.object({ error: refusal }).meta({ id: "Fault" });
@@ -50,7 +50,7 @@ export const fault = z.object({ error: refusal }).meta({ id: "Fault" });
 /** What the jobs that callers start produce. */
 export const jobResult = z.object({
   freedBytes: about(bytes.optional(), "prune: what it freed"),
-  laterBytes: about(bytes.optional(), "prune: what another one can free a day from now"),
+  laterBytes: about(bytes.optional(), "prune: what a prune one day later can free"),
   readBytes: about(bytes.optional(), "verify: what it read"),
   damagedCount: about(count.optional(), "verify: how many backups are damaged"),
   damaged: about(z.array(backup).optional(), "verify: the first 100 of those"),
@@ -110,7 +110,7 @@ export const event = z
     text: z.string(),
     count: about(count, "how many similar events it stands for"),
     by: about(z.string().optional(), "who did it, and from where"),
-    internal: about(z.boolean(), "it concerns END's inner workings alone"),
+    internal: about(z.boolean(), "it concerns only END's internals"),
   })
   .meta({ id: "Event" });
 export type Event = z.infer<typeof event>;
@@ -160,16 +160,19 @@ export const volume = z
     usedBytes: about(bytes, "written by hosts, each byte counted once"),
     usedKnown: about(
       z.boolean(),
-      "false: what it has is still being counted, as after a start, and these bytes are a guess",
+      "false while its data is being counted, as after a start: usedBytes is then an estimate",
     ),
     freeBytes: about(bytes, "what can still be written, by its size and the bricks' free space"),
-    copies: about(count, "how many bricks are to have a copy of its data"),
-    copiesMade: about(count, "as many copies do all its data have; fewer while more are made"),
+    copies: about(count, "how many copies of its data are configured"),
+    copiesMade: about(
+      count,
+      "how many copies all its data has; below `copies` while more are made",
+    ),
     pin: about(
       z
         .object({
           brick: brickNumber,
-          complete: about(z.boolean(), "that brick's disk alone would give everything back"),
+          complete: about(z.boolean(), "the volume can be recovered from that brick's disk alone"),
           ...progressFields,
         })
         .optional(),
@@ -190,11 +193,11 @@ export const volume = z
     servedBy: about(brickNumber.optional(), "absent while no host uses it"),
     access: about(
       z.enum(["everyone", "loopback", "named", "nobody"]),
-      "everyone: without proof; loopback: every host at portals on loopback addresses",
+      "everyone: without authentication; loopback: every host at portals on loopback addresses",
     ),
     allowed: about(
       z.array(z.object({ host: z.string(), lun: lun.optional() })),
-      "hosts named for it, and their LUN in the common target",
+      "hosts that are allowed to use it, and their LUN in the common target",
     ),
     connected: about(
       z.array(z.object({ host: z.string(), alias: z.string().optional(), brick: brickNumber })),
@@ -244,7 +247,7 @@ export const brick = z
     capacityBytes: bytes,
     usedBytes: bytes,
     job: about(job.optional(), "the progress of its drain or rebalancing"),
-    memoryBytes: about(bytes.optional(), "what its process takes"),
+    memoryBytes: about(bytes.optional(), "resident memory of its process"),
     memoryBytesMax: bytes.optional(),
     build: z.string().optional(),
     level: about(count.optional(), "the newest feature level that its build supports"),
@@ -265,7 +268,7 @@ export const host = z
     alias: about(z.string().optional(), "what it calls itself when it logs in"),
     chapUser: about(z.string().optional(), "absent: it is known by its name alone"),
     weakest: about(z.enum(chapAlgorithms).optional(), "the weakest hash that is accepted"),
-    mutualUser: about(z.string().optional(), "CHAP user by which the target proves itself"),
+    mutualUser: about(z.string().optional(), "the target's user for mutual CHAP"),
     volumes: z.array(z.object({ name: z.string(), lun: lun.optional() })),
     connected: about(
       z.array(z.object({ volume: z.string(), brick: brickNumber })),
@@ -277,7 +280,7 @@ export type Host = z.infer<typeof host>;
 
 export const status = overview
   .extend({
-    version: about(count, "of the cluster state"),
+    version: about(count, "the version of the cluster state"),
     leader: brickNumber.optional(),
     level: about(count, "the feature level that every brick supports, and the cluster uses"),
     commonTarget: about(z.string(), "the target in which hosts see several volumes as LUNs"),
@@ -331,7 +334,7 @@ export const certificate = z
     names: about(z.array(z.string()), "host names and addresses that it is for"),
     validUntil: time,
     fingerprint: about(z.string(), "SHA-256, as browsers show it"),
-    selfSigned: about(z.boolean(), "browsers warn of it until you tell them to trust it"),
+    selfSigned: about(z.boolean(), "browsers warn about it until you tell them to trust it"),
     pem: about(z.string(), "the certificate as PEM text, without its key"),
   })
   .meta({ id: "Certificate" });

@@ -8,8 +8,8 @@ export const snapshot = z
     name: z.string(),
     takenAt: time,
     volumes: about(z.array(z.string()), "all of them as they were at the same point in time"),
-    scheduled: about(z.boolean(), "a schedule took it, and will delete it"),
-    lockedUntil: about(time.optional(), "nobody can delete it before"),
+    scheduled: about(z.boolean(), "it was taken on a schedule, and expires by its retention"),
+    lockedUntil: about(time.optional(), "it cannot be deleted before this time"),
     onlyBytes: about(bytes.optional(), "what its deletion would free, before copies"),
   })
   .meta({ id: "Snapshot" });
@@ -21,7 +21,7 @@ export const keepCounts = z.partialRecord(z.enum(schedulePeriods), z.int().optio
 export const schedule = z
   .object({
     volumes: about(z.array(z.string()), "they are in one snapshot together"),
-    keep: about(keepCounts, "how many snapshots to keep"),
+    keep: about(keepCounts, "retention: how many snapshots to keep"),
     newestAt: time.optional(),
   })
   .meta({ id: "Schedule" });

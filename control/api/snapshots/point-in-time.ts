@@ -115,7 +115,7 @@ function pointIn({ state }: Admin, { uuid, name }: VolumeRecord, given: string):
 
 function pointAt(admin: Admin, { uuid, name }: VolumeRecord, atMs: number): PastPoint {
   if (atMs > admin.wallMs() + clockSlackMs) {
-    const message = `volume ${name} cannot go to ${timeOf(atMs)}: that time is still to come`;
+    const message = `volume ${name} cannot go to ${timeOf(atMs)}: that time is in the future`;
     throw new Refusal("invalid", message);
   }
   const found = pastPointAt(admin.state, uuid, atMs);

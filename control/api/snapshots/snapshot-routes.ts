@@ -43,7 +43,7 @@ const point = {
   snapshot: about(snapshotName.optional(), "the state in this snapshot"),
   at: about(timeField.optional(), "or the newest recovery point at that time or before"),
 };
-const takenAt = about(time, "when the volume was like that");
+const takenAt = about(time, "the time of the snapshot or recovery point that was used");
 
 /** Whole seconds within these limits of milliseconds. */
 function secondsWithin({ min, max }: { min: number; max: number }) {
@@ -184,7 +184,7 @@ export const snapshotRoutes = {
     },
   }),
   "POST /v1/volumes/{name}/clone": route({
-    summary: "Make a new volume that begins as another one was; no data is copied",
+    summary: "Clone a volume from a snapshot or recovery point; no data is copied",
     role: "admin",
     commands: ["volume clone"],
     input: z.object({

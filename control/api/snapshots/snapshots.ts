@@ -68,7 +68,7 @@ export function volumeNames(state: ClusterState, uuids: readonly string[]): stri
 
 export async function showSnapshot(admin: Admin, id: string): Promise<Snapshot> {
   const snapshot = snapshotById(await admin.fresh(), id);
-  if (snapshot === undefined) throw new Refusal("not_found", "the snapshot is deleted again");
+  if (snapshot === undefined) throw new Refusal("not_found", "the snapshot was deleted meanwhile");
   return (await snapshotViews(admin, [snapshot]))[0]!;
 }
 

@@ -46,7 +46,7 @@ export function App() {
 
 function noDashboard(why: string) {
   return html`<main class="first"><h1 class="unseen">END</h1>
-    ${emptyPanel("The cluster cannot be shown", `${why} The page tries again by itself.`)}</main>`;
+    ${emptyPanel("The cluster cannot be shown", `${why} The page retries automatically.`)}</main>`;
 }
 
 interface DashboardProps {

@@ -329,12 +329,12 @@ export function sampleRepair(): SampleCluster {
     subject: "brick 3",
     what: "brick 3 is lost",
     since: timeBefore(155),
-    doing: "copies what brick 3 held to the other bricks; while hosts are busy, it copies slowly",
+    doing: "rebuilds the copies of brick 3 on the other bricks, slowly while hosts are busy",
     advice: "keep bricks 1, 2 and 4 running until then; add a brick when you can",
     effects: [],
   };
   const story: readonly EventFacts[] = [
-    [154, "brick 3", "brick 3 was given up", "admin"],
+    [154, "brick 3", "brick 3 was removed as lost", "admin"],
     [155, "brick 3", "brick 3 does not answer"],
   ];
   const live: Live = {
@@ -344,7 +344,7 @@ export function sampleRepair(): SampleCluster {
       health: {
         state: "warning",
         headline: "Brick 3 is lost. Your data is safe.",
-        detail: "All 6 volumes are online. Missing copies are being made again.",
+        detail: "All 6 volumes are online. Missing copies are being rebuilt.",
         dataIsSafe: true,
         problems: [problem],
       },
@@ -354,7 +354,7 @@ export function sampleRepair(): SampleCluster {
         {
           kind: "repair",
           state: "running",
-          what: "missing copies are made again",
+          what: "rebuilding missing copies",
           doneBytes: inTib(1.5),
           totalBytes: inTib(3.6),
           bytesPerSecond: 180e6,

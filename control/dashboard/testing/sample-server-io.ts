@@ -94,7 +94,7 @@ async function answer(
   }
   const file = path.startsWith("/v1/") ? null : await pageFile(path);
   if (file === null) {
-    const message = "this cluster is made up and can only be looked at";
+    const message = "this sample cluster is read-only";
     const code = session === null ? "sign_in" : "forbidden";
     reply.writeHead(code === "sign_in" ? 401 : 403, { "content-type": "application/json" });
     reply.end(JSON.stringify({ error: { code, message } }));

@@ -18,7 +18,7 @@ export function AccessPage() {
   const onChange = () => setChanges(changes + 1);
   return html`<div class="page">
     <header class="title"><div><h1>Users and tokens</h1>
-      <p>Who may look at this cluster, and who may change it.</p></div></header>
+      <p>Who may view this cluster, and who may change it.</p></div></header>
     ${
       // Both at once: the second panel would move when the first one fills.
       users === null || tokens === null

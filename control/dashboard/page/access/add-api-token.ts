@@ -9,7 +9,7 @@ import { type Role, roleChoice } from "./role-choice.ts";
 const lifetimes: readonly (readonly [days: string, text: string])[] = [
   ["30", "30 days"],
   ["365", "1 year"],
-  ["", "Until it is removed"],
+  ["", "No expiry"],
 ];
 
 export function AddApiToken({ onClose }: { onClose: () => void }) {
@@ -49,7 +49,7 @@ export function AddApiToken({ onClose }: { onClose: () => void }) {
       ${refusalNotice(refusal)}
       <div class="actions">
         <button type="button" class="button" onClick=${onClose}>Cancel</button>
-        <button class="button main" disabled=${isBusy}>Make a token</button>
+        <button class="button main" disabled=${isBusy}>Create token</button>
       </div>
     </form>
   <//>`;

@@ -26,7 +26,7 @@ export function AddUser({ isFirst, onClose }: { isFirst: boolean; onClose: () =>
         ${notice("warning", `It works once, within ${made.minutes} minutes, for anybody who has it. It is shown only now.`)}
         ${
           made.fingerprint !== undefined &&
-          html`<p class="soft">Browsers warn of the certificate, because END made it itself. It is the
+          html`<p class="soft">Browsers warn about the certificate, because it is self-signed. It is the
             right one if it has this SHA-256 fingerprint: <code>${made.fingerprint}</code></p>`
         }
         <div class="actions"><button class="button main" onClick=${onClose}>Done</button></div>
@@ -40,7 +40,7 @@ export function AddUser({ isFirst, onClose }: { isFirst: boolean; onClose: () =>
       ${refusalNotice(refusal)}
       <div class="actions">
         <button type="button" class="button" onClick=${onClose}>Cancel</button>
-        <button class="button main" disabled=${isBusy}>Make the link</button>
+        <button class="button main" disabled=${isBusy}>Create link</button>
       </div>
     </form>
   <//>`;

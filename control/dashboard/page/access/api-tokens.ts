@@ -32,8 +32,7 @@ export function ApiTokens({ tokens, onChange }: ApiTokensProps) {
   };
   const row = ({ name, role, validUntil }: ApiToken) => {
     const items = [{ text: "Remove", isDanger: true, act: () => remove(name) }];
-    const end =
-      validUntil === undefined ? "Until removed" : `Until ${dayText(new Date(validUntil), now)}`;
+    const end = validUntil === undefined ? "Never" : dayText(new Date(validUntil), now);
     return html`<tr key=${name}><th scope="row">${name}</th><td>${roleText(role)}</td><td>${end}</td>
       <td>${mayChange && html`<${Menu} isSmall label=${`More for ${name}`} items=${items} />`}</td></tr>`;
   };
@@ -45,7 +44,7 @@ export function ApiTokens({ tokens, onChange }: ApiTokensProps) {
       list.length === 0
         ? html`<p class="soft pad">With a token, a program can do over HTTP what you do here.</p>`
         : html`<table class="table access">
-            <thead><tr><th scope="col">Name</th><th scope="col">Rights</th><th scope="col">Valid</th><td></td></tr></thead>
+            <thead><tr><th scope="col">Name</th><th scope="col">Role</th><th scope="col">Expires</th><td></td></tr></thead>
             <tbody>${list.map(row)}</tbody></table>`,
     )}
     ${isAdding && html`<${AddApiToken} onClose=${onAdded} />`}

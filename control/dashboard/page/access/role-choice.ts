@@ -4,14 +4,14 @@ import { html } from "../parts/html.ts";
 export type Role = Session["role"];
 
 const roles: readonly (readonly [Role, string, string])[] = [
-  ["viewer", "Viewer", "Sees everything but secrets."],
-  ["admin", "Admin", "Can do all that you can do here."],
+  ["viewer", "Viewer", "Can see everything except secrets."],
+  ["admin", "Admin", "Can see and change everything."],
 ];
 
 export const roleText = (role: Role) => roles.find(([name]) => name === role)![1];
 
 export function roleChoice(chosen: Role, choose: (role: Role) => void) {
-  return html`<fieldset><legend>Rights</legend><div class="options two-options">
+  return html`<fieldset><legend>Role</legend><div class="options two-options">
     ${roles.map(
       ([role, title, text]) => html`<label class="option"><input type="radio" name="role"
         checked=${role === chosen} onChange=${() => choose(role)} /><b>${title}</b><span>${text}</span></label>`,

@@ -40,7 +40,7 @@ export function Users({ users, onChange }: UsersProps) {
       list.length === 0
         ? html`<p class="soft pad">There are none yet, so a browser on a brick's own machine needs no password.</p>`
         : html`<table class="table access">
-            <thead><tr><th scope="col">Name</th><th scope="col">Rights</th><th scope="col">Added</th><td></td></tr></thead>
+            <thead><tr><th scope="col">Name</th><th scope="col">Role</th><th scope="col">Added</th><td></td></tr></thead>
             <tbody>${list.map(row)}</tbody></table>`,
     )}
     ${isAdding && html`<${AddUser} isFirst=${users.ok && users.value.length === 0} onClose=${() => setAdding(false)} />`}

@@ -15,8 +15,8 @@ interface AddRepositoryProps {
 
 const kinds: readonly (readonly [StoreInput["kind"], title: string, text: string])[] = [
   ["s3", "S3 store", "A bucket, at Amazon or any other service that speaks S3."],
-  ["folder", "Folder", "A mounted share, or a disk that you carry away."],
-  ["servers", "Friends", "Backup server on the machines of people you know."],
+  ["folder", "Folder", "A mounted share, or a removable disk."],
+  ["servers", "Backup servers", "Other machines that run END's backup server."],
 ];
 
 export function AddRepository({ onAdded, onClose }: AddRepositoryProps) {

@@ -46,5 +46,5 @@ test("the headline names the worst, and says that all is well only if it is", ()
   const old = backupStatusOf("db", { lastGoodAt: hoursAgo(60) });
   assert.equal(titleOf([old]), "The last backup of 1 volume is old");
   const failing = { ...media, fault: "access denied" };
-  assert.equal(titleOf([old, failing]), "The backup of 1 volume cannot go on");
+  assert.equal(titleOf([old, failing]), "The backup of 1 volume is stalled");
 });

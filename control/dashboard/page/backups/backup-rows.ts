@@ -61,7 +61,7 @@ export function backupHeadline(rows: readonly BackupRow[]): Headline {
   const old = namesOf(rows.filter(({ isOld: tooOld }) => tooOld));
   const never = namesOf(rows.filter(({ backupStatus }) => backupStatus === null));
   if (failing.length > 0) {
-    const title = `The backup of ${counted(failing.length, "volume")} cannot go on`;
+    const title = `The backup of ${counted(failing.length, "volume")} is stalled`;
     return {
       tone: "warning",
       title,

@@ -45,7 +45,7 @@ function backupRow(row: BackupRow, now: Date, ask: ((verb: BackupVerb) => void) 
 
 function lastGood({ backupStatus, isOld }: BackupRow, now: Date) {
   if (backupStatus === null) return tag("plain", "None");
-  const { lastGoodAt } = backup;
+  const { lastGoodAt } = backupStatus;
   if (lastGoodAt === undefined) {
     return isOld ? tag("warning", "None yet", "warning") : tag("plain", "None yet");
   }
@@ -55,7 +55,7 @@ function lastGood({ backupStatus, isOld }: BackupRow, now: Date) {
 
 function happening({ run, fault }: BackupStatus) {
   if (fault !== undefined) {
-    return html`${tag("warning", "Waits", "warning")}<small>${withCode(sentence(fault))}</small>`;
+    return html`${tag("warning", "Stalled", "warning")}<small>${withCode(sentence(fault))}</small>`;
   }
   if (run === undefined) return "–";
   const { doneBytes = 0, totalBytes, leftSeconds } = run;

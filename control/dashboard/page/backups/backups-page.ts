@@ -74,7 +74,7 @@ export function BackupsPage() {
     const add = html`<button class="button main" onClick=${() => ask("add")}>${icon("plus")}Add repository</button>`;
     return html`<div class="page">${head()}${emptyPanel(
       "No backups yet",
-      "Your bricks keep several copies, but a fire or a thief can take them all. Add a place elsewhere: a folder, or an S3 store.",
+      "Your bricks keep several copies, but a fire or a thief can take them all. Add a repository elsewhere: a folder, an S3 store or backup servers.",
       mayChange && add,
     )}${dialogs}</div>`;
   }

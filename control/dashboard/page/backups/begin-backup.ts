@@ -18,12 +18,12 @@ export function BeginBackup({ volume, repositories, usual, onClose }: BeginBacku
   const { say } = usePage();
   const [repository, choose] = useState(usual ?? repositories[0]!.name);
   const onDone = () => {
-    say(`The backup of ${volume} has begun`);
+    say(`The backup of ${volume} has started`);
     onClose();
   };
   return html`<${Confirm} title=${`Back up ${volume} now`} verb="Back up" isDanger=${false}
     act=${() => api("POST /v1/backups", { volumes: [volume], repository })} onDone=${onDone} onClose=${onClose}>
     <${RepositoryChoice} repositories=${repositories} chosen=${repository} choose=${choose} />
-    <p class="soft">It keeps the volume as it is now. Hosts go on working, and only what is new is sent.</p>
+    <p class="soft">It backs up the volume as it is now. Hosts keep working, and only new data is sent.</p>
   <//>`;
 }

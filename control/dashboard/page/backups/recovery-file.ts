@@ -39,16 +39,16 @@ export function RecoveryFile({ repository, recoveryFile, onDone, onClose }: Reco
         )}
         <${CodeBlock} text=${recoveryFile} label="Recovery file" />
         <div class="actions"><button class="button main" onClick=${() => (confirmed ? onDone() : show(false))}>
-          I have kept it</button></div>
+          I have saved it</button></div>
       </div>
     <//>`;
   }
   return html`<${Dialog} title=${`Recovery key of ${name}`} onClose=${onClose}>
     <form class="stack" onSubmit=${onSubmit}>
-      <div><label for=${id}>Type the recovery key from the recovery file you kept</label>
+      <div><label for=${id}>Type the recovery key from the file that you saved</label>
         <input id=${id} class="field code" autocomplete="off" spellcheck=${false} required value=${key}
           placeholder="AGE-SECRET-KEY-1…" onInput=${(event: Event) => setKey(typed(event))} />
-        <p class="hint">So you know that you can read your backups without this cluster.</p></div>
+        <p class="hint">This confirms that you can read your backups without this cluster.</p></div>
       ${refusalNotice(refusal)}
       <div class="actions">
         ${recoveryFile !== null && html`<button type="button" class="button" onClick=${() => show(true)}>Show the recovery file again</button>`}

@@ -29,16 +29,16 @@ export function repositoriesPanel(
       <th scope="row">${name}<small>${[address, ...limits].join(", ")}</small></th>
       <td><span class="tags">
         ${encrypted ? tag("plain", "Encrypted", "lock") : tag("plain", "Not encrypted")}
-        ${!confirmed && tag("warning", "Key not written down", "key")}
+        ${!confirmed && tag("warning", "Key not confirmed", "key")}
         ${
           !confirmed &&
           ask !== null &&
-          html`<button class="button small" onClick=${() => ask("confirm", repository)}>Type it in</button>`
+          html`<button class="button small" onClick=${() => ask("confirm", repository)}>Confirm key</button>`
         }</span></td>
       <td>${ask !== null && html`<${Menu} isSmall label=${`More for ${name}`} items=${items} />`}</td>
     </tr>`;
   };
-  return html`<section class="panel"><header><h2>Where they are kept</h2>
+  return html`<section class="panel"><header><h2>Repositories</h2>
       ${ask !== null && html`<button class="button small" onClick=${onAdd}>${icon("plus")}Add repository</button>`}
     </header>
     <table class="table repositories">

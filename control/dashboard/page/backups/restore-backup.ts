@@ -46,7 +46,7 @@ function Choose({ repository, backups, onClose }: ChooseProps) {
   const act = () =>
     api("POST /v1/backups/{digest}/restore", { digest: chosen.digest, repository, as });
   const onDone = () => {
-    say(`${as} can be used already; its data follow`);
+    say(`${as} can be used while it is being restored`);
     go(volumePath(as));
   };
   const own = backups.filter(({ volume }) => volume === chosen.volume);
@@ -58,7 +58,7 @@ function Choose({ repository, backups, onClose }: ChooseProps) {
       <div><label for=${`${id}-volume`}>Volume</label>
         <select id=${`${id}-volume`} class="field" onChange=${onVolume}>
           ${names.map((one) => html`<option selected=${one === chosen.volume}>${one}</option>`)}</select></div>
-      <div><label for=${`${id}-time`}>As it was</label>
+      <div><label for=${`${id}-time`}>Backup</label>
         <select id=${`${id}-time`} class="field"
           onChange=${(event: Event) => choose(own[Number(typed(event))]!)}>
           ${own.map(
@@ -69,7 +69,7 @@ function Choose({ repository, backups, onClose }: ChooseProps) {
     <div><label for=${`${id}-name`}>Name of the new volume</label>
       <input id=${`${id}-name`} class="field" autocomplete="off" spellcheck=${false} required value=${as}
         onInput=${(event: Event) => setName(typed(event))} />
-      <p class="hint">${sizeText(chosen.sizeBytes)}. It can be used at once: what is not there yet is fetched
+      <p class="hint">${sizeText(chosen.sizeBytes)}. It can be used at once: data that is not restored yet is fetched
         when a host reads it.</p></div>
   <//>`;
 }

@@ -39,11 +39,11 @@ export function ScheduleBackups(props: ScheduleBackupsProps) {
   const id = useId();
   const act = () => {
     const rule = everySeconds === 0 ? {} : { everySeconds, keep };
-    return api("POST /v1/backup-schedules", { volumes: chosen, repository, ...rule });
+    return api("POST /v1/backup-schedules", { volumes: [...chosen], repository, ...rule });
   };
   const onDone = () => {
     const names = listed(chosen.slice(0, 3));
-    say(everySeconds === 0 ? `${names}: no more backups by themselves` : `${names}: scheduled`);
+    say(everySeconds === 0 ? `${names}: schedule removed` : `${names}: scheduled`);
     onClose();
   };
   const toggle = (name: string) =>
@@ -69,13 +69,13 @@ export function ScheduleBackups(props: ScheduleBackupsProps) {
         )}</select></div>
     ${
       everySeconds > 0 &&
-      html`<fieldset><legend>How many to keep</legend>
+      html`<fieldset><legend>Retention: how many backups to keep</legend>
         <div class="counts">${offered.map(
           (period) => html`<label>${capital(period)}
             <input class="field" type="number" min="0" max="512" value=${keep[period] ?? 0}
               onInput=${(event: Event) => onCount(period, typed(event))} /></label>`,
         )}</div>
-        <p class="hint">The newest backup of a volume always stays.</p></fieldset>`
+        <p class="hint">The newest backup of a volume never expires.</p></fieldset>`
     }
   <//>`;
 }

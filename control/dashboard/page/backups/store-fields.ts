@@ -51,16 +51,16 @@ export function StoreFields({ input, onInput }: StoreFieldsProps) {
   if (input.kind === "s3") {
     return html`<div class="two">
       ${field("address", "Bucket and folder in it", { required: true, placeholder: "backup/end" })}
-      ${field("endpoint", "Service", { placeholder: "https://s3.example.org" })}
+      ${field("endpoint", "Endpoint", { placeholder: "https://s3.example.org" })}
       ${field("accessKeyId", "Access key ID", { required: true })}
       ${field("secretAccessKey", "Secret access key", { required: true, type: "password" })}
-      ${field("region", "Region", { placeholder: "if the service wants one" })}</div>`;
+      ${field("region", "Region", { placeholder: "if the service needs one" })}</div>`;
   }
   if (input.kind === "servers") {
-    return html`<div><label for=${id}>Access tokens, one a line</label>
+    return html`<div><label for=${id}>Access tokens, one per line</label>
       <textarea id=${id} class="field code" rows="4" spellcheck=${false} required
         onInput=${(event: Event) => onInput({ ...input, secretAccessKey: typed(event) })}></textarea>
-      <p class="hint">Each friend runs <code>endisk backup-server open</code>, which prints one.</p></div>`;
+      <p class="hint">On each backup server, <code>endisk backup-server open</code> prints one.</p></div>`;
   }
   const onBrick = (event: Event) => onInput({ ...input, brick: Number(typed(event)) });
   return html`<div class="two">

@@ -47,8 +47,7 @@ export function AddBrick({ onClose }: { onClose: () => void }) {
         html`<div><p><b>Run this there</b></p>
             <${CodeBlock} text=${joinCommand({ host, api: apiAddress, token: token.token })}
               label="Command that starts the new brick" secret=${token.token} />
-            <p class="hint">END must be installed on that machine. The token is shown only now. It lets
-              one brick in, within ${spanText(token.minutes * 60)}.</p></div>
+            <p class="hint">END must be installed on that machine. The token is shown only now. It admits one brick, and expires in ${spanText(token.minutes * 60)}.</p></div>
           <p class="waiting" role="status">${
             joined === undefined
               ? html`<i class="spinner" aria-hidden="true"></i><span>Waiting for the new brick</span>`

@@ -21,19 +21,19 @@ interface Question {
 
 const questions: Readonly<Record<BrickVerb, (name: string) => Question>> = {
   drain: (name) => ({
-    title: `Empty ${name}?`,
-    button: "Empty it",
-    text: "Its data move to the other bricks, and it goes on serving until they are there. Then you can remove it.",
+    title: `Drain ${name}?`,
+    button: "Drain",
+    text: "Its data moves to the other bricks, and it keeps serving until that is done. Then you can remove it.",
     act: (number) => api("POST /v1/bricks/{number}/drain", { number }),
-    said: `${name} is being emptied`,
+    said: `${name} is draining`,
     isDanger: false,
   }),
   keep: (name) => ({
-    title: `Keep ${name}?`,
-    button: "Keep it",
-    text: "It is emptied no further, and takes new data again. What has moved stays where it is.",
+    title: `Stop draining ${name}?`,
+    button: "Stop draining",
+    text: "It takes new data again. Data that has moved stays where it is.",
     act: (number) => api("POST /v1/bricks/{number}/drain", { number, cancel: true }),
-    said: `${name} stays`,
+    said: `${name} is no longer draining`,
     isDanger: false,
   }),
   use: (name) => ({
@@ -53,11 +53,11 @@ const questions: Readonly<Record<BrickVerb, (name: string) => Question>> = {
     isDanger: true,
   }),
   lose: (name) => ({
-    title: `Give up ${name}?`,
-    button: "Give it up",
-    text: "Do this if its disk or machine is gone. END makes its copies again on the other bricks. If it only restarts, wait: then nothing has to be copied.",
+    title: `Remove ${name} as lost?`,
+    button: "Remove as lost",
+    text: "Do this if its disk or machine is gone. END rebuilds its copies on the other bricks. If it only restarts, wait: then nothing has to be copied.",
     act: (number) => api("POST /v1/bricks/{number}/remove", { number, lost: true }),
-    said: `${name} is given up; its copies are being made again`,
+    said: `${name} is removed; its copies are being rebuilt`,
     isDanger: true,
   }),
 };

@@ -48,12 +48,12 @@ function leftText(job: Job | undefined) {
 /** What can be done with a brick in its state; the cluster says why if it is too early. */
 function itemsFor({ status, reachable, spare }: Brick, ask: (verb: BrickVerb) => void): MenuItem[] {
   if (status === "removed") return [];
-  const lost = { text: "It will not return", isDanger: true, act: () => ask("lose") };
+  const lost = { text: "Remove as lost", isDanger: true, act: () => ask("lose") };
   if (status === "failed" || !reachable) return [lost];
   if (status === "draining") {
-    const keep = { text: "Keep it after all", act: () => ask("keep") };
+    const keep = { text: "Stop draining", act: () => ask("keep") };
     return [keep, { text: "Remove", isDanger: true, act: () => ask("remove") }];
   }
-  const empty = { text: "Empty it", act: () => ask("drain") };
-  return spare ? [{ text: "Use it now", act: () => ask("use") }, empty] : [empty];
+  const drain = { text: "Drain", act: () => ask("drain") };
+  return spare ? [{ text: "Use it now", act: () => ask("use") }, drain] : [drain];
 }

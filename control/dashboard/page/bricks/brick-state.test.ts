@@ -9,6 +9,6 @@ test("a brick is being emptied while its data move, and emptied once none is lef
   const job: Brick["job"] = { kind: "drain", state: "running", what: "moving the data of brick 1" };
   const draining = { ...brick!, status: "draining" as const };
   assert.equal(stateOf(brick!).word, "Up");
-  assert.equal(stateOf({ ...draining, job }).word, "Emptying");
-  assert.equal(stateOf(draining).word, "Emptied");
+  assert.equal(stateOf({ ...draining, job }).word, "Draining");
+  assert.equal(stateOf(draining).word, "Drained");
 });

@@ -25,7 +25,7 @@ export function stateOf(brick: Brick): BrickState {
   if (brick.status === "joining") return unusual("Joining", "plain", "fill");
   if (brick.status === "draining") {
     // Its job ends with the last of its data.
-    return unusual(brick.job === undefined ? "Emptied" : "Emptying", "plain", "empty");
+    return unusual(brick.job === undefined ? "Drained" : "Draining", "plain", "empty");
   }
   if (brick.full) return unusual("Full", "warning", "warning");
   if (brick.spare) return unusual("Spare", "plain", "away");

@@ -8,7 +8,7 @@ import { refusalNotice } from "../parts/notice.ts";
 type Mode = Overview["rebalance"];
 
 const modes: readonly (readonly [Mode, string])[] = [
-  ["idle", "When hosts are quiet"],
+  ["idle", "When hosts are idle"],
   ["on", "Always"],
   ["off", "Never"],
 ];
@@ -18,7 +18,7 @@ export function Rebalance({ mode }: { mode: Mode }) {
   const { mayChange } = usePage();
   const { isBusy, refusal, carryOut } = useChange();
   return html`<section class="panel setting">
-    <div><h2 id="rebalance">Filling new bricks</h2><p class="soft">When existing data move to a brick that was added</p></div>
+    <div><h2 id="rebalance">Rebalancing</h2><p class="soft">When to move existing data to new bricks</p></div>
     <div class="choice" role="group" aria-labelledby="rebalance">
       ${modes.map(
         ([

@@ -28,7 +28,7 @@ export function EventsPage() {
       <div><h1>Events</h1><p>What happened, the newest first.</p></div>
       <div class="actions">
         <label class="check"><input type="checkbox" checked=${showsInternal}
-          onChange=${() => setShowsInternal(!showsInternal)} /><span>END's inner workings</span></label>
+          onChange=${() => setShowsInternal(!showsInternal)} /><span>Internal events</span></label>
         <input class="field search" type="search" placeholder="Find an event" aria-label="Find an event"
           value=${wanted} onInput=${(event: Event) => setWanted(typed(event))} />
       </div>

@@ -17,7 +17,7 @@ export function ChangePassword({ user, onDone, onClose }: ChangePasswordProps) {
   return html`<${Confirm} title="Change your password" verb="Change password" isDanger=${false}
     act=${act} onDone=${onDone} onClose=${onClose}>
     <input type="hidden" autocomplete="username" value=${user} />
-    <div><label for=${`${id}-old`}>Password until now</label>
+    <div><label for=${`${id}-old`}>Current password</label>
       <input id=${`${id}-old`} class="field" type="password" autocomplete="current-password" required
         value=${password} onInput=${(event: Event) => setPassword(typed(event))} /></div>
     <div><label for=${`${id}-new`}>New password</label>

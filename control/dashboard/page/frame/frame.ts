@@ -30,7 +30,7 @@ export function Frame({ live, session, place, go, onSignOut, say, children }: Fr
   const { user } = session;
   const items: MenuItem[] = [
     { text: "Light or dark", act: switchTheme },
-    { text: "Keys", act: () => show("help") },
+    { text: "Keyboard shortcuts", act: () => show("help") },
     { text: "Users and tokens", act: () => go("/access") },
   ];
   if (user !== undefined) {

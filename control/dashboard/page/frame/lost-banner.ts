@@ -12,11 +12,11 @@ export function lostBanner({ at, overview, bricks }: Live, isFresh: boolean) {
   const next = others.find(({ number }) => number > overview.brick) ?? others[0];
   return html`<div class="banner" role="alert"><div>
     ${icon("warning")}
-    <span><b>Brick ${overview.brick} stopped answering.</b> You see the state of ${secondText(new Date(at))}.</span>
+    <span><b>Brick ${overview.brick} stopped answering.</b> This is the state as of ${secondText(new Date(at))}.</span>
     ${
       next &&
       html`<a class="button small" href=${`${location.protocol}//${next.apiAddress}${location.pathname}`}
-        >Go on at brick ${next.number}</a>`
+        >Continue at brick ${next.number}</a>`
     }
   </div></div>`;
 }

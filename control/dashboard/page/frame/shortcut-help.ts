@@ -9,7 +9,7 @@ export function ShortcutHelp({ onClose }: { onClose: () => void }) {
     singleKeys.set(!areOn);
     setOn(!areOn);
   };
-  return html`<${Dialog} title="Keys" onClose=${onClose}>
+  return html`<${Dialog} title="Keyboard shortcuts" onClose=${onClose}>
     <dl class="facts keys">
       ${shortcutTexts.map(
         ([keys, does]) => html`<div><dt>${does}</dt>

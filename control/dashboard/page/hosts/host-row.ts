@@ -27,7 +27,7 @@ export function hostRow(host: Host, mayChange: boolean, ask: (verb: HostVerb) =>
         ? tag("good", `Uses ${counted(used.length, "volume")}`, "check")
         : tag("plain", "Not connected")
     }</td>
-    <td>${chapUser === undefined ? "None" : weakest === "md5" ? "Secret, MD5" : "Secret"}</td>
+    <td>${chapUser === undefined ? "None" : weakest === "md5" ? "CHAP, MD5" : "CHAP"}</td>
     <td>${mayChange && isKnown && html`<${Menu} isSmall label=${`More for ${title}`} items=${items} />`}</td>
   </tr>`;
 }

@@ -36,7 +36,7 @@ export function HostsPage() {
     </header>
     ${
       hosts?.ok && hosts.value.length === 0
-        ? emptyPanel("No hosts yet", "Add a host to let it use volumes with a password of its own.")
+        ? emptyPanel("No hosts yet", "Add a host to let it use volumes with its own CHAP secret.")
         : html`<section class="panel">${whenThere(hosts, (list) => table(list, mayChange, ask))}</section>`
     }
     ${isAdding && html`<${AddHost} onClose=${onClose} />`}
@@ -50,7 +50,7 @@ type Ask = (asked: { host: Host; verb: HostVerb }) => void;
 function table(hosts: readonly Host[], mayChange: boolean, ask: Ask) {
   return html`<table class="table hosts">
     <thead><tr><th scope="col">Host</th><th scope="col">May use</th><th scope="col">State</th>
-      <th scope="col">Proof</th><td></td></tr></thead>
+      <th scope="col">Authentication</th><td></td></tr></thead>
     <tbody>${sortedHosts(hosts).map((host) => hostRow(host, mayChange, (verb) => ask({ host, verb })))}</tbody>
   </table>`;
 }

@@ -44,8 +44,8 @@ export async function addHost(input: HostInput, replace: boolean): Promise<Admin
 }
 
 function md5Text(system: HostSystem): string {
-  const who = system === "Other" ? "Many systems know" : `${system} knows`;
-  return `${who} only MD5 to prove a secret, so END accepts it from this host. Use a separate network.`;
+  const who = system === "Other" ? "Many systems support" : `${system} supports`;
+  return `${who} only MD5 for CHAP, so END accepts it from this host. Use a separate network.`;
 }
 
 interface HostFieldsProps {

@@ -22,11 +22,11 @@ export function NewSecret({ host, onClose }: { host: Host; onClose: () => void }
       made !== null
         ? secretShown(made, onClose)
         : html`<div class="stack">
-            <p>The old secret ends at once. Connections that exist go on; the next one needs the new secret.</p>
+            <p>The old secret stops working at once. Existing sessions continue; the next login needs the new secret.</p>
             ${refusalNotice(refusal)}
             <div class="actions">
               <button class="button" onClick=${onClose}>Cancel</button>
-              <button class="button main" disabled=${isBusy} onClick=${make}>Make a secret</button>
+              <button class="button main" disabled=${isBusy} onClick=${make}>Create secret</button>
             </div>
           </div>`
     }

@@ -25,6 +25,6 @@ export function RemoveHost({ host, onClose }: { host: Host; onClose: () => void 
   };
   return html`<${Confirm} title=${`Remove ${title}?`} verb="Remove" act=${act}
     ...${host.connected.length > 0 ? { mustType: title } : {}} onDone=${onDone} onClose=${onClose}>
-    <p>${names.length === 0 ? "It may use no volume." : `It loses ${listed(names)} at once.`} Their data stay.</p>
+    <p>${names.length === 0 ? "It may use no volume." : `It loses access to ${listed(names)} at once.`} No data is deleted.</p>
   <//>`;
 }

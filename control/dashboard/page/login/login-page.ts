@@ -43,7 +43,7 @@ export function LoginPage({ onSignedIn }: { onSignedIn: () => void }) {
       ${
         !isFirst &&
         html`<div class="first-time"><p class="soft">First time, or password lost? Run this on any brick,
-          with its folder in the place of DIR, and open the link that it prints:</p>
+          with its data directory in place of DIR, and open the link that it prints:</p>
           <${CodeBlock} text="endisk login --data DIR" label="Command that prints a link" /></div>`
       }
     </form></main>

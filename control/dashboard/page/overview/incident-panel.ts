@@ -18,7 +18,7 @@ export function incidentPanel({ problem, job, events }: Incident, now: Date, isO
     ${
       job === null || isOver
         ? html`<header><h2>${sentence(what)}</h2>
-            <span class="end">${isOver ? "Over" : begun}</span></header>`
+            <span class="end">${isOver ? "Resolved" : begun}</span></header>`
         : repairProgress(job, now)
     }
     <div class="three">
@@ -35,7 +35,7 @@ export function incidentPanel({ problem, job, events }: Incident, now: Date, isO
         </ol>
         ${
           effects.length > 0 &&
-          html`<h3>Because of it</h3>
+          html`<h3>Effects</h3>
             <ul class="story">${effects.map(({ what: text }) => html`<li class="whole">${capital(text)}</li>`)}</ul>`
         }</div>
     </div>

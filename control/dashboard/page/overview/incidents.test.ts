@@ -8,7 +8,7 @@ test("an incident has its repair and its story, oldest first", () => {
   assert.deepEqual(others, []);
   assert.equal(incident!.job?.kind, "repair");
   const texts = incident!.events.map(({ text }) => text);
-  assert.deepEqual(texts, ["brick 3 does not answer", "brick 3 was given up"]);
+  assert.deepEqual(texts, ["brick 3 does not answer", "brick 3 was removed as lost"]);
 });
 
 test("what the operator can accept is no incident", () => {

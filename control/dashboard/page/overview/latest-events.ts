@@ -8,7 +8,7 @@ const shownMax = 6;
 export function latestEvents(events: readonly Event[], now: Date) {
   const timeOf = (at: Date) => dateTimeText(at, now);
   return html`<section class="panel">
-    <header><h2>Lately</h2><a class="link" href="/events">All events</a></header>
+    <header><h2>Recent events</h2><a class="link" href="/events">All events</a></header>
     <ul class="feed latest">${events.slice(0, shownMax).map((event) => eventRow(event, timeOf))}</ul>
   </section>`;
 }

@@ -14,7 +14,7 @@ export function Numbers({ overview, at }: { overview: Overview; at: string }) {
   const writable = size(space.writableBytes);
   return html`<section class="panel numbers" aria-label="Space and traffic">
     <div>
-      ${bigNumber("Space for", writable.value, `${writable.unit} more data`)}
+      ${bigNumber("Free space for", writable.value, `${writable.unit} more data`)}
       ${gauge(space.usedBytes, space.capacityBytes, "large")}
       <p class="faint">${partText(space.freeBytes, space.capacityBytes)} free, at ${counted(space.copies, "copy").replace("copys", "copies")}</p>
     </div>

@@ -10,7 +10,7 @@ import { type Keep, usualKeep } from "./keep-rules.ts";
 
 const offered = ["hourly", "daily", "weekly"] as const;
 const windows: readonly (readonly [hours: number, text: string])[] = [
-  [0, "No"],
+  [0, "Off"],
   [6, "6 hours"],
   [24, "1 day"],
   [48, "2 days"],
@@ -47,26 +47,26 @@ export function ChangeRules({ volume, schedule, journal, onClose }: ChangeRulesP
     setKeep(Number(text) > 0 ? { ...others, [period]: Number(text) } : others);
   };
   const onDone = () => {
-    say(`The past of ${volume} is kept like this now`);
+    say(`The retention of ${volume} is saved`);
     onClose();
   };
   const isOffered = windows.some(([count]) => count === hours);
   const choices = isOffered ? windows : [...windows, [hours, `${hours} hours`] as const];
-  return html`<${Confirm} title=${`What to keep of ${volume}`} verb="Keep this" isDanger=${false}
+  return html`<${Confirm} title=${`Retention of ${volume}`} verb="Save" isDanger=${false}
     act=${act} onDone=${onDone} onClose=${onClose}>
-    <fieldset><legend>Snapshots by themselves</legend>
+    <fieldset><legend>Snapshots on a schedule</legend>
       <div class="counts">${offered.map(
         (period) => html`<label>${capital(period)}
           <input class="field" type="number" min="0" max="999" value=${keep[period] ?? 0}
             onInput=${(event: Event) => onCount(period, typed(event))} /></label>`,
       )}</div>
       <p class="hint">How many to keep of each. Those that you take yourself stay until you delete them.</p>
-      ${volumes.length > 1 && html`<p class="hint">This holds for ${listed(volumes)}, which are in one snapshot together.</p>`}
+      ${volumes.length > 1 && html`<p class="hint">This applies to ${listed(volumes)}, which share their snapshots.</p>`}
     </fieldset>
-    <div><label for=${id}>Any recovery point in between</label>
+    <div><label for=${id}>Journal of recovery points</label>
       <select id=${id} class="field" onChange=${(event: Event) => setHours(Number(typed(event)))}>
         ${choices.map(([count, text]) => html`<option value=${count} selected=${count === hours}>${text}</option>`)}
       </select>
-      <p class="hint">Lets you stop just before a mistake. It takes the space of all that is overwritten meanwhile.</p></div>
+      <p class="hint">Lets you go back to just before a mistake. Data that is overwritten takes space for this long.</p></div>
   <//>`;
 }

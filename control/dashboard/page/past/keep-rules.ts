@@ -26,8 +26,8 @@ export function keepText(keep: Keep): string {
 }
 
 export function pastText(schedule: Schedule | null, journal: Journal | null): string {
-  const snapshots = schedule === null ? "No snapshots by themselves" : keepText(schedule.keep);
+  const snapshots = schedule === null ? "No snapshot schedule" : keepText(schedule.keep);
   return journal === null
     ? snapshots
-    : `${snapshots}; any recovery point of ${spanText(journal.windowSeconds)}`;
+    : `${snapshots}; recovery points for ${spanText(journal.windowSeconds)}`;
 }

@@ -28,17 +28,17 @@ export function RollBack({ volume, recoveryPoint, onClose }: PastQuestionProps) 
   const act = () =>
     api("POST /v1/volumes/{name}/rollback", { name, ...choiceOf(recoveryPoint), force: isForced });
   const onDone = () => {
-    say(`${name} is as it was: ${text}`);
+    say(`${name} is rolled back to ${text}`);
     onClose();
   };
   return html`<${Confirm} title=${`Roll back ${name}?`} verb="Roll back" mustType=${name}
     act=${act} onDone=${onDone} onClose=${onClose}>
-    <p>It becomes what it was then: <b>${text}</b>. What was written since is taken back.</p>
+    <p>It returns to its state of <b>${text}</b>. Later writes are undone.</p>
     ${
       hosts > 0 &&
       html`${notice("warning", html`<b>${counted(hosts, "host")} ${hosts === 1 ? "uses" : "use"} it now.</b> Unmount it there first.`)}
         <label class="check"><input type="checkbox" checked=${isForced} onChange=${() => setForced(!isForced)} />
-          <span>Roll back all the same<small>Hosts may then write old data from their memory.</small></span></label>`
+          <span>Roll back anyway<small>Hosts may then write old data from their memory.</small></span></label>`
     }
     <p class="soft">END takes a snapshot first, so you can undo this.</p>
   <//>`;
@@ -46,7 +46,7 @@ export function RollBack({ volume, recoveryPoint, onClose }: PastQuestionProps) 
 
 export function OpenCopy({ volume, recoveryPoint, onClose }: PastQuestionProps) {
   const { now, go, say } = usePage();
-  const [name, setName] = useState(`${volume.name}-copy`);
+  const [name, setName] = useState(`${volume.name}-clone`);
   const id = useId();
   const act = () =>
     api("POST /v1/volumes/{name}/clone", {
@@ -58,7 +58,7 @@ export function OpenCopy({ volume, recoveryPoint, onClose }: PastQuestionProps) 
     say(`${name} is ready`);
     go(volumePath(name));
   };
-  return html`<${Confirm} title=${`Open a copy of ${volume.name}`} verb="Open a copy" isDanger=${false}
+  return html`<${Confirm} title=${`Clone ${volume.name}`} verb="Clone" isDanger=${false}
     act=${act} onDone=${onDone} onClose=${onClose}>
     <p>A new volume, as ${volume.name} was then: <b>${exactText(new Date(recoveryPoint.ms), now)}</b>. It is ready
       at once, and takes space only as it is changed.</p>
@@ -85,8 +85,8 @@ export function LockSnapshot({ volume, recoveryPoint, onClose }: PastQuestionPro
   };
   return html`<${Confirm} title=${`Lock ${name}?`} verb="Lock" isDanger=${false}
     act=${act} onDone=${onDone} onClose=${onClose}>
-    <p>Until then nobody can delete the snapshot or its volume, not even you. A lock can be made longer,
-      never shorter.</p>
+    <p>Until then nobody can delete the snapshot or its volume, not even you. A lock can be extended,
+      but never shortened.</p>
     <div><label for=${id}>Locked until</label>
       <input id=${id} class="field" type="date" required min=${tomorrow} value=${until}
         onInput=${(event: Event) => setUntil(typed(event))} /></div>
@@ -102,6 +102,6 @@ export function DeleteSnapshot({ volume, recoveryPoint, onClose }: PastQuestionP
     onClose();
   };
   return html`<${Confirm} title=${`Delete ${name}?`} verb="Delete" act=${act} onDone=${onDone} onClose=${onClose}>
-    <p>${listed(volumes)} can no longer go back to it. Copies that were made of it stay.</p>
+    <p>${listed(volumes)} can no longer be rolled back to it. Its clones are not affected.</p>
   <//>`;
 }

@@ -23,7 +23,7 @@ export function snapshotTable(
       act: () => ask!(verb, recoveryPoint),
     });
     const items = [
-      item("Open a copy", "clone"),
+      item("Clone", "clone"),
       item("Roll back", "rollback", true),
       item("Lock", "lock"),
       ...(isLocked ? [] : [item("Delete", "delete", true)]),

@@ -24,6 +24,6 @@ export function TakeSnapshot({ volume, onClose }: TakeSnapshotProps) {
     <div><label for=${id}>Name</label>
       <input id=${id} class="field" autocomplete="off" spellcheck=${false} required value=${name}
         onInput=${(event: Event) => setName(typed(event))} />
-      <p class="hint">It keeps the volume as it is now. Hosts go on working.</p></div>
+      <p class="hint">It keeps the volume as it is now. Hosts keep working.</p></div>
   <//>`;
 }

@@ -56,14 +56,14 @@ export function TimeTravel({ volume, past, ask }: TimeTravelProps) {
   const start = journalStart(past);
   const shown = past.snapshots.filter(({ takenAt }) => end - Date.parse(takenAt) < span);
   return html`<section class="panel">
-    <header><h2>Time travel</h2>
+    <header><h2>Point-in-time recovery</h2>
       <${ExactTime} onTyped=${onTyped} />
       <div class="choice" role="group" aria-label="Range">${spans.map(
         ({ text: name, ms }) =>
           html`<button aria-pressed=${ms === span} onClick=${() => setSpan(ms)}>${name}</button>`,
       )}</div></header>
     <div class="timeline">
-      ${start !== null && html`<i class="any" style=${{ left: placeOf(start) }}><small>Any recovery point</small></i>`}
+      ${start !== null && html`<i class="any" style=${{ left: placeOf(start) }}><small>Journal</small></i>`}
       ${shown.map(({ id, takenAt, scheduled }) => {
         const style = { left: placeOf(Date.parse(takenAt)) };
         return html`<i key=${id} class=${scheduled ? "snapshot" : "snapshot taken"} style=${style}></i>`;
@@ -82,7 +82,7 @@ export function TimeTravel({ volume, past, ask }: TimeTravelProps) {
         mayChange &&
         html`<span class="actions">
           <button class="button danger" onClick=${() => ask("rollback", recoveryPoint)}>Roll back ${volume.name}</button>
-          <button class="button" onClick=${() => ask("clone", recoveryPoint)}>Open a copy</button></span>`
+          <button class="button" onClick=${() => ask("clone", recoveryPoint)}>Clone</button></span>`
       }
     </footer>
   </section>`;

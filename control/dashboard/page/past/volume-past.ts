@@ -72,7 +72,7 @@ export function VolumePast({ volume, children }: VolumePastProps) {
       <header><h2>Snapshots</h2>
         ${
           mayChange &&
-          html`<span class="actions"><button class="button small" onClick=${() => ask("rules")}>What to keep</button>
+          html`<span class="actions"><button class="button small" onClick=${() => ask("rules")}>Retention</button>
             <button class="button small" onClick=${() => ask("snapshot")}>${icon("camera")}Take snapshot</button></span>`
         }</header>
       <p class="soft pad">${pastText(schedule, journal)}.</p>

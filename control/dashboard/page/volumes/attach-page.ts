@@ -83,7 +83,7 @@ function secretNotice({ access, name }: Volume, newHost: NewHost | undefined, ha
   if (!hasProof) return null;
   return notice(
     "plain",
-    html`Put the host's secret in the place of <code>${hiddenSecret}</code>. It was
+    html`Put the host's secret in place of <code>${hiddenSecret}</code>. It was
     shown when the host was added. Lost it? Make a new one under <a class="link" href="/hosts">Hosts</a>.`,
   );
 }

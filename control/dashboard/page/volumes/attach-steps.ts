@@ -46,7 +46,7 @@ devices {
 }`;
 
 const multipathStep: Step = {
-  text: "Let the host reach the disk through every brick, so that it goes on when one fails. Once for each host (Debian, Ubuntu):",
+  text: "Let the host reach the disk through every brick, so that I/O continues when one fails. Once for each host (Debian, Ubuntu):",
   code: [
     "sudo apt install open-iscsi multipath-tools",
     "sudo mkdir -p /etc/multipath/conf.d",
@@ -65,7 +65,7 @@ function linuxSteps({ target, portal, wwn, proof }: Attachment): Step[] {
     `${prefix}.password = ${proof!.secret}`,
   ];
   const prove = proof && {
-    text: "Let the host prove who it is. Once for each host:",
+    text: "Set the host's CHAP credentials. Once for each host:",
     code: [
       "sudo tee -a /etc/iscsi/iscsid.conf >/dev/null <<'EOF'",
       ...settings("discovery.sendtargets.auth"),
@@ -107,7 +107,7 @@ function windowsSteps({ target, portal, proof }: Attachment): Step[] {
     : ["$chap = @{}"];
   return [
     {
-      text: "In PowerShell, as administrator. The disk waits while this brick is away, unless you set up Windows' Multipath I/O:",
+      text: "In PowerShell, as administrator. The disk waits while this brick is down, unless you set up Windows' Multipath I/O:",
       code: [
         ...chap,
         "Set-Service MSiSCSI -StartupType Automatic; Start-Service MSiSCSI",
@@ -160,7 +160,7 @@ function qemuSteps({ volume, target, portal, proof, host }: Attachment): Step[] 
   const name = host === undefined ? "" : ` -iscsi initiator-name=${host}`;
   return [
     {
-      text: "Start a virtual machine with the volume as its disk. It waits while this brick is away; if it must go on, attach the volume to its host as under Linux:",
+      text: "Start a virtual machine with the volume as its disk. It waits while this brick is down; for failover, attach the volume to its host as under Linux:",
       code: [
         ...user,
         `qemu-system-x86_64${name} -m 2G -drive file=${url},format=raw,if=virtio`,

@@ -85,9 +85,9 @@ export function CreateVolumePage() {
           <div><label for=${id}>Name</label>
             <input id=${id} class="field" autocomplete="off" spellcheck=${false} required maxlength="63"
               pattern="[a-z0-9]([a-z0-9.\\-]*[a-z0-9])?" value=${name}
-              title="Small letters, digits, dots and hyphens"
+              title="Lowercase letters, digits, dots and hyphens"
               onInput=${(event: Event) => setInput({ ...input, name: typed(event) })} />
-            <p class="hint">Small letters, digits, dots and hyphens.</p></div>
+            <p class="hint">Lowercase letters, digits, dots and hyphens.</p></div>
           <${SizeField} input=${input.size} onInput=${(size: VolumeInput["size"]) => setInput({ ...input, size })}
             hint="Takes space only as it is written. You can grow it later." />
         </div>
@@ -108,7 +108,7 @@ export function CreateVolumePage() {
           <span><b>Take snapshots</b><small>${keepText(usualKeep)}.</small></span></label>
         <label class="check"><input type="checkbox" checked=${input.encrypt}
           onChange=${() => setInput({ ...input, encrypt: !input.encrypt })} />
-          <span><b>Encrypt</b><small>A stolen disk tells nothing. This cannot be changed later.</small></span></label>
+          <span><b>Encrypt</b><small>A stolen disk cannot be read. This cannot be changed later.</small></span></label>
         ${refusalNotice(refusal)}
         <div class="actions start">
           <button class="button main" disabled=${isBusy || !mayChange}>Create volume</button>

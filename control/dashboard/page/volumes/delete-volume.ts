@@ -23,7 +23,7 @@ export function DeleteVolume({ volume, onClose }: { volume: Volume; onClose: () 
     act=${act} onDone=${onDone} onClose=${onClose}>
     <p>${
       isForGood
-        ? `Its ${sizeText(usedBytes)} of data are gone at once and for good.`
+        ? `Its ${sizeText(usedBytes)} of data are destroyed at once and for good.`
         : `Its ${sizeText(usedBytes)} of data can be restored for a day. Then their space becomes free.`
     }</p>
     ${

@@ -21,12 +21,10 @@ export function PinVolume({ volume, onClose }: VolumeDialogProps) {
     .sort((one, other) => one.number - other.number);
   const act = () => api("POST /v1/volumes/{name}/pin", { name, brick: chosen || undefined });
   const onDone = () => {
-    say(
-      chosen === 0 ? `No brick keeps a full copy of ${name}` : `Brick ${chosen} gets a full copy`,
-    );
+    say(chosen === 0 ? `${name} has no pinned copy` : `Brick ${chosen} gets a pinned copy`);
     onClose();
   };
-  return html`<${Confirm} title=${`A full copy of ${name}`} verb="Change" act=${act} onDone=${onDone}
+  return html`<${Confirm} title=${`Pinned copy of ${name}`} verb="Change" act=${act} onDone=${onDone}
     onClose=${onClose}>
     <label for=${id}>Kept on</label>
     <select id=${id} class="field" onChange=${(event: Event) => choose(Number(typed(event)))}>
@@ -35,8 +33,8 @@ export function PinVolume({ volume, onClose }: VolumeDialogProps) {
         return html`<option value=${number} selected=${number === chosen}>Brick ${number}</option>`;
       })}
     </select>
-    <p class="soft">The disk of that brick alone then gives back the volume and its snapshots, when all
-      else is lost. It takes no more space than before.</p>
+    <p class="soft">That brick keeps a full copy. If all other bricks are lost, the volume and its
+      snapshots can be recovered from its disk alone. This takes no extra space.</p>
   <//>`;
 }
 

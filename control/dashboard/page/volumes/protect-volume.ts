@@ -22,7 +22,7 @@ export function ProtectVolume({ volume, onClose }: VolumeDialogProps) {
     say(
       copies > volume.copies
         ? `More copies of ${name} are being made`
-        : `${name} gives back the space of its surplus copies`,
+        : `${name} frees the space of its surplus copies`,
     );
     onClose();
   };
@@ -32,7 +32,7 @@ export function ProtectVolume({ volume, onClose }: VolumeDialogProps) {
     <p class="soft">${
       copies < volume.copies
         ? `It then keeps running if ${protectionOf(copies, live.overview.failuresMax)}.`
-        : "Hosts go on using it meanwhile."
+        : "Hosts keep using it meanwhile."
     }</p>
   <//>`;
 }

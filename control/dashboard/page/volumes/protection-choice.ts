@@ -2,8 +2,8 @@ import { html } from "../parts/html.ts";
 
 const protections = [
   { copies: 1, text: "No brick may be lost. Takes the space once." },
-  { copies: 2, text: "The data outlive any 1 brick. Takes 2 times the space." },
-  { copies: 3, text: "The data outlive any 2 bricks. Takes 3 times the space." },
+  { copies: 2, text: "Survives the loss of any 1 brick. Takes 2 times the space." },
+  { copies: 3, text: "Survives the loss of any 2 bricks. Takes 3 times the space." },
 ] as const;
 
 /** Asks on how many bricks the data are to be kept. `bricks`: how many there are. */

@@ -8,6 +8,6 @@ test("what a number of copies protects from", () => {
     "no brick fails",
     "no brick fails",
     "any 1 brick fails",
-    "any 1 brick fails; its data outlive 2",
+    "any 1 brick fails; its data survives the loss of 2",
   ]);
 });

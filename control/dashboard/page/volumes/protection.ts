@@ -10,5 +10,5 @@ export function protectionOf(copies: number, failuresMax: number): string {
   const served = Math.min(lost, failuresMax);
   const fail = served === 1 ? "fails" : "fail";
   const text = served === 0 ? "no brick fails" : `any ${counted(served, "brick")} ${fail}`;
-  return lost > served ? `${text}; its data outlive ${lost}` : text;
+  return lost > served ? `${text}; its data survives the loss of ${lost}` : text;
 }

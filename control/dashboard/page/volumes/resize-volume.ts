@@ -36,7 +36,7 @@ export function ResizeVolume({ volume, onClose }: VolumeDialogProps) {
       isSmaller
         ? notice(
             "critical",
-            html`<b>All data beyond ${sizeText(wanted)} are lost for good.</b> First shrink the file
+            html`<b>All data beyond ${sizeText(wanted)} is lost for good.</b> First shrink the file
               system on it${connected.length > 0 && ", and disconnect its hosts"}.`,
           )
         : html`<p class="soft">Hosts see the new size when they rescan. Then grow the file system.</p>`

@@ -33,7 +33,7 @@ export function VolumeHosts({ volume }: { volume: Volume }) {
     const title = known === undefined ? host : hostTitle(known);
     const isNamed = allowed.some((one) => one.host === host);
     const bricks = [...new Set(sessions.map(({ brick }) => `brick ${brick}`))].sort();
-    const items: MenuItem[] = [{ text: "Take access away", isDanger: true, act: () => deny(host) }];
+    const items: MenuItem[] = [{ text: "Revoke access", isDanger: true, act: () => deny(host) }];
     return html`<tr key=${host}>
       <th scope="row">${title}${title !== host && html`<small>${host}</small>`}</th>
       <td>${
@@ -68,7 +68,7 @@ function DenyHost({ volume, host, onClose }: DenyHostProps) {
     say(`${host} may no longer use ${volume}`);
     onClose();
   };
-  return html`<${Confirm} title="Take access away?" verb="Take access away" act=${act}
+  return html`<${Confirm} title="Revoke access?" verb="Revoke access" act=${act}
     onDone=${onDone} onClose=${onClose}>
     <p><b>${host}</b> loses ${volume} at once, even while it writes.</p>
   <//>`;

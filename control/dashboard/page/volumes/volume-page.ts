@@ -37,7 +37,7 @@ export function VolumePage({ name }: { name: string }) {
     { text: "Rename", act: () => ask("rename") },
     { text: "Change size", act: () => ask("resize") },
     { text: "Change protection", act: () => ask("protect") },
-    { text: "Keep a full copy", act: () => ask("pin") },
+    { text: "Pin to a brick", act: () => ask("pin") },
     { text: "Delete", isDanger: true, act: () => ask("delete") },
   ];
   return html`<div class="page">
@@ -85,16 +85,16 @@ function restoring(job: Job | undefined) {
   const text = html`<b>${done}${left}.</b> Hosts can use it already.`;
   return waitsFor === undefined
     ? notice("plain", text)
-    : notice("warning", html`${text} The rest waits: ${withCode(sentence(waitsFor))}`);
+    : notice("warning", html`${text} The restore is stalled: ${withCode(sentence(waitsFor))}`);
 }
 
 function about(volume: Volume, failuresMax: number) {
   const { usedBytes, usedKnown, sizeBytes, freeBytes, copiesMade, servedBy, target } = volume;
   const facts = [
     ["Written", usedKnown ? partText(usedBytes, sizeBytes) : "Being counted"],
-    ...(usedKnown ? [["Space for", `${sizeText(freeBytes)} more`]] : []),
+    ...(usedKnown ? [["Free space for", `${sizeText(freeBytes)} more`]] : []),
     ["Keeps running if", protectionOf(copiesMade, failuresMax)],
-    ...(volume.pin === undefined ? [] : [["Full copy", pinWords(volume.pin)]]),
+    ...(volume.pin === undefined ? [] : [["Pinned copy", pinWords(volume.pin)]]),
     ...(volume.source === undefined ? [] : [["Source", sourceText(volume.source)]]),
     ["Served by", servedBy === undefined ? "No brick until a host connects" : `Brick ${servedBy}`],
     ["iSCSI target", target],

@@ -23,7 +23,7 @@ export function whatYouGet(input: VolumeInput, { space, failuresMax }: Overview)
   const facts = [
     ["Your hosts see", sizeText(bytes)],
     ["On the bricks", `0 now, ${sizeText(bytes * copies)} when full`],
-    ["Free there", sizeText(space.freeBytes)],
+    ["Free space", sizeText(space.freeBytes)],
     ["Keeps running if", protectionOf(copies, failuresMax)],
   ];
   return html`<div class="stack">
