@@ -5,11 +5,13 @@ import { TlsFront, type TlsFrontOptions } from "./tls-front-io.ts";
 // A named import would load all exports of node:http, among them an unused client of 6 MiB.
 const { createServer: createHttpServer } = process.getBuiltinModule("node:http");
 
-/** One port for HTTPS and plain HTTP: TLS begins with the byte 22 (RFC 8446 §5.1). */
+/**
+ * Serves HTTPS and plain HTTP on one port. A TLS connection begins with byte 22 (RFC 8446 §5.1).
+ */
 
-/** Connections at once; more are closed as they come. */
+/** The most concurrent connections. Further ones are closed at once. */
 const apiConnectionsMax = 512;
-/** Time for a connection to send its first byte, and for a whole request to come. */
+/** The timeout for a connection's first byte, and for receiving a whole request. */
 const requestMsMaxDefault = 10_000;
 const tlsHandshake = 22;
 
@@ -18,7 +20,7 @@ export interface ApiFrontOptions {
   port: number;
   metrics: () => Promise<string>;
   health: () => Health;
-  /** The secret of members, and the certificate for browsers. */
+  /** The cluster secret for the command line, and the certificate for browsers. */
   tls: Pick<TlsFrontOptions, "clusterSecret" | "certificate">;
   /** Answers every other request: the HTTP API and the dashboard. */
   http: (request: IncomingMessage, reply: ServerResponse) => void;
@@ -40,7 +42,7 @@ export async function listenApiFront(options: ApiFrontOptions): Promise<ApiFront
     connectionsCheckingInterval: requestMsMax,
   };
   const http = createHttpServer(limits, (request, reply) => serveHttp(options, request, reply));
-  // It gets its connections from us, but looks for slow ones only once it believes that it listens.
+  // This server never listens itself, but enforces request timeouts only after this event.
   http.emit("listening");
   const tls = new TlsFront({
     ...options.tls,
@@ -78,7 +80,7 @@ export async function listenApiFront(options: ApiFrontOptions): Promise<ApiFront
   };
 }
 
-/** Waits for the first byte, which tells whether TLS begins, and puts it back. */
+/** Peeks at the first byte to tell TLS from plain HTTP. */
 function detectProtocol(
   socket: Socket,
   firstByteMs: number,
@@ -128,8 +130,8 @@ function end(reply: ServerResponse, code: number, body: string, type = "text/pla
 }
 
 export interface Health {
-  /** Whether initiators that log in here are served now. */
+  /** Whether this brick can serve hosts now. */
   ready: boolean;
-  /** Facts for people; plain JSON. */
+  /** Details for the JSON reply of /health. */
   facts: Record<string, unknown>;
 }

@@ -44,7 +44,7 @@ export function writePrivateFile(path: string, text: string): void {
   }
 }
 
-/** null when the folder has none. */
+/** Returns null if the folder has no secret file. */
 export function readSecret(folder: string): Buffer | null {
   const text = readPrivateFile(join(folder, secretFileName));
   if (text === null) return null;

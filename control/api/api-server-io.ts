@@ -15,7 +15,7 @@ import { readBody } from "./read-body-io.ts";
 const joinsMax = 64;
 
 export interface Joining {
-  /** The hash of that join token, if it is still valid. */
+  /** Returns the hash of a join token, if the token is still valid. */
   tokenHash(tokenId: string): Promise<AdminReply<string>>;
   /** Commits the new brick and uses up the token, in one step. */
   join(tokenId: string, details: JoinDetails): Promise<AdminReply<Omit<JoinGrant, "secret">>>;
@@ -25,9 +25,9 @@ interface ApiServerOptions extends Omit<ApiFrontOptions, "tls" | "http"> {
   joining: Joining;
   /** The cluster's secret: 32 bytes. */
   secret: Buffer;
-  /** What browsers are shown; absent: they can use only plain HTTP. */
+  /** The certificate for browsers. Without it, they can use only plain HTTP. */
   certificate?: ApiFrontOptions["tls"]["certificate"];
-  /** Answers every other request; absent: nobody does. */
+  /** Handles all other requests. Without it, they get 404. */
   http?: ApiFrontOptions["http"];
 }
 
@@ -45,7 +45,7 @@ export function startApiServer(options: ApiServerOptions): Promise<ApiFront> {
   });
 }
 
-/** What a caller without a valid token learns. */
+/** The reply to a caller without a valid token, which reveals nothing. */
 const refused = { ok: false, fault: { code: "refused", message: "" } } as const;
 
 class Joins {
@@ -83,7 +83,7 @@ class Joins {
       });
   }
 
-  /** A caller that does not know the token learns nothing about the rest of its request. */
+  /** The token is checked before the details, so that a stranger learns nothing about them. */
   async #join(request: IncomingMessage): Promise<AdminReply<string>> {
     const asked = joinRequest.safeParse(jsonIn(await readBody(request, requestBytesMax)));
     if (!asked.success) return refused;
@@ -91,7 +91,7 @@ class Joins {
     const nonce = Buffer.from(asked.data.nonce, "hex");
     const { joining } = this.#options;
     const hash = await joining.tokenHash(tokenId);
-    // That no leader is known is no secret, and the caller may try again.
+    // A missing leader may be revealed, so that the caller knows to retry.
     if (!hash.ok) return hash.fault.code === "unavailable" ? hash : refused;
     const expected = joinProof(hash.value, tokenId, nonce, text);
     if (!proofEquals(Buffer.from(proof, "hex"), expected)) return refused;
@@ -134,7 +134,7 @@ const joinDetails: z.ZodType<JoinDetails> = z.object({
   spare: z.boolean(),
 });
 
-/** undefined: it is no JSON. */
+/** Returns undefined if the text is not JSON. */
 function jsonIn(text: Buffer | string | null): unknown {
   try {
     return JSON.parse(String(text));

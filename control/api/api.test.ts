@@ -186,7 +186,7 @@ test("a brick's refusal is not mixed with the addresses of bricks that are down"
   });
 });
 
-test("what is no brick, or does not answer, is named for what it is", async () => {
+test("another service, a broken connection and a timeout each get their own message", async () => {
   const said = async (serve: (socket: Socket) => void) => {
     const server = createServer(serve);
     await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
@@ -226,7 +226,7 @@ test("a connection that does not finish its request is closed", async () => {
   await server.close();
 });
 
-test("a token lets one brick in, once", async () => {
+test("a join token admits one brick, and is refused afterwards", async () => {
   await withServer(async (address, { cluster }) => {
     const made = await clientOf(address)("POST /v1/join-tokens");
     assert.ok(made.ok);
@@ -289,7 +289,7 @@ test("a client that sends its first bytes one at a time is still understood", as
   });
 });
 
-test("the largest reply allowed holds all volumes, each with many hosts", async () => {
+test("the reply size limit fits the most volumes, each with 64 hosts", async () => {
   await withServer(async (address) => {
     const made = await clientOf(address)("POST /v1/volumes", disk1);
     const allowed = Array.from({ length: 64 }, (_, lun) => {

@@ -1,8 +1,8 @@
 import { X509Certificate } from "node:crypto";
 
 /**
- * The first certificate of a chain in PEM text; null: it cannot be read. What the cluster state has
- * may be unreadable here, because the OpenSSL of another build read it when it was set.
+ * Parses the first certificate of a PEM chain, or returns null. Even a stored certificate may fail,
+ * because another build's OpenSSL accepted it.
  */
 export function readCertificate(chain: string): X509Certificate | null {
   try {

@@ -1,7 +1,7 @@
 import type { ChapAlgorithm, ChapRecord } from "../../brick/cluster/initiator-records.ts";
 import { type SecretOwner, sealIvBytes, sealSecret } from "./secret-seal.ts";
 
-/** CHAP credentials as people give them: what a secret may be, and how it is sealed. */
+/** Validates, generates and seals CHAP secrets. */
 
 /** 96 bits: RFC 7143 §9.2.1 forbids shorter secrets without IPsec, and recommends 128 bits. */
 export const chapSecretBytesMin = 12;
@@ -26,16 +26,16 @@ export function makeChapSecret(random: (bytes: number) => Buffer): Buffer {
 }
 
 export interface ChapCredentials {
-  /** The initiator that they belong to; null: discovery. */
+  /** The initiator's name, or null for the discovery credentials. */
   readonly initiator: string | null;
   readonly user: string;
   readonly secret: Buffer;
   readonly weakest: ChapAlgorithm;
-  /** What the target proves in return; null: nothing. */
+  /** The target's credentials for mutual CHAP, or null. */
   readonly mutual: { readonly user: string; readonly secret: Buffer } | null;
 }
 
-/** The credentials as the cluster keeps them. */
+/** Seals the credentials for the cluster state. */
 export function sealedChap(
   clusterSecret: Buffer,
   { initiator, user, secret, weakest, mutual }: ChapCredentials,

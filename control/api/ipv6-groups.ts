@@ -1,4 +1,4 @@
-/** The eight groups of an IPv6 address, also of those that "::" leaves out. */
+/** Splits an IPv6 address into its eight groups, and expands "::". */
 export function ipv6Groups(address: string): string[] {
   const groupsOf = (part = "") => part.split(":").filter((group) => group !== "");
   const [before, after] = address.split("::").map(groupsOf) as [string[], string[]?];

@@ -8,16 +8,16 @@ import {
 } from "node:crypto";
 
 /**
- * How a new brick proves that it may join, and gets the cluster's secret: by a one-time token that
- * an operator has brought it. Both sides derive their keys from the token, which is never sent.
- * Pure: random bytes are arguments.
+ * A new brick proves that it may join, and receives the cluster secret, by a one-time token from an
+ * operator. Both sides derive their keys from the token, which is never sent. These functions are
+ * pure: random bytes are arguments.
  */
 
 /** "endisk1-ID-SECRET": the id names the token, the secret is never sent. */
 export interface JoinToken {
   /** 16 hex digits. */
   id: string;
-  /** SHA-256 of the secret part: what the cluster keeps, and what both sides derive keys from. */
+  /** SHA-256 of the secret part. The cluster stores it, and both sides derive keys from it. */
   hash: string;
 }
 
@@ -25,7 +25,7 @@ export function joinTokenText(id: Buffer, secret: Buffer): string {
   return `endisk1-${id.toString("hex")}-${secret.toString("hex")}`;
 }
 
-/** null when the text is no token. */
+/** Returns null if the text is not a join token. */
 export function parseJoinToken(text: string): JoinToken | null {
   const match = /^endisk1-([0-9a-f]{16})-([0-9a-f]{64})$/.exec(text.trim());
   if (match === null) return null;
@@ -44,7 +44,7 @@ export function joinProof(hash: string, id: string, nonce: Buffer, details: stri
     .digest();
 }
 
-/** In constant time; false for any other length. */
+/** Compares in constant time. */
 export function proofEquals(given: Buffer, expected: Buffer): boolean {
   return given.length === expected.length && timingSafeEqual(given, expected);
 }
@@ -58,7 +58,7 @@ export function sealGrant(hash: string, nonce: Buffer, iv: Buffer, grant: Buffer
   return Buffer.concat([iv, cipher.update(grant), cipher.final(), cipher.getAuthTag()]);
 }
 
-/** null when it was not sealed with this token for this request. */
+/** Returns null if the grant was not sealed with this token and nonce. */
 export function openGrant(hash: string, nonce: Buffer, sealed: Buffer): Buffer | null {
   if (sealed.length < ivBytes + tagBytes) return null;
   const key = joinKey(hash, nonce, "endisk join seal 1");

@@ -1,19 +1,19 @@
 import { createHmac, hkdfSync, timingSafeEqual } from "node:crypto";
 
 /**
- * How programs that know the cluster's secret use the API. Both ends begin TLS 1.3 with a key that
- * comes from the secret, so neither needs a certificate, and nobody else can read what they say.
- * Then the caller proves itself with a value that only the two ends of this connection know
- * (RFC 8446 §7.5), because a server cannot see reliably which key a connection began with.
+ * Authenticates API clients that know the cluster secret. Both ends use TLS 1.3 with a pre-shared
+ * key derived from the secret, so neither needs a certificate. A server cannot reliably see which
+ * key a handshake used, so the client also sends a proof that is bound to this connection by
+ * exported keying material (RFC 8446 §7.5).
  */
 
-/** What the caller names itself by when TLS begins. */
+/** The identity of the pre-shared key in the TLS handshake. */
 export const memberIdentity = "END API";
-/** With SHA-256, which is what a key that both ends know implies (RFC 8446 §4.2.11). */
+/** An external pre-shared key implies SHA-256 (RFC 8446 §4.2.11). */
 export const memberCipher = "TLS_AES_128_GCM_SHA256";
 export const exporterLabel = "EXPORTER-END-API";
 export const exporterBytes = 32;
-/** The headers with the proof, and with who asks: text for the event log. */
+/** The headers with the proof, and with the caller's name for the event log. */
 export const proofHeader = "endisk-proof";
 export const byHeader = "endisk-by";
 
@@ -21,7 +21,7 @@ export function memberKey(clusterSecret: Buffer): Buffer {
   return Buffer.from(hkdfSync("sha256", clusterSecret, "", "endisk api key 1", 32));
 }
 
-/** `exported`: the value that both ends of the connection export from it. Returns hex digits. */
+/** Returns the proof in hex. `exported` is the connection's exported keying material. */
 export function memberProof(clusterSecret: Buffer, exported: Buffer): string {
   const key = Buffer.from(hkdfSync("sha256", clusterSecret, "", "endisk api proof 1", 32));
   return createHmac("sha256", key).update(exported).digest("hex");

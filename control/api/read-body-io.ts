@@ -1,6 +1,6 @@
 import type { IncomingMessage } from "node:http";
 
-/** The whole body of a request or a reply; null: it is larger than `bytesMax`. */
+/** Reads the body of a request or a reply. Returns null if it is larger than `bytesMax`. */
 export async function readBody(message: IncomingMessage, bytesMax: number): Promise<Buffer | null> {
   const parts: Buffer[] = [];
   let size = 0;

@@ -1,11 +1,10 @@
 import { z } from "zod";
 
 /**
- * Times as people and programs give them. Every time that END prints must be valid input, in the
- * command line and in the API alike, so both read times here.
+ * Parses times for the command line and the API. Every time that END prints must be valid input.
  */
 
-/** The end of the year 9999: later times have no text of the usual form. */
+/** The end of the year 9999, the last time that RFC 3339 can express. */
 const wallMsMax = Date.UTC(10_000, 0) - 1;
 
 /** Milliseconds since 1970. */
@@ -19,7 +18,7 @@ export interface GivenTime {
    * that it leads to a snapshot whose time was printed without the fraction.
    */
   readonly lastMs: number;
-  /** false: it was read as this machine's local time. */
+  /** False if the text had no zone, and was read as this machine's local time. */
   readonly hasZone: boolean;
 }
 
@@ -27,8 +26,8 @@ const timeForm =
   /^(\d{4}-\d{2}-\d{2})(?:[ T](\d{2}:\d{2})(?:(:\d{2})(?:[.,](\d{1,9}))?)? ?(Z|UTC|[+-]\d{2}:?\d{2})?)?$/;
 
 /**
- * Reads RFC 3339, also with a space for the T, and without seconds, time or zone. null: it is no
- * time of the years 1970 to 9999.
+ * Parses RFC 3339, also with a space for the T, and without seconds, time or zone. Returns null
+ * unless the text is a time in the years 1970 to 9999.
  */
 export function readTime(text: string): GivenTime | null {
   const [, date, time = "00:00", seconds = ":00", fraction, zone = ""] = timeForm.exec(text) ?? [];

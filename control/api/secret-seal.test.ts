@@ -8,7 +8,7 @@ const owner = { initiator: "iqn.2026-11.example:host", prover: "initiator", user
 const iv = Buffer.alloc(sealIvBytes, 1);
 const secret = Buffer.from("sixteen-byte-key");
 
-test("a sealed secret opens to itself, and does not show", () => {
+test("a sealed secret opens to the original, and does not contain it in plain text", () => {
   const bytes = fc.uint8Array({ minLength: 1, maxLength: 128 });
   fc.assert(
     fc.property(bytes, (given) => {
@@ -20,7 +20,7 @@ test("a sealed secret opens to itself, and does not show", () => {
   assert.equal(Buffer.from(sealed, "hex").includes(secret), false);
 });
 
-test("it opens for no other cluster, initiator, direction or user, and not when changed", () => {
+test("a sealed secret does not open for another cluster or owner, or when altered", () => {
   const sealed = sealSecret(cluster, owner, secret, iv);
   assert.equal(openSecret(Buffer.alloc(32, 8), owner, sealed), null);
   for (const other of [{ initiator: null }, { prover: "target" as const }, { user: "v" }]) {
@@ -34,7 +34,7 @@ test("it opens for no other cluster, initiator, direction or user, and not when 
   assert.equal(openSecret(cluster, owner, { ...sealed, sealed: "00" }), null);
 });
 
-test("the fingerprint is the same for the same secret alone, in one cluster", () => {
+test("fingerprints are equal only for the same secret in the same cluster", () => {
   const print = (key: Buffer, text: string, user = "u") =>
     sealSecret(key, { ...owner, user }, Buffer.from(text), Buffer.alloc(sealIvBytes, 9))
       .fingerprint;

@@ -12,20 +12,17 @@ export const sealIvBytes = 12;
 const tagBytes = 16;
 const fingerprintBytes = 16;
 
-/**
- * What a secret belongs to. It opens for nothing else, so a sealed secret cannot be moved to
- * another user.
- */
+/** The owner of a secret. It is authenticated data, so a sealed secret opens for no other owner. */
 export interface SecretOwner {
-  /** iSCSI name of the initiator; null: the cluster's discovery credentials. */
+  /** The initiator's iSCSI name, or null for the cluster's discovery credentials. */
   readonly initiator: string | null;
-  /** The side that proves itself by it. */
+  /** The side that authenticates with the secret. */
   readonly prover: "initiator" | "target";
   /** CHAP_N of the prover. */
   readonly user: string;
 }
 
-/** `iv`: random bytes, new each time. */
+/** `iv` must be fresh random bytes. */
 export function sealSecret(
   clusterSecret: Buffer,
   owner: SecretOwner,
@@ -36,7 +33,7 @@ export function sealSecret(
   return { sealed, fingerprint: fingerprintOf(clusterSecret, secret) };
 }
 
-/** null when it was sealed by another cluster, or for something else. */
+/** Returns null if the secret was sealed by another cluster, or for another owner. */
 export function openSecret(
   clusterSecret: Buffer,
   owner: SecretOwner,
@@ -45,7 +42,7 @@ export function openSecret(
   return open(keyFor(clusterSecret, "seal"), ownerBytes(owner), sealed);
 }
 
-/** The private key of the certificate for browsers, as PEM text. It opens for that one alone. */
+/** Seals a certificate's private key (PEM), so that it opens only with the same chain. */
 export function sealCertificateKey(
   clusterSecret: Buffer,
   { chain, key }: { chain: string; key: string },

@@ -11,7 +11,7 @@ function made(names: readonly string[], untilMs = Date.UTC(2028, 0, 31), serial 
   return new X509Certificate(selfSignedCertificate(wanted));
 }
 
-test("a certificate is for its names alone, and vouches for itself", () => {
+test("a certificate is self-signed, and valid only for the given names", () => {
   const names = ["brick1.example", "10.0.0.1", "2001:db8::1:0:7", "::1"];
   const certificate = made(names);
   assert.ok(certificate.verify(keys.publicKey));
@@ -24,14 +24,14 @@ test("a certificate is for its names alone, and vouches for itself", () => {
   assert.equal(certificate.checkIP("10.0.0.2"), undefined);
 });
 
-test("its times and its number are as asked, also beyond 2049", () => {
+test("a certificate has the given validity and serial number, also after 2049", () => {
   const certificate = made(["a"], Date.UTC(2051, 5, 7, 8, 9, 10));
   assert.equal(certificate.validFromDate.getTime(), fromMs);
   assert.equal(certificate.validToDate.toISOString(), "2051-06-07T08:09:10.000Z");
   assert.equal(certificate.serialNumber, "FF01");
 });
 
-test("it takes as many names as a cluster has", () => {
+test("a certificate can have 200 names", () => {
   const names = Array.from({ length: 200 }, (_, at) => `brick${at}.storage.example`);
   assert.equal(made(names).checkHost("brick199.storage.example"), "brick199.storage.example");
 });

@@ -2,8 +2,8 @@ import { createHash, type KeyObject, sign } from "node:crypto";
 import { ipv6Groups } from "./ipv6-groups.ts";
 
 /**
- * A certificate that vouches for itself (RFC 5280), for browsers that reach bricks beyond their own
- * machine. Pure: times and random bytes are arguments.
+ * Builds a self-signed X.509 certificate (RFC 5280), for browsers on other machines. It is pure:
+ * times and random bytes are arguments.
  */
 
 export interface SelfSigned {
@@ -42,11 +42,11 @@ function certificateBody({ keys, names, serial, fromMs, untilMs }: SelfSigned): 
   );
 }
 
-/** §4.2.1: what browsers ask of a certificate that a person tells them to trust. */
+/** §4.2.1: the extensions that browsers require before a user can trust a certificate. */
 function extensions(names: readonly string[], publicKey: Buffer): Buffer[] {
   const keyId = createHash("sha256").update(publicKey).digest().subarray(0, 20);
   return [
-    // It is no authority: who trusts it trusts nothing else that its key might sign.
+    // Not a CA, so trusting it does not extend to anything else that its key signs.
     sequence(oid.basicConstraints, critical, octets(sequence())),
     sequence(oid.subjectKeyIdentifier, octets(octets(keyId))),
     sequence(oid.extendedKeyUsage, octets(sequence(oid.serverAuth))),
@@ -64,7 +64,7 @@ function generalName(name: string): Buffer {
 
 /** The 16 bytes of an IPv6 address. */
 function address(name: string): Buffer {
-  // URL refuses what is no address, and writes all numbers as hex digits.
+  // URL rejects invalid addresses, and rewrites an embedded IPv4 part in hex.
   const { hostname } = new URL(`http://[${name}]`);
   const groups = ipv6Groups(hostname.slice(1, -1)).map((group) => Number.parseInt(group, 16));
   return Buffer.from(groups.flatMap((group) => [group >> 8, group & 0xff]));
@@ -87,7 +87,7 @@ const text = (value: string) => tagged(0x0c, Buffer.from(value, "utf8"));
 const bits = (value: Buffer) => tagged(0x03, Buffer.from([0]), value);
 const critical = tagged(0x01, Buffer.from([0xff]));
 
-/** A positive number: its first bit must be 0, and its first byte not superfluous. */
+/** Encodes a positive integer: no leading zero bytes, except one to clear the sign bit. */
 function integer(value: Buffer): Buffer {
   let at = 0;
   while (at < value.length - 1 && value[at] === 0) at += 1;

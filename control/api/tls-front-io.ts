@@ -9,12 +9,12 @@ import {
   memberKey,
 } from "./member-key.ts";
 
-/** HTTPS on the api port: with a certificate for browsers, with the secret for members. */
+/** Terminates TLS on the API port: a certificate for browsers, a pre-shared key for `endisk`. */
 
-/** All use SHA-256, so that a member's key fits whichever is chosen. */
+/** Both suites use SHA-256, so the pre-shared key works with either. */
 const ciphers = `${memberCipher}:TLS_CHACHA20_POLY1305_SHA256`;
 
-/** A certificate with all that vouch for it, and its private key; both PEM text. */
+/** A certificate chain and its private key, both in PEM text. */
 export interface Certificate {
   readonly cert: string;
   readonly key: string;
@@ -22,7 +22,7 @@ export interface Certificate {
 
 export interface TlsFrontOptions {
   readonly clusterSecret: Buffer;
-  /** The present certificate; null: only members are served. */
+  /** The current certificate. If it is null, only clients with the cluster secret can connect. */
   certificate(): Certificate | null;
   readonly handshakeMsMax: number;
   /** Takes a connection once it is encrypted. */
@@ -32,7 +32,7 @@ export interface TlsFrontOptions {
 
 export class TlsFront {
   readonly #options: TlsFrontOptions;
-  /** Made for the first connection, because most bricks never get one. */
+  /** Created on the first TLS connection, because most bricks never get one. */
   #server: Server | null = null;
   #certificate: Certificate | null = null;
 
@@ -60,7 +60,7 @@ export class TlsFront {
       pskCallback: (_socket, identity) => (identity === memberIdentity ? psk : null),
     });
     server.on("secureConnection", serve);
-    // Strangers' failed attempts are no news.
+    // Failed handshakes are not worth logging.
     server.on("tlsClientError", (_error, socket) => socket.destroy());
     return server;
   }

@@ -20,7 +20,7 @@ function makeCertificate(): Certificate {
   return { cert, key: keys.privateKey.export({ type: "pkcs8", format: "pem" }).toString() };
 }
 
-/** Answers each request with whether it came from a member. */
+/** Runs a server that answers "member" if the request proves the cluster secret. */
 async function withFront(
   certificate: () => Certificate | null,
   run: (port: number) => Promise<void>,
@@ -51,7 +51,7 @@ async function call(port: number, clusterSecret: Buffer): Promise<string> {
   return reply.body;
 }
 
-/** What a browser gets, or a stranger that sends a proof. */
+/** Sends a request as a browser does, without the pre-shared key, but with a proof header. */
 async function browse(port: number, proofOf: (socket: TLSSocket) => string): Promise<string> {
   const { promise, resolve, reject } = Promise.withResolvers<string>();
   const options = { host: "127.0.0.1", port, rejectUnauthorized: false, agent: false };
@@ -71,7 +71,7 @@ async function browse(port: number, proofOf: (socket: TLSSocket) => string): Pro
 const exportedBy = (socket: TLSSocket) =>
   socket.exportKeyingMaterial(exporterBytes, exporterLabel, Buffer.alloc(0));
 
-test("members and browsers share a port, and only members are taken for members", async () => {
+test("only a client with the cluster secret is authenticated on the shared TLS port", async () => {
   await withFront(makeCertificate.bind(null), async (port) => {
     assert.equal(await call(port, secret), "member");
     assert.equal(await browse(port, () => ""), "stranger");
@@ -82,7 +82,7 @@ test("members and browsers share a port, and only members are taken for members"
   });
 });
 
-test("a proof is worth nothing on another connection", async () => {
+test("a proof that is replayed on another connection is refused", async () => {
   const certificate = makeCertificate();
   await withFront(
     () => certificate,
@@ -98,7 +98,7 @@ test("a proof is worth nothing on another connection", async () => {
   );
 });
 
-test("a program with another secret is refused, and refuses a brick of another cluster", async () => {
+test("a client with another cluster's secret fails the TLS handshake", async () => {
   await withFront(
     () => null,
     async (port) => {
@@ -109,7 +109,7 @@ test("a program with another secret is refused, and refuses a brick of another c
   );
 });
 
-test("a server that shows a certificate in place of the secret gets no request", async () => {
+test("a client sends no request to a server with a certificate but not the secret", async () => {
   let isAsked = false;
   const server = createServer(makeCertificate(), (_request, reply) => {
     isAsked = true;

@@ -2,13 +2,13 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { joinModules } from "./join-modules.ts";
 
-/** An import as it stands in a module; written so that no tool takes it for one of this file. */
+/** Builds an import statement at run time, so that tools do not mistake it for a real import. */
 const take = (names: string, path: string) => `import ${names} from ${JSON.stringify(path)};\n`;
 
 const join = (code: string, packages = {}) =>
   joinModules(new Map([["a.ts", code]]), "a.ts", packages);
 
-test("joined modules keep their names to themselves, and run once, after what they import", async () => {
+test("joined modules have separate scopes, and each runs once, after its imports", async () => {
   const modules = new Map([
     [
       "start.ts",
@@ -26,12 +26,12 @@ globalThis.joined = [first(), b, own];`,
   assert.deepEqual((globalThis as { joined?: unknown }).joined, [4, 2, 1]);
 });
 
-test("a package stays a module of its own", () => {
+test("a package is imported by its URL instead of being joined", () => {
   const joined = join(`${take("{ h }", "preact")}h();`, { preact: "/p.js" });
   assert.match(joined, /^import \* as module1 from "\/p.js";/m);
 });
 
-test("what cannot be joined is refused by name", () => {
+test("unsupported import and export forms fail with the file's name", () => {
   assert.throws(() => join(`export * from ${'"./b.ts"'};`), /a\.ts: cannot join `export \* from/);
   assert.throws(() => join(take("b", "./b.ts")), /a\.ts: cannot join `import b/);
 });

@@ -1,12 +1,12 @@
 import { posix } from "node:path";
 
 /**
- * Joins modules into one, so that a browser asks once for the page's code and not ninety times. It
- * understands what our own code uses: named imports at the start of a line, and exported functions,
- * classes and constants. Packages stay modules of their own, at the addresses in `packages`.
+ * Bundles modules into one, so that a browser needs one request instead of ninety. It supports only
+ * the syntax that the page uses: named imports at the start of a line, and exported functions,
+ * classes and constants. Packages stay separate, at the URLs in `packages`.
  */
 export function joinModules(
-  /** JavaScript by path. */
+  /** JavaScript source by path. */
   modules: ReadonlyMap<string, string>,
   start: string,
   packages: Readonly<Record<string, string>>,

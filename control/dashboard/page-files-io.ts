@@ -3,11 +3,14 @@ import { fileURLToPath } from "node:url";
 import { gunzipSync } from "node:zlib";
 import type { PackedFiles } from "./page-packer-io.ts";
 
-/** The files of the dashboard, as browsers get them. */
+/**
+ * Every brick serves the dashboard, and END has no build step. So a brick bundles and compresses
+ * the sources in page/ when the first browser asks, and then serves them from memory.
+ */
 
 export interface PageFile {
   readonly type: string;
-  /** What "cache-control" should say. */
+  /** The value of the cache-control header. */
   readonly caching: string;
   /** Compressed by gzip. */
   readonly gzip: Buffer;
@@ -15,15 +18,15 @@ export interface PageFile {
 
 const packer = fileURLToPath(new URL("page-packer-io.ts", import.meta.url));
 const packedBytesMax = 4 * 1024 * 1024;
-/** The name of a place that the page shows by itself, such as /volumes/disk0. */
+/** Matches the paths that the page routes in the browser, such as /volumes/disk0. */
 const placePattern = /^\/(?:[\w-][\w.%:-]*(?:\/[\w-][\w.%:-]*)*)?\/?$/;
 
 let packed: Promise<ReadonlyMap<string, PageFile>> | null = null;
 
 /**
- * The file at a path without query, or null. Every path that is no file shows the page, which knows
- * its places itself; so the caller asks here after all its own paths. The files are prepared when
- * the first browser comes, which takes a few tenths of a second.
+ * Returns the file at a path without query, or null. A path that is no file gets index.html, so the
+ * caller must try its own paths first. The first call packs the files, which takes a few tenths of
+ * a second.
  */
 export async function pageFile(path: string): Promise<PageFile | null> {
   packed ??= packPage();
@@ -31,7 +34,7 @@ export async function pageFile(path: string): Promise<PageFile | null> {
   try {
     files = await packed;
   } catch (error) {
-    // The next request tries again: memory or processes may have been short.
+    // The next request retries, because memory or processes may have been short.
     packed = null;
     throw error;
   }
@@ -41,7 +44,7 @@ export async function pageFile(path: string): Promise<PageFile | null> {
   return isPlace ? files.get("/index.html")! : null;
 }
 
-/** For the few clients that take no gzip. */
+/** Decompresses a file for a client that does not accept gzip. */
 export function plainBytes({ gzip }: PageFile): Buffer {
   return gunzipSync(gzip);
 }

@@ -6,14 +6,14 @@ const sentBytesMax = 300 * 1024;
 
 const textOf = (file: PageFile | null) => plainBytes(file!).toString();
 
-/** Addresses of our own files that a file names. */
+/** Returns the URL paths of the local files that `text` imports or links to. */
 function addressesIn(text: string, from: string): string[] {
   const imports = [...text.matchAll(/\bfrom\s*"([./][^"\n]+)"/g)];
   const links = [...text.matchAll(/(?:src|href)="(\/page\/[^"]+)"/g)];
   return [...imports, ...links].map(([, name]) => new URL(name!, `http://x${from}`).pathname);
 }
 
-test("every file that the page names is there, and the first view sends at most 300 KiB", async () => {
+test("every file that the page refers to exists, and the first load is below 300 KiB", async () => {
   const sent = new Map<string, PageFile>();
   const follow = async (path: string) => {
     if (sent.has(path)) return;
@@ -29,7 +29,7 @@ test("every file that the page names is there, and the first view sends at most 
   assert.ok(bytes < sentBytesMax, `${bytes} bytes`);
 });
 
-test("the page itself answers for its places, and for nothing else", async () => {
+test("page routes get index.html, and missing or outside files get nothing", async () => {
   const page = textOf(await pageFile("/"));
   for (const place of ["/volumes", "/volumes/disk0/attach", "/bricks/"]) {
     assert.equal(textOf(await pageFile(place)), page);
@@ -39,7 +39,7 @@ test("the page itself answers for its places, and for nothing else", async () =>
   }
 });
 
-test("browsers keep files for ever, and ask each time for the page that names them", async () => {
+test("assets are cached as immutable, and index.html is always revalidated", async () => {
   const page = (await pageFile("/"))!;
   assert.equal(page.caching, "no-cache");
   const [script] = addressesIn(textOf(page), "/");

@@ -28,10 +28,10 @@ const types: Readonly<Record<string, string>> = {
 /** The only module from outside the folder. It must import nothing but types. */
 const apiClient = "../../api/client/api-call.ts";
 const firstModule = "main.ts";
-/** Not a module: it runs before the page is drawn. */
+/** A classic script, not a module, so that it runs before the first paint. */
 const firstScript = "theme-first.ts";
 
-/** The packages that the page imports, and where browsers find them. */
+/** The packages that the page imports, and their URL paths. */
 const packages = {
   preact: "packages/preact.js",
   "preact/hooks": "packages/preact-hooks.js",
@@ -56,7 +56,7 @@ function readPackages(): Map<string, string> {
   return new Map(Object.entries(packages).map(([name, path]) => [path, textOf(name)]));
 }
 
-/** Files lie under a folder named after their content, so browsers may keep them for ever. */
+/** The folder's name is a hash of all files, so browsers may cache them for ever. */
 function pack(page: ReadonlyMap<string, string>, packed: ReadonlyMap<string, string>): PackedFiles {
   const hash = createHash("sha256");
   for (const [path, text] of [...page, ...packed]) hash.update(`${path}\0${text}\0`);
@@ -80,7 +80,7 @@ function pack(page: ReadonlyMap<string, string>, packed: ReadonlyMap<string, str
   return files;
 }
 
-/** Browsers know no names of packages. */
+/** Replaces package names in imports by URLs, because browsers cannot resolve the names. */
 function withAddresses(code: string, addresses: Readonly<Record<string, string>>): string {
   return code.replace(/\bfrom\s*"([\w/]+)"/g, (whole, name: string) => {
     const address = addresses[name];
@@ -88,7 +88,7 @@ function withAddresses(code: string, addresses: Readonly<Record<string, string>>
   });
 }
 
-/** The browser asks for packages at once, and not only when the code that needs them is there. */
+/** Adds preload links, so that the browser fetches the packages in parallel with main.ts. */
 function withPreloads(html: string, folder: string, addresses: Readonly<Record<string, string>>) {
   const links = Object.values(addresses).map((path) => `<link rel="modulepreload" href="${path}">`);
   return html

@@ -21,11 +21,11 @@ import {
 import { copyHindrance, copyProgress } from "./jobs.ts";
 import { starvationAdvice } from "./starvation-problems.ts";
 
-/** Bricks that went down within this time of each other are told as one problem. */
+/** Bricks that went down within this time of each other are reported as one problem. */
 const togetherMs = 60_000;
 const startCommand = "`endisk brick --data DIR`";
 
-/** Problems of bricks that are away, lost, leaving, or not there yet. */
+/** Problems of bricks that are down, lost, draining or joining. */
 export function absenceProblems(facts: HealthInput): Finding[] {
   const bricks = Object.values(facts.state.bricks);
   return [
@@ -77,7 +77,7 @@ function downProblem(facts: HealthInput, down: readonly BrickRecord[]): Finding 
   };
 }
 
-/** What becomes of reads and writes while these bricks are down. */
+/** Describes how reads and writes are affected while these bricks are down. */
 function serviceTexts(state: ClusterState, numbers: readonly number[]): string[] {
   const served = state.shards.filter((shard) => liveMembers(state, shard).length > 0);
   const led = served.filter(({ primary }) => numbers.includes(primary)).length;
@@ -101,7 +101,7 @@ function giveUpText(state: ClusterState, numbers: readonly number[]): string {
   return `if it cannot come back: \`endisk brick remove ${numbers[0]} --lost\``;
 }
 
-/** A brick that drains or was lost, until it is removed and nothing needs it any more. */
+/** Reports a draining or lost brick, until it is removed and its copies are rebuilt. */
 function leavingProblem(facts: HealthInput, brick: BrickRecord): Finding | null {
   const { number, status, moving } = brick;
   if (status === "draining") {
@@ -179,7 +179,7 @@ function drainingDown(facts: HealthInput, brick: BrickRecord): Finding {
   };
 }
 
-/** A brick that the cluster expects, but that does not answer yet or right now. */
+/** Reports a brick that is still joining, or that is marked up but did not answer. */
 function arrivalProblem(facts: HealthInput, brick: BrickRecord): Finding | null {
   const { number, status, peerAddress } = brick;
   const subject = `brick ${number}`;

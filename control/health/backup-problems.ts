@@ -6,10 +6,10 @@ import { volumesText } from "../state/event-rules-snapshots.ts";
 import { type OldBackup, obstacleOf, oldBackups } from "./backup-status.ts";
 import { causesOf, type Finding, type HealthInput } from "./facts.ts";
 
-/** Backups that are too old, runs that cannot go on, and keys that nobody may have written down. */
+/** Reports stalled, failed, overdue and damaged backups, and unconfirmed recovery keys. */
 export function backupProblems(facts: HealthInput): Finding[] {
   const old = oldBackups(facts.state, facts.wallMs).map(oldBackup);
-  // Why a run is stuck comes before the old backups that follow from it.
+  // A stalled run comes first, because it is the cause of the overdue backups.
   return [
     ...stuckRuns(facts),
     ...givenUp(facts),
@@ -25,9 +25,9 @@ function stuckRuns({ state }: HealthInput): Finding[] {
     if (obstacle === null) return [];
     const { name, brick } = repositoryById(state, run.repository)!;
     const what = `${volumesText(state, run.uuids)} cannot be backed up to ${name}: ${obstacle.why}`;
-    // The repository is not asked before the run has its snapshot.
+    // A run contacts the repository only after it has taken its snapshot.
     const lacksSnapshot = obstacle.why === run.fault && !snapshotById(state, run.snapshot);
-    // A full store, or one that denies some calls, may well pass the test.
+    // A store that is full, or denies only some calls, may still pass `repository test`.
     const advice = lacksSnapshot
       ? "the repository is not the cause: fix the other problems first, and check that the bricks' processors and disks are not overloaded"
       : `fix the error; \`endisk repository test ${name}\` shows whether the store can be reached`;

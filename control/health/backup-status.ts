@@ -33,7 +33,7 @@ function byPair<Item extends Pair>(items: readonly Item[]): Map<string, Item> {
   return new Map(items.map((item) => [pairKey(item), item]));
 }
 
-/** How each volume in use is backed up to each repository that has to do with it. */
+/** The backup status of each volume, for each repository where it has a schedule, run or backup. */
 export function backupStatusesOf(state: ClusterState, stats: Stats): BackupStatus[] {
   const ofEachVolume = <Group extends { uuids: readonly string[] }>(group: Group) =>
     group.uuids.map((uuid) => ({ ...group, uuid }));
@@ -67,12 +67,12 @@ export interface OldBackup {
   readonly volume: VolumeRecord;
   readonly repository: RepositoryRecord;
   readonly everyMs: number;
-  /** When the last good backup was taken, or the schedule set if there is none. */
+  /** The time of the last good backup, or of the schedule's creation if there is none. */
   readonly sinceMs: number;
   readonly isFirst: boolean;
 }
 
-/** Scheduled volumes whose last good backup is older than twice the time between two. */
+/** Scheduled volumes whose last good backup is older than twice the schedule's period. */
 export function oldBackups(state: ClusterState, wallMs: number): OldBackup[] {
   const newest = byPair(state.backedUp);
   return state.backupSchedules.flatMap(({ uuids, repository: id, everyMs, setMs }) => {
@@ -87,12 +87,12 @@ export function oldBackups(state: ClusterState, wallMs: number): OldBackup[] {
   });
 }
 
-/** Runs that go on now, or wait. */
+/** One job for each running or stalled backup. */
 export function backupJobs({ state, stats }: HealthInput): Job[] {
   return Object.values(state.backupRuns).map((run) => {
     const repository = repositoryById(state, run.repository)!;
     const { uuids } = run;
-    // What later volumes have to send is not counted yet.
+    // Volumes that the run has not reached yet have no progress.
     const begun = progressIn(stats, run, uuids);
     const which = uuids.length === 1 ? "" : `, number ${begun.length || 1} of ${uuids.length}`;
     return {
@@ -104,7 +104,7 @@ export function backupJobs({ state, stats }: HealthInput): Job[] {
   });
 }
 
-/** Why a run cannot go on; null: nothing is known to be in the way. */
+/** Why a backup run is stalled, or null if no obstacle is known. */
 export function obstacleOf(
   state: ClusterState,
   { repository: id, fault, faultSinceMs, begunMs }: BackupRunRecord,
@@ -117,7 +117,7 @@ export function obstacleOf(
   return fault === "" ? null : { why: fault, sinceMs: faultSinceMs };
 }
 
-/** How far the volumes of a run are, in the order in which they are backed up. */
+/** The progress of a run's volumes, in the order in which they are backed up. */
 function progressIn(
   stats: Stats,
   { repository }: BackupRunRecord,

@@ -41,9 +41,11 @@ function olderCopies(facts: HealthInput): Finding[] {
     }));
 }
 
-/** The clone has ended, so only its event tells of it. */
+/**
+ * A brick that was started from a copied folder and refused has exited, so only its event is left.
+ */
 function refusedClones({ events, wallMs }: HealthInput): Finding[] {
-  // The clock may have been set back since.
+  // The difference is absolute, because the clock may have been set back since the event.
   const recent = events.records.filter(
     (event) => event.kind === "clone_refused" && Math.abs(wallMs - event.wallMs) < cloneShownMs,
   );
@@ -57,16 +59,16 @@ function refusedClones({ events, wallMs }: HealthInput): Finding[] {
   }));
 }
 
-/** Damage is a warning until it is healed. Then it is a note, because the disk may be failing. */
+/** Damage is a warning until it is repaired. Then it is a note, because the disk may be failing. */
 function damagedDisk(facts: HealthInput, brick: BrickRecord, stats: BrickStats): Finding[] {
   const { number } = brick;
   const { corruptChunks, healedChunks, damagedRanges, chunksInDoubt } = stats;
   const subject = `brick ${number}`;
   const cause = [diskOf(number)];
   const findings: Finding[] = [];
-  // An older copy fetches what it never had, which says nothing about its disk.
+  // A brick started from an older copy also heals chunks, but its disk is not at fault.
   if (corruptChunks > 0 || (stats.healingChunks > 0 && !isRefilling(brick))) {
-    // Chunks are also healed that were missing without being found damaged.
+    // Missing chunks are healed too, although they were never counted as corrupt.
     const found = Math.max(corruptChunks, healedChunks + stats.healingChunks);
     const rest =
       healedChunks < found ? "; the others were not in use, unless they are named as lost" : "";
@@ -121,12 +123,12 @@ function missingKeys(
   ];
 }
 
-/** One message for an upgrade that is not finished, however many bricks it concerns. */
+/** Reports an unfinished upgrade as one problem, however many bricks it concerns. */
 function differentBuilds({ stats, build }: HealthInput): Finding[] {
-  const others = [...stats].filter(([, one]) => one.build !== build);
+  const others = [...stats].filter(([, report]) => report.build !== build);
   if (others.length === 0) return [];
   const named = bricksText(others.map(([number]) => number));
-  const builds = [...new Set(others.map(([, one]) => one.build))].join(" and ");
+  const builds = [...new Set(others.map(([, report]) => report.build))].join(" and ");
   return [
     {
       code: "builds_differ",
@@ -139,13 +141,13 @@ function differentBuilds({ stats, build }: HealthInput): Finding[] {
   ];
 }
 
-/** If it is the clock of the reporting brick that is wrong, all others differ from it. */
+/** Compares each clock with the reporting brick's. If that one is wrong, all others are listed. */
 function differentClocks({ stats, wallMs }: HealthInput): Finding[] {
-  const awayMs = ({ wallMs: theirs }: BrickStats) => Math.abs(theirs - wallMs);
-  const others = [...stats].filter(([, one]) => awayMs(one) > clockDifferenceMsMax);
+  const skewMs = ({ wallMs: theirs }: BrickStats) => Math.abs(theirs - wallMs);
+  const others = [...stats].filter(([, report]) => skewMs(report) > clockDifferenceMsMax);
   if (others.length === 0) return [];
   const named = bricksText(others.map(([number]) => number));
-  const mostMs = Math.max(...others.map(([, one]) => awayMs(one)));
+  const mostMs = Math.max(...others.map(([, report]) => skewMs(report)));
   const [clocks, upTo] = others.length === 1 ? ["clock", ""] : ["clocks", "up to "];
   return [
     {

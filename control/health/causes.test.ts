@@ -18,16 +18,19 @@ import {
   withStats,
 } from "./testing/well-facts.ts";
 
-/** One cause is one problem, which names what follows from it. */
+/** Tests that problems with one cause are merged into one problem with effects. */
 
 /** Each problem's code, with those of its effects. */
 function codes(facts: HealthInput): string[][] {
-  return problemsOf(facts).map(({ code, effects }) => [code, ...effects.map((one) => one.code)]);
+  return problemsOf(facts).map(({ code, effects }) => [
+    code,
+    ...effects.map((effect) => effect.code),
+  ]);
 }
 
 const shortSinceMs = clusterMs - 90_000;
 
-test("a dead brick is one problem, whatever follows from it", () => {
+test("a brick that is down is one problem, with its consequences as effects", () => {
   const facts = withShards(downFor(without(healthyInput(), 3), 90_000), {
     members: [1, 3],
     shortSinceMs,
@@ -39,7 +42,7 @@ test("a dead brick is one problem, whatever follows from it", () => {
   );
 });
 
-test("a dead brick that holds the only copy of something is critical", () => {
+test("a brick that is down with a shard's only replica is critical", () => {
   const facts = withShards(downFor(without(healthyInput(), 3), 90_000), {
     members: [3],
     primary: 3,
@@ -72,7 +75,7 @@ test("bricks that went down together are one problem, and an older loss is anoth
   );
 });
 
-test("full bricks of a full cluster, and damage on one disk, are told once", () => {
+test("a full cluster, or a damaged disk, is one problem with several effects", () => {
   const full = [1, 2, 3].reduce(
     (facts, number) =>
       withBrick(withStats(facts, number, { usedBytes: 90, freeBytes: 0 }), number, { full: true }),
@@ -95,7 +98,7 @@ test("a clock that is wrong at the reporting brick is one problem", () => {
   assert.equal(problemsOf(facts).length, 1);
 });
 
-test("a drain that cannot be completed says why, also if a deleted volume is the reason", () => {
+test("a blocked drain names the volume that blocks it, even a deleted one", () => {
   const { state } = healthyInput();
   const disk0 = { ...state.volumes.disk0!, copies: 3 };
   const draining = moving(healthyInput(), { status: "draining" });
@@ -124,7 +127,7 @@ test("a full cluster says how much is in deleted volumes", () => {
   assert.match(problem!.advice, /`endisk volume delete UUID --now`/);
 });
 
-test("the advice for a shard that cannot recover counts the volumes that it does not name", () => {
+test("the advice for an unrecoverable shard names 8 volumes and counts the rest", () => {
   const well = healthyInput();
   const names = Array.from({ length: 11 }, (_, at) => `disk${at}`);
   const [model] = Object.values(well.state.volumes);
@@ -136,7 +139,7 @@ test("the advice for a shard that cannot recover counts the volumes that it does
 
 const olderCopy = { setBack: { boot: 1, isRefilled: false } };
 
-test("what an older copy of a brick fetches is not blamed on its disk", () => {
+test("chunks healed on a brick started from an older copy are not reported as damage", () => {
   const older = withBrick(healthyInput(), 2, olderCopy);
   const fetching = { healedChunks: 27, healingChunks: 453, chunksInDoubt: true };
   assert.deepEqual(codes(withStats(older, 2, fetching)), [["older_copy"]]);
@@ -171,7 +174,7 @@ test("a problem that quotes an event names the brick's machine once", () => {
   }
 });
 
-test("a refused clone is forgotten after its hour, although the clock was ahead", () => {
+test("a refused copy of a brick is reported for an hour, even if the clock was ahead", () => {
   const draft = {
     severity: "warning",
     kind: "clone_refused",
@@ -186,7 +189,7 @@ test("a refused clone is forgotten after its hour, although the clock was ahead"
   assert.deepEqual([60_000, 3_600_000, -86_400_000].map(codesAfter), [["clone_refused"], [], []]);
 });
 
-test("nobody is told to wait for a repair that has no space", () => {
+test("a rebuild without free space advises adding a brick instead of waiting", () => {
   const lost = withBrick(without(healthyInput(), 3), 3, {
     status: "removed",
     reachable: false,
@@ -199,7 +202,7 @@ test("nobody is told to wait for a repair that has no space", () => {
   assert.match(problem!.advice, /or add one$/);
 });
 
-test("nobody is told to start bricks for a short shard while all are up", () => {
+test("an under-replicated shard does not advise starting bricks while all are up", () => {
   const short = { members: [1], candidates: [3], shortSinceMs };
   assert.match(
     problemsOf(withShards(healthyInput(), short))[0]!.advice,

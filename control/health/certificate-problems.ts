@@ -1,10 +1,10 @@
 import { readCertificate } from "../api/certificate.ts";
 import type { Finding, HealthInput } from "./facts.ts";
 
-/** An operator is told this long before browsers refuse the certificate. */
+/** The warning begins this long before the certificate expires. */
 export const certificateWarnMs = 30 * 24 * 3_600_000;
 
-/** The certificate that bricks show to browsers. */
+/** Reports a dashboard certificate that is unreadable, has expired or expires soon. */
 export function certificateProblems({ state, wallMs }: HealthInput): Finding[] {
   if (state.certificate === null) return [];
   const ends = readCertificate(state.certificate.chain)?.validToDate;

@@ -7,13 +7,13 @@ import { isShardLost, shardLosses } from "../../brick/cluster/losses.ts";
 import { isLasting } from "../../brick/cluster/placement.ts";
 import { bricksText, counted } from "../state/counted-text.ts";
 
-/** Why some data cannot have all their copies, and what would help. */
+/** Why some data cannot get all its copies, and what would help. */
 export interface CopyLimit {
   readonly what: string;
   readonly advice: string;
 }
 
-/** Why copying the data of a leaving brick cannot end; null: it can. */
+/** Why the copies of a draining or lost brick cannot all be rebuilt, or null if they can. */
 export function repairLimit(state: ClusterState): CopyLimit | null {
   const isLost =
     shardLosses(state).some(({ chunks }) => chunks > 0) ||
@@ -22,7 +22,9 @@ export function repairLimit(state: ClusterState): CopyLimit | null {
   return { what: "some data has no copy left", advice: "deal with the lost data first" };
 }
 
-/** Volumes that want more copies than there are bricks to hold them; null: there are none. */
+/**
+ * Reports volumes that have more copies configured than there are bricks; null if there are none.
+ */
 export function copyLimit(state: ClusterState): CopyLimit | null {
   const bricks = Object.values(state.bricks).filter(isLasting);
   const wide = keptVolumes(state).filter(({ copies }) => copies > bricks.length);
@@ -44,13 +46,13 @@ export function copyLimit(state: ClusterState): CopyLimit | null {
   return { what, advice: `${add}, or destroy it now: ${destroyText(first)}` };
 }
 
-/** Volumes that are deleted still have their data, which operators easily forget. */
+/** Says "deleted", because operators easily forget that such volumes still hold data. */
 function deletedText([first, ...others]: readonly VolumeRecord[]): string {
   const more = others.length === 0 ? "" : ` (and ${others.length} more)`;
   return `deleted volume ${first!.name}${more} keeps`;
 }
 
-/** By its uuid, because another volume may have the name now. */
+/** The command uses the uuid, because another volume may have the name now. */
 function destroyText({ uuid }: VolumeRecord): string {
   return `\`endisk volume delete ${uuid} --now\``;
 }

@@ -4,7 +4,7 @@ import { test } from "node:test";
 import { eventKinds } from "../state/event-kinds.ts";
 import { problemSeverity } from "./problem-codes.ts";
 
-/** Holds the tables of docs/operations.md to what the code can say. */
+/** Checks that the tables in docs/operations.md match the problem codes and event kinds. */
 
 const guide = readFileSync(new URL("../../docs/operations.md", import.meta.url), "utf8");
 

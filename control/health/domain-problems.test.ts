@@ -6,7 +6,7 @@ import { domainProblems } from "./domain-problems.ts";
 import type { HealthInput } from "./facts.ts";
 import { healthyInput, withBrick, withShards, withStats } from "./testing/well-facts.ts";
 
-/** The first three bricks vote, and the last brick and the first have the map. */
+/** Bricks 1 to 3 are voters, and the first and the last brick hold the address map. */
 function factsOf(machines: string, racks = ""): HealthInput {
   const well = healthyInput();
   const bricks = { ...new TestCluster(machines.length, 1).state.bricks, ...well.state.bricks };
@@ -17,7 +17,7 @@ function factsOf(machines: string, racks = ""): HealthInput {
 const told = (facts: HealthInput) =>
   domainProblems(facts).map(({ code, what }) => `${code}: ${what.split(":")[0]}`);
 
-test("a domain whose loss would stop the cluster is named", () => {
+test("a failure domain whose loss would break the quorum is reported", () => {
   assert.deepEqual(told(factsOf("abc")), []);
   assert.deepEqual(told(factsOf("abc", "xxx")), []);
   assert.deepEqual(told(factsOf("aab")), ["domain_decides: machine a has 2 of 3 voters"]);
@@ -26,7 +26,7 @@ test("a domain whose loss would stop the cluster is named", () => {
   assert.deepEqual(told(factsOf("aabc", "xxxx")), ["votes_together: machine a has 2 of 3 voters"]);
 });
 
-test("a domain with all copies of a chunk, or all replicas of a shard, is named", () => {
+test("a failure domain with all copies of a chunk or of a shard is reported", () => {
   const facts = factsOf("abcac");
   const named = ["copies_together: machine a has all copies of some data"];
   assert.deepEqual(told(withStats(facts, 1, { thinHolders: [[1], [2, 3]] })), []);
@@ -34,7 +34,7 @@ test("a domain with all copies of a chunk, or all replicas of a shard, is named"
   assert.deepEqual(told(withShards(facts, { members: [1, 4] })), named);
 });
 
-test("a single machine is noted, unless the bricks are on loopback addresses", () => {
+test("a cluster on one machine gets a note, unless it uses loopback addresses", () => {
   let facts = factsOf("aaa");
   assert.deepEqual(told(facts), ["one_machine: machine a has all data"]);
   for (const number of [1, 2, 3]) facts = withBrick(facts, number, { peerAddress: "127.0.0.1:1" });

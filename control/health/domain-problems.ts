@@ -24,13 +24,13 @@ export function domainProblems(facts: HealthInput): Finding[] {
   ];
 }
 
-/** Bricks on loopback addresses are a trial of END, and need no such note. */
+/** Notes a cluster on one machine, except a trial on loopback addresses. */
 function oneMachine(state: ClusterState, bricks: readonly BrickRecord[]): Finding[] {
   const [rackOf, machineOf] = domainsOf(state).levels;
   const holders = bricks.filter(({ spare }) => !spare);
   if (holders.length < 2 || groupsOf(holders, machineOf).length > 1) return [];
   const hostOf = ({ peerAddress }: BrickRecord) => parseAddress(peerAddress).host;
-  if (groupsOf(holders, rackOf).length > 1 || holders.every((one) => isLoopback(hostOf(one)))) {
+  if (groupsOf(holders, rackOf).length > 1 || holders.every((brick) => isLoopback(hostOf(brick)))) {
     return [];
   }
   return [
@@ -47,7 +47,7 @@ function oneMachine(state: ClusterState, bricks: readonly BrickRecord[]): Findin
 
 function votesTogether(state: ClusterState, bricks: readonly BrickRecord[]): Finding[] {
   const voters = bricks.filter(({ voter }) => voter);
-  // A single voter has a note of its own.
+  // voter-problems.ts reports a single voter.
   if (voters.length < 2) return [];
   const [rackOf, machineOf] = domainsOf(state).levels;
   const numbers = bricks.map(({ number }) => number);

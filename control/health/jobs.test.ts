@@ -20,11 +20,11 @@ import {
 const MiB = 2 ** 20;
 const GiB = 2 ** 30;
 
-test("a cluster in order has no jobs", () => {
+test("a healthy cluster has no jobs", () => {
   assert.deepEqual(jobsOf(healthyInput()), []);
 });
 
-test("a drain tells its progress, once every primary has counted what there is", () => {
+test("a drain reports its progress only after every primary has counted its data", () => {
   const draining = moving(healthyInput(), { status: "draining" });
   const [job] = jobsOf(draining);
   assert.deepEqual([job!.kind, job!.brick, job!.waitsFor], ["drain", 3, undefined]);
@@ -40,7 +40,7 @@ test("a drain tells its progress, once every primary has counted what there is",
   }
 });
 
-test("a backup of several volumes tells which one it is at, and how far", () => {
+test("a backup of several volumes reports the current volume and its progress", () => {
   const uuids = ["a".repeat(32), uuid(50)];
   const run = { id: uuid(1), repository: uuid(2), snapshot: uuid(3), uuids, scheduled: false };
   const repository = { name: "offsite", id: uuid(2), brick: 0 } as RepositoryRecord;
@@ -62,7 +62,7 @@ test("a backup of several volumes tells which one it is at, and how far", () => 
   assert.deepEqual([job!.doneBytes, job!.totalBytes], [MiB, 2 * MiB]);
 });
 
-test("a repair that nothing can go on with says so", () => {
+test("a stalled rebuild reports what it waits for", () => {
   const lost = withBrick(healthyInput(), 3, { status: "removed", reachable: false, moving: true });
   const [job] = jobsOf(withStats(lost, 1, { repairStuck: 2 }));
   assert.equal(job!.kind, "repair");
@@ -70,7 +70,7 @@ test("a repair that nothing can go on with says so", () => {
 });
 
 /** Brick 3 is new: the others have used half of their space. */
-function filling(): HealthInput {
+function withNewBrick(): HealthInput {
   const bricks = [1, 2].reduce(
     (facts, number) => withBrick(facts, number, { capacityBytes: GiB, usedBytes: GiB / 2 }),
     healthyInput(),
@@ -79,20 +79,23 @@ function filling(): HealthInput {
   return withBrick(bricks, 3, facts);
 }
 
-test("a new brick is filled until it has its share, if it may be", () => {
-  const moves = withStats(filling(), 1, { fillBytesPerSecond: MiB });
+test("rebalancing reports its progress, or why it is waiting", () => {
+  const moves = withStats(withNewBrick(), 1, { fillBytesPerSecond: MiB });
   const [job] = jobsOf(moves);
   assert.deepEqual([job!.kind, job!.brick, job!.waitsFor], ["rebalance", 3, undefined]);
   // 5 % of the capacity less than the others.
   assert.equal(job!.totalBytes, Math.round(0.45 * GiB));
   assert.equal(job!.doneBytes, 100 * MiB);
   const waits = (facts: HealthInput) => jobsOf(facts)[0]!.waitsFor!;
-  assert.match(waits(filling()), /hosts must be idle/);
-  assert.match(waits(withState(filling(), { rebalance: "off" })), /endisk rebalance idle/);
-  assert.match(waits(withStats(filling(), 1, { repairPending: 1 })), /missing copies come first/);
+  assert.match(waits(withNewBrick()), /hosts must be idle/);
+  assert.match(waits(withState(withNewBrick(), { rebalance: "off" })), /endisk rebalance idle/);
+  assert.match(
+    waits(withStats(withNewBrick(), 1, { repairPending: 1 })),
+    /missing copies come first/,
+  );
 });
 
-test("an erased volume waits for bricks that still have its old key", () => {
+test("a crypto erase waits for bricks that are down and still have the old key", () => {
   const well = healthyInput();
   const { uuid } = well.state.volumes.disk0!;
   const sanitize = {

@@ -23,7 +23,7 @@ export function jobsOf(facts: HealthInput): Job[] {
   const bricks = Object.values(facts.state.bricks);
   const jobs = bricks.flatMap((brick) => {
     if (brick.moving) return [moveJob(facts, brick)];
-    return isFilling(brick) ? [fillJob(facts, brick)] : [];
+    return isFilling(brick) ? [rebalanceJob(facts, brick)] : [];
   });
   const ofVolumes = [
     ...pinJobs(facts),
@@ -46,7 +46,7 @@ function running(job: Omit<Job, "state">, progress: Progress, waitsFor: string):
   return { ...job, state: "running", ...progressView(progress, waitsFor) };
 }
 
-/** Pinned bricks of volumes that lack something. */
+/** One job for each pinned copy that is incomplete. */
 function pinJobs(facts: HealthInput): Job[] {
   return Object.values(facts.state.volumes).flatMap((volume) => {
     const pin = pinnedCopyOf(facts, volume);
@@ -79,7 +79,7 @@ function protectJob(
   return running({ kind: "replicate", what }, progress, copiesWaitFor(facts));
 }
 
-/** Volumes that hosts have sanitized. */
+/** One job for each volume that a host is erasing with SANITIZE. */
 function erasures(facts: HealthInput): Job[] {
   const { state, wallMs } = facts;
   return Object.values(state.volumes).flatMap(({ uuid, name, sizeBytes }) => {
@@ -98,7 +98,7 @@ function erasures(facts: HealthInput): Job[] {
   });
 }
 
-/** Volumes that are made from backups. */
+/** One job for each volume that is being restored from a backup. */
 function restores(facts: HealthInput): Job[] {
   return Object.values(facts.state.volumes).flatMap(({ name, restore }) => {
     if (restore === undefined) return [];
@@ -116,7 +116,7 @@ function restores(facts: HealthInput): Job[] {
   });
 }
 
-/** A brick that is away still has the key, and the volume is not erased before that is gone. */
+/** A brick that is down still has the old key, and the erase completes only once that is gone. */
 function oldKeyWaitsFor({ bricks }: ClusterState): string {
   const away = Object.values(bricks).filter(
     (brick) => brick.status !== "removed" && !isReachable(brick),
@@ -134,13 +134,13 @@ function moveJob(facts: HealthInput, { number, status }: BrickRecord): Job {
   return running(job, copyProgress(facts, number), copiesWaitFor(facts));
 }
 
-/** Why copies that are due cannot be made now; "": they can. */
+/** Why missing copies cannot be rebuilt now; empty if they can. */
 function copiesWaitFor(facts: HealthInput): string {
   const limit = copyHindrance(facts);
   return limit === null ? "" : `${limit.what}: ${limit.advice}`;
 }
 
-/** What keeps copies that are due from being made now; null: nothing does. */
+/** The obstacle to rebuilding missing copies now, or null if there is none. */
 export function copyHindrance({ state, stats }: HealthInput): CopyLimit | null {
   const limit = repairLimit(state);
   const isStuck = sumOf(stats, ({ repairStuck }) => repairStuck) > 0;
@@ -152,8 +152,8 @@ export function copyHindrance({ state, stats }: HealthInput): CopyLimit | null {
 }
 
 /**
- * How far copies are made in place of those on a leaving brick; 0: in place of those that were
- * never made.
+ * The progress of rebuilding the copies of a draining or lost brick. With `brick` 0, the progress
+ * of the copies that were never made.
  */
 export function copyProgress(facts: HealthInput, brick: number): Progress {
   const { stats } = facts;
@@ -173,36 +173,37 @@ function leftBytesOf({ moves }: BrickStats): number {
   return moves.reduce((sum, { leftBytes }) => sum + leftBytes, 0);
 }
 
-function sumOf(stats: HealthInput["stats"], pick: (one: BrickStats) => number): number {
-  return [...stats.values()].reduce((sum, one) => sum + pick(one), 0);
+function sumOf(stats: HealthInput["stats"], pick: (report: BrickStats) => number): number {
+  return [...stats.values()].reduce((sum, report) => sum + pick(report), 0);
 }
 
 export function isFilling(brick: BrickRecord): boolean {
   return brick.growing && isReachable(brick);
 }
 
-function fillJob(facts: HealthInput, brick: BrickRecord): Job {
+function rebalanceJob(facts: HealthInput, brick: BrickRecord): Job {
   const { state, stats } = facts;
   const filling = Object.values(state.bricks).filter(isFilling);
-  const leftOf = (one: BrickRecord) => Math.max(0, shareBytesOf(state, one) - one.usedBytes);
-  const allLeftBytes = filling.reduce((sum, one) => sum + leftOf(one), 0);
+  const leftOf = (target: BrickRecord) =>
+    Math.max(0, shareBytesOf(state, target) - target.usedBytes);
+  const allLeftBytes = filling.reduce((sum, target) => sum + leftOf(target), 0);
   const bytesPerSecond = sumOf(stats, ({ fillBytesPerSecond }) => fillBytesPerSecond);
   const leftBytes = leftOf(brick);
   const rate = shareOf(bytesPerSecond, leftBytes, allLeftBytes);
   const what = `rebalancing: moving data to brick ${brick.number}`;
   const progress = progressOf(brick.usedBytes, Math.round(leftBytes), rate);
   const job = { kind: "rebalance", brick: brick.number, what } as const;
-  return running(job, progress, rate > 0 ? "" : fillWaitsFor(facts));
+  return running(job, progress, rate > 0 ? "" : rebalanceWaitsFor(facts));
 }
 
-function fillWaitsFor({ state, stats }: HealthInput): string {
+function rebalanceWaitsFor({ state, stats }: HealthInput): string {
   if (state.rebalance === "off") return "`endisk rebalance idle` lets data move again";
   if (sumOf(stats, ({ repairPending }) => repairPending) > 0) return "missing copies come first";
   if (state.rebalance === "on") return "";
   return "hosts must be idle for this; `endisk rebalance on` does not wait for that";
 }
 
-/** Jobs that go on at the same time end at the same time. */
+/** Divides a rate among concurrent jobs by their remaining bytes, so they all end together. */
 function shareOf(bytesPerSecond: number, leftBytes: number, allLeftBytes: number): number {
   return allLeftBytes === 0 ? 0 : (bytesPerSecond * leftBytes) / allLeftBytes;
 }

@@ -5,7 +5,7 @@ import { type Finding, type HealthInput, linkOf, notedAt } from "./facts.ts";
 
 const linksNamedMax = 4;
 
-/** Links between bricks that are up. They are one problem: one switch or rule may break many. */
+/** Reports all broken links between running bricks as one problem: one switch may break many. */
 export function linkProblems(facts: HealthInput): Finding[] {
   const { state } = facts;
   const links = brokenLinks(state);

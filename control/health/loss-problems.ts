@@ -18,7 +18,7 @@ import { snapshotsOf } from "../state/snapshot-commands.ts";
 import { causesOf, diskOf, type Finding, type HealthInput, notedAt } from "./facts.ts";
 import { awayBricks } from "./safety.ts";
 
-/** Data that no brick has any more. Each volume has its own problem, with its own way out. */
+/** Reports data that has no copy left, as one problem for each volume. */
 
 const rangesNamedMax = 16;
 const snapshotsNamedMax = 8;
@@ -27,7 +27,7 @@ export function lossProblems(facts: HealthInput): Finding[] {
   return [...lostMaps(facts), ...lostChunks(facts)];
 }
 
-/** That END cannot tell yet whether data are lost. It follows from damage, or from a lost brick. */
+/** Reports that END is still checking for lost data, after disk damage or the loss of a brick. */
 export function doubtProblems({ state }: HealthInput): Finding[] {
   const isUnnamed = shardLosses(state).some((loss) => loss.isPartial && loss.chunks === 0);
   const due = state.shards.filter(
@@ -52,7 +52,7 @@ export function doubtProblems({ state }: HealthInput): Finding[] {
   ];
 }
 
-/** Volumes whose part of the address map is gone: nothing tells what they held there. */
+/** Reports volumes that have lost all replicas of a shard of their address map. */
 function lostMaps(facts: HealthInput): Finding[] {
   const { state } = facts;
   const shards = lostShards(state);
@@ -115,7 +115,7 @@ function lostChunks({ state }: HealthInput): Finding[] {
   });
 }
 
-/** What the snapshots and the journal of a volume lack; null: nothing. */
+/** Describes what a volume's snapshots and journal have lost; null if nothing. */
 function pastLoss(state: ClusterState, uuid: string, byBranch: Map<number, BranchLoss[]>) {
   const hit = new Set<BranchLoss>();
   const lacks = (branch: number, isHit: (loss: BranchLoss) => boolean) => {
@@ -151,7 +151,7 @@ function pastLoss(state: ClusterState, uuid: string, byBranch: Map<number, Branc
   return { names: names.join(" and "), ranges: text, advice };
 }
 
-/** "bytes 0 to 4095, 65536 to 69631". It says so if they add up to less than `bytes`. */
+/** "bytes 0 to 4095, 65536 to 69631", with "and others" if they add up to less than `bytes`. */
 function rangesText(ranges: readonly ByteRange[], bytes: number): string {
   const joined = joinedRanges(ranges);
   const named = joined.slice(0, rangesNamedMax);

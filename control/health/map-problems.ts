@@ -40,7 +40,9 @@ function unavailable(facts: HealthInput): Finding[] {
   const { state } = facts;
   const shards = state.shards.filter((shard) => liveMembers(state, shard).length === 0);
   if (shards.length === 0) return [];
-  const needed = awayOf(state, shards.flatMap(chainBricks)).filter((one) => !isGone(state, one));
+  const needed = awayOf(state, shards.flatMap(chainBricks)).filter(
+    (brick) => !isGone(state, brick),
+  );
   const hopeless = [...state.shards.keys()].filter((at) => awaitsNobody(state, state.shards[at]!));
   const doomed = volumesIn(state, hopeless);
   const names = doomed.map(({ name }) => name);
@@ -60,7 +62,7 @@ function unavailable(facts: HealthInput): Finding[] {
         what: `${of(shards.length, facts)} unavailable, so some reads and writes wait: no complete replica is running`,
         doing: `hosts get BUSY and retry; ${outlook}`,
         advice,
-        // The problem of a damaged disk promises a repair, and would hide this advice.
+        // With a disk as its cause, this advice would be hidden behind a promise of repair.
         because: [
           ...doomed.map(({ uuid }) => `loss in ${uuid}`),
           ...(doomed.length > 0 && needed.length === 0 ? [] : causesIn(state, shards)),
@@ -140,7 +142,7 @@ function damaged(facts: HealthInput): Finding[] {
   return [onMap(problem, notedAt(facts, "replica_damaged", `brick ${bricks[0]}`))];
 }
 
-/** While a brick leaves, its own problem tells this. */
+/** While a brick is draining or lost, its own problem reports the shortage of bricks. */
 function tooFewBricks({ state }: HealthInput): Finding[] {
   const limit = copyLimit(state);
   if (limit === null || Object.values(state.bricks).some(({ moving }) => moving)) return [];
@@ -158,13 +160,15 @@ function tooFewBricks({ state }: HealthInput): Finding[] {
   ];
 }
 
-/** Copies that were never made, or cannot be. Those of leaving bricks are told with these. */
+/**
+ * Reports under-replicated data, except that of draining or lost bricks, which report their own.
+ */
 function missingCopies(facts: HealthInput): Finding[] {
   const { state, stats } = facts;
   const progress = copyProgress(facts, 0);
   const leftBytes = progress.totalBytes - progress.doneBytes;
   let stuck = 0;
-  for (const one of stats.values()) stuck += one.repairStuck;
+  for (const report of stats.values()) stuck += report.repairStuck;
   const bricks = Object.values(state.bricks);
   if (leftBytes === 0 && (stuck === 0 || bricks.some(({ moving }) => moving))) return [];
   const down = bricks.filter(({ status }) => status === "down");
@@ -181,7 +185,7 @@ function missingCopies(facts: HealthInput): Finding[] {
     ],
   } as const;
   if (leftBytes > 0) {
-    // Somebody asked for more copies, and a job tells how far they are.
+    // An operator has raised a volume's copies, and a job reports that progress.
     if (widenedVolumes(state).length > 0) return [];
     return [
       {
@@ -230,14 +234,14 @@ function stuckGarbage(facts: HealthInput): Finding[] {
   ];
 }
 
-/** What may have taken replicas from these shards: bricks that are away, or damage. */
+/** The possible causes of these shards' missing replicas: bricks that are down, or damage. */
 function causesIn(state: ClusterState, shards: readonly ShardRecord[]): string[] {
   const disks = new Set(shards.flatMap(({ damaged: some }) => some.map(diskOf)));
   const replicas = disks.size === 0 ? [] : ["damaged replicas"];
   return [...causesOf(awayOf(state, shards.flatMap(chainBricks))), ...disks, ...replicas];
 }
 
-/** Those of the bricks that do not answer, each once, sorted. */
+/** Returns the unreachable bricks among `bricks`, sorted and without duplicates. */
 function awayOf(state: ClusterState, bricks: readonly number[]): number[] {
   const away = new Set(bricks.filter((number) => !isReachable(brickOf(state, number))));
   return [...away].sort((a, b) => a - b);
@@ -251,7 +255,7 @@ function of(count: number, { state }: HealthInput): string {
   return `${count} of ${counted(state.shards.length, "map shard")} ${isAre(count)}`;
 }
 
-/** Cluster time since which one of these shards has been short of replicas, or 0. */
+/** The earliest cluster time at which one of these shards became under-replicated, or 0. */
 function earliest(shards: readonly ShardRecord[]): number {
   const times = shards.map(({ shortSinceMs }) => shortSinceMs).filter((at) => at > 0);
   return times.length === 0 ? 0 : Math.min(...times);

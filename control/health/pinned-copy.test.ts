@@ -10,17 +10,17 @@ const well = healthyInput();
 const disk0 = { ...well.state.volumes.disk0!, pin: 3 };
 const shards = shardsOfFamily(well.state, disk0.family);
 
-/** The facts if the primaries of the volume's shards say that of its pinned brick. */
+/** A health input in which the shards' primaries report this about the pinned copy. */
 function factsWith(...pins: Partial<BrickStats["pins"][number]>[]) {
   const usual = { volume: disk0.uuid, doneBytes: 0, leftBytes: 0, counted: [], complete: [] };
   const told = pins.map((pin, at) => {
-    const one = { ...stats, pinBytesPerSecond: 50, pins: [{ ...usual, ...pin }] };
-    return [at + 1, one] as const;
+    const report = { ...stats, pinBytesPerSecond: 50, pins: [{ ...usual, ...pin }] };
+    return [at + 1, report] as const;
   });
   return { ...well, state: { ...well.state, volumes: { disk0 } }, stats: new Map(told) };
 }
 
-test("a pinned brick is complete only if the primary of every shard says so", () => {
+test("a pinned copy is complete only if the primary of every shard reports it", () => {
   assert.equal(pinnedCopyOf(well, well.state.volumes.disk0!), undefined);
   const all = factsWith({ doneBytes: 900, counted: shards, complete: shards });
   assert.equal(pinnedCopyOf(all, disk0)!.complete, true);
@@ -30,7 +30,7 @@ test("a pinned brick is complete only if the primary of every shard says so", ()
   assert.deepEqual([complete, totalBytes], [false, undefined], "it is not known yet");
 });
 
-test("the copying to a pinned brick is a job with progress, and says what it waits for", () => {
+test("an incomplete pinned copy is a job that reports its progress and what stalls it", () => {
   const facts = factsWith({ doneBytes: 700, leftBytes: 300, counted: shards });
   const [job] = jobsOf(facts);
   assert.equal(job!.kind, "pin");

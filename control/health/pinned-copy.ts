@@ -18,51 +18,51 @@ export function pinnedCopyOf(
 ): Volume["pin"] {
   if (pin === undefined) return undefined;
   const all = pinReportsIn(stats);
-  const told = all.byVolume.get(uuid) ?? [];
-  const isInAll = (pick: (one: (typeof told)[number]) => readonly number[]) => {
-    const found = new Set(told.flatMap(pick));
+  const reports = all.byVolume.get(uuid) ?? [];
+  const isInAll = (pick: (report: (typeof reports)[number]) => readonly number[]) => {
+    const found = new Set(reports.flatMap(pick));
     return shardsOfFamily(state, family).every((shard) => found.has(shard));
   };
-  const complete = isInAll((one) => one.complete);
-  const doneBytes = told.reduce((sum, one) => sum + one.doneBytes, 0);
-  const leftBytes = told.reduce((sum, one) => sum + one.leftBytes, 0);
-  const progress = isInAll((one) => one.counted)
+  const complete = isInAll((report) => report.complete);
+  const doneBytes = reports.reduce((sum, report) => sum + report.doneBytes, 0);
+  const leftBytes = reports.reduce((sum, report) => sum + report.leftBytes, 0);
+  const progress = isInAll((report) => report.counted)
     ? progressOf(doneBytes, leftBytes, speedOf(all, leftBytes))
     : progressOf(0, 0, 0);
   return { brick: pin, complete, ...progressView(progress, complete ? "" : waitsFor(state, pin)) };
 }
 
-/** What all bricks report about pinned bricks. */
+/** The reports of all bricks about pinned copies. */
 interface PinReports {
   readonly byVolume: ReadonlyMap<string, BrickStats["pins"]>;
   readonly leftBytes: number;
   readonly bytesPerSecond: number;
 }
 
-/** A listing asks for every volume, and the reports that it has gathered never change. */
+/** A cache, because a volume list calls `pinnedCopyOf` for every volume with the same reports. */
 const pinReports = new WeakMap<HealthInput["stats"], PinReports>();
 
 function pinReportsIn(stats: HealthInput["stats"]): PinReports {
   let known = pinReports.get(stats);
   if (known === undefined) {
     const all = [...stats.values()];
-    const pins = all.flatMap((one) => one.pins);
+    const pins = all.flatMap((report) => report.pins);
     known = {
       byVolume: Map.groupBy(pins, ({ volume }) => volume),
-      leftBytes: pins.reduce((sum, one) => sum + one.leftBytes, 0),
-      bytesPerSecond: all.reduce((sum, one) => sum + one.pinBytesPerSecond, 0),
+      leftBytes: pins.reduce((sum, pin) => sum + pin.leftBytes, 0),
+      bytesPerSecond: all.reduce((sum, report) => sum + report.pinBytesPerSecond, 0),
     };
     pinReports.set(stats, known);
   }
   return known;
 }
 
-/** Copies that are made at the same time end at the same time. */
+/** Divides the total rate among pinned copies by their remaining bytes. */
 function speedOf(all: PinReports, leftBytes: number): number {
   return all.leftBytes === 0 ? 0 : (all.bytesPerSecond * leftBytes) / all.leftBytes;
 }
 
-/** Why the pinned brick cannot get what it lacks now; "": it can. */
+/** Why the pinned copy cannot catch up now; empty if it can. */
 function waitsFor(state: ClusterState, pin: BrickNumber): string {
   const brick = brickOf(state, pin);
   const another = "or choose another brick with `endisk volume pin`";

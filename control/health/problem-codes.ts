@@ -1,6 +1,6 @@
 import type { Severity } from "../state/events.ts";
 
-/** Every problem that `endisk status` may tell; docs/operations.md has the same table. */
+/** Every problem that `endisk status` can report. docs/operations.md has the same table. */
 export const problemSeverity = {
   no_leader: "critical",
   data_lost: "critical",

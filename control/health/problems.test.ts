@@ -30,7 +30,7 @@ import {
 interface Case {
   readonly code: string;
   readonly severity?: Problem["severity"];
-  /** Facts with the problem, and facts after it was solved. */
+  /** `broken` adds the problem to a healthy input, and `healed` solves it. */
   readonly broken: (well: HealthInput) => HealthInput;
   readonly healed?: (broken: HealthInput) => HealthInput;
   readonly agoMs?: number;
@@ -64,7 +64,7 @@ const offsite = {
   tendedMs: wallMs - hourMs,
   damagedCount: 0,
 };
-/** The volume is to be backed up every hour, and the last backup is so old. */
+/** The volume has an hourly backup schedule, and its last backup is `agoMs` old. */
 const backedUpAgo = (well: HealthInput, agoMs: number): HealthInput => {
   const to = { repository: offsite.id, uuid: uuid(50) };
   const backup = { ...to, snapshot: uuid(62), digest: "5c".repeat(32), takenMs: wallMs - agoMs };
@@ -371,7 +371,7 @@ const cases: readonly Case[] = [
   },
   {
     code: "quorum_thin",
-    // The state names the brick as a voter, but it was forgotten long ago.
+    // The brick was removed long ago, but is still recorded as a voter.
     broken: (well) =>
       withBrick(without(well, 3), 3, { status: "removed", reachable: false, downSinceMs: 0 }),
     healed: (broken) => withBrick(broken, 3, { voter: false }),
@@ -400,7 +400,7 @@ const cases: readonly Case[] = [
   {
     code: "shards_unavailable",
     severity: "critical",
-    // Its last replica was on a brick that is removed. No volume uses it, so it begins again.
+    // The shard's last replica was on a removed brick. No volume uses the shard.
     broken: (well) =>
       withShards(withBrick(well, 3, { status: "removed", reachable: false, voter: false }), {
         members: [3],
@@ -493,7 +493,7 @@ const cases: readonly Case[] = [
   {
     code: "space_exhausted",
     severity: "critical",
-    // The third brick has space, but no partner for the second copy.
+    // Only brick 3 has free space, so there is no brick for the second copy.
     broken: (well) => [1, 2].reduce((f, n) => withBrick(f, n, { full: true }), well),
     healed: (broken) => withBrick(broken, 2, { full: false }),
     what: /^the cluster is full: writes of new data are refused$/,
@@ -519,15 +519,15 @@ const cases: readonly Case[] = [
   },
 ];
 
-test("a cluster in order has no problems", () => {
+test("a healthy cluster has no problems", () => {
   assert.deepEqual(problemsOf(healthyInput()), []);
   assert.equal(healthText([], wallMs), "health  OK");
 });
 
 for (const { code, severity = "warning", broken, healed, agoMs, what, doing, advice } of cases) {
-  test(`${code} is told, with what to do, and goes: ${what.source}`, () => {
+  test(`${code} is reported with advice, and clears: ${what.source}`, () => {
     const facts = broken(healthyInput());
-    const found = problemsOf(facts).filter((one) => one.code === code);
+    const found = problemsOf(facts).filter((problem) => problem.code === code);
     assert.equal(found.length, 1, JSON.stringify(problemsOf(facts)));
     const problem = found[0]!;
     assert.equal(problem.severity, severity);
@@ -537,13 +537,13 @@ for (const { code, severity = "warning", broken, healed, agoMs, what, doing, adv
     if (agoMs !== undefined) assert.equal(problem.since, new Date(wallMs - agoMs).toISOString());
     const well = healed === undefined ? healthyInput() : healed(facts);
     assert.deepEqual(
-      problemsOf(well).filter((one) => one.code === code),
+      problemsOf(well).filter((problem) => problem.code === code),
       [],
     );
   });
 }
 
-test("what follows from a stuck run or from its brick is told with that", () => {
+test("an overdue backup is an effect of its stalled run, and that of a brick down", () => {
   const old = stuckRun(backedUpAgo(healthyInput(), 3 * hourMs), "access denied");
   const [stuck, ...others] = problemsOf(old);
   assert.deepEqual([stuck!.code, others], ["backup_stuck", []]);
@@ -556,7 +556,7 @@ test("what follows from a stuck run or from its brick is told with that", () => 
   assert.match(effects.find(({ code }) => code === "backup_stuck")!.what, /brick 3, which alone/);
 });
 
-test("the worst comes first, and notes alone leave the cluster healthy", () => {
+test("problems are sorted worst first, and notes alone leave the cluster healthy", () => {
   const draining = withBrick(healthyInput(), 3, { status: "draining" });
   assert.ok(isHealthy(problemsOf(draining)));
   assert.match(healthText(problemsOf(draining), wallMs), /^health {2}OK\n\n {2}note: brick 3/);
@@ -580,7 +580,7 @@ test("the start of a problem is given in wall time, even if the cluster was off 
   );
 });
 
-test("space that has no partner for the other copy does not hide that the cluster fills", () => {
+test("free space on only one brick does not hide that the cluster is nearly full", () => {
   const small = [1, 2].reduce(
     (f, n) => withStats(f, n, { usedBytes: 95, freeBytes: 5 }),
     healthyInput(),
@@ -589,7 +589,7 @@ test("space that has no partner for the other copy does not hide that the cluste
   assert.equal(problem?.what, "the cluster is 95 % full: 20B free");
 });
 
-test("a volume does not seem full before its data are counted", () => {
+test("a volume is not reported as nearly full before its data is counted", () => {
   const full = withStats(healthyInput(), 1, { mapped: [[1, 2 ** 30]] });
   assert.equal(problemsOf(full).length, 1);
   assert.deepEqual(problemsOf(withStats(full, 2, { mappedGuesses: [1] })), []);

@@ -24,11 +24,12 @@ import { voterProblems } from "./voter-problems.ts";
 const quotingCodes: ReadonlySet<string> = new Set(["clone_refused", "split_brain"]);
 
 /**
- * The problems of a cluster, the worst first. One cause is one problem, which names all that
- * follows from it. Those of severity `info` are states that the operator chose or can accept.
+ * One failure has many symptoms, and an operator needs its cause and what to do. Each *-problems.ts
+ * derives findings from the cluster state and the bricks' reports. This merges findings with the
+ * same cause into one problem, and sorts the worst first. Severity `info` needs no action.
  */
 export function problemsOf(facts: HealthInput): Problem[] {
-  // Causes come before what may follow from them.
+  // The order matters: a cause must come before its effects.
   const problems = joinedByCause([
     ...lossProblems(facts),
     ...starvationProblems(facts),
@@ -55,7 +56,7 @@ export function problemsOf(facts: HealthInput): Problem[] {
       advice: named(problem.advice),
       effects: problem.effects.map((effect) => ({ ...effect, what: named(effect.what) })),
     }))
-    .sort((one, other) => rankOf(other) - rankOf(one));
+    .sort((a, b) => rankOf(b) - rankOf(a));
 }
 
 function joinedByCause(findings: readonly Finding[]): Problem[] {

@@ -5,18 +5,18 @@ import { bricksText, capital } from "../state/counted-text.ts";
 import { starvationAdvice, starvationText } from "./starvation-problems.ts";
 
 /** Long enough for a starting cluster to elect a leader. */
-const lookEveryMs = 10_000;
+const checkEveryMs = 10_000;
 
 /**
  * Why the control plane has no leader, and what to do: names the voters and which of them answer. A
  * brick that has just joined may not know the voters; then it names all bricks that it knows.
  */
 export async function noQuorumText({ control, calls, number }: BrickNode): Promise<string> {
-  const places = control.peers();
+  const peers = control.peers();
   const { voters } = control.members();
-  const known = voters.length > 0 ? [...voters] : [number, ...places.keys()];
-  const bricks = known.sort((one, other) => one - other);
-  const answers = await Promise.all(bricks.map((one) => askStats(calls, one)));
+  const known = voters.length > 0 ? [...voters] : [number, ...peers.keys()];
+  const bricks = known.sort((a, b) => a - b);
+  const answers = await Promise.all(bricks.map((brick) => askStats(calls, brick)));
   const silent = bricks.filter((_, at) => answers[at] === null);
   const needed = bricks.length === 1 ? "must run" : "must run and reach each other";
   const most = `${bricks.length > 2 ? "most of " : ""}${bricksText(bricks)}`;
@@ -30,7 +30,9 @@ export async function noQuorumText({ control, calls, number }: BrickNode): Promi
       : `. ${capital(bricksText(older))} started from an older copy, and cannot vote until other voters have elected a leader: see "An older copy of a brick" in docs/failures.md`;
   const cause = `no quorum of the control plane answers: ${most} ${needed}${slow}${mute}`;
   if (silent.length === 0) return cause;
-  const named = silent.map((one) => `brick ${one} (${places.get(one)?.address ?? "no address"})`);
+  const named = silent.map(
+    (brick) => `brick ${brick} (${peers.get(brick)?.address ?? "no address"})`,
+  );
   return (
     `${cause}. Brick ${number} hears nothing of ${named.join(", ")}: start what does not run. ` +
     "If addresses have changed, start each brick with --peer HOST:PORT, " +
@@ -44,7 +46,7 @@ export async function watchQuorum(node: BrickNode, isStopped: () => boolean): Pr
   const { clock, log } = node.host;
   let isSaid = false;
   while (!isStopped()) {
-    await pauseFor(clock, lookEveryMs);
+    await pauseFor(clock, checkEveryMs);
     const isLed = node.control.leader() !== 0 || node.control.leaseValid(clock.nowMs());
     if (isStopped() || isLed !== isSaid) continue;
     log(isLed ? "the control plane has a quorum again" : await noQuorumText(node));

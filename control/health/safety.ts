@@ -15,9 +15,9 @@ import { causesOf, type Finding, type HealthInput } from "./facts.ts";
 import type { ProblemCode } from "./problem-codes.ts";
 
 /**
- * Whether every byte has a good copy on a running brick. Counting the bricks that are away does not
- * tell: a write may have got fewer copies than its volume wants, and a copy may be damaged. So this
- * also asks what repair and healing know, and whether they have had time to know it.
+ * Decides whether every byte has a good copy on a running brick. Counting the bricks that are down
+ * is not enough: a write may have got fewer copies than configured, and a copy may be damaged. So
+ * this also uses the reports of repair and healing, and checks that they are up to date.
  */
 
 type Facts = Pick<HealthInput, "state" | "stats">;
@@ -29,10 +29,13 @@ const unsafeCodes: ReadonlySet<string> = new Set<ProblemCode>([
   "shards_unavailable",
 ]);
 
-/** True only if it is known. Damage that no read or scrub has met yet is not. */
+/** True only if the data is known to be safe, apart from damage that no read or scrub has found. */
 export function isDataSafe(facts: Facts, problems: readonly Problem[]): boolean {
   const { state, stats } = facts;
-  const codes = problems.flatMap(({ code, effects }) => [code, ...effects.map((one) => one.code)]);
+  const codes = problems.flatMap(({ code, effects }) => [
+    code,
+    ...effects.map((effect) => effect.code),
+  ]);
   if (codes.some((code) => unsafeCodes.has(code))) return false;
   const up = Object.values(state.bricks).filter((brick) => isReachable(brick));
   if (up.some(({ number }) => stats.get(number)?.chunksInDoubt !== false)) return false;
@@ -49,19 +52,19 @@ export function isDataSafe(facts: Facts, problems: readonly Problem[]): boolean 
   );
 }
 
-/** Whether these bricks may have all copies of a chunk that is spread as well as it can be. */
+/** Whether these bricks could hold all copies of a chunk that is properly placed. */
 function mayHoldAll(state: ClusterState, bricks: readonly number[], copies: number): boolean {
   return bricks.length >= copies && !areTogether(state, bricks, copies);
 }
 
-/** Data whose every copy is, or may be, on bricks that are down. */
+/** Reports data whose copies are, or may be, all on bricks that are down. */
 export function unreachableProblems(facts: HealthInput): Finding[] {
   const { state } = facts;
   const away = awayBricks(state);
   if (away.length === 0) return [];
   const isKnown = hasDataOnlyOn(facts, away);
-  // Chunks that have all their copies are not tracked: any of them may lie on just these bricks.
-  // An older copy of a brick runs, but may lack its copy of them.
+  // Fully replicated chunks are not tracked, so any of them may be on just these bricks. A brick
+  // that was started from an older copy is up, but may lack its copy.
   const older = Object.values(state.bricks)
     .filter((brick) => isReachable(brick) && isRefilling(brick))
     .map(({ number }) => number);
@@ -83,8 +86,8 @@ export function unreachableProblems(facts: HealthInput): Finding[] {
 }
 
 /**
- * Why giving the brick up would lose data, or might; null: it would not. `isFinal`: asking again
- * later would tell no more.
+ * Why removing the brick would or might lose data; null if it is safe. `isFinal` is false if a
+ * later check may give another answer.
  */
 export function removalRisk(
   facts: Facts,
@@ -102,7 +105,7 @@ export function removalRisk(
   if (hasDataOnlyOn(facts, [number])) {
     return { why: "it has the only copy of some data", isFinal: true };
   }
-  const doubting = [...stats].filter(([, one]) => one.chunksInDoubt).map(([brick]) => brick);
+  const doubting = [...stats].filter(([, report]) => report.chunksInDoubt).map(([brick]) => brick);
   if (doubting.length > 0) {
     const why = `it may have the only good copy of data that is damaged on ${bricksText(doubting)}`;
     return { why, isFinal: false };
@@ -128,13 +131,12 @@ export function awayBricks({ bricks }: ClusterState): number[] {
 export function isCounted({ state, stats }: Facts): boolean {
   const reports = [...stats.values()];
   const led = reports.reduce((sum, { shardsLed }) => sum + shardsLed, 0);
-  return led >= state.shards.length && reports.every((one) => one.uncountedShards === 0);
+  return led >= state.shards.length && reports.every((report) => report.uncountedShards === 0);
 }
 
 /**
- * Whether the brick's log was damaged or an older copy at its start, and what it lost is not known
- * to be restored. It does not know which chunks it lacks: the next epoch of garbage collection
- * tells it.
+ * Whether the brick started with a damaged log or from an older copy, and is not known to be
+ * restored. It learns which chunks it lacks only in the next epoch of garbage collection.
  */
 export function mayLackChunks({ state, stats }: Facts, record: BrickRecord): boolean {
   if (isRefilling(record)) return true;
@@ -155,8 +157,10 @@ export function hasDamagedLog({ damagedRanges, logLoss }: BrickStats): boolean {
 function hasDataOnlyOn({ state, stats }: Facts, bricks: readonly number[]): boolean {
   const isAmongThem = (holders: readonly number[]) => {
     const left = holders.filter((holder) => !isGone(state, holder));
-    // An empty set stands for any.
-    return holders.length === 0 || (left.length > 0 && left.every((one) => bricks.includes(one)));
+    // An empty list means that the holders are unknown, so they may be these bricks.
+    return (
+      holders.length === 0 || (left.length > 0 && left.every((holder) => bricks.includes(holder)))
+    );
   };
   return [...stats.values()].some(({ thinHolders }) => thinHolders.some(isAmongThem));
 }

@@ -4,8 +4,8 @@ import { bricksText, isAre, listText } from "../state/counted-text.ts";
 import { causesOf, type Finding, type HealthInput, processorOf } from "./facts.ts";
 
 /**
- * What hosts suffer, whatever the cause. A disk that hangs stops no keepalive, so all bricks may be
- * up and all shards whole while nothing is served.
+ * Reports stalled I/O, whatever the cause. A hung disk does not stop keepalives, so all bricks may
+ * be up and all shards fully replicated while nothing is served.
  */
 
 /** A change of the leader interrupts leases for less than this. */
@@ -16,10 +16,12 @@ export function serviceProblems(facts: HealthInput): Finding[] {
   return [...unleased(facts), ...stalled(facts)];
 }
 
-/** The leader hears such a brick, but its state stays behind, so no lease counts for it. */
+/** Reports bricks that the leader hears, but whose state lags too far for a valid lease. */
 function unleased({ state, stats }: HealthInput): Finding[] {
   const bricks = [...stats]
-    .filter(([number, one]) => isReachable(state.bricks[number]) && one.unleasedMs > unleasedMsMax)
+    .filter(
+      ([number, report]) => isReachable(state.bricks[number]) && report.unleasedMs > unleasedMsMax,
+    )
     .map(([number]) => number);
   if (bricks.length === 0) return [];
   return [

@@ -3,10 +3,10 @@ import { eventText } from "../state/events.ts";
 import type { Finding, HealthInput } from "./facts.ts";
 
 /** Nothing needs repair, so the status shows it for a day only; the event log keeps it. */
-const toldForMs = 24 * 3_600_000;
+const reportedForMs = 24 * 3_600_000;
 
-/** What is told of an event that leaves no trace in the cluster state. */
-const toldEvents = [
+/** The texts for problems that exist only as events, not in the cluster state. */
+const reportedEvents = [
   {
     code: skippedKind,
     doing: "every brick skipped it, so they still agree; no data is lost",
@@ -20,12 +20,12 @@ const toldEvents = [
   },
 ] as const;
 
-/** A committed command that no brick could apply, and an expelled brick that has run again. */
+/** Reports a committed command that no brick could apply, or an expelled brick that ran again. */
 export function skippedProblems({ state, events }: HealthInput): Finding[] {
-  const sinceMs = state.clusterTimeMs - toldForMs;
-  return toldEvents.flatMap((told) => {
-    const newest = events.records.findLast(({ kind }) => kind === told.code);
+  const sinceMs = state.clusterTimeMs - reportedForMs;
+  return reportedEvents.flatMap((texts) => {
+    const newest = events.records.findLast(({ kind }) => kind === texts.code);
     if (newest === undefined || newest.clusterMs <= sinceMs) return [];
-    return { ...told, subject: "cluster", what: eventText(newest), sinceMs: newest.wallMs };
+    return { ...texts, subject: "cluster", what: eventText(newest), sinceMs: newest.wallMs };
   });
 }

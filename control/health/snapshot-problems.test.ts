@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { problemsOf } from "./problems.ts";
 import { clusterMs, healthyInput, withState } from "./testing/well-facts.ts";
 
-test("once there is space again, shortened journals are a note that asks for nothing", () => {
+test("shortened journals are only a note once there is free space again", () => {
   const journalSpaceFreed = { atMs: clusterMs - 60_000, epoch: 2, markedMs: 0 };
   const [note, ...others] = problemsOf(withState(healthyInput(), { journalSpaceFreed }));
   assert.deepEqual([note!.code, note!.severity, others], ["journals_regrowing", "info", []]);

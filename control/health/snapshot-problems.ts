@@ -3,21 +3,21 @@ import { isDue } from "../planning/schedule-planner.ts";
 import { isShortOfSpace } from "../state/free-space.ts";
 import { type Finding, type HealthInput, wallOf } from "./facts.ts";
 
-/** A snapshot that fails is tried again every minute, and often succeeds then. */
+/** A failed snapshot is retried every minute, so it is reported only after this delay. */
 const lateMs = 10 * 60_000;
-/** Journals that gave way are told of for a day. */
-const toldForMs = 24 * 3_600_000;
+/** Journals that were shortened to free space are reported for a day. */
+const reportedForMs = 24 * 3_600_000;
 /** Shortening frees some space itself, so the shortage is over only with this share free. */
 const relievedFreeShare = 1 / 4;
 
-/** Schedules that are not kept to, and journals that became shorter. */
+/** Reports overdue scheduled snapshots, and journals that were shortened to free space. */
 export function snapshotProblems(facts: HealthInput): Finding[] {
   const late = facts.state.schedules.flatMap((schedule) => lateSchedule(facts, schedule));
   return [...late, ...shortJournals(facts)];
 }
 
 function lateSchedule({ state, wallMs }: HealthInput, schedule: ScheduleRecord): Finding[] {
-  const volume = schedule.uuids.map((uuid) => volumeByUuid(state, uuid)).find((one) => one);
+  const volume = schedule.uuids.map((uuid) => volumeByUuid(state, uuid)).find((found) => found);
   const sinceMs = schedule.takenMs === 0 ? schedule.setMs : schedule.takenMs;
   const isLate = wallMs - sinceMs >= lateMs && isDue(schedule, wallMs - lateMs);
   if (volume === undefined || !isLate) return [];
@@ -38,7 +38,7 @@ function lateSchedule({ state, wallMs }: HealthInput, schedule: ScheduleRecord):
 
 function shortJournals(facts: HealthInput): Finding[] {
   const { journalSpaceFreed: made, clusterTimeMs } = facts.state;
-  if (made === undefined || clusterTimeMs - made.atMs >= toldForMs) return [];
+  if (made === undefined || clusterTimeMs - made.atMs >= reportedForMs) return [];
   const sinceMs = wallOf(facts, made.atMs);
   if (!isShortOfSpace(facts.state, relievedFreeShare)) {
     return [

@@ -9,16 +9,16 @@ import type { HealthInput } from "./facts.ts";
  */
 
 export interface SpaceHolders {
-  /** Clauses that each begin with a semicolon; "": nothing holds space. */
+  /** Clauses that each begin with a semicolon; empty if nothing else holds space. */
   readonly what: string;
-  /** The ways to get space. */
+  /** How the operator can free space. */
   readonly advice: string;
 }
 
-/** Volumes that are named at most. */
+/** The most volumes that a message names. */
 const namedMax = 3;
 
-/** `mapped`: bytes with data by branch. */
+/** `mapped` has the written bytes of each branch. */
 export function spaceHolders(
   facts: HealthInput,
   mapped: ReadonlyMap<number, number>,
@@ -47,7 +47,7 @@ function heldByDeleted(
   };
 }
 
-/** Names the volumes whose snapshots hold most, each with its oldest snapshots. */
+/** Names the volumes whose snapshots hold the most space, each with its oldest snapshots. */
 function heldBySnapshots({ state, stats }: HealthInput): SpaceHolders | null {
   const pastBytes = new Map<number, number>();
   for (const { branch, bytes } of [...stats.values()].flatMap(({ past }) => past.branches)) {
@@ -61,7 +61,7 @@ function heldBySnapshots({ state, stats }: HealthInput): SpaceHolders | null {
     const own = byVolume.get(uuid) ?? [];
     const branches = [...new Set(own.map(({ branch }) => branch))];
     const bytes = branches.reduce((sum, branch) => sum + (pastBytes.get(branch) ?? 0), 0);
-    // After a rollback, the count includes what the volume still reads of its past.
+    // After a rollback, the count includes data that the volume itself still uses.
     const isExact = !origins.some(({ branch }) => branches.includes(branch));
     const snapshots = own.map((point) => point.name);
     return own.length === 0 ? [] : [{ name, snapshots, bytes, isExact }];

@@ -13,7 +13,7 @@ import { type SpaceHolders, spaceHolders } from "./space-holders.ts";
 /** A volume is reported when this share of its size is written. */
 export const volumePercentMax = 90;
 
-/** Space of the whole cluster, of single bricks, and of volumes. */
+/** Reports low space in the cluster, on single bricks and in volumes. */
 export function spaceProblems(facts: HealthInput): Finding[] {
   const mapped = mappedBytes(facts.stats);
   const holders = spaceHolders(facts, mapped);
@@ -25,7 +25,7 @@ export function spaceProblems(facts: HealthInput): Finding[] {
   ];
 }
 
-/** Volumes that cannot be given new data, by the rules that their gateways go by; null: none. */
+/** Reports volumes whose writes find too few bricks with free space; null if there are none. */
 function stoppedWrites(facts: HealthInput, holders: SpaceHolders): Finding[] | null {
   const { state } = facts;
   const bricks = Object.values(state.bricks).filter(isLasting);
@@ -68,7 +68,7 @@ function lowSpace({ state, stats }: HealthInput, holders: SpaceHolders): Finding
   const used = all.reduce((sum, { usedBytes }) => sum + usedBytes, 0);
   const withSpace = all.filter(({ capacityBytes }) => capacityBytes > 0);
   const copies = Math.min(usualCopies(Object.values(state.volumes)), withSpace.length);
-  // Space without a partner for the other copies takes no data.
+  // Free space counts only if other bricks have space for the remaining copies.
   const free = copies * writableBytesBy(state, stats, copies);
   if (used + free === 0) return [];
   const percent = Math.floor((used / (used + free)) * 100);

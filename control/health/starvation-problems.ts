@@ -9,7 +9,7 @@ export function starvationText(bricks: readonly number[]): string {
   return `${bricksText(bricks)} ${bricks.length === 1 ? "gets" : "get"} too little processor time`;
 }
 
-/** Bricks whose process runs late again and again. To the others that looks like a bad network. */
+/** Reports bricks that get too little CPU time, which looks like a bad network to the others. */
 export function starvationProblems(facts: HealthInput): Finding[] {
   const starved = Object.values(facts.state.bricks)
     .filter((brick) => isReachable(brick) && brick.health.isStarved)

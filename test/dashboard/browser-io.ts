@@ -2,7 +2,7 @@ import { existsSync } from "node:fs";
 import { delimiter, join } from "node:path";
 import { type Browser, type BrowserContext, chromium, type Page } from "playwright-core";
 
-/** A real Chromium without a window, which talks to nobody but the page's own server. */
+/** Runs a headless Chromium, which contacts only the page's own server. */
 
 const names = ["chromium", "chromium-browser", "google-chrome"] as const;
 /** Without these, Chromium looks for updates and for Google's services. */
@@ -26,12 +26,12 @@ export interface View {
 export const desk: View = { width: 1440, height: 900, theme: "light" };
 export const phone: View = { width: 390, height: 844, theme: "dark" };
 
-/** What should never happen on a page, as it came. */
+/** The uncaught errors and console errors of a page, in order. */
 export interface Faults {
   readonly texts: string[];
 }
 
-/** A new visitor, with whatever goes wrong in the browser written down. */
+/** Opens a page in a new browser context, and records its errors. */
 export async function visit(
   browser: Browser,
   { width, height, theme }: View,
@@ -47,7 +47,7 @@ export async function visit(
   const texts: string[] = [];
   page.on("pageerror", (error) => texts.push(String(error.stack)));
   page.on("console", (message) => {
-    // Chromium reports each refusal, and being asked to sign in is one.
+    // Chromium logs every failed request, but a 401 before signing in is expected.
     const isSignIn = message.text().includes("401 (Unauthorized)");
     if (message.type() === "error" && !isSignIn) texts.push(message.text());
   });
@@ -55,8 +55,8 @@ export async function visit(
 }
 
 /**
- * What has moved by itself. The browser counts how much of the window that was: a number that gets
- * another digit moves its unit, and that is less than `aWord`.
+ * Returns the layout shifts that no input caused. Shifts below `aWord`, as when a number gets
+ * another digit and pushes its unit, are ignored.
  */
 export function movedParts(page: Page): Promise<string[]> {
   return page.evaluate<string[]>(`new Promise((resolve) => {
@@ -78,7 +78,7 @@ export function movedParts(page: Page): Promise<string[]> {
   })`);
 }
 
-/** Counts, from now on, how often nodes come or go in the first match of a CSS selector. */
+/** Starts counting the nodes that are added to or removed from the element at `selector`. */
 export async function countChanges(page: Page, selector: string): Promise<() => Promise<number>> {
   await page.evaluate(`{
     window.changes = 0;
@@ -91,8 +91,8 @@ export async function countChanges(page: Page, selector: string): Promise<() => 
 }
 
 /**
- * Milliseconds that the page's main thread has worked since it was opened. They vary threefold
- * with the machine, so tests report them and set no limit.
+ * Starts measuring the CPU time of the page's main thread, in ms. It varies threefold with the
+ * machine, so tests report it and set no limit.
  */
 export async function startWorkMeter(page: Page): Promise<() => Promise<number>> {
   const devtools = await page.context().newCDPSession(page);

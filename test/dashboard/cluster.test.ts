@@ -9,10 +9,10 @@ import type { Browser, Locator, Page } from "playwright-core";
 import { RealCluster } from "../../tools/harness/real-cluster-io.ts";
 import { desk, launchBrowser, movedParts, visit } from "./browser-io.ts";
 
-/** The dashboard of a real cluster, used as a person would: one story after the other. */
+/** Drives the dashboard of a real cluster in a browser. Each test builds on the ones before. */
 
 const program = fileURLToPath(new URL("../../tools/bin/endisk", import.meta.url));
-/** A machine of its own as far as ports go: all of 127.0.0.0/8 is this one. */
+/** A separate address in 127.0.0.0/8, so that the new brick can use the default ports. */
 const newMachine = `127.${64 + (process.pid % 64)}.${(process.pid >> 6) % 256}.9`;
 
 const cluster = new RealCluster({ restart: false, volumes: ["disk0:1TiB"] });
@@ -38,11 +38,11 @@ function end(group: number): void {
   try {
     process.kill(-group, "SIGKILL");
   } catch {
-    // It has ended by itself.
+    // The process group has exited already.
   }
 }
 
-/** Presses a Copy button and returns what a person would then paste. */
+/** Presses a Copy button and returns the clipboard's text. */
 async function copied(copy: Locator): Promise<string> {
   await copy.click();
   return page.evaluate<string>("navigator.clipboard.readText()");
@@ -54,7 +54,7 @@ function paste(commands: string): void {
   mkdirSync(folder, { recursive: true });
   if (started.length === 0) symlinkSync(program, join(folder, "endisk"));
   const env = { ...process.env, PATH: `${folder}:${process.env.PATH}` };
-  // In a group of its own, to end the shell and all that it has started.
+  // A separate process group lets the test kill the shell with all its children.
   const options = { cwd: folder, env, detached: true, stdio: "ignore" } as const;
   started.push(spawn("sh", ["-c", commands], options));
 }
@@ -79,7 +79,7 @@ test("a volume is created, attached with the copied commands, and shown as conne
   end(started.at(-1)!.pid!);
 });
 
-test("a snapshot is taken, and a copy of the volume opened as it was", async () => {
+test("a snapshot is taken and cloned from the volume's page", async () => {
   await page.goto(at(1, "/volumes/projects"));
   await button("Take snapshot").click();
   await page.getByRole("textbox", { name: "Name" }).fill("before-upgrade");
@@ -91,7 +91,7 @@ test("a snapshot is taken, and a copy of the volume opened as it was", async () 
   assert.match(await cluster.endisk("volume", "list"), /projects-clone/);
 });
 
-test("a volume is renamed, and its page follows", async () => {
+test("after a volume is renamed, its page shows the new name", async () => {
   await page.goto(at(1, "/volumes/projects-clone"));
   await button("More for projects-clone").click();
   await button("Rename").click();
@@ -155,7 +155,7 @@ test("a brick is added with the copied command", async () => {
   await page.getByText("Brick 4 has joined").waitFor();
 });
 
-test("a dead brick changes the headline, moves nothing, and is forgotten when it is back", async () => {
+test("a brick failure and its recovery change the headline without a layout shift", async () => {
   await page.goto(at(1));
   await page.getByRole("heading", { name: "Everything is in order" }).waitFor();
   cluster.kill(2);
@@ -168,7 +168,7 @@ test("a dead brick changes the headline, moves nothing, and is forgotten when it
   await page.getByRole("heading", { name: "Everything is in order" }).waitFor();
 });
 
-test("when the brick that serves the page dies, the page leads on to the next", async () => {
+test("when the brick that serves the page dies, a banner links to the next brick", async () => {
   await page.goto(at(1, "/volumes/disk0"));
   await page.getByRole("heading", { name: "disk0" }).waitFor();
   cluster.kill(1);
@@ -179,7 +179,7 @@ test("when the brick that serves the page dies, the page leads on to the next", 
   assert.equal(await page.getByRole("heading", { name: "disk0" }).count(), 1);
 });
 
-test("a user signs in by a link, and other people's pages get nowhere", async () => {
+test("a user signs in with a login link, and cross-site requests are refused", async () => {
   await page.goto(at(2, "/access"));
   await button("Add user").click();
   await page.getByRole("radio", { name: /^Admin/ }).check();
@@ -210,7 +210,7 @@ test("a user signs in by a link, and other people's pages get nowhere", async ()
   await context.close();
 });
 
-/** Makes a harmless change. Unlike fetch(), this sends the Host that it is told to. */
+/** Posts a harmless change, and returns its status. fetch() cannot set the Host header. */
 function postStatus(headers: Record<string, string>): Promise<number | undefined> {
   return new Promise((resolve, reject) => {
     const options = { method: "POST", headers };

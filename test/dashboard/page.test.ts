@@ -23,7 +23,7 @@ import {
   visit,
 } from "./browser-io.ts";
 
-/** The page in a real browser, over a made-up cluster. */
+/** Tests the page in a real browser, with a sample cluster. */
 
 const places = [
   "/",
@@ -40,7 +40,7 @@ const places = [
 ] as const;
 
 const sentBytesMax = 300 * 1024;
-/** A hundred rows of volumes fit within this, and a thousand do not. */
+/** A table of 100 volumes has fewer elements than this, and one of 1,000 has more. */
 const elementsMax = 5000;
 
 let server: SampleServer;
@@ -66,7 +66,7 @@ async function accessibilityFaults(page: Page): Promise<string[]> {
 }
 
 for (const [name, view] of Object.entries({ desk, phone })) {
-  test(`every place is accessible, fits and stays still (${name})`, async () => {
+  test(`every page is accessible, fits the width and does not shift (${name})`, async () => {
     const { page, context, faults } = await visit(browser, view);
     for (const place of places) {
       await page.goto(`${server.url}${place}`);
@@ -81,7 +81,7 @@ for (const [name, view] of Object.entries({ desk, phone })) {
   });
 }
 
-test("trouble, emptiness and dialogs are accessible, too", async () => {
+test("incidents, empty lists, the sign-in form and dialogs are accessible", async () => {
   const { page, context, faults } = await visit(browser, desk);
   const check = async (what: string) => assert.deepEqual(await accessibilityFaults(page), [], what);
   server.show(sampleRepair());
@@ -109,7 +109,7 @@ test("trouble, emptiness and dialogs are accessible, too", async () => {
   await context.close();
 });
 
-test("bricks are named with their machines", async () => {
+test("each brick is shown with the name of its machine", async () => {
   const { page, context } = await visit(browser, desk);
   await page.goto(server.url);
   await page.getByRole("link", { name: /^Brick 2 ?on node2/ }).waitFor();
@@ -118,7 +118,7 @@ test("bricks are named with their machines", async () => {
   await context.close();
 });
 
-test("time travel goes to a time that somebody types", async () => {
+test("typing an exact time selects that recovery point", async () => {
   const { page, context } = await visit(browser, desk);
   await page.goto(`${server.url}/volumes/postgres-main`);
   await page.getByLabel("Exact time").fill("2026-12-23T21:17:05");
@@ -178,7 +178,7 @@ test("a backup is restored from a list, as a new volume", async () => {
   await context.close();
 });
 
-test("the first view is small and asks nobody else", async (t) => {
+test("the first load is below 300 KiB and contacts no other server", async (t) => {
   const { page, context } = await visit(browser, desk);
   const elsewhere: string[] = [];
   const sizes: Promise<{ responseBodySize: number; responseHeadersSize: number }>[] = [];
@@ -199,7 +199,7 @@ test("the first view is small and asks nobody else", async (t) => {
   await context.close();
 });
 
-test("of a thousand volumes a hundred are drawn, and an update keeps their rows", async (t) => {
+test("only 100 of 1,000 volumes are rendered, and an update leaves their rows alone", async (t) => {
   const many = sampleOfManyVolumes(1000);
   server.show(many);
   const { page, context } = await visit(browser, desk);
@@ -227,7 +227,7 @@ test("of a thousand volumes a hundred are drawn, and an update keeps their rows"
   await context.close();
 });
 
-test("rows keep their places while numbers change, until somebody sorts", async () => {
+test("rows keep their order while numbers change, until the user sorts again", async () => {
   const { page, context } = await visit(browser, desk);
   await page.goto(`${server.url}/volumes`);
   const first = () => page.getByRole("rowheader").first().textContent();
@@ -245,7 +245,7 @@ test("rows keep their places while numbers change, until somebody sorts", async 
   await context.close();
 });
 
-test("everything is reached by keys, and dialogs give the focus back", async () => {
+test("the keyboard reaches pages, menus and dialogs, and dialogs return the focus", async () => {
   const { page, context } = await visit(browser, desk);
   await page.goto(server.url);
   await isShown(page);

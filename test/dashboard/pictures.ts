@@ -8,7 +8,7 @@ import {
 import { serveSample } from "../../control/dashboard/testing/sample-server-io.ts";
 import { desk, launchBrowser, phone, type View, visit } from "./browser-io.ts";
 
-/** `npm run pictures`: takes a picture of each page for the documents, over a made-up cluster. */
+/** `npm run pictures`: takes the screenshots for the documentation, with a sample cluster. */
 
 interface Picture {
   readonly name: string;

@@ -211,14 +211,14 @@ export const statusMutants: readonly Mutant[] = [
       file: "control/health/absence-problems.ts",
       text: "const limit = copyHindrance(facts);",
       instead: "const limit = repairLimit(facts.state);",
-      scenario: "nobody is told to wait for a repair that has no space",
+      scenario: "a rebuild without free space advises adding a brick instead of waiting",
     },
     {
       name: "status: a refused clone is shown until the clock has caught up",
       file: "control/health/brick-problems.ts",
       text: "Math.abs(wallMs - event.wallMs)",
       instead: "wallMs - event.wallMs",
-      scenario: "a refused clone is forgotten after its hour, although the clock was ahead",
+      scenario: "a refused copy of a brick is reported for an hour, even if the clock was ahead",
     },
   ]),
 ];

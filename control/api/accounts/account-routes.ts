@@ -33,7 +33,7 @@ const newPassword = z
   .string()
   .min(passwordCharactersMin, `is too short: use ${passwordCharactersMin} characters at least`)
   .max(passwordCharactersMax, `is too long: use ${passwordCharactersMax} characters at most`);
-/** A password that is checked may be anything; long ones would only cost time. */
+/** A password to check may have any content. Its length is limited, because hashing takes time. */
 const password = z.string().max(passwordCharactersMax);
 
 const sessionRoutes = {
@@ -67,7 +67,7 @@ const sessionRoutes = {
     act: async (admin, { code, name, password }) => {
       const hash = secretHash(code);
       const link = own(admin.accounts.links, hash);
-      // Strangers must not make this brick hash passwords, or submit commands.
+      // Check the link first, so that anonymous callers cannot cause hashing or Raft commands.
       if (link === undefined || hasEnded(link, admin.wallMs())) {
         const message =
           "this link was used already, or has expired; `endisk login` prints a new one";

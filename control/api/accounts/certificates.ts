@@ -8,10 +8,10 @@ import { timeOf } from "../resources/fields.ts";
 import { sealCertificateKey, sealIvBytes } from "../secret-seal.ts";
 import { selfSignedCertificate } from "../self-signed.ts";
 
-/** The certificate that browsers are shown, the same by every brick. */
+/** Manages the TLS certificate that all bricks present to browsers. */
 
 const dayMs = 24 * 3_600_000;
-/** Safari takes no certificate that is valid for more than 825 days. */
+/** Safari rejects certificates that are valid for more than 825 days. */
 const validDays = 820;
 
 export function currentCertificate({ node }: Admin): Certificate | null {
@@ -40,7 +40,7 @@ export function certificateView(chain: string | null): Certificate | null {
   };
 }
 
-/** Makes a certificate for the bricks' addresses and further names, and has every brick use it. */
+/** Creates and installs a self-signed certificate for the bricks' addresses and `more` names. */
 export function makeCertificate(admin: Admin, more: readonly string[]): Promise<Certificate> {
   const names = [...new Set([...brickHosts(admin), ...more])];
   const keys = generateKeyPairSync("ec", { namedCurve: "P-256" });
@@ -57,7 +57,7 @@ export function makeCertificate(admin: Admin, more: readonly string[]): Promise<
   return useCertificate(admin, { chain, key });
 }
 
-/** Has every brick show this certificate from now on. */
+/** Installs a certificate for all bricks. */
 export async function useCertificate(
   admin: Admin,
   { chain, key }: { chain: string; key: string },
@@ -68,7 +68,7 @@ export async function useCertificate(
   return certificateView(chain)!;
 }
 
-/** Why browsers could not use it; null: they can. */
+/** Why browsers could not use this certificate and key, or null if they can. */
 export function wrongCertificate(chain: string, key: string, nowMs: number): string | null {
   const certificate = readCertificate(chain);
   if (certificate === null) return "chain: this is not a certificate in PEM text";

@@ -1,13 +1,13 @@
 import { createHash, scrypt, timingSafeEqual } from "node:crypto";
 import type { PasswordHash } from "../../../brick/cluster/accounts.ts";
 
-/** Secrets of people and programs: how they are made, and what is kept of them. */
+/** Generates and hashes passwords, session cookies, API tokens and login codes. */
 
-/** 256 bits: nobody guesses them, so a plain hash protects them. */
+/** 256 bits cannot be guessed, so a fast hash without salt is enough for them. */
 const secretBytes = 32;
 export const passwordCharactersMin = 10;
 export const passwordCharactersMax = 200;
-/** OWASP's advice for 16 MiB of memory a hash; they are made one at a time. */
+/** OWASP's scrypt parameters for 16 MiB of memory. Only one hash is computed at a time. */
 const scryptCost = { N: 2 ** 14, r: 8, p: 5, maxmem: 64 * 1024 * 1024 };
 const hashBytes = 32;
 const saltBytes = 16;
@@ -19,7 +19,7 @@ export function makeSecretText(random: RandomBytes): string {
   return random(secretBytes).toString("base64url");
 }
 
-/** What the cluster keeps of such a secret. */
+/** The cluster stores only this hash of a cookie, token or code. */
 export function secretHash(secret: string): string {
   return createHash("sha256").update("endisk account secret 1").update(secret).digest("hex");
 }
@@ -36,7 +36,7 @@ export async function isPassword(password: string, { salt, hash }: PasswordHash)
   );
 }
 
-/** The same work as for a user who exists, so that the time does not tell who does. */
+/** Hashes a password for an unknown user, so that timing does not reveal which users exist. */
 export async function isNobodysPassword(password: string): Promise<false> {
   await derive(password, Buffer.alloc(saltBytes));
   return false;
@@ -48,7 +48,7 @@ function derive(password: string, salt: Buffer): Promise<Buffer> {
   const next = last.then(
     () =>
       new Promise<Buffer>((resolve, reject) => {
-        // One text can be typed as several sequences of characters.
+        // Normalized, because Unicode has several encodings of the same text.
         scrypt(password.normalize("NFKC"), salt, hashBytes, scryptCost, (error, key) => {
           if (error === null) resolve(key);
           else reject(error);

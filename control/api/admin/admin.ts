@@ -99,7 +99,7 @@ export class Admin {
     return askAllStats(this.node.calls, this.state);
   }
 
-  /** The same, with what hosts do. */
+  /** The bricks' reports, plus the hosts' sessions and traffic. */
   async reports(): Promise<Reports> {
     const [stats, activity] = await Promise.all([this.stats(), this.deps.watch.activity()]);
     return { node: this.node, stats, activity };

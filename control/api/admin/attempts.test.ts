@@ -22,7 +22,7 @@ test("after five wrong passwords each attempt waits longer, up to a minute", () 
   assert.equal(wait(1000 + 16 * 60_000), 0);
 });
 
-test("others can sign in meanwhile, and so can the user from elsewhere", () => {
+test("throttling one user at one address does not affect other users or addresses", () => {
   const attempts = new Attempts();
   guess(attempts, "ada", "10.0.0.5", 20);
   assert.ok(attempts.waitMs("ada", "10.0.0.5", 0) > 0);
@@ -32,7 +32,7 @@ test("others can sign in meanwhile, and so can the user from elsewhere", () => {
   assert.equal(attempts.waitMs("ada", "10.0.0.5", 0), 0);
 });
 
-test("who tries many users from one machine waits, too", () => {
+test("an address that tries many users is throttled, with its whole IPv6 /64", () => {
   const attempts = new Attempts();
   for (let at = 0; at < 30; at += 1) {
     guess(attempts, `user${at}`, at % 2 === 0 ? "2001:db8::7" : "2001:db8:0:0:9::1", 1);

@@ -1,16 +1,16 @@
 import { ipv6Groups } from "../ipv6-groups.ts";
 
 /**
- * Slows down those who guess passwords. After some wrong ones, each further attempt for that user
- * from that address has to wait, longer each time; so has each one from an address that tries many
- * users. People at other addresses can still sign in.
+ * Throttles password guessing. After a few failures, further attempts for that user from that
+ * address must wait, with exponential backoff. So must an address that tries many users. Other
+ * addresses are not affected.
  */
 
 const userAttemptsFree = 5;
 const addressAttemptsFree = 30;
 const waitMsMin = 1000;
 const waitMsMax = 60_000;
-/** Afterwards the wrong attempts are forgotten. */
+/** Failed attempts are forgotten after this long without another one. */
 const forgetAfterMs = 15 * 60_000;
 const countsMax = 10_000;
 
@@ -20,10 +20,10 @@ interface Wrong {
 }
 
 export class Attempts {
-  /** By address, and by user and address; the ones that changed last are at the end. */
+  /** Failures by address, and by user and address, with the most recently changed last. */
   readonly #wrong = new Map<string, Wrong>();
 
-  /** How long to wait before the next attempt; 0: it may be made now. */
+  /** How long the caller must wait before the next attempt; 0 if it is allowed now. */
   waitMs(user: string, address: string, nowMs: number): number {
     const waits = keysOf(user, address).map(([key, free]) => {
       const { count, lastMs } = this.#recent(key, nowMs);
@@ -33,7 +33,7 @@ export class Attempts {
     return Math.max(0, ...waits);
   }
 
-  /** Call it before the password is checked, so that attempts at the same time count, too. */
+  /** Call this before checking the password, so that concurrent attempts are counted, too. */
   begin(user: string, address: string, nowMs: number): void {
     for (const [key] of keysOf(user, address)) {
       const { count } = this.#recent(key, nowMs);
@@ -55,7 +55,7 @@ export class Attempts {
   }
 }
 
-/** The keys under which an attempt counts, and how many are free. */
+/** The counters that an attempt raises, each with the attempts that it allows without delay. */
 function keysOf(user: string, address: string): [key: string, free: number][] {
   const network = networkOf(address);
   return [
@@ -64,7 +64,7 @@ function keysOf(user: string, address: string): [key: string, free: number][] {
   ];
 }
 
-/** An IPv4 address, or the first 64 bits of an IPv6 one: a single machine has all the others. */
+/** An IPv4 address, or the /64 prefix of an IPv6 address, because one machine may own a /64. */
 function networkOf(address: string): string {
   if (!address.includes(":")) return address;
   return ipv6Groups(address).slice(0, 4).join(":");

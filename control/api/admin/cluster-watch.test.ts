@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { slotCount } from "../../node/traffic.ts";
 import { historyOf } from "./cluster-watch.ts";
 
-/** What a brick measured, with these values in its newest slots. */
+/** A brick's traffic history, with these values in its newest slots. */
 function measured(slot: number, newest: readonly number[]) {
   const list = (factor: number) => [
     ...new Array<number>(slotCount - newest.length).fill(0),

@@ -95,7 +95,7 @@ async function noLeaderProblem(node: BrickNode): Promise<Problem | undefined> {
   };
 }
 
-/** A volume may have been served by two bricks in the last seconds, and then has both sums. */
+/** Sums the bricks' activity. Two bricks report a volume if it has just moved between them. */
 function activityOf(answers: readonly (readonly [number, BrickActivity | null])[]): Activity {
   const sums = new Map<string, Sums>();
   const connected = new Map<string, Volume["connected"]>();
@@ -116,13 +116,13 @@ function activityOf(answers: readonly (readonly [number, BrickActivity | null])[
   return { traffic, connected };
 }
 
-function added(one: Sums, other: Sums): Sums {
+function added(a: Sums, b: Sums): Sums {
   return {
-    readBytes: one.readBytes + other.readBytes,
-    writeBytes: one.writeBytes + other.writeBytes,
-    reads: one.reads + other.reads,
-    writes: one.writes + other.writes,
-    busyMs: one.busyMs + other.busyMs,
+    readBytes: a.readBytes + b.readBytes,
+    writeBytes: a.writeBytes + b.writeBytes,
+    reads: a.reads + b.reads,
+    writes: a.writes + b.writes,
+    busyMs: a.busyMs + b.busyMs,
   };
 }
 

@@ -35,7 +35,7 @@ import { knownTime, timeOf } from "../resources/fields.ts";
 /** The reports of the bricks that answered, by brick number. */
 export type AllStats = ReadonlyMap<number, BrickStats>;
 
-/** What hosts do at all bricks now, by volume uuid. */
+/** The traffic and the connected hosts of each volume, by volume uuid. */
 export interface Activity {
   readonly traffic: ReadonlyMap<string, Traffic>;
   readonly connected: ReadonlyMap<string, Volume["connected"]>;
@@ -59,7 +59,7 @@ export function byName(a: { name: string }, b: { name: string }): number {
   return a.name < b.name ? -1 : 1;
 }
 
-/** What the volumes share is computed once, because there may be thousands of them. */
+/** Takes a list, so that shared values are computed once: there may be thousands of volumes. */
 export function volumeViews(reports: Reports, volumes: readonly VolumeRecord[]): Volume[] {
   const { node, stats, activity } = reports;
   const state = node.control.state();

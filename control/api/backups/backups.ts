@@ -18,7 +18,7 @@ import { freshRepository, work } from "./repositories.ts";
 
 /** Starts, finds, locks, deletes and restores backups for the routes. */
 
-/** For a restored volume whose original the cluster does not know. */
+/** The copies of a restored volume whose original is not in this cluster. */
 const copiesUsual = 2;
 /** The leader usually takes the snapshot of a new run within a second. */
 const snapshotMsMax = 15_000;
@@ -125,7 +125,7 @@ export async function restoreBackup(
   const { repository, equal } = await chosenBackups(admin, request);
   const { backup, digest, sizeBytes, uuid: from } = equal[0]!;
   const original = volumeByUuid(admin.state, from);
-  // What was encrypted outside stays so, unless the cluster itself has the volume in the clear.
+  // The new volume is encrypted like its original, or like the repository if there is none.
   const encrypt = original ? original.keyDomain !== undefined : repository.isEncrypted;
   const copies = original?.copies ?? copiesUsual;
   const restore = { repository: repository.id, digest, backup };

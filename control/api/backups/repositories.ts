@@ -25,7 +25,7 @@ import { about, brickNumber } from "../resources/fields.ts";
 
 /** Adds repositories to the cluster, and reaches them for the routes. */
 
-/** A repository's key is on at least so many bricks before it is used. */
+/** A repository's key must be on this many bricks before it is used. */
 const keyCopies = 2;
 /** The access tokens of a group of backup servers take some KiB. */
 const credential = z.string().max(8192).default("");

@@ -42,7 +42,7 @@ async function refuseLoss(admin: Admin, number: number): Promise<void> {
   for (const endMs = host.clock.nowMs() + countedMsMax; ; await pauseFor(host.clock, pollEveryMs)) {
     const state = control.state();
     const brick = brickOf(state, number);
-    // What the command itself refuses has a better message.
+    // If the command would be refused anyway, its own message is better.
     if (isReachable(brick) || !previewCommand(state, removal).ok) return;
     if (brick!.spare || brick!.status === "joining") return;
     const risk = removalRisk({ state, stats: await admin.stats() }, number);

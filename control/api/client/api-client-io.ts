@@ -9,20 +9,20 @@ import { unreachedText, whyUnreached } from "./unreached.ts";
 const callDeadlineMsDefault = 10_000;
 /** Longer than a brick waits for a new leader, for hosts and for a snapshot together. */
 const changeDeadlineMs = 90_000;
-/** A brick that takes longer to connect is asked after the others. */
+/** A brick that takes longer to connect is retried after the others. */
 const quickConnectMs = 1000;
 const startingAgainMs = 100;
-/** Calls for which a brick asks a store on the internet, perhaps often. */
+/** The deadline of calls that access a repository, perhaps many times over the internet. */
 const storeDeadlineMs = 5 * 60_000;
 
 interface ApiClientOptions {
   /** "HOST:PORT" of bricks' api ports; the first that answers is used. */
   addresses: readonly string[];
   secret: Buffer;
-  /** The folder that the secret is from, for messages. */
+  /** The folder that the secret was read from, for error messages. */
   secretFolder?: string;
   deadlineMs?: number;
-  /** Who asks, for the event log. */
+  /** The caller's name, for the event log. */
   by?: string;
   /** Whether to wait for the brick at an address where nothing listens yet; absent: never. */
   isStarting?(address: string): Promise<boolean>;
@@ -100,7 +100,7 @@ function deadlineMsOf(route: string): number {
   return route.startsWith("POST") ? changeDeadlineMs : callDeadlineMsDefault;
 }
 
-/** A folder may be remembered from another cluster that had the address before. */
+/** Names the folder, which may be remembered from an earlier cluster at the same address. */
 function secretText(folder: string): string {
   if (folder === "") return "the secret: it belongs to another cluster";
   return `the cluster secret in ${folder}: name the folder of one of its own bricks with --data`;

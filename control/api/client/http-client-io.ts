@@ -15,13 +15,13 @@ import {
 } from "../member-key.ts";
 import { readBody } from "../read-body-io.ts";
 
-/** Calls a brick as a program that knows the cluster's secret. */
+/** Sends one HTTPS request to a brick, authenticated by the cluster secret. */
 
 export interface MemberRequest {
   /** "HOST:PORT". */
   readonly address: string;
   readonly clusterSecret: Buffer;
-  /** Who asks, for the event log. */
+  /** The caller's name, for the event log. */
   readonly by: string;
   readonly method: "GET" | "POST";
   readonly path: string;
@@ -38,7 +38,7 @@ export interface HttpReply {
   readonly body: string;
 }
 
-/** What answers at the address does not know the cluster's secret. */
+/** The server at the address does not know the cluster secret. */
 export class NotMemberError extends Error {
   override readonly name = "NotMemberError";
 }
@@ -46,7 +46,7 @@ export class NotMemberError extends Error {
 /** The message of the error after `connectMs`. */
 export const noGreeting = "no TLS handshake";
 
-/** Rejects when there is no answer, or none of a brick of this cluster. */
+/** Rejects if there is no reply, or if the server is not a brick of this cluster. */
 export async function askAsMember(asked: MemberRequest): Promise<HttpReply> {
   const { address, clusterSecret, by, method, path, body, timeoutMs } = asked;
   const psk = memberKey(clusterSecret);
@@ -59,7 +59,7 @@ export async function askAsMember(asked: MemberRequest): Promise<HttpReply> {
     minVersion: "TLSv1.3",
     ciphers: memberCipher,
     pskCallback: () => ({ psk, identity: memberIdentity }),
-    // Certificates count for nothing here: below it is checked that none was needed.
+    // Certificates are ignored: the check below requires that the pre-shared key was used.
     rejectUnauthorized: false,
     headers: {
       "content-type": "application/json",
@@ -67,7 +67,7 @@ export async function askAsMember(asked: MemberRequest): Promise<HttpReply> {
       [byHeader]: encodeURIComponent(by),
     },
   };
-  // An import would also load what nobody uses, which takes time at each start.
+  // An import would also load unused exports, which slows every start.
   const request = process.getBuiltinModule("node:https").request(options);
   const { promise, resolve, reject } = Promise.withResolvers<IncomingMessage>();
   request.on("response", resolve);
@@ -78,7 +78,7 @@ export async function askAsMember(asked: MemberRequest): Promise<HttpReply> {
   request.on("socket", (socket: TLSSocket) => {
     socket.once("secureConnect", () => {
       clearTimeout(connecting);
-      // RFC 8446 §2.2: a connection that begins with a known key counts as resumed.
+      // RFC 8446 §2.2: a handshake with a pre-shared key counts as a resumed session.
       if (!socket.isSessionReused()) {
         request.destroy(new NotMemberError("it has a certificate, but not the secret"));
         return;

@@ -10,7 +10,7 @@ import { unreachedText, whyUnreached } from "./unreached.ts";
 
 const joinTimeoutMs = 10_000;
 
-/** Asks the cluster to take in a new brick. */
+/** Asks the cluster to admit a new brick. */
 export async function joinCluster(
   address: string,
   token: JoinToken,
@@ -40,7 +40,7 @@ export async function joinCluster(
 }
 
 async function post(address: string, joining: JoinRequest): Promise<string> {
-  // An import would also load what nobody uses: 6 MiB (api-front-io.ts).
+  // An import would also load 6 MiB of unused exports (api-front-io.ts).
   const { request } = process.getBuiltinModule("node:http");
   const { promise, resolve, reject } = Promise.withResolvers<IncomingMessage>();
   const signal = AbortSignal.timeout(joinTimeoutMs);

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { unreachedText, whyUnreached } from "./unreached.ts";
 
-test("what the system says of an address is told in plain words", () => {
+test("a connection error is explained in plain words", () => {
   assert.equal(
     whyUnreached("Error: connect ECONNREFUSED 127.0.0.1:1"),
     "nothing listens there: start that brick, or name one that runs",

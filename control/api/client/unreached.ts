@@ -1,4 +1,4 @@
-/** Turns errors of the system about an address that does not answer into plain text. */
+/** Turns connection errors into plain text. */
 
 const reasons: readonly (readonly [RegExp, string])[] = [
   [/ECONNREFUSED/, "nothing listens there: start that brick, or name one that runs"],

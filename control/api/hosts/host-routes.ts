@@ -13,7 +13,7 @@ import { makeChapSecret, sealedChap, wrongSecret } from "../chap-secret.ts";
 import { type Host, host } from "../resources/cluster-resources.ts";
 import { about, listOf } from "../resources/fields.ts";
 
-/** Upper case is allowed, as on the command line: initiators compare names without it. */
+/** Accepts upper case, as the command line does, because iSCSI names are case-insensitive. */
 const name = z.preprocess(
   (given) => (typeof given === "string" ? (canonicalName(given) ?? given) : given),
   initiatorName,

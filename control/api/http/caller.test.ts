@@ -40,14 +40,14 @@ function ask(headers: Headers, changed: Partial<RequestFacts & CallerDeps> = {})
   return "role" in caller ? `${caller.role}: ${caller.by}` : caller.message;
 }
 
-test("a cookie stands for its user, until 12 idle hours have passed", () => {
+test("a session cookie authenticates its user until it has been idle for 12 hours", () => {
   assert.equal(ask({ cookie: "a=1; c=fresh; d=old" }), "change: ada from 10.0.0.5");
   for (const cookie of ["c=old", "c=widowed", "c=guessed", "x=fresh", "cc=fresh", "c="]) {
     assert.equal(ask({ cookie }), "nobody", cookie);
   }
 });
 
-test("an API token stands for its program, whatever name the program calls us by", () => {
+test("an API token authenticates its caller, whatever the Host header is", () => {
   const authorization = "Bearer lasting";
   assert.equal(ask({ authorization }), "look: API token backup from 10.0.0.5");
   assert.equal(ask({ authorization, host: "storage" }), "look: API token backup from 10.0.0.5");
@@ -59,7 +59,7 @@ test("an API token stands for its program, whatever name the program calls us by
   }
 });
 
-test("a cookie is of no use to pages of other sites", () => {
+test("cross-site requests are refused even with a valid cookie", () => {
   const cookie = "c=fresh";
   const post = { cookie, "content-type": "application/json; charset=utf-8" };
   const own = "https://10.0.0.1:3280";
@@ -109,7 +109,7 @@ test("without users, only the owner's own browser on this machine needs no passw
   for (const [why, headers, facts] of others) assert.equal(ask(headers, facts), "nobody", why);
 });
 
-test("a route asks for a role, and strangers may only sign in", () => {
+test("each route requires its role, and anonymous callers reach only open routes", () => {
   const status = (role: "viewer" | "admin" | null, caller: Parameters<typeof mayCall>[1]) =>
     mayCall({ role }, caller)?.status ?? 200;
   const looker = { role: "viewer", by: "", session: null } as const;

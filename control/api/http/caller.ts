@@ -4,19 +4,18 @@ import { secretHash } from "../accounts/secrets.ts";
 import type { Caller } from "../admin/admin.ts";
 
 /**
- * Who sends a request, and what they may do.
+ * Authenticates requests.
  *
- * The command line proves that it knows the cluster's secret, and may do everything. Any other
- * program proves itself by an API token. A person's browser has a cookie, which the browser adds
- * to every request, even to those that a page of somebody else makes it send. So requests without a
- * token must also come from our own page: their Host is a name of this brick, and their Origin is
- * that Host.
+ * The command line proves that it knows the cluster secret, and is an admin. Other programs send an
+ * API token. A browser sends a session cookie, even with requests that another site's page causes.
+ * So a request without a token must come from our own page: its Host must be a name of this brick,
+ * and its Origin must be that Host.
  *
- * While the cluster has no users, the person who runs the brick needs no password in a browser on
- * the same machine. Other people who work on that machine do.
+ * While the cluster has no users, the system user who runs the brick needs no password in a browser
+ * on the same machine. Other users of that machine do.
  */
 
-/** What is known of a request besides what it asks for. */
+/** The parts of a request that authentication needs. */
 export interface RequestFacts {
   readonly method: string;
   readonly headers: Readonly<Record<string, string | string[] | undefined>>;
@@ -24,7 +23,7 @@ export interface RequestFacts {
   readonly remote: string;
   readonly local: string;
   readonly isEncrypted: boolean;
-  /** Who asks, if it is a program that knows the cluster's secret; null: it is not. */
+  /** The caller's name if it has proved that it knows the cluster secret, otherwise null. */
   memberName(): string | null;
   /** Whether the other end belongs to the user who runs this brick, or to root. */
   isFromOwner(): boolean;
@@ -33,14 +32,14 @@ export interface RequestFacts {
 export interface CallerDeps {
   readonly accounts: Accounts;
   readonly nowMs: number;
-  /** Whether browsers may call this brick by a name, in lower case. */
+  /** Whether `name`, in lower case, is a valid Host for this brick. */
   isOurName(name: string): boolean;
   readonly cookieName: string;
 }
 
 export type CallerFault = { readonly code: "sign_in" | "forbidden"; readonly message: string };
 
-/** null: nobody who is known. */
+/** Returns null for an anonymous caller. */
 export function callerOf(facts: RequestFacts, deps: CallerDeps): Caller | CallerFault | null {
   const { accounts, nowMs } = deps;
   const from = `from ${plainAddress(facts.remote)}`;
@@ -70,7 +69,7 @@ export function callerOf(facts: RequestFacts, deps: CallerDeps): Caller | Caller
   return null;
 }
 
-/** Why a request that proves nothing by itself is refused; null: it comes from our own page. */
+/** Guards against cross-site requests. Returns null if the request comes from our own page. */
 function foreignFault(
   { method, headers, isEncrypted }: RequestFacts,
   isOurName: CallerDeps["isOurName"],
@@ -85,7 +84,7 @@ function foreignFault(
   if (isForeign) {
     return { code: "forbidden", message: "pages of other sites may not use this API" };
   }
-  // A form on any page can send other types, and old browsers do not say where it is from.
+  // Any site's form can post other content types, and old browsers send no Origin with it.
   const isJson = /^application\/json\b/i.test(textOf(headers["content-type"]));
   if (method !== "GET" && !isJson) {
     return { code: "forbidden", message: "send the header `content-type: application/json`" };
@@ -93,7 +92,7 @@ function foreignFault(
   return null;
 }
 
-/** A page can make its own name lead to this brick (DNS rebinding), but not an address. */
+/** Guards against DNS rebinding: the Host must be an IP address or a known name of this brick. */
 export function hostFault(
   { headers }: Pick<RequestFacts, "headers">,
   isOurName: CallerDeps["isOurName"],
@@ -105,7 +104,7 @@ export function hostFault(
   return { code: "forbidden", message };
 }
 
-/** Requests that a proxy passes on may come from anywhere. */
+/** Whether the request is local. A proxied request is not, because it may come from anywhere. */
 function isOnThisMachine({ headers, remote, local }: RequestFacts): boolean {
   const name = hostNameOf(textOf(headers.host)) ?? "";
   const isForwarded = ["forwarded", "x-forwarded-for", "via"].some((key) => headers[key]);
@@ -133,7 +132,7 @@ function isAddress(name: string): boolean {
   return name.includes(":") || /^\d{1,3}(?:\.\d{1,3}){3}$/.test(name) || name === "localhost";
 }
 
-/** IPv4 addresses come as "::ffff:127.0.0.1" to a socket that takes both kinds. */
+/** Removes the "::ffff:" that a dual-stack socket puts before IPv4 addresses. */
 export function plainAddress(address: string): string {
   return address.replace(/^::ffff:/i, "");
 }

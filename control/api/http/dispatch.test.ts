@@ -50,7 +50,7 @@ test("fields come from the path, the query of a GET and the body of a POST", asy
   assert.deepEqual(painted.body, { got: { name: "a/b", colour: "red" } });
 });
 
-test("a request that fits no route is told what would be right", async () => {
+test("an unknown path or method gets an error that names the alternatives", async () => {
   const help = "GET /v1/openapi.json lists what there is";
   assert.equal(await fault("GET", "/v1/thing"), `404 not_found: there is no /v1/thing: ${help}`);
   assert.equal(await fault("GET", "/v1/%zz"), `404 not_found: there is no /v1/%zz: ${help}`);

@@ -11,7 +11,7 @@ import type { CallerFault } from "./caller.ts";
 
 export interface HttpRequest {
   readonly method: string;
-  /** Without the query, as it came. */
+  /** The path without the query, still percent-encoded. */
   readonly path: string;
   readonly query: URLSearchParams;
   readonly body: Buffer;
@@ -33,7 +33,7 @@ function answerOf(error: AdminFault): HttpAnswer {
   return { status: statusOfFault[error.code], body: { error } };
 }
 
-/** Why the caller may not use the route; null: it may. */
+/** Returns the refusal if the caller may not use the route, otherwise null. */
 export function mayCall(
   { role }: Pick<Route, "role">,
   caller: Caller | CallerFault | null,
@@ -41,7 +41,7 @@ export function mayCall(
   const isKnown = caller !== null && "role" in caller;
   if (caller !== null && !isKnown) {
     const { code, message } = caller;
-    // Somebody who signs in anew may still have an old token.
+    // An expired token must not keep its caller from signing in.
     return role === null && code === "sign_in" ? null : faultAnswer(code, message);
   }
   if (role === null) return null;

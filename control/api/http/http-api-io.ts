@@ -28,7 +28,7 @@ import { isFromOwner } from "./socket-owner-io.ts";
 /** Shorter answers are not worth compressing. */
 const gzipBytesMin = 2048;
 const memberNameMax = 100;
-/** How old the last note of a session's use may be. */
+/** A session's last use is recorded again once the record is this old. */
 const noteSessionAfterMs = 30 * 60_000;
 
 const headersOfAll = {
@@ -42,7 +42,7 @@ const headersOfAll = {
 } as const;
 
 export interface HttpApiOptions extends Pick<AdminDeps, "node" | "clusterSecret" | "random"> {
-  /** Whether browsers may call this brick by a name, in lower case. */
+  /** Whether `name`, in lower case, is a valid Host for this brick. */
   isOurName(name: string): boolean;
 }
 
@@ -84,7 +84,7 @@ class HttpApi {
     const inTheOpen = openFault(facts);
     const refusal = inTheOpen ?? (isPage ? hostFault(facts, isOurName) : null);
     if (inTheOpen !== null && isPage && node.control.loggedState().certificate !== null) {
-      // A browser that was given no "https" tries without it first.
+      // A browser tries plain HTTP first if the user types no scheme.
       reply.writeHead(307, { location: `https://${request.headers.host}${request.url}` }).end();
     } else if (refusal !== null) {
       await write(request, reply, faultAnswer(refusal.code, refusal.message));
@@ -98,7 +98,7 @@ class HttpApi {
     const { method } = facts;
     const path = pathOf(request);
     const caller = this.#callerOf(facts);
-    // The stream of a page that nobody touches looks at the caller again, but is no use.
+    // Only a new request renews the session. The checks of an open stream do not.
     if (caller !== null && "role" in caller) this.#noteUse(caller);
     const found = findRoute(routes, { method, path });
     if ("status" in found) return write(request, reply, found);
@@ -126,7 +126,7 @@ class HttpApi {
     });
   }
 
-  /** Keeps the session alive, but not by a command of the cluster for each request. */
+  /** Renews the session, at most every `noteSessionAfterMs`, because that takes a Raft command. */
   #noteUse({ session, by }: Caller): void {
     if (session === null || this.#noting.has(session.hash)) return;
     const { control, host } = this.#options.node;
@@ -156,9 +156,9 @@ class HttpApi {
     this.#live.add(reply, takesGzip(request), isAllowed);
   }
 
-  /** Cookies know no ports, so those of two clusters on one machine need two names. */
+  /** Cookies ignore ports, so the name has the cluster's id: two clusters may share a machine. */
   #cookieName({ isEncrypted }: RequestFacts): string {
-    // RFC 6265bis §4.1.3.2: browsers take the prefix from nobody but this very host, by HTTPS.
+    // RFC 6265bis §4.1.3.2: only this exact host can set a __Host- cookie, and only by HTTPS.
     const { clusterId } = this.#options.node.store.superblock;
     return `${isEncrypted ? "__Host-" : ""}endisk-${clusterId.slice(0, 8)}`;
   }
@@ -195,7 +195,7 @@ function factsOf(
   };
 }
 
-/** Passwords, cookies and tokens do not travel in plain text. */
+/** Refuses plain HTTP except on loopback, to protect passwords, cookies and tokens. */
 function openFault({ local, isEncrypted }: RequestFacts): CallerFault | null {
   if (isEncrypted || isLoopback(plainAddress(local))) return null;
   const message =

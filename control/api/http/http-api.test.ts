@@ -10,7 +10,7 @@ import { httpApi } from "./http-api-io.ts";
 
 const password = "correct horse";
 
-/** The server over a table of accounts, without a cluster. */
+/** Runs the HTTP server on a stub brick with these accounts. */
 async function withApi(
   accounts: Accounts,
   run: (api: {
@@ -51,7 +51,7 @@ const users = {
   ada: { role: "viewer", password: await hashPassword(password, random), madeMs: 1 },
 } as const;
 
-test("the cookie is for this site and its server alone, and wrong passwords slow down", async () => {
+test("the cookie is HttpOnly and SameSite, and wrong passwords are throttled", async () => {
   await withApi({ ...noAccounts, users }, async ({ ask, stub }) => {
     const signIn = (given: string) => ask("/v1/session", post({ name: "ada", password: given }));
     const right = await signIn(password);
@@ -69,7 +69,7 @@ test("the cookie is for this site and its server alone, and wrong passwords slow
   });
 });
 
-test("the use of a session is noted now and then, not for each request", async () => {
+test("a session is renewed occasionally, not by every request, and expires when idle", async () => {
   const usedMs = 1_790_000_000_000;
   const sessions = { [secretHash("secret")]: { user: "ada", usedMs } };
   await withApi({ ...noAccounts, users, sessions }, async ({ ask, stub }) => {
@@ -99,7 +99,7 @@ test("a body that is too large is refused, and the refusal arrives", async () =>
   });
 });
 
-test("data of a snapshot come as they are, and not to viewers", async () => {
+test("an admin gets a snapshot's data as raw bytes, and a viewer is refused", async () => {
   const data = Buffer.from([...new Array(3000).keys()]);
   const reader = { sizeBytes: 2 ** 20, read: async () => [data], confirm: async () => true };
   const snapshots = [{ id: "1", name: "monday", volumes: { a: {} } }] as never;
@@ -123,7 +123,7 @@ test("data of a snapshot come as they are, and not to viewers", async () => {
   );
 });
 
-test("answers are not kept, and run nothing of other sites", async () => {
+test("replies have no-store, nosniff and a strict content security policy", async () => {
   await withApi(noAccounts, async ({ ask }) => {
     const { headers } = await ask("/v1/openapi.json");
     assert.equal(headers.get("cache-control"), "no-store");

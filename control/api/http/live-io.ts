@@ -12,7 +12,7 @@ import { mergePatchOf } from "./merge-patch.ts";
 
 const changesEveryMs = 2000;
 const watchersMax = 64;
-/** A browser that does not read this much is disconnected. It connects again by itself. */
+/** A browser with more unsent bytes than this is disconnected. It reconnects automatically. */
 const unsentBytesMax = 8 * 1024 * 1024;
 /** Small windows: each watcher has a compressor of its own, of about 50 KiB. */
 const compression = { windowBits: 13, memLevel: 5, flush: constants.Z_SYNC_FLUSH };
@@ -20,12 +20,12 @@ const compression = { windowBits: 13, memLevel: 5, flush: constants.Z_SYNC_FLUSH
 interface Watcher {
   readonly reply: ServerResponse;
   readonly out: ServerResponse | Gzip;
-  /** Whether the watcher may still look: the session may have ended. */
+  /** False once the watcher's session has expired. */
   isAllowed(): boolean;
 }
 
 export class LiveStream {
-  readonly #look: () => Promise<Live>;
+  readonly #poll: () => Promise<Live>;
   readonly #log: (line: string) => void;
   readonly #everyMs: number;
   readonly #watchers = new Set<Watcher>();
@@ -33,7 +33,7 @@ export class LiveStream {
   #isRunning = false;
 
   constructor(look: () => Promise<Live>, log: (line: string) => void, everyMs = changesEveryMs) {
-    this.#look = look;
+    this.#poll = look;
     this.#log = log;
     this.#everyMs = everyMs;
   }
@@ -62,12 +62,12 @@ export class LiveStream {
     else if (!this.#isRunning) void this.#run();
   }
 
-  /** Looks again and again while somebody watches. */
+  /** Polls the cluster while there are watchers. */
   async #run(): Promise<void> {
     this.#isRunning = true;
     while (this.#watchers.size > 0) {
       try {
-        this.#show(await this.#look());
+        this.#show(await this.#poll());
       } catch (error) {
         this.#log(`api: cannot look at the cluster: ${String(error)}`);
       }
@@ -80,10 +80,10 @@ export class LiveStream {
   #show(now: Live): void {
     const before = this.#shown;
     this.#shown = now;
-    this.#tell(before === null ? now : (mergePatchOf(before, now) ?? {}));
+    this.#broadcast(before === null ? now : (mergePatchOf(before, now) ?? {}));
   }
 
-  #tell(data: unknown): void {
+  #broadcast(data: unknown): void {
     const text = eventText(data);
     for (const watcher of this.#watchers) {
       const { reply, out, isAllowed } = watcher;

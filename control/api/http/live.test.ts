@@ -5,7 +5,7 @@ import { test } from "node:test";
 import type { Live } from "../resources/cluster-resources.ts";
 import { LiveStream } from "./live-io.ts";
 
-/** A stream over a counter in place of the cluster, and readers of it. */
+/** A live stream of a counter instead of a cluster, with an HTTP server for it. */
 class Scene {
   looks = 0;
   readonly refused = new Set<string>();
@@ -31,7 +31,7 @@ class Scene {
     this.#server.close();
   }
 
-  /** The next `count` data; fewer if the stream ends before. */
+  /** Reads `count` events, or fewer if the stream ends. */
   async read(path: string, count: number): Promise<unknown[]> {
     const { port } = this.#server.address() as AddressInfo;
     const reply = await fetch(`http://127.0.0.1:${port}${path}`);
@@ -61,7 +61,7 @@ test("a reader gets everything first, and then only what changed", async () => {
   }
 });
 
-test("the cluster is looked at once for all readers, and not at all without any", async () => {
+test("the cluster is polled once for all readers, and not at all without readers", async () => {
   const scene = new Scene();
   await scene.open();
   try {
@@ -79,7 +79,7 @@ test("the cluster is looked at once for all readers, and not at all without any"
   }
 });
 
-test("the stream ends when its reader may look no more", async () => {
+test("a stream ends when its reader is no longer authorized", async () => {
   const scene = new Scene();
   await scene.open();
   try {

@@ -1,8 +1,8 @@
-/** What changes one JSON value into another, as a JSON merge patch (RFC 7396). */
+/** Computes the JSON merge patch (RFC 7396) from one value to another. */
 
 type Json = { readonly [key: string]: unknown };
 
-/** undefined: they are equal. Neither value may contain null, which means "removed" in a patch. */
+/** Undefined if the values are equal. They must not contain null, which means "removed". */
 export function mergePatchOf(before: unknown, after: unknown): unknown {
   if (!isObject(before) || !isObject(after)) {
     return JSON.stringify(before) === JSON.stringify(after) ? undefined : after;

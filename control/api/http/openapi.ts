@@ -88,7 +88,7 @@ function fieldsOf(method: string, path: string, input: object): object {
   return { parameters, requestBody: { required: schema.required.length > 0, ...body } };
 }
 
-/** The JSON schema; parts that have a name of their own go to `components`. */
+/** Converts to JSON Schema, and moves named subschemas to `components`. */
 function withReferences(schema: z.ZodType, components: Record<string, object>): object {
   // "input": what may be left out in a request is not required, and replies may get more fields.
   const made = z.toJSONSchema(schema, { io: "input", unrepresentable: "any" });

@@ -8,9 +8,9 @@ export interface SocketEnds {
 }
 
 /**
- * The number of the user whose socket is the other end; null: not found. `table` is the text of
- * /proc/net/tcp or tcp6 (Linux, proc_pid_net(5)): local and remote end in columns 2 and 3, and the
- * user in column 8.
+ * Returns the uid that owns the peer's socket, or null. `table` is the text of /proc/net/tcp or
+ * tcp6 (Linux, proc_pid_net(5)): the local and remote ends are in columns 2 and 3, the uid in
+ * column 8.
  */
 export function ownerIn(table: string, ends: SocketEnds): number | null {
   const theirs = `${hexAddress(ends.remoteAddress)}:${hexPort(ends.remotePort)}`;
@@ -22,7 +22,7 @@ export function ownerIn(table: string, ends: SocketEnds): number | null {
   return null;
 }
 
-/** An IPv4 address in a socket that takes both kinds. The other end may show it without this. */
+/** The prefix of an IPv4 address in a dual-stack socket. The peer's entry may lack it. */
 const mappedPrefix = "0000000000000000FFFF0000";
 
 function hexPort(port: number): string {

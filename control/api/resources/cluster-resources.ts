@@ -15,7 +15,7 @@ import { about, brickNumber, bytes, count, progressFields, rate, time } from "./
 
 const lun = z.int().min(0).max(255);
 
-/** What hosts do with a volume, or with all of them: the mean of the last seconds. */
+/** The I/O of one volume or of all volumes, averaged over the last seconds. */
 export const traffic = z
   .object({
     readBytesPerSecond: rate,
@@ -47,7 +47,7 @@ export const refusal = z.object({
 
 export const fault = z.object({ error: refusal }).meta({ id: "Fault" });
 
-/** What the jobs that callers start produce. */
+/** The result of a prune, verify or digest job. */
 export const jobResult = z.object({
   freedBytes: about(bytes.optional(), "prune: what it freed"),
   laterBytes: about(bytes.optional(), "prune: what a prune one day later can free"),

@@ -24,7 +24,7 @@ function report(shards: number[], branch: number, ...snapshotBytes: [number, num
   return { past: { shards, branches: [counted] } } satisfies Pick<BrickStats, "past">;
 }
 
-test("a snapshot frees what the shards of all its volumes hold for it alone", () => {
+test("a snapshot's exclusive bytes are summed over the shards of all its volumes", () => {
   const reports = [report([0, 2], 5, [3, 10], [4, 99]), report([1, 3], 5, [3, 20])];
   const bytes = new HistoryBytes(state, [...reports, report([], 1, [3, 400])]);
   assert.equal(bytes.ofSnapshot(snapshot(3, ["a", 5])), 30);
@@ -34,7 +34,7 @@ test("a snapshot frees what the shards of all its volumes hold for it alone", ()
   assert.equal(bytes.ofJournal("a", { lines: [line, line] }), 14);
 });
 
-test("nothing is said before all shards of a volume were counted", () => {
+test("exclusive bytes are unknown until all shards of the volume are counted", () => {
   const bytes = new HistoryBytes(state, [report([0, 1], 5, [3, 10])]);
   assert.equal(bytes.ofSnapshot(snapshot(3, ["a", 5])), 10);
   assert.equal(bytes.ofSnapshot(snapshot(3, ["a", 5], ["b", 1])), undefined);

@@ -10,8 +10,8 @@ import type { BrickStats } from "../../node/brick-stats.ts";
 type BranchPast = BrickStats["past"]["branches"][number];
 
 /**
- * Bytes before copies that deletions would free, as the bricks have counted them. Undefined if a
- * shard of the volume has not been counted since it has its present primary.
+ * The bytes, before replication, that deleting a snapshot or journal would free. They are undefined
+ * until the current primary of each of the volume's shards has counted them.
  */
 export class HistoryBytes {
   readonly #state: ClusterState;

@@ -65,7 +65,7 @@ export async function rollbackVolume(
   const oldBranch = earlier?.volumes[uuid]?.branch ?? source.branch;
   if (oldBranch === source.branch) {
     await checkUse(admin.node, "roll back", source, force);
-    // An attempt that stopped after its snapshot may be old, so that one cannot be the undo.
+    // The snapshot of an interrupted attempt may be stale, so a retry takes a new one.
     const undo = earlier === undefined ? id : admin.newId();
     await takeSnapshot(admin, undo, undoName(admin, uuid), [uuid]);
     const to = { branch: point.branch, generation: point.generation };

@@ -15,11 +15,11 @@ import { chosenSnapshot, isCalled, type SnapshotChoice, volumeNames } from "./sn
 
 /** Reads snapshots for programs that back volumes up. */
 
-/** After so many ranges, or so long, the caller asks again for the rest. */
+/** A reply ends after this many ranges or this much time. The caller then asks for the rest. */
 const rangesMax = 1000;
-const lookMsMax = 1000;
+const scanMsMax = 1000;
 
-/** Neighbouring grains that have changed alike, in bytes. Without data, they read as zeros now. */
+/** A run of changed grains, in bytes. Without `hasData`, it now reads as zeros. */
 interface ChangedRange {
   offset: number;
   length: number;
@@ -46,7 +46,7 @@ export async function openSnapshot(admin: Admin, choice: SnapshotChoice, since?:
   return reader;
 }
 
-/** `isCompared`: with an older snapshot, so that what has no data any more is told, too. */
+/** `isCompared` is true if there is an older snapshot. Then unmapped ranges are listed, too. */
 export function changedRanges(
   reader: SnapshotReader,
   fromBytes: number,
@@ -54,7 +54,7 @@ export function changedRanges(
   clock: Clock,
 ) {
   return confirmed(reader, async () => {
-    const endMs = clock.nowMs() + lookMsMax;
+    const endMs = clock.nowMs() + scanMsMax;
     const endGrain = reader.sizeBytes / grainBytes;
     const ranges: ChangedRange[] = [];
     let grain = Math.floor(fromBytes / grainBytes);
@@ -98,7 +98,7 @@ export function readRange(
   });
 }
 
-/** What was read counts only if the snapshot still exists. */
+/** Runs `read`, and refuses its result if the snapshot was deleted meanwhile. */
 async function confirmed<Value>(
   reader: SnapshotReader,
   read: () => Promise<Value>,

@@ -8,15 +8,15 @@ import { bricksText, counted, listText } from "../../state/counted-text.ts";
 import { Refusal } from "../admin/refusal.ts";
 
 /**
- * Some commands take a volume or its data from the hosts that use it, and are refused while there
- * are any. Only the portals know their sessions, so all bricks are asked.
+ * Some commands take a volume or its data from its hosts, and are refused while it is in use. Only
+ * the portals know their sessions, so all bricks are asked.
  *
- * A brick that is down cannot be asked, and must not stop the operator. Its lease has ended, so it
- * serves no host. But its hosts are about to log in again, there or elsewhere. So the check waits
- * until they have had `hostsReturnMs` for that, and from then on leaves the brick out.
+ * A brick that is down cannot answer, and must not block the operator. Its lease has expired, so it
+ * serves no host, but its hosts are about to log in again, there or elsewhere. So the check gives
+ * them `hostsReturnMs` for that, and then ignores the brick.
  */
 
-/** Enough for a brick to be declared down, for its hosts to return, and for the state to say so. */
+/** Long enough for a brick to be declared down, and for its hosts to log in again. */
 const waitMsMax = 25_000;
 const askAgainMs = 200;
 
@@ -48,7 +48,7 @@ export async function checkUse(
   }
 }
 
-/** `unknown`: bricks that may have further users. */
+/** `unknown` lists the bricks that did not answer, and may have further sessions. */
 async function usersOf(
   { control, calls }: BrickNode,
   uuid: string,

@@ -24,7 +24,7 @@ import { VolumesPage } from "./volumes/volumes-page.ts";
 
 const retryMs = 2_000;
 
-/** Asks for a name and password when the cluster does, and shows the dashboard otherwise. */
+/** Shows the sign-in form if the cluster requires it, and the dashboard otherwise. */
 export function App() {
   const [answer, setAnswer] = useState<AdminReply<Session> | null>(null);
   const ask = () => api("GET /v1/session").then(setAnswer);
@@ -35,7 +35,7 @@ export function App() {
     const timer = setInterval(ask, retryMs);
     return () => clearInterval(timer);
   }, [code]);
-  // The link of `endisk login` leads here, also where no password is needed yet.
+  // A link from `endisk login` opens the form even if no password is required yet.
   const hasLink = location.pathname === "/login" && location.hash !== "";
   if (answer === null) return null;
   if (code === "sign_in" || hasLink) return html`<${LoginPage} onSignedIn=${ask} />`;
@@ -55,14 +55,14 @@ interface DashboardProps {
   readonly onSignOut: () => void;
 }
 
-const saidMs = 4_000;
+const toastMs = 4_000;
 
 function Dashboard({ session, onRefused, onSignOut }: DashboardProps) {
   const { live, isFresh } = useLive(onRefused);
   const { place, carried, go } = usePlace();
   const [said, say] = useState("");
   useEffect(() => {
-    const timer = window.setTimeout(() => say(""), saidMs);
+    const timer = window.setTimeout(() => say(""), toastMs);
     return () => clearTimeout(timer);
   }, [said]);
   if (live === null && !isFresh) return noDashboard("This brick does not answer.");
@@ -111,7 +111,7 @@ interface Shown {
   readonly carried: Carried;
 }
 
-/** The place that the address names. Links inside the dashboard load nothing anew. */
+/** Routes by the URL. Links inside the dashboard do not reload the page. */
 function usePlace() {
   const [{ place, carried }, setShown] = useState<Shown>(() => ({ place: here(), carried: {} }));
   const go = (path: string, given: Carried = {}) => {

@@ -6,7 +6,7 @@ import type {
 } from "../../api/resources/backup-resources.ts";
 import { sampleNowMs } from "./sample-cluster.ts";
 
-/** Backups of the made-up cluster: fresh ones, one under way, an old one, and a volume without. */
+/** Sample backups: recent, running and stalled ones, and a volume without any. */
 
 const gib = 1024 ** 3;
 const timeBefore = (minutes: number) => new Date(sampleNowMs - minutes * 60_000).toISOString();

@@ -27,7 +27,7 @@ import {
   sampleRepair,
 } from "./sample-cluster.ts";
 
-test("the made-up clusters are what the HTTP API could answer", () => {
+test("the sample data matches the schemas of the API", () => {
   const all = [sampleCluster(), sampleRepair(), sampleOfManyVolumes(100), sampleOfNothing()];
   for (const cluster of all) {
     live.parse(cluster.live);

@@ -15,14 +15,14 @@ import type {
 
 import type { Journal, Schedule, Snapshot } from "../../api/resources/snapshot-resources.ts";
 
-/** A made-up cluster, in the shapes of the HTTP API: for pictures and for tests of the page. */
+/** Sample API replies, for screenshots and for tests of the page. */
 
 export interface SampleCluster {
   readonly live: Live;
   readonly hosts: readonly Host[];
   readonly deleted: readonly DeletedVolume[];
   readonly events: readonly Event[];
-  /** Null: nobody has signed in. */
+  /** Null if nobody is signed in. */
   readonly session: Session | null;
 }
 
@@ -190,7 +190,7 @@ function sampleEvent([minutes, subject, text, by]: EventFacts, at: number): Even
 const byKey = <Item>(items: readonly Item[], keyOf: (item: Item) => string | number) =>
   Object.fromEntries(items.map((item) => [String(keyOf(item)), item]));
 
-/** Four bricks and six volumes, and nothing wrong. */
+/** A healthy cluster with four bricks and six volumes. */
 export function sampleCluster(): SampleCluster {
   const list = volumes.map(sampleVolume);
   const bricks = [5, 3.6, 3.9, 3.6].map((used, at) => sampleBrick(at + 1, used));
@@ -249,13 +249,13 @@ const sampleDeleted: DeletedVolume = {
   restorableUntil: timeBefore(200 - 1440),
 };
 
-/** Hourly and daily ones by themselves, and one that somebody took. */
+/** Hourly and daily scheduled snapshots, and one manual snapshot. */
 export const sampleSnapshots: readonly Snapshot[] = [
   ...[47, 107, 167].map((minutes) => [minutes, "hourly"] as const),
   [1062, "before-upgrade"] as const,
   ...[647, 2087, 3527, 4967, 6407, 7847].map((minutes) => [minutes, "daily"] as const),
 ]
-  .sort(([one], [other]) => one - other)
+  .sort(([a], [b]) => a - b)
   .map(([minutes, name], at) => ({
     id: uuidOf(500 + at),
     name:
@@ -302,7 +302,7 @@ export const sampleTokens: readonly ApiToken[] = [
 function hostsOf(list: readonly Volume[]): Host[] {
   return list.flatMap(({ name: volume, allowed, connected }) =>
     allowed.map(({ host }) => {
-      const alias = connected.find((one) => one.host === host)!.alias!;
+      const alias = connected.find((session) => session.host === host)!.alias!;
       return {
         name: host,
         alias,
@@ -319,7 +319,7 @@ export function sampleSignedOut(): SampleCluster {
   return { ...sampleCluster(), session: null };
 }
 
-/** The same cluster after brick 3 was given up: its copies are being made again. */
+/** The same cluster after brick 3 was lost, while its copies are being rebuilt. */
 export function sampleRepair(): SampleCluster {
   const cluster = sampleCluster();
   const { overview, bricks } = cluster.live;
@@ -370,7 +370,7 @@ export function sampleRepair(): SampleCluster {
   return { ...cluster, live };
 }
 
-/** As many volumes as a large cluster has, some with very long names. */
+/** A cluster with `count` volumes, some with very long names. */
 export function sampleOfManyVolumes(count: number): SampleCluster {
   const cluster = sampleCluster();
   const list = Array.from({ length: count }, (_, at) => {
@@ -388,7 +388,7 @@ export function sampleOfManyVolumes(count: number): SampleCluster {
   return { ...cluster, live, hosts: hostsOf(list.slice(0, 300)) };
 }
 
-/** Before anything was made. */
+/** A new cluster without volumes, hosts or events. */
 export function sampleOfNothing(): SampleCluster {
   const { live } = sampleCluster();
   const { overview } = live;
@@ -403,7 +403,7 @@ export function sampleOfNothing(): SampleCluster {
   };
 }
 
-/** Waves that look like load. */
+/** A traffic history of sine waves around the given rates. */
 export function sampleHistory({
   readBytesPerSecond,
   writeBytesPerSecond,

@@ -17,16 +17,16 @@ import {
   sampleUsers,
 } from "./sample-cluster.ts";
 
-/** Serves the page over a made-up cluster, which can only be looked at. */
+/** Serves the dashboard with a read-only sample cluster. */
 
 export interface SampleServer {
   readonly url: string;
-  /** What the page shows from now on. */
+  /** Replaces the sample cluster, and pushes it to open pages. */
   show(cluster: SampleCluster): void;
   close(): void;
 }
 
-/** As the product's own server sends it. */
+/** The content security policy, like that of the real server. */
 const contentSecurity =
   "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'";
 
@@ -43,7 +43,7 @@ export async function serveSample(first: SampleCluster, port = 0): Promise<Sampl
     }
     answer(shown, request, reply).catch((error) => reply.destroy(error));
   });
-  // The page takes a silent stream for a dead brick.
+  // The page treats a silent stream as a brick that is down.
   const timer = setInterval(() => streams.forEach(tell), 2_000);
   await new Promise<void>((resolve) => server.listen(port, "127.0.0.1", resolve));
   return {

@@ -9,10 +9,10 @@ import { emptyEventLog, withEvents } from "../../state/events.ts";
 import { TestCluster, uuid } from "../../state/testing/test-cluster.ts";
 import type { HealthInput } from "../facts.ts";
 
-/** A cluster in order as a report sees it, and ways to break it. */
+/** The health input of a healthy cluster, and functions that break it. */
 
 export const wallMs = 1_790_000_000_000;
-/** The cluster's time now; `wallMs` is the same recovery point. */
+/** The current cluster time. `wallMs` is the same instant on the wall clock. */
 export const clusterMs = 1_000_000;
 export const hourMs = 3_600_000;
 
@@ -67,7 +67,7 @@ export const stats: BrickStats = {
   past: { shards: [], branches: [] },
 };
 
-/** Three bricks that vote, four shards whole on two of them each, one volume: all is well. */
+/** A healthy state: three voters, four shards with two replicas each, and one volume. */
 export function wellState(): ClusterState {
   const cluster = new TestCluster(3, 4);
   cluster.ok({
@@ -155,7 +155,7 @@ export function noted(
 export const downFor = (facts: HealthInput, agoMs: number) =>
   withBrick(facts, 3, { status: "down", reachable: false, downSinceMs: clusterMs - agoMs });
 
-/** The brick leaves, and a quarter of its data is on other bricks. */
+/** Brick 3 is draining or lost, and a quarter of its data is rebuilt on other bricks. */
 export const moving = (facts: HealthInput, change: Partial<BrickRecord>) =>
   withStats(withBrick(facts, 3, { ...change, moving: true }), 1, {
     moves: [{ brick: 3, doneBytes: 2 ** 20, leftBytes: 3 * 2 ** 20 }],

@@ -7,7 +7,7 @@ import { html } from "../parts/html.ts";
 import { ApiTokens } from "./api-tokens.ts";
 import { Users } from "./users.ts";
 
-/** People and programs that may look at the cluster or change it. */
+/** Lists the users and API tokens. */
 export function AccessPage() {
   const { live } = usePage();
   const [changes, setChanges] = useState(0);
@@ -20,7 +20,7 @@ export function AccessPage() {
     <header class="title"><div><h1>Users and tokens</h1>
       <p>Who may view this cluster, and who may change it.</p></div></header>
     ${
-      // Both at once: the second panel would move when the first one fills.
+      // Both panels appear together; otherwise the second would jump when the first loads.
       users === null || tokens === null
         ? loadingRows()
         : html`<${Users} users=${users} onChange=${onChange} />

@@ -7,9 +7,9 @@ import { html } from "../parts/html.ts";
 import { notice, refusalNotice } from "../parts/notice.ts";
 import { type Role, roleChoice } from "./role-choice.ts";
 
-/** Makes a link, with which the new user chooses a name and a password. */
+/** Creates a login link, with which the new user chooses a name and a password. */
 export function AddUser({ isFirst, onClose }: { isFirst: boolean; onClose: () => void }) {
-  // From then on everybody must log in, so somebody must be able to change things.
+  // Once a user exists everybody must sign in, so the first user should be an admin.
   const [role, setRole] = useState<Role>(isFirst ? "admin" : "viewer");
   const [made, setMade] = useState<ReplyOf<"POST /v1/login-links"> | null>(null);
   const { isBusy, refusal, carryOut } = useChange();
@@ -18,8 +18,8 @@ export function AddUser({ isFirst, onClose }: { isFirst: boolean; onClose: () =>
     setMade(await carryOut(api("POST /v1/login-links", { role })));
   };
   if (made !== null) {
-    // The same brick as here, if it is among them: the others have the same page.
-    const link = made.links.find((one) => one.startsWith(location.origin)) ?? made.links[0]!;
+    // Prefer the link to this brick. Every brick's link leads to the same page.
+    const link = made.links.find((url) => url.startsWith(location.origin)) ?? made.links[0]!;
     return html`<${Dialog} title="Send this link to the new user" onClose=${onClose}>
       <div class="stack">
         <${CodeBlock} text=${link} label="Link for the new user" />

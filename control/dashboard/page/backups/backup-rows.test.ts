@@ -23,20 +23,20 @@ const oldOnes = (backupStatuses: BackupStatus[]) =>
     .filter(({ isOld }) => isOld)
     .map(({ volume }) => volume);
 
-test("a scheduled backup is old after twice its period, another one after a week", () => {
+test("a backup is overdue after twice its schedule's period, or a week without one", () => {
   assert.deepEqual(oldOnes([backupStatusOf("db", { lastGoodAt: hoursAgo(47) })]), []);
   assert.deepEqual(oldOnes([backupStatusOf("db", { lastGoodAt: hoursAgo(49) })]), ["db"]);
   assert.deepEqual(oldOnes([backupStatusOf("media", { lastGoodAt: hoursAgo(160) })]), []);
   assert.deepEqual(oldOnes([backupStatusOf("media", { lastGoodAt: hoursAgo(170) })]), ["media"]);
 });
 
-test("a volume without any good backup counts as old, except during its first one", () => {
+test("a volume without a good backup is overdue, unless its first backup is running", () => {
   const run = { doneBytes: 1, totalBytes: 2, bytesPerSecond: 1 };
   assert.deepEqual(oldOnes([backupStatusOf("db", {})]), ["db"]);
   assert.deepEqual(oldOnes([backupStatusOf("db", { run })]), []);
 });
 
-test("the headline names the worst, and says that all is well only if it is", () => {
+test("the headline reports the worst state of any volume's backups", () => {
   const titleOf = (backupStatuses: BackupStatus[]) =>
     backupHeadline(backupRows(["db", "media"], backupStatuses, [daily], now)).title;
   const fresh = { lastGoodAt: hoursAgo(1) };

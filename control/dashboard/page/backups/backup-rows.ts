@@ -1,16 +1,16 @@
 import type { BackupSchedule, BackupStatus } from "../../../api/resources/backup-resources.ts";
 import { counted, firstOf } from "../text/words.ts";
 
-/** How well each volume is backed up, and what to say of all together. */
+/** Computes the backup state of each volume, and a headline for all of them. */
 
 export interface BackupRow {
   readonly volume: string;
-  /** Null: it was never backed up. */
+  /** Null if the volume was never backed up. */
   readonly backupStatus: BackupStatus | null;
   readonly isOld: boolean;
 }
 
-/** A backup that nobody has scheduled counts as old after a week. */
+/** Without a schedule, a backup is overdue after a week. */
 const unscheduledSeconds = 7 * 24 * 3600;
 
 /** A row for each volume and repository, in the order of the volumes. */
@@ -22,7 +22,9 @@ export function backupRows(
 ): BackupRow[] {
   const backupStatusesOf = Map.groupBy(backupStatuses, ({ volume }) => volume);
   const scheduleOf = new Map(
-    schedules.flatMap((one) => one.volumes.map((volume) => [`${volume} ${one.repository}`, one])),
+    schedules.flatMap((schedule) =>
+      schedule.volumes.map((volume) => [`${volume} ${schedule.repository}`, schedule]),
+    ),
   );
   return volumes.flatMap((volume): BackupRow[] => {
     const own = backupStatusesOf.get(volume);
@@ -34,7 +36,7 @@ export function backupRows(
   });
 }
 
-/** The next backup may take as long as there is between two of them. */
+/** A backup is overdue after two periods, because the next one may take a whole period. */
 function isOld(
   { lastGoodAt, run }: BackupStatus,
   schedule: BackupSchedule | undefined,
@@ -53,7 +55,7 @@ export interface Headline {
   readonly text: string;
 }
 
-/** The worst thing first. */
+/** Reports the worst state: stalled, then overdue, then never backed up. */
 export function backupHeadline(rows: readonly BackupRow[]): Headline {
   const namesOf = (some: readonly BackupRow[]) => [...new Set(some.map(({ volume }) => volume))];
   const stuck = rows.filter(({ backupStatus }) => backupStatus?.fault !== undefined);

@@ -9,13 +9,13 @@ import { partText } from "../text/size.ts";
 import { sentence } from "../text/words.ts";
 import type { BackupRow } from "./backup-rows.ts";
 
-/** What can be done with the backups of a volume. */
+/** The actions in the menu of a row. */
 export type BackupVerb = "begin" | "schedule" | "restore";
 
 export function backupTable(
   rows: readonly BackupRow[],
   now: Date,
-  /** Null: the user may only look. */
+  /** Null for a viewer. */
   ask: ((verb: BackupVerb, row: BackupRow) => void) | null,
 ) {
   return html`<table class="table backups">
@@ -38,7 +38,7 @@ function backupRow(row: BackupRow, now: Date, ask: ((verb: BackupVerb) => void) 
     <th scope="row"><a href=${volumePath(volume)}>${volume}</a>
       ${backupStatus !== null && html`<small>${backupStatus.repository}</small>`}</th>
     <td>${lastGood(row, now)}</td>
-    <td>${backupStatus === null ? "–" : happening(backupStatus)}</td>
+    <td>${backupStatus === null ? "–" : activity(backupStatus)}</td>
     <td>${ask !== null && html`<${Menu} isSmall label=${`More for ${volume}`} items=${items} />`}</td>
   </tr>`;
 }
@@ -53,7 +53,7 @@ function lastGood({ backupStatus, isOld }: BackupRow, now: Date) {
   return isOld ? tag("warning", text, "warning") : text;
 }
 
-function happening({ run, fault }: BackupStatus) {
+function activity({ run, fault }: BackupStatus) {
   if (fault !== undefined) {
     return html`${tag("warning", "Stalled", "warning")}<small>${withCode(sentence(fault))}</small>`;
   }

@@ -19,8 +19,8 @@ import { RestoreBackup } from "./restore-backup.ts";
 import { ScheduleBackups } from "./schedule-backups.ts";
 import { TestRepository } from "./test-repository.ts";
 
-const lookEveryMs = 10_000;
-/** While a backup is being made. */
+const pollEveryMs = 10_000;
+/** The polling interval while a backup is running. */
 const watchEveryMs = 2_000;
 
 type Asked =
@@ -30,15 +30,15 @@ type Asked =
   | "schedule"
   | null;
 
-/** Backups outside the cluster: how old they are, where they lie, and how to get them back. */
+/** Shows the age of each volume's backup and the repositories, and offers restores. */
 export function BackupsPage() {
   const { live, now, mayChange } = usePage();
   const [asked, ask] = useState<Asked>(null);
   const [changes, setChanges] = useState(0);
-  /** New recovery files, which this page alone still knows. */
+  /** Recovery files of new repositories. The API returns each of them only once. */
   const [recoveryFiles, setRecoveryFiles] = useState<Readonly<Record<string, string>>>({});
   const isMaking = useRef(false);
-  const everyMs = isMaking.current ? watchEveryMs : lookEveryMs;
+  const everyMs = isMaking.current ? watchEveryMs : pollEveryMs;
   const version = `${changes} ${Math.floor(now.getTime() / everyMs)}`;
   const repositories = useList("GET /v1/repositories", {}, version);
   const backupStatuses = useList("GET /v1/backup-status", {}, version);

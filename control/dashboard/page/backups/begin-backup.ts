@@ -9,7 +9,7 @@ import { RepositoryChoice } from "./repository-choice.ts";
 interface BeginBackupProps {
   readonly volume: string;
   readonly repositories: readonly Repository[];
-  /** Where its last backup went. */
+  /** The repository of the volume's last backup. */
   readonly usual: string | undefined;
   readonly onClose: () => void;
 }

@@ -8,16 +8,13 @@ import { notice, refusalNotice } from "../parts/notice.ts";
 
 interface RecoveryFileProps {
   readonly repository: Repository;
-  /** Null: it was shown before, and nobody can see it again. */
+  /** Null if the file was shown earlier and is no longer available. */
   readonly recoveryFile: string | null;
   readonly onDone: () => void;
   readonly onClose: () => void;
 }
 
-/**
- * Shows a new repository's recovery file, then asks for its key, so that it was surely written
- * down.
- */
+/** Shows a new repository's recovery file, then asks for its key to confirm that it was saved. */
 export function RecoveryFile({ repository, recoveryFile, onDone, onClose }: RecoveryFileProps) {
   const { name, confirmed, encrypted } = repository;
   const [isShown, show] = useState(recoveryFile !== null);

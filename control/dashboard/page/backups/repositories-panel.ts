@@ -7,10 +7,9 @@ import { megabytes } from "../text/size.ts";
 
 export type RepositoryVerb = "confirm" | "restore" | "test" | "forget";
 
-/** Where the backups lie. */
 export function repositoriesPanel(
   repositories: readonly Repository[],
-  /** Null: the user may only look. */
+  /** Null for a viewer. */
   ask: ((verb: RepositoryVerb, repository: Repository) => void) | null,
   onAdd: () => void,
 ) {

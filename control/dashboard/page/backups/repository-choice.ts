@@ -8,7 +8,7 @@ interface RepositoryChoiceProps {
   readonly choose: (name: string) => void;
 }
 
-/** Asks for a repository if there is a choice. */
+/** A drop-down of repositories, hidden if there is only one. */
 export function RepositoryChoice({ repositories, chosen, choose }: RepositoryChoiceProps) {
   const id = useId();
   if (repositories.length < 2) return null;

@@ -12,7 +12,7 @@ import { sizeText } from "../text/size.ts";
 
 interface RestoreBackupProps {
   readonly repository: string;
-  /** Null: any volume that has backups there, also one that this cluster does not know. */
+  /** Null lists the backups of all volumes, including those of other clusters. */
   readonly volume: string | null;
   readonly onClose: () => void;
 }
@@ -35,7 +35,7 @@ interface ChooseProps {
   readonly onClose: () => void;
 }
 
-/** A backup becomes a new volume, so nothing that exists is touched. */
+/** A restore creates a new volume, so existing volumes are not affected. */
 function Choose({ repository, backups, onClose }: ChooseProps) {
   const { now, go, say } = usePage();
   const [chosen, choose] = useState(backups[0]!);
@@ -57,13 +57,13 @@ function Choose({ repository, backups, onClose }: ChooseProps) {
     <div class="two">
       <div><label for=${`${id}-volume`}>Volume</label>
         <select id=${`${id}-volume`} class="field" onChange=${onVolume}>
-          ${names.map((one) => html`<option selected=${one === chosen.volume}>${one}</option>`)}</select></div>
+          ${names.map((volume) => html`<option selected=${volume === chosen.volume}>${volume}</option>`)}</select></div>
       <div><label for=${`${id}-time`}>Backup</label>
         <select id=${`${id}-time`} class="field"
           onChange=${(event: Event) => choose(own[Number(typed(event))]!)}>
           ${own.map(
-            (one, at) =>
-              html`<option value=${at} selected=${one === chosen}>${exactText(new Date(one.takenAt), now)}</option>`,
+            (backup, at) =>
+              html`<option value=${at} selected=${backup === chosen}>${exactText(new Date(backup.takenAt), now)}</option>`,
           )}</select></div>
     </div>
     <div><label for=${`${id}-name`}>Name of the new volume</label>

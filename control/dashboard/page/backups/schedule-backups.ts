@@ -21,7 +21,7 @@ const offered = ["daily", "weekly", "monthly"] as const;
 const usualKeep: Keep = { daily: 7, weekly: 5, monthly: 12 };
 
 interface ScheduleBackupsProps {
-  /** All volumes that can be chosen, and those that are at first. */
+  /** The volumes that can be chosen. Those in `first` are selected initially. */
   readonly volumes: readonly string[];
   readonly first: readonly string[];
   readonly schedule: BackupSchedule | null;
@@ -47,7 +47,7 @@ export function ScheduleBackups(props: ScheduleBackupsProps) {
     onClose();
   };
   const toggle = (name: string) =>
-    choose(chosen.includes(name) ? chosen.filter((one) => one !== name) : [...chosen, name]);
+    choose(chosen.includes(name) ? chosen.filter((volume) => volume !== name) : [...chosen, name]);
   const onCount = (period: (typeof offered)[number], text: string) => {
     const { [period]: _, ...others } = keep;
     setKeep(Number(text) > 0 ? { ...others, [period]: Number(text) } : others);

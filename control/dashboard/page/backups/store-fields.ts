@@ -2,17 +2,17 @@ import { useId } from "preact/hooks";
 import { usePage } from "../frame/page-context.ts";
 import { html, typed } from "../parts/html.ts";
 
-/** Where a new repository is to lie, as somebody types it. */
+/** The form fields that say where a new repository is stored. */
 export interface StoreInput {
   readonly kind: "s3" | "folder" | "servers";
-  /** Bucket and folder in it, or a folder. */
+  /** An S3 bucket with a prefix, or a folder. */
   readonly address: string;
   readonly endpoint: string;
   readonly region: string;
   readonly accessKeyId: string;
   /** For backup servers: the access tokens. */
   readonly secretAccessKey: string;
-  /** 0: all bricks have the folder. */
+  /** The only brick that has the folder, or 0 if all bricks have it. */
   readonly brick: number;
 }
 
@@ -26,7 +26,7 @@ export const emptyStore: StoreInput = {
   brick: 0,
 };
 
-/** As the API takes it. */
+/** Converts the form to fields of POST /v1/repositories. */
 export function storeIn({ kind, brick, ...s3 }: StoreInput, name: string) {
   const { address, secretAccessKey } = s3;
   if (kind === "s3") return { ...s3, address: `s3://${address}` };

@@ -9,7 +9,7 @@ import { icon } from "../parts/icon.ts";
 import { withCode } from "../parts/notice.ts";
 import { capital, sentence } from "../text/words.ts";
 
-/** Tries what a repository's store really does, and says what it found. */
+/** Tests a repository's store, and lists the result of each check. */
 export function TestRepository({ name, onClose }: { name: string; onClose: () => void }) {
   const [answer, setAnswer] = useState<AdminReply<
     ReplyOf<"POST /v1/repositories/{name}/test">

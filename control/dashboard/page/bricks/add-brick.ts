@@ -10,7 +10,7 @@ import { notice, refusalNotice } from "../parts/notice.ts";
 import { spanText } from "../text/date-time.ts";
 import { hostPattern, isLoopback, joinCommand } from "./join-command.ts";
 
-/** Gives the command that starts a new brick, and waits until the brick has joined. */
+/** Shows the command that starts a new brick, and waits until the brick has joined. */
 export function AddBrick({ onClose }: { onClose: () => void }) {
   const { live } = usePage();
   const [host, setHost] = useState("");

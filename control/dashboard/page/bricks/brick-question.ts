@@ -7,7 +7,7 @@ import { html } from "../parts/html.ts";
 import { notice } from "../parts/notice.ts";
 import { capital } from "../text/words.ts";
 
-/** What can be done with a brick, after a question. */
+/** Actions on a brick. Each needs a confirmation. */
 export type BrickVerb = "drain" | "keep" | "use" | "remove" | "lose";
 
 interface Question {
@@ -62,7 +62,7 @@ const questions: Readonly<Record<BrickVerb, (name: string) => Question>> = {
   }),
 };
 
-/** With fewer, one of them decides alone, and nothing is served without it. */
+/** With fewer bricks there is a single voter, and its failure stops the cluster. */
 const bricksWanted = 3;
 
 const lastingBricks = (bricks: readonly Brick[]) =>

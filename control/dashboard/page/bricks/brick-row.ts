@@ -45,7 +45,7 @@ function leftText(job: Job | undefined) {
   return html`<span>About ${spanText(job.leftSeconds)} left</span>`;
 }
 
-/** What can be done with a brick in its state; the cluster says why if it is too early. */
+/** The actions for a brick's status. The API refuses one that comes too early. */
 function itemsFor({ status, reachable, spare }: Brick, ask: (verb: BrickVerb) => void): MenuItem[] {
   if (status === "removed") return [];
   const lost = { text: "Remove as lost", isDanger: true, act: () => ask("lose") };

@@ -4,7 +4,7 @@ import type { Brick } from "../../../api/resources/cluster-resources.ts";
 import { sampleCluster } from "../../testing/sample-cluster.ts";
 import { stateOf } from "./brick-state.ts";
 
-test("a brick is being emptied while its data move, and emptied once none is left", () => {
+test("a draining brick shows Draining while its job runs, and Drained afterwards", () => {
   const { "1": brick } = sampleCluster().live.bricks;
   const job: Brick["job"] = { kind: "drain", state: "running", what: "moving the data of brick 1" };
   const draining = { ...brick!, status: "draining" as const };

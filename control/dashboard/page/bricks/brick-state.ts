@@ -4,7 +4,7 @@ import type { Tone } from "../parts/notice.ts";
 import { wall } from "../parts/wall.ts";
 import { partText, percent, sizeText } from "../text/size.ts";
 
-/** A brick's state in a word, with a sign. */
+/** A brick's state as a label with an icon. */
 export interface BrickState {
   readonly word: string;
   readonly tone: Tone;
@@ -24,7 +24,7 @@ export function stateOf(brick: Brick): BrickState {
   if (!brick.reachable || brick.status === "down") return unusual("Down", "warning", "warning");
   if (brick.status === "joining") return unusual("Joining", "plain", "fill");
   if (brick.status === "draining") {
-    // Its job ends with the last of its data.
+    // The drain job ends when the brick's last data has moved.
     return unusual(brick.job === undefined ? "Drained" : "Draining", "plain", "empty");
   }
   if (brick.full) return unusual("Full", "warning", "warning");
@@ -41,7 +41,7 @@ export function brickWall(brick: Brick) {
   });
 }
 
-/** What a brick holds is known only while it answers. */
+/** Shows only the capacity of an unreachable brick, because its usage is unknown. */
 export function brickSpaceText({ reachable, usedBytes, capacityBytes }: Brick): string {
   return reachable ? partText(usedBytes, capacityBytes) : sizeText(capacityBytes);
 }

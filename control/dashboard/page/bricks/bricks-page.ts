@@ -53,7 +53,7 @@ export function BricksPage() {
   </div>`;
 }
 
-/** Bricks run several builds only during an upgrade, which this makes visible. */
+/** Lists the bricks' versions, which differ only during an upgrade. */
 function buildsText(bricks: readonly Brick[]): string {
   const builds = [...new Set(bricks.flatMap(({ build }) => build ?? []))].sort();
   if (builds.length === 0) return counted(bricks.length, "brick");

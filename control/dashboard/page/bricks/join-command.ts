@@ -1,9 +1,9 @@
-/** What starts a new brick on another machine, as text to copy. */
+/** Builds the shell command that starts a new brick on another machine. */
 
 export interface JoinFacts {
   /** The new machine's address, without a port. */
   readonly host: string;
-  /** HOST:PORT where a brick of the cluster is administrated. */
+  /** HOST:PORT of the API of a brick in the cluster. */
   readonly api: string;
   readonly token: string;
 }
@@ -18,7 +18,7 @@ export function joinCommand({ host, api, token }: JoinFacts): string {
   ].join("\n");
 }
 
-/** A name or address of one machine: what a shell would take for something else is refused. */
+/** Matches a host name or an address, and no shell metacharacters. */
 export const hostPattern = "[A-Za-z0-9][A-Za-z0-9.:\\-]*";
 
 export const isLoopback = (host: string) => /^(?:127\.|::1$|\[::1\]|localhost$)/.test(host);

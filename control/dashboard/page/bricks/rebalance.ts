@@ -13,7 +13,7 @@ const modes: readonly (readonly [Mode, string])[] = [
   ["off", "Never"],
 ];
 
-/** When existing data move to a brick that was added. */
+/** Sets when rebalancing moves existing data to new bricks. */
 export function Rebalance({ mode }: { mode: Mode }) {
   const { mayChange } = usePage();
   const { isBusy, refusal, carryOut } = useChange();

@@ -26,7 +26,7 @@ test("a merge patch changes, adds and removes as in RFC 7396, appendix A", () =>
   for (const [target, patch, merged] of cases) assert.deepEqual(mergePatch(target, patch), merged);
 });
 
-test("what a patch does not touch stays the same object", () => {
+test("a merge patch keeps the identity of objects that it does not change", () => {
   const target = { volumes: { a: { size: 1 }, b: { size: 1 } } };
   const merged = mergePatch(target, { volumes: { a: { size: 2 } } }) as typeof target;
   assert.equal(merged.volumes.b, target.volumes.b);
@@ -44,14 +44,14 @@ const history: History = {
 };
 const traffic = { readBytesPerSecond: 9, writeBytesPerSecond: 8 } as Traffic;
 
-test("a chart always shows 15 minutes", () => {
+test("a history is padded or trimmed to 15 minutes", () => {
   const lines = linesOf(history);
   assert.deepEqual(lines.reading, [0, 5, 6]);
   assert.deepEqual(lines.writing, [2, 3, 4]);
   assert.deepEqual(lines.responding, [0, 0, 0]);
 });
 
-test("a chart moves on by full intervals, also after a pause", () => {
+test("a chart advances by whole intervals, also after a pause", () => {
   const lines = linesOf(history);
   const after = (seconds: number) =>
     withTraffic(lines, traffic, Date.parse(until) + seconds * 1000);

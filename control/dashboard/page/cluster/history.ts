@@ -14,7 +14,7 @@ export interface Lines {
 
 export const shownSeconds = 15 * 60;
 
-/** The last 15 minutes of a volume or of the whole cluster, going on with what comes live. */
+/** The last 15 minutes of a volume's traffic (of all volumes if `name` is null), kept current. */
 export function useHistory(name: string | null, traffic: Traffic, at: string): Lines | null {
   const [lines, setLines] = useState<Lines | null>(null);
   const asked = useRef(name);
@@ -32,7 +32,7 @@ export function useHistory(name: string | null, traffic: Traffic, at: string): L
 
 export function linesOf(history: History): Lines {
   const count = Math.round(shownSeconds / history.everySeconds);
-  // A cluster or volume that is younger begins with zeros, so that the time axis stays true.
+  // A shorter history is padded with zeros, so that the time axis stays right.
   const whole = (values: readonly number[]) => {
     const shown = values.slice(-count);
     return [...new Array<number>(count - shown.length).fill(0), ...shown];
@@ -46,7 +46,7 @@ export function linesOf(history: History): Lines {
   };
 }
 
-/** Adds a value for each full interval since the last one; as many old ones leave. */
+/** Appends one value for each full interval that has passed, and drops as many old values. */
 export function withTraffic(lines: Lines, traffic: Traffic, nowMs: number): Lines {
   const everyMs = lines.everySeconds * 1000;
   const count = Math.floor((nowMs - lines.untilMs) / everyMs);

@@ -2,15 +2,15 @@ import { useEffect, useState } from "preact/hooks";
 import type { Live } from "../../../api/resources/cluster-resources.ts";
 import { mergePatch } from "./merge-patch.ts";
 
-/** The cluster as it is now, kept up to date by one stream of changes. */
+/** The current state of the cluster, kept up to date by the stream GET /v1/live. */
 export interface LiveView {
-  /** Null until the first data have come. */
+  /** Null until the first event has arrived. */
   readonly live: Live | null;
   /** False while the brick that serves the page does not answer. */
   readonly isFresh: boolean;
 }
 
-/** Changes come every 2 seconds. */
+/** The stream sends an event every 2 seconds, so this much silence means that it is broken. */
 const silentMsMax = 7_000;
 const retryMs = 2_000;
 
@@ -22,7 +22,7 @@ export function useLive(onRefused: () => void): LiveView {
 
 type SetView = (change: (view: LiveView) => LiveView) => void;
 
-/** Returns what ends it. */
+/** Follows the stream, and reconnects when it breaks. Returns a function that stops it. */
 function watch(setView: SetView, onRefused: () => void): () => void {
   let source: EventSource;
   let timer = 0;
@@ -46,7 +46,7 @@ function watch(setView: SetView, onRefused: () => void): () => void {
       }));
     };
     source.onerror = () => {
-      // A closed source got an answer that is no stream: the session may have ended.
+      // CLOSED means that the reply was not a stream: the session may have expired.
       if (source.readyState === EventSource.CLOSED) onRefused();
       reconnect();
     };
@@ -61,8 +61,8 @@ function watch(setView: SetView, onRefused: () => void): () => void {
     clearTimeout(timer);
     source.close();
   };
-  // A page that the browser keeps for its Back button would keep its connection, too, and browsers
-  // allow only six to a server.
+  // A page in the back/forward cache would keep its connection open, and browsers allow only six
+  // connections to a server.
   const onShow = ({ persisted }: PageTransitionEvent) => {
     if (persisted) connect();
   };

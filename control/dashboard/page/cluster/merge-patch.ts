@@ -5,8 +5,8 @@ function isObject(value: Json): value is Record<string, Json> {
 }
 
 /**
- * RFC 7396. What the patch does not touch stays the same object, so that the page draws only what
- * has changed.
+ * Applies a JSON merge patch (RFC 7396). Unchanged objects keep their identity, so that the page
+ * renders only what has changed.
  */
 export function mergePatch(target: Json, patch: Json): Json {
   if (!isObject(patch)) return patch;

@@ -10,7 +10,7 @@ const pictures: Readonly<Record<string, IconName>> = {
   host: "host",
 };
 
-/** `timeOf` says when it happened: a list by days needs only the clock. */
+/** `timeOf` formats the event's time, because a list that is grouped by day omits the date. */
 export function eventRow(event: Event, timeOf: (at: Date) => string) {
   const { at, severity, subject, text, count, by } = event;
   const picture = severity === "info" ? (pictures[subject.split(" ")[0]!] ?? "info") : "warning";

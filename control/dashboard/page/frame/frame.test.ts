@@ -4,7 +4,7 @@ import { sampleCluster } from "../../testing/sample-cluster.ts";
 import { targetsFor } from "./jump.ts";
 import { navigation, placeOf, subjectPath, volumePath } from "./places.ts";
 
-test("every address leads to one place", () => {
+test("URL paths are routed to their pages, and other paths to the unknown page", () => {
   const at = (path: string) => placeOf(path).at;
   for (const { path, places } of navigation) assert.equal(at(path), places[0]);
   assert.deepEqual(placeOf(volumePath("disk.0")), { at: "volume", volume: "disk.0" });
@@ -14,13 +14,13 @@ test("every address leads to one place", () => {
   }
 });
 
-test("problems and events lead to what they concern", () => {
+test("the subject of a problem or event links to its volume or to the bricks", () => {
   assert.equal(subjectPath("volume disk0"), "/volumes/disk0");
   assert.equal(subjectPath("brick 3"), "/bricks");
   assert.equal(subjectPath("address map"), null);
 });
 
-test("jumping finds by all words, and first what begins so", () => {
+test("the search matches all typed words, and lists prefix matches first", () => {
   const { live } = sampleCluster();
   const found = (wanted: string, mayChange = true) =>
     targetsFor(wanted, live, mayChange).map(({ text }) => text);

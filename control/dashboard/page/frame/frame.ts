@@ -21,7 +21,7 @@ interface FrameProps {
   readonly children?: Children;
 }
 
-/** What stays around every place: navigation, search and the user. */
+/** The layout around every page: navigation, search and the user's menu. */
 export function Frame({ live, session, place, go, onSignOut, say, children }: FrameProps) {
   const [shown, show] = useState<"jump" | "help" | "password" | null>(null);
   const close = () => show(null);

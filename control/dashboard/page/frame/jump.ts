@@ -3,7 +3,7 @@ import type { Live } from "../../../api/resources/cluster-resources.ts";
 import { html, typed } from "../parts/html.ts";
 import { navigation, volumePath } from "./places.ts";
 
-/** A field that leads to everything with a name. */
+/** A search dialog that jumps to a page, a volume or a brick. */
 
 interface Target {
   readonly text: string;
@@ -34,9 +34,7 @@ export function targetsFor(wanted: string, live: Live, mayChange: boolean): Targ
     return words.every((word) => name.includes(word));
   });
   const startsSo = ({ text }: Target) => text.toLowerCase().startsWith(words[0]!);
-  return found
-    .sort((one, other) => Number(startsSo(other)) - Number(startsSo(one)))
-    .slice(0, shownMax);
+  return found.sort((a, b) => Number(startsSo(b)) - Number(startsSo(a))).slice(0, shownMax);
 }
 
 interface JumpProps {

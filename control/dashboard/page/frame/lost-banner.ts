@@ -3,7 +3,7 @@ import { html } from "../parts/html.ts";
 import { icon } from "../parts/icon.ts";
 import { secondText } from "../text/date-time.ts";
 
-/** Shown while the brick that serves the page does not answer: every other one serves it, too. */
+/** Warns while the brick that serves the page does not answer, and links to another brick. */
 export function lostBanner({ at, overview, bricks }: Live, isFresh: boolean) {
   if (isFresh) return null;
   const others = Object.values(bricks).filter(

@@ -2,22 +2,22 @@ import { createContext } from "preact";
 import { useContext } from "preact/hooks";
 import type { Live, Session } from "../../../api/resources/cluster-resources.ts";
 
-/** What every part of the page may need. */
+/** State and actions that all components share. */
 export interface PageContext {
   readonly live: Live;
   readonly session: Session;
   /** The cluster's clock. */
   readonly now: Date;
-  /** False: the user may only look. */
+  /** False for a viewer. */
   readonly mayChange: boolean;
-  /** Goes to another place. `carried` is lost when the page is loaded again: for new secrets. */
+  /** Navigates to a path. `carried` passes new secrets along, and is lost on a reload. */
   readonly go: (path: string, carried?: Carried) => void;
-  /** Tells in a few words that something was done. */
+  /** Shows a short confirmation message. */
   readonly say: (text: string) => void;
 }
 
 export interface Carried {
-  /** The host that was just added, its secret and its system. */
+  /** The host that was just added, with its CHAP secret. */
   readonly newHost?: NewHost;
 }
 

@@ -1,6 +1,6 @@
 import type { IconName } from "../parts/icon.ts";
 
-/** The places of the dashboard and their addresses. */
+/** The pages of the dashboard and their URL paths. */
 
 export type Place =
   | {
@@ -46,7 +46,7 @@ export interface NavigationItem {
   readonly path: string;
   readonly text: string;
   readonly picture: IconName;
-  /** Typed after "g", it leads here. */
+  /** The keyboard shortcut is "g" followed by this key. */
   readonly key: string;
   readonly places: readonly Place["at"][];
 }
@@ -66,7 +66,7 @@ export const navigation: readonly NavigationItem[] = [
   { path: "/events", text: "Events", picture: "event", key: "e", places: ["events"] },
 ];
 
-/** Where to read more about what a problem or an event concerns. */
+/** The path of the page about the subject of a problem or event, or null if there is none. */
 export function subjectPath(subject: string): string | null {
   const [kind, name] = subject.split(" ");
   if (kind === "volume" && name !== undefined) return volumePath(name);

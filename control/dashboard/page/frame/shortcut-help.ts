@@ -13,7 +13,7 @@ export function ShortcutHelp({ onClose }: { onClose: () => void }) {
     <dl class="facts keys">
       ${shortcutTexts.map(
         ([keys, does]) => html`<div><dt>${does}</dt>
-          <dd>${keys.split(" ").map((one) => html`<kbd>${one}</kbd>`)}</dd></div>`,
+          <dd>${keys.split(" ").map((key) => html`<kbd>${key}</kbd>`)}</dd></div>`,
       )}
       <div><dt>The same as /, always</dt><dd><kbd>Ctrl</kbd><kbd>K</kbd></dd></div>
     </dl>

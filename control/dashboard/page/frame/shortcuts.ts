@@ -1,7 +1,7 @@
 import { useEffect, useRef } from "preact/hooks";
 import { navigation } from "./places.ts";
 
-/** Keys that work anywhere on the page, except while somebody types. */
+/** Keyboard shortcuts. Single keys are ignored while a form field has the focus. */
 
 const key = "end-single-keys";
 

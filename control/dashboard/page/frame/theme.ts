@@ -1,4 +1,4 @@
-/** Light or dark: as the system says, until somebody chooses here. theme-first.ts shows it. */
+/** The theme follows the system until the user switches it. theme-first.ts restores the choice. */
 
 const isDark = matchMedia("(prefers-color-scheme: dark)");
 

@@ -5,7 +5,7 @@ import { type HostSystem, hostSystems, type NewHost } from "../frame/page-contex
 import { html, typed } from "../parts/html.ts";
 import { notice } from "../parts/notice.ts";
 
-/** What somebody types about a host that the cluster does not know yet. */
+/** The form fields for a new host. */
 export interface HostInput {
   readonly user: string;
   readonly name: string;
@@ -14,7 +14,7 @@ export interface HostInput {
 
 export const emptyHost: HostInput = { user: "", name: "", system: "Linux" };
 
-/** Where the iSCSI name of a host stands. */
+/** Where the user finds the host's iSCSI name on each system. */
 const nameHints: Readonly<Record<HostSystem, string>> = {
   Linux: "In /etc/iscsi/initiatorname.iscsi",
   Windows: "In iSCSI Initiator, under Configuration",
@@ -23,10 +23,10 @@ const nameHints: Readonly<Record<HostSystem, string>> = {
   Other: "In the settings of its iSCSI initiator",
 };
 
-/** Only Linux knows a better hash than MD5 for the password. */
+/** Only Linux supports a stronger CHAP hash than MD5. */
 const knowsOnlyMd5 = (system: HostSystem) => system !== "Linux";
 
-/** Adds the host, and gets the secret that the cluster has made for it. */
+/** Adds the host, and returns the CHAP secret that the cluster has generated for it. */
 export async function addHost(input: HostInput, replace: boolean): Promise<AdminReply<NewHost>> {
   const user = input.user.trim();
   const answer = await api("POST /v1/hosts", {
@@ -73,7 +73,7 @@ export function HostFields({ input, onInput }: HostFieldsProps) {
   </div>`;
 }
 
-/** Buttons of which one is pressed. */
+/** A row of toggle buttons for the host's operating system. */
 export function systemChoice(chosen: HostSystem, choose: (system: HostSystem) => void) {
   return html`<div class="choice" role="group" aria-label="System of the host">
     ${hostSystems.map(

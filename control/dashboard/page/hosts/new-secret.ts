@@ -8,7 +8,7 @@ import { hostTitle } from "./host-name.ts";
 import { addHost } from "./new-host.ts";
 import { secretShown } from "./secret-shown.ts";
 
-/** Gives a known host a new secret. */
+/** Replaces the CHAP secret of a host. */
 export function NewSecret({ host, onClose }: { host: Host; onClose: () => void }) {
   const [made, setMade] = useState<NewHost | null>(null);
   const { isBusy, refusal, carryOut } = useChange();

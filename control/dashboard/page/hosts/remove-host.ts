@@ -7,7 +7,7 @@ import { html } from "../parts/html.ts";
 import { listed } from "../text/words.ts";
 import { hostTitle } from "./host-name.ts";
 
-/** Takes all access from a host, then forgets it. */
+/** Revokes the host's access to each volume, then removes the host. */
 export function RemoveHost({ host, onClose }: { host: Host; onClose: () => void }) {
   const { say } = usePage();
   const title = hostTitle(host);

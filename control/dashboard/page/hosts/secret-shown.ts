@@ -3,7 +3,7 @@ import { CodeBlock } from "../parts/code-block.ts";
 import { html } from "../parts/html.ts";
 import { notice } from "../parts/notice.ts";
 
-/** A new secret, which is never shown again. */
+/** Shows a new CHAP secret, which cannot be retrieved later. */
 export function secretShown({ user, secret }: NewHost, onClose: () => void) {
   return html`<div class="stack">
     ${notice("warning", html`<b>This secret is shown only now.</b> Put it into the host's iSCSI settings.`)}

@@ -1,6 +1,6 @@
 import { html } from "../parts/html.ts";
 
-/** A wall that is still being built: END grows by bricks. */
+/** The picture beside the sign-in form: an unfinished brick wall. */
 
 const brickWidth = 114;
 const brickHeight = 38;
@@ -8,7 +8,7 @@ const gap = 6;
 const columns = 10;
 const rows = 14;
 
-/** How many places of each row, from the top, wait for their brick. */
+/** For the top rows, the columns that have a solid brick and those that have an outline. */
 const laid: readonly (readonly number[])[] = [[], [], [1], [1, 2, 3], [0, 1, 2, 5]];
 const planned: readonly (readonly number[])[] = [[], [1, 2, 3], [0, 2], [0, 4, 5, 6], [3, 4]];
 
@@ -20,7 +20,7 @@ export function brickWork() {
     if (!isLaid && !planned[row]!.includes(column)) return null;
     const x = (column - (row % 2) / 2) * (brickWidth + gap);
     const y = row * (brickHeight + gap);
-    // An uneven pattern without chance, so that the picture is always the same.
+    // The shades look irregular but are not random, so that the picture is always the same.
     const tone = `tone-${(row * 7 + column * 5 + ((row * column) % 3)) % 4}`;
     return html`<rect class=${isLaid ? tone : "planned"} x=${x} y=${y} width=${brickWidth}
       height=${brickHeight} rx="4" />`;

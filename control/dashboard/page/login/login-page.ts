@@ -8,7 +8,7 @@ import { html, typed } from "../parts/html.ts";
 import { refusalNotice } from "../parts/notice.ts";
 import { brickWork } from "./brick-work.ts";
 
-/** Asks who somebody is. The link of `endisk login` carries a code after "#" instead. */
+/** Signs a user in. With the code of a login link after "#", it sets a new password instead. */
 export function LoginPage({ onSignedIn }: { onSignedIn: () => void }) {
   const [code] = useState(() => location.hash.slice(1));
   const [name, setName] = useState("");

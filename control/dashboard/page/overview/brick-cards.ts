@@ -6,7 +6,7 @@ import { firstOf } from "../text/words.ts";
 
 const cardsMax = 12;
 
-/** The space of each brick at a glance. */
+/** Shows the used space of each brick. */
 export function brickCards(
   bricks: readonly Brick[],
   volumes: readonly Volume[],

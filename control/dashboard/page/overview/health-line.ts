@@ -7,7 +7,7 @@ const signs = {
   critical: { word: "Critical", path: "M22 13.5v11M22 30.5v.1" },
 } as const;
 
-/** Whether the data are safe. It stands first on the page, always in the same place. */
+/** The headline of the overview, which says whether the data is safe. */
 export function healthLine({ state, headline, detail }: Overview["health"], action: Children) {
   const { word, path } = signs[state];
   return html`<section class="health">

@@ -9,7 +9,7 @@ import { megabytes, partText } from "../text/size.ts";
 import { capital, sentence } from "../text/words.ts";
 import type { Incident } from "./incidents.ts";
 
-/** `isOver` leaves it as it was, in calm colours. */
+/** Shows one incident. With `isOver`, it stays as it was last seen, in neutral colours. */
 export function incidentPanel({ problem, job, events }: Incident, now: Date, isOver: boolean) {
   const { severity, subject, what, since, advice, doing, effects } = problem;
   const path = subjectPath(subject);
@@ -55,7 +55,7 @@ function repairProgress(job: Job, now: Date) {
   </header>`;
 }
 
-/** What the operator chose or can accept. */
+/** Lists the problems of severity "info", which need no action. */
 export function worthKnowing(problems: readonly Problem[]) {
   const notes = problems.filter(({ severity }) => severity === "info");
   if (notes.length === 0) return null;

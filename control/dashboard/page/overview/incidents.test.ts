@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { sampleCluster, sampleRepair } from "../../testing/sample-cluster.ts";
 import { incidentsOf } from "./incidents.ts";
 
-test("an incident has its repair and its story, oldest first", () => {
+test("an incident has its repair job and its events, oldest first", () => {
   const [incident, ...others] = incidentsOf(sampleRepair().live.overview);
   assert.deepEqual(others, []);
   assert.equal(incident!.job?.kind, "repair");
@@ -11,7 +11,7 @@ test("an incident has its repair and its story, oldest first", () => {
   assert.deepEqual(texts, ["brick 3 does not answer", "brick 3 was removed as lost"]);
 });
 
-test("what the operator can accept is no incident", () => {
+test("a problem of severity info is not an incident", () => {
   const { overview } = sampleCluster().live;
   const [problem] = sampleRepair().live.overview.health.problems;
   const problems = [{ ...problem!, severity: "info" as const }];

@@ -1,6 +1,6 @@
 import type { Event, Job, Overview, Problem } from "../../../api/resources/cluster-resources.ts";
 
-/** Something that needs the operator: what is wrong, how far its repair is, and how it came. */
+/** A problem that needs the operator, with the job that repairs it and its events. */
 export interface Incident {
   readonly problem: Problem;
   readonly job: Job | null;
@@ -12,8 +12,8 @@ const eventsMax = 5;
 
 export function incidentsOf({ health, jobs, events }: Overview): Incident[] {
   const serious = health.problems.filter(({ severity }) => severity !== "info");
-  // Copies that no brick's loss explains are told with the worst problem.
-  const other = jobs.find(({ kind, brick }) => kind === "repair" && brick === undefined);
+  // A repair job that belongs to no brick is shown with the worst problem.
+  const generalRepair = jobs.find(({ kind, brick }) => kind === "repair" && brick === undefined);
   return serious.map((problem, at) => {
     const concerned = events.filter(
       ({ subject, at: when = "" }) => subject === problem.subject && when >= (problem.since ?? ""),
@@ -21,7 +21,7 @@ export function incidentsOf({ health, jobs, events }: Overview): Incident[] {
     const own = jobs.find(({ brick }) => problem.subject === `brick ${brick}`);
     return {
       problem,
-      job: own ?? (at === 0 ? other : undefined) ?? null,
+      job: own ?? (at === 0 ? generalRepair : undefined) ?? null,
       events: concerned.slice(0, eventsMax).reverse(),
     };
   });

@@ -7,7 +7,7 @@ import { bigNumber, trafficLines } from "../parts/traffic.ts";
 import { partText, size } from "../text/size.ts";
 import { counted } from "../text/words.ts";
 
-/** The space that is left, and what all hosts do together. */
+/** Shows the free space, and the total traffic of all volumes. */
 export function Numbers({ overview, at }: { overview: Overview; at: string }) {
   const { space, traffic } = overview;
   const lines = useHistory(null, traffic, at);

@@ -44,8 +44,8 @@ export function OverviewPage() {
   </div>`;
 }
 
-/** Sizes change slowly, so these rows keep their places while somebody reads them. */
+/** Picks by used space, which changes slowly, so that rows do not jump while they are read. */
 function largest<Sized extends { usedBytes: number }>(volumes: readonly Sized[]): readonly Sized[] {
   if (volumes.length <= volumesShown) return volumes;
-  return volumes.toSorted((one, other) => other.usedBytes - one.usedBytes).slice(0, volumesShown);
+  return volumes.toSorted((a, b) => b.usedBytes - a.usedBytes).slice(0, volumesShown);
 }

@@ -5,14 +5,14 @@ import { type Incident, incidentsOf } from "./incidents.ts";
 
 interface ShownIncidents {
   readonly incidents: readonly Incident[];
-  /** They are over, and only stay until the reader closes them. */
+  /** True if the incidents are resolved. They stay visible until the user closes them. */
   readonly isOver: boolean;
   readonly action: Children;
 }
 
 /**
- * Nothing on the page moves unless the reader moves it: trouble that begins meanwhile waits behind
- * a button, and trouble that ends leaves its panel in place.
+ * Avoids layout shifts: an incident that begins while the page is open appears only when the user
+ * presses a button, and a resolved one keeps its panel.
  */
 export function useIncidents(overview: Overview): ShownIncidents {
   const now = incidentsOf(overview);
@@ -20,8 +20,9 @@ export function useIncidents(overview: Overview): ShownIncidents {
   const [isOpen, setOpen] = useState(now.length > 0);
   const isOver = now.length === 0;
   const wasOver = useRef(true);
-  // What trouble began with says more, once it is over, than the last thing that was wrong.
-  if (!isOver) begun.current = wasOver.current ? now : begun.current.map((one) => latest(one, now));
+  // Once all is resolved, the first problems are shown, because they explain more than the last.
+  if (!isOver)
+    begun.current = wasOver.current ? now : begun.current.map((first) => latest(first, now));
   wasOver.current = isOver;
   const button = (text: string, opens: boolean) =>
     html`<button class="button" onClick=${() => setOpen(opens)}>${text}</button>`;

@@ -5,13 +5,13 @@ import { html } from "./html.ts";
 export interface ChartLine {
   readonly label: string;
   readonly values: readonly number[];
-  /** "123 MB/s". */
+  /** Formats a value, as "123 MB/s". */
   readonly textOf: (value: number) => string;
-  /** The smallest top of the scale, so that noise does not look like load. */
+  /** The scale reaches at least this value, so that noise does not look like load. */
   readonly topMin: number;
 }
 
-/** The place that the pointer marks in all charts of a group, from 0 (left) to 1; null: none. */
+/** The pointer's position in a group of charts, from 0 (left) to 1; null if it is outside. */
 export type Mark = number | null;
 
 const width = 300;

@@ -4,15 +4,15 @@ import { icon } from "./icon.ts";
 
 interface CodeBlockProps {
   readonly text: string;
-  /** What the text is, for screen readers: "Command for Linux". */
+  /** The label for screen readers, as "Command for Linux". */
   readonly label: string;
-  /** Parts of the text that are marked as secret. */
+  /** A substring that is highlighted as a secret. */
   readonly secret?: string | undefined;
 }
 
 const thankedMs = 2_000;
 
-/** Text to copy. */
+/** A block of text with a Copy button. */
 export function CodeBlock({ text, label, secret }: CodeBlockProps) {
   const pre = useRef<HTMLPreElement>(null);
   const [isCopied, setCopied] = useState(false);
@@ -32,7 +32,7 @@ export function CodeBlock({ text, label, secret }: CodeBlockProps) {
   </div>`;
 }
 
-/** Browsers lend the clipboard to secure pages only; elsewhere the text is selected and copied. */
+/** The clipboard API works only on secure pages. Elsewhere this selects and copies the text. */
 async function copy(text: string, shown: HTMLElement): Promise<boolean> {
   try {
     await navigator.clipboard.writeText(text);

@@ -18,11 +18,11 @@ export function Dialog({ title, onClose, children }: DialogProps) {
     shown.showModal();
     return () => {
       isShown.current = false;
-      // Closing gives the focus back to where it was.
+      // close() returns the focus to the element that had it before.
       shown.close();
     };
   }, []);
-  // The event of that last closing comes when something else may be shown already.
+  // Ignore the close event after unmounting, when another dialog may be open already.
   const onClosed = () => isShown.current && onClose();
   return html`<dialog ref=${dialog} aria-labelledby=${id} onClose=${onClosed}>
     <h2 id=${id}>${title}</h2>
@@ -30,7 +30,7 @@ export function Dialog({ title, onClose, children }: DialogProps) {
   </dialog>`;
 }
 
-/** Carries out one change at a time, and remembers why the last one was refused. */
+/** Tracks an API call of a form: whether it is in flight, and why the last one failed. */
 export function useChange() {
   const [refusal, setRefusal] = useState<AdminFault | null>(null);
   const [isBusy, setBusy] = useState(false);
@@ -48,19 +48,19 @@ export function useChange() {
 
 interface ConfirmProps {
   readonly title: string;
-  /** What the button says: "Delete". */
+  /** The button's label, as "Delete". */
   readonly verb: string;
-  /** What must be typed before the button works; absent: nothing. */
+  /** Text that the user must type to enable the button. */
   readonly mustType?: string;
   readonly isDanger?: boolean;
-  /** What happens, and what is lost. */
+  /** Explains the consequences. */
   readonly children?: Children;
   readonly act: () => Promise<AdminReply<unknown>>;
   readonly onDone: () => void;
   readonly onClose: () => void;
 }
 
-/** Asks before something that is hard to undo. */
+/** A dialog that asks for confirmation, calls `act`, and shows its fault if it fails. */
 export function Confirm(props: ConfirmProps) {
   const { title, verb, mustType, isDanger = true, children, act, onDone, onClose } = props;
   const [text, setText] = useState("");

@@ -2,7 +2,7 @@ import type { AdminReply } from "../../../api/api.ts";
 import { type Children, html } from "./html.ts";
 import { refusalNotice } from "./notice.ts";
 
-/** What a panel shows instead of rows. */
+/** The panel that replaces an empty list. */
 export function emptyPanel(title: string, text: string, action?: Children) {
   return html`<section class="panel empty">
     ${logo()}
@@ -12,15 +12,15 @@ export function emptyPanel(title: string, text: string, action?: Children) {
   </section>`;
 }
 
-/** Grey bars in the place of rows that are still on their way. */
+/** Placeholder rows for a list that is loading. */
 export function loadingRows(count = 3) {
-  // The key keeps the element from being used again for what comes, which would seem to move.
+  // The key stops Preact from reusing this element for the content, which would be a layout shift.
   return html`<div key="loading" class="loading" role="status" aria-label="Loading">
     ${Array.from({ length: count }, () => html`<p><i></i><i></i><i></i></p>`)}
   </div>`;
 }
 
-/** Rows once they are there; until then, that they are coming or why they are not. */
+/** Renders a reply with `show`, a placeholder while it is loading, or its fault. */
 export function whenThere<Value>(
   answer: AdminReply<Value> | null,
   show: (value: Value) => Children,
@@ -31,7 +31,7 @@ export function whenThere<Value>(
     : html`<div class="pad">${refusalNotice(answer.fault)}</div>`;
 }
 
-/** A wall with a place for one more brick. */
+/** END's logo: a wall with a gap for one more brick. */
 export function logo() {
   return html`<svg class="logo" viewBox="0 0 28 28" aria-hidden="true">
     <rect x="2" y="4" width="13" height="5.6" rx="1.2" />

@@ -1,6 +1,6 @@
 import { html } from "./html.ts";
 
-/** Line drawings on a grid of 16. */
+/** SVG paths on a 16 by 16 grid. */
 const drawings = {
   overview: "M2.5 7.3 8 2.7l5.5 4.6v5.4a.8.8 0 0 1-.8.8H3.3a.8.8 0 0 1-.8-.8zM6.4 13.4V9.6h3.2v3.8",
   volume:
@@ -33,7 +33,7 @@ const drawings = {
 
 export type IconName = keyof typeof drawings;
 
-/** A picture beside words that say the same; screen readers skip it. */
+/** A decorative icon, which screen readers skip. */
 export function icon(name: IconName, tone = "") {
   return html`<svg class=${`icon ${tone}`} viewBox="0 0 16 16" aria-hidden="true"
     ><path d=${drawings[name]} /></svg>`;

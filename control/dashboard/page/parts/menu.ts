@@ -15,7 +15,7 @@ interface MenuProps {
   readonly isSmall?: boolean;
 }
 
-/** A button that shows further buttons. It closes when the focus leaves it. */
+/** A drop-down menu, which closes when it loses the focus. */
 export function Menu({ label, items, picture = "more", isSmall = false }: MenuProps) {
   const [isOpen, setOpen] = useState(false);
   const opener = useRef<HTMLButtonElement>(null);
@@ -33,7 +33,7 @@ export function Menu({ label, items, picture = "more", isSmall = false }: MenuPr
     <button ref=${opener} type="button" aria-expanded=${isOpen} aria-label=${label}
       class=${`button quiet picture ${isSmall ? "small" : ""}`}
       onClick=${(event: MouseEvent) => {
-        // Safari gives clicked buttons no focus, without which the menu would never close.
+        // Safari does not focus a clicked button, and without the focus the menu never closes.
         (event.currentTarget as HTMLElement).focus();
         setOpen(!isOpen);
       }}>${icon(picture)}</button>

@@ -16,7 +16,7 @@ export function notice(tone: Tone, children: Children) {
   return html`<div class=${`notice ${tone}`}>${icon(icons[tone])}<div>${children}</div></div>`;
 }
 
-/** Why something was not done. It is read out as soon as it appears. */
+/** Shows why an API call failed. Screen readers announce it at once. */
 export function refusalNotice(refusal: AdminFault | null) {
   return html`<div role="alert">
     ${refusal && notice("critical", withCode(sentence(refusal.message)))}
@@ -27,7 +27,7 @@ export function tag(tone: Tone, text: string, picture?: IconName) {
   return html`<span class=${`tag ${tone}`}>${picture && icon(picture)}${text}</span>`;
 }
 
-/** The API sets commands and names in `backticks`. */
+/** Renders the parts of an API message that are in `backticks` as code. */
 export function withCode(text: string): Children {
   return text.split("`").map((part, at) => (at % 2 === 1 ? html`<code>${part}</code>` : part));
 }

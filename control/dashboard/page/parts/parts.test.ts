@@ -12,7 +12,7 @@ test("a chart's scale ends at a round number above the highest value", () => {
   for (let value = 1; value < 1e9; value *= 1.37) assert.ok(scaleTop([value], 1) > value);
 });
 
-test("a typed size becomes whole MiB, and a wrong one nothing", () => {
+test("a typed size is rounded up to whole MiB, and invalid text gives null", () => {
   assert.equal(sizeBytesOf({ text: "1.5", unit: "GiB" }), 1.5 * gib);
   assert.equal(sizeBytesOf({ text: " 1,5 ", unit: "GiB" }), 1.5 * gib);
   assert.equal(sizeBytesOf({ text: "0.0001", unit: "GiB" }), 1024 ** 2);

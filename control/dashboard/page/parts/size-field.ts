@@ -2,14 +2,14 @@ import { useId } from "preact/hooks";
 import { bytesOf, type SizeUnit } from "../text/size.ts";
 import { html, typed } from "./html.ts";
 
-/** A size as somebody types it. */
+/** The content of a size field. */
 export interface SizeInput {
   readonly text: string;
   readonly unit: SizeUnit;
 }
 
 const offered: readonly SizeUnit[] = ["GiB", "TiB"];
-/** Volumes have whole MiB. */
+/** The size of a volume is a multiple of 1 MiB. */
 const stepBytes = 1024 ** 2;
 
 export function sizeInput(bytes: number): SizeInput {
@@ -17,7 +17,7 @@ export function sizeInput(bytes: number): SizeInput {
   return { text: String(bytes / bytesOf(unit)), unit };
 }
 
-/** Null: the text is no size. */
+/** Null if the text is not a positive number. */
 export function sizeBytesOf({ text, unit }: SizeInput): number | null {
   const value = Number(text.trim().replace(",", "."));
   if (text.trim() === "" || !Number.isFinite(value) || value <= 0) return null;

@@ -4,12 +4,12 @@ import { megabytes, milliseconds, type Quantity } from "../text/size.ts";
 import type { ChartLine } from "./chart.ts";
 import { html } from "./html.ts";
 
-/** Reading, writing and response time: the three numbers that tell how busy something is. */
+/** Formats read rate, write rate and response time for numbers and charts. */
 
 interface TrafficLine {
   readonly label: string;
   readonly now: Quantity;
-  /** Null until the history has come. */
+  /** Null until the history has loaded. */
   readonly line: ChartLine | null;
 }
 

@@ -5,9 +5,9 @@ import { html } from "./html.ts";
 export interface Wall {
   /** From 0 to 1. */
   readonly used: number;
-  /** Its data leaves, or more of it comes. */
+  /** True while the brick is draining. */
   readonly isMoving?: boolean;
-  /** It does not answer: nobody knows what it holds. */
+  /** True while the brick is unreachable, so that its usage is unknown. */
   readonly isAway?: boolean;
 }
 

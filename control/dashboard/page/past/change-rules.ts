@@ -24,7 +24,7 @@ interface ChangeRulesProps {
   readonly onClose: () => void;
 }
 
-/** Chooses what is kept of a volume's past without further ado. */
+/** Edits a volume's snapshot schedule and the retention of its journal. */
 export function ChangeRules({ volume, schedule, journal, onClose }: ChangeRulesProps) {
   const { say } = usePage();
   const [keep, setKeep] = useState<Keep>(schedule?.keep ?? usualKeep);

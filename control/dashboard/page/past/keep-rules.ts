@@ -2,7 +2,7 @@ import type { Journal, Schedule } from "../../../api/resources/snapshot-resource
 import { spanText } from "../text/date-time.ts";
 import { capital } from "../text/words.ts";
 
-/** What is kept of a volume's past by itself, in words. */
+/** Describes a volume's snapshot schedule and journal in words. */
 
 const periods = [
   ["hourly", "Hourly", "hour"],

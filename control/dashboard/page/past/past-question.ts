@@ -10,7 +10,7 @@ import { exactText } from "../text/date-time.ts";
 import { counted, listed } from "../text/words.ts";
 import { choiceOf, type RecoveryPoint } from "./recovery-points.ts";
 
-/** What can be done with a recovery point of the past, after a question. */
+/** Actions on a snapshot or recovery point. Each needs a confirmation. */
 export type PastVerb = "rollback" | "clone" | "lock" | "delete";
 
 export interface PastQuestionProps {
@@ -75,7 +75,7 @@ export function LockSnapshot({ volume, recoveryPoint, onClose }: PastQuestionPro
   const id = useId();
   const tomorrow = new Date(now.getTime() + 24 * 3_600_000).toISOString().slice(0, 10);
   const act = () => {
-    // Until the end of that day, in the time zone of the reader.
+    // The lock lasts until the end of that day, in the browser's time zone.
     const end = new Date(`${until}T23:59:59`).toISOString();
     return api("POST /v1/snapshots/{name}/lock", { name, volume: volume.name, until: end });
   };

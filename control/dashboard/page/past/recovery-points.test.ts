@@ -16,7 +16,7 @@ const past: Past = { snapshots, journal };
 const found = (recoveryPoint: ReturnType<typeof recoveryPointNear>) =>
   recoveryPoint && [(recoveryPoint.ms - start) / minuteMs, recoveryPoint.snapshot?.name ?? null];
 
-test("outside the journal a time leads to the nearest snapshot, inside to itself", () => {
+test("a time inside the journal is kept; one outside snaps to the nearest point", () => {
   assert.deepEqual(found(recoveryPointNear(past, start + 550 * minuteMs)), [550, null]);
   assert.deepEqual(found(recoveryPointNear(past, start)), [100, "s100"]);
   assert.deepEqual(found(recoveryPointNear(past, start + 450 * minuteMs)), [500, null]);
@@ -27,7 +27,7 @@ test("outside the journal a time leads to the nearest snapshot, inside to itself
   assert.equal(recoveryPointNear({ snapshots: [], journal: null }, start), null);
 });
 
-test("keys go from snapshot to snapshot, and by ten minutes inside the journal", () => {
+test("arrow keys step between snapshots, and by ten minutes inside the journal", () => {
   const now = start + 700 * minuteMs;
   const beside = (minutes: number, direction: -1 | 1) =>
     found(recoveryPointBeside(past, start + minutes * minuteMs, direction, now));
@@ -40,7 +40,7 @@ test("keys go from snapshot to snapshot, and by ten minutes inside the journal",
   assert.equal(beside(695, 1), null);
 });
 
-test("a snapshot is asked for by its name, a recovery point by its time", () => {
+test("the API gets a snapshot's name, or the time of a journal's recovery point", () => {
   assert.deepEqual(choiceOf(recoveryPointNear(past, start)!), { snapshot: "s100" });
   assert.deepEqual(choiceOf({ ms: start, snapshot: null }), { at: "2026-12-24T00:00:00.000Z" });
 });

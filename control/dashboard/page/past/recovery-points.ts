@@ -1,17 +1,17 @@
 import type { Journal, Snapshot } from "../../../api/resources/snapshot-resources.ts";
 
-/** The recovery points of a volume's past that it can go back to. */
+/** Finds recovery points among a volume's snapshots and in its journal. */
 
 export interface Past {
   /** Newest first. */
   readonly snapshots: readonly Snapshot[];
-  /** It keeps recovery points between the snapshots. */
+  /** Null if the volume has no journal. */
   readonly journal: Journal | null;
 }
 
 export interface RecoveryPoint {
   readonly ms: number;
-  /** Null: a recovery point of the journal. */
+  /** Null for a recovery point in the journal. */
   readonly snapshot: Snapshot | null;
 }
 
@@ -26,12 +26,12 @@ export function newestSnapshot({ snapshots }: Past): RecoveryPoint | null {
   return snapshots[0] === undefined ? null : recoveryPointOf(snapshots[0]);
 }
 
-/** Where the journal begins; null: there is no journal, or nothing in it. */
+/** The time of the journal's oldest recovery point, or null if there is none. */
 export function journalStart({ journal }: Past): number | null {
   return journal?.oldestAt === undefined ? null : Date.parse(journal.oldestAt);
 }
 
-/** The recovery point that is nearest to a time; null: nothing is kept. */
+/** The recovery point nearest to `ms`, or null if the volume has none. */
 export function recoveryPointNear(past: Past, ms: number): RecoveryPoint | null {
   const start = journalStart(past);
   if (start !== null && ms >= start) return { ms, snapshot: null };
@@ -39,12 +39,12 @@ export function recoveryPointNear(past: Past, ms: number): RecoveryPoint | null 
   const recoveryPoints = past.snapshots.map(recoveryPointOf);
   if (start !== null) recoveryPoints.push({ ms: start, snapshot: null });
   return recoveryPoints.reduce<RecoveryPoint | null>(
-    (best, one) => (best === null || distance(one) < distance(best) ? one : best),
+    (best, point) => (best === null || distance(point) < distance(best) ? point : best),
     null,
   );
 }
 
-/** The next snapshot in a direction, or a further step inside the journal. */
+/** The next snapshot in `direction`, or a step of ten minutes in the journal if that is nearer. */
 export function recoveryPointBeside(
   past: Past,
   ms: number,
@@ -60,10 +60,10 @@ export function recoveryPointBeside(
     if (next > start && next < nowMs) stops.push({ ms: next, snapshot: null });
   }
   const ahead = stops.filter((stop) => (stop.ms - ms) * direction > 0);
-  return ahead.toSorted((one, other) => (one.ms - other.ms) * direction)[0] ?? null;
+  return ahead.toSorted((a, b) => (a.ms - b.ms) * direction)[0] ?? null;
 }
 
-/** How the API names it. */
+/** The fields that select a recovery point in a clone or rollback call. */
 export function choiceOf({ ms, snapshot }: RecoveryPoint): { snapshot: string } | { at: string } {
   return snapshot === null ? { at: new Date(ms).toISOString() } : { snapshot: snapshot.name };
 }

@@ -10,7 +10,7 @@ import type { RecoveryPoint } from "./recovery-points.ts";
 export function snapshotTable(
   snapshots: readonly Snapshot[],
   now: Date,
-  /** Null: the user may only look. */
+  /** Null for a viewer. */
   ask: ((verb: PastVerb, recoveryPoint: RecoveryPoint) => void) | null,
 ) {
   const row = (snapshot: Snapshot) => {

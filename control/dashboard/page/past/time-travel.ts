@@ -19,7 +19,7 @@ const spans = [
   { text: "Week", ms: 7 * dayMs },
   { text: "Month", ms: 30 * dayMs },
 ] as const;
-/** The slider counts minutes. */
+/** One step of the slider is a minute. */
 const unitMs = 60_000;
 const labelsMax = 7;
 
@@ -29,7 +29,7 @@ interface TimeTravelProps {
   readonly ask: (verb: PastVerb, recoveryPoint: RecoveryPoint) => void;
 }
 
-/** A slider through everything that a volume can go back to. */
+/** A timeline with a slider that selects a snapshot or a recovery point in the journal. */
 export function TimeTravel({ volume, past, ask }: TimeTravelProps) {
   const { now, mayChange } = usePage();
   const [span, setSpan] = useState<number>(spans[1].ms);
@@ -88,7 +88,7 @@ export function TimeTravel({ volume, past, ask }: TimeTravelProps) {
   </section>`;
 }
 
-/** For those who know to the second when the mistake was made. */
+/** A field for typing a time to the second. */
 function ExactTime({ onTyped }: { onTyped: (ms: number) => void }) {
   const [text, setText] = useState("");
   const onSubmit = (event: SubmitEvent) => {
@@ -106,7 +106,7 @@ function originOf({ snapshot }: RecoveryPoint): string {
   return snapshot.scheduled ? "Scheduled snapshot" : `Snapshot ${snapshot.name}`;
 }
 
-/** Midnights between two times, as many as there is space for. */
+/** The midnights between two times, thinned out to at most `labelsMax`. */
 function daysIn(startMs: number, endMs: number): number[] {
   const first = new Date(startMs).setHours(24, 0, 0, 0);
   const count = Math.ceil((endMs - first) / dayMs);

@@ -38,28 +38,28 @@ type Asked =
 
 interface VolumePastProps {
   readonly volume: Volume;
-  /** What stands beside the snapshots. */
+  /** The panels beside the snapshot table. */
   readonly children?: Children;
 }
 
-/** Everything that a volume can go back to. */
+/** Shows a volume's snapshots and journal. */
 export function VolumePast({ volume, children }: VolumePastProps) {
   const { live, now, mayChange } = usePage();
   const [asked, ask] = useState<Asked>(null);
   const [changes, setChanges] = useState(0);
   const [rows, setRows] = useState(rowsAtOnce);
   const { name } = volume;
-  // Schedules and journals work by themselves, so the lists are asked for once a minute, too.
+  // Schedules and journals change the lists without an event, so they are also polled every minute.
   const minute = Math.floor(now.getTime() / 60_000);
   const version = `${live.overview.events[0]?.sequence} ${changes} ${minute}`;
   const snapshots = useList("GET /v1/snapshots", { volume: name }, version);
   const schedules = useList("GET /v1/schedules", {}, version);
   const journals = useList("GET /v1/journals", {}, version);
-  // All at once, so that nothing moves when one of them comes.
+  // Wait for all three lists, so that the layout does not shift as they arrive.
   if (snapshots === null || schedules === null || journals === null) return loadingRows();
   const schedule =
-    (schedules.ok && schedules.value.find((one) => one.volumes.includes(name))) || null;
-  const journal = (journals.ok && journals.value.find((one) => one.volume === name)) || null;
+    (schedules.ok && schedules.value.find((entry) => entry.volumes.includes(name))) || null;
+  const journal = (journals.ok && journals.value.find((entry) => entry.volume === name)) || null;
   const onClose = () => {
     ask(null);
     setChanges(changes + 1);

@@ -18,7 +18,7 @@ export function secondText(at: Date): string {
   return clockToSeconds.format(at);
 }
 
-/** Midnights between the two, in the browser's time zone. */
+/** Counts the calendar days from `at` to `now`, in the browser's time zone. */
 function daysBetween(at: Date, now: Date): number {
   const midnight = (date: Date) => new Date(date).setHours(0, 0, 0, 0);
   return Math.round((midnight(now) - midnight(at)) / dayMs);
@@ -37,7 +37,7 @@ export function wholeDayText(at: Date, now: Date): string {
   return days < 2 ? dayText(at, now) : wholeDay.format(at);
 }
 
-/** "7 min ago" for what is fresh, "Yesterday, 17:20" for what is not. */
+/** "7 min ago" within the last hour, otherwise as "Yesterday, 17:20". */
 export function dateTimeText(at: Date, now: Date): string {
   const ago = now.getTime() - at.getTime();
   if (ago < minuteMs) return "Just now";

@@ -7,7 +7,7 @@ import { counted, firstOf, listed, sentence } from "./words.ts";
 const gib = 1024 ** 3;
 const tib = 1024 ** 4;
 
-test("a size has two or three digits", () => {
+test("a size is rounded to two or three digits, with a binary unit", () => {
   assert.equal(sizeText(0), "0 B");
   assert.equal(sizeText(1), "1 B");
   assert.equal(sizeText(901.2 * gib), "901 GiB");
@@ -18,14 +18,14 @@ test("a size has two or three digits", () => {
   assert.equal(sizeText(5000 * 1024 * tib), "5000 PiB");
 });
 
-test("a part has the unit of the whole unless it is much smaller", () => {
+test("used space has the unit of the capacity, unless it is much smaller", () => {
   assert.equal(partText(5 * tib, 8 * tib), "5 of 8 TiB");
   assert.equal(partText(0.12 * tib, 8 * tib), "123 GiB of 8 TiB");
   assert.equal(partText(12 * gib, 8 * tib), "12 GiB of 8 TiB");
   assert.equal(partText(0, 8 * tib), "0 of 8 TiB");
 });
 
-test("rates and response times keep their unit", () => {
+test("rates are always in MB/s, and response times in ms", () => {
   assert.deepEqual([0, 40_000, 60_000, 2.84e6, 123.4e6].map(megabytes), [
     "0",
     "0",
@@ -36,7 +36,7 @@ test("rates and response times keep their unit", () => {
   assert.deepEqual([undefined, 0.01, 0.55, 12.3].map(milliseconds), ["–", "<0.1", "0.6", "12"]);
 });
 
-test("fresh times are ages, older ones are days", () => {
+test("times in the last hour are relative, and older ones have a day and a time", () => {
   const now = new Date(2026, 11, 24, 10, 47);
   const text = (...at: [number, number, number]) => dateTimeText(new Date(2026, 11, ...at), now);
   assert.equal(text(24, 10, 47), "Just now");
@@ -48,12 +48,12 @@ test("fresh times are ages, older ones are days", () => {
   assert.equal(dayText(new Date(2026, 11, 25), now), "25 Dec");
 });
 
-test("time left is told as people would", () => {
+test("a duration is rounded to seconds, minutes, hours or days", () => {
   const texts = [0, 40, 59 * 60, 3600, 12_600, 40_000, 200_000].map(spanText);
   assert.deepEqual(texts, ["1 s", "40 s", "59 min", "1 h", "3 h 30 min", "11 h", "2 days"]);
 });
 
-test("lists and counts read like sentences", () => {
+test("counts, lists and sentences are formatted as English text", () => {
   assert.deepEqual([counted(1, "host"), counted(1000, "volume")], ["1 host", "1,000 volumes"]);
   assert.equal(listed(["brick 1", "brick 2", "brick 4"]), "brick 1, brick 2 and brick 4");
   assert.equal(firstOf(["a", "b", "c"], 3), "a, b, c");

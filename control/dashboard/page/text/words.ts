@@ -19,7 +19,7 @@ export function capital(text: string): string {
   return text.slice(0, 1).toUpperCase() + text.slice(1);
 }
 
-/** The API's sentences begin small and have no full stop, because logs quote them. */
+/** Adds the capital and the full stop that API messages lack, because logs quote them. */
 export function sentence(text: string): string {
   return /[.!?]$/.test(text) ? capital(text) : `${capital(text)}.`;
 }

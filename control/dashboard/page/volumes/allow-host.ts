@@ -9,7 +9,7 @@ import { Dialog, useChange } from "../parts/dialog.ts";
 import { html, typed } from "../parts/html.ts";
 import { refusalNotice } from "../parts/notice.ts";
 
-/** Lets a known host or a new one use a volume. */
+/** Allows an existing or a new host to use a volume. */
 export function AllowHost({ volume, onClose }: { volume: string; onClose: () => void }) {
   const { go, say } = usePage();
   const hosts = useList("GET /v1/hosts", {}, volume);
@@ -24,7 +24,7 @@ export function AllowHost({ volume, onClose }: { volume: string; onClose: () => 
   const isNew = chosen === "";
   const onSubmit = async (event: SubmitEvent) => {
     event.preventDefault();
-    // If only the second step failed, the host is there already, and its secret is in `added`.
+    // On a retry after the allow call failed, the host exists already and is in `added`.
     const made = isNew ? (added ?? (await carryOut(addHost(input, false)))) : null;
     if (isNew && made === null) return;
     setAdded(made);

@@ -16,13 +16,13 @@ import { useVolume } from "./use-volume.ts";
 
 interface AttachPageProps {
   readonly name: string;
-  /** Given just after the host was added: its secret is shown only now. */
+  /** Present only just after the host was added, the one time that its secret is known. */
   readonly newHost?: NewHost | undefined;
 }
 
 const hiddenSecret = "ITS-SECRET";
 
-/** How to attach a volume to a host, until the host has connected. */
+/** Shows the commands that attach a volume to a host, and whether the host has connected. */
 export function AttachPage({ name, newHost }: AttachPageProps) {
   const { live } = usePage();
   const hosts = useList("GET /v1/hosts", {}, name);
@@ -31,10 +31,10 @@ export function AttachPage({ name, newHost }: AttachPageProps) {
   useTitle(`Attach ${name}`);
   if (found.volume === null) return found.instead;
   const { volume } = found;
-  // The commands depend on what the host has to prove.
+  // The commands depend on the host's CHAP credentials, so wait for the hosts.
   if (hosts === null && newHost === undefined) return loadingRows();
   const known = hosts?.ok ? hosts.value : [];
-  const allowed = known.find((host) => volume.allowed.some((one) => one.host === host.name));
+  const allowed = known.find((host) => volume.allowed.some((entry) => entry.host === host.name));
   const proof =
     newHost ??
     (allowed?.chapUser === undefined
@@ -88,7 +88,7 @@ function secretNotice({ access, name }: Volume, newHost: NewHost | undefined, ha
   );
 }
 
-/** Turns into a check mark as soon as the host has logged in. */
+/** Shows a spinner, and a check mark as soon as the host has logged in. */
 function connection({ name, connected }: Volume, newHost: NewHost | undefined) {
   const found = connected.find(({ host }) => newHost === undefined || host === newHost.name);
   const who = newHost?.user ?? "a host";

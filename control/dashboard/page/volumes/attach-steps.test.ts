@@ -25,7 +25,7 @@ test("the commands of each system name the portal, the user and its secret", () 
   }
 });
 
-test("a volume that everyone may use needs no secret", () => {
+test("the commands have no CHAP settings if the host has no credentials", () => {
   for (const system of hostSystems) {
     assert.doesNotMatch(
       textFor(system, { ...attachment, proof: undefined }),
@@ -34,7 +34,7 @@ test("a volume that everyone may use needs no secret", () => {
   }
 });
 
-test("an IPv6 portal is written as each system wants it", () => {
+test("an IPv6 portal has brackets for Linux, and none for Windows", () => {
   const given = { ...attachment, portal: "[fd00::1]:3260" };
   assert.match(textFor("Linux", given), /sendtargets -p \[fd00::1\]:3260\n/);
   assert.match(
@@ -43,7 +43,7 @@ test("an IPv6 portal is written as each system wants it", () => {
   );
 });
 
-test("a user's name cannot end its quotes", () => {
+test("a quote in the CHAP user is escaped for PowerShell and for the shell", () => {
   const given = { ...attachment, proof: { user: "a'b", secret: "x" } };
   assert.match(textFor("Windows", given), /ChapUsername = 'a''b'/);
   assert.match(textFor("QEMU", given), /LIBISCSI_CHAP_USERNAME='a'\\''b'/);

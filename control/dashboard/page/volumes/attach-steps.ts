@@ -1,6 +1,6 @@
 import type { HostSystem } from "../frame/page-context.ts";
 
-/** How a host attaches a volume, as text to copy. */
+/** Builds the commands that attach a volume, for each operating system. */
 
 export interface Attachment {
   readonly volume: string;
@@ -10,7 +10,7 @@ export interface Attachment {
   readonly portal: string;
   /** Worldwide name of the disk. */
   readonly wwn: string;
-  /** Absent: the host needs no proof. */
+  /** The host's CHAP credentials, if it has any. */
   readonly proof?: { readonly user: string; readonly secret: string } | undefined;
   /** The host's own iSCSI name, if it is known. */
   readonly host?: string | undefined;
@@ -29,7 +29,7 @@ export const stepsFor: Readonly<Record<HostSystem, (attachment: Attachment) => S
   Other: plainFacts,
 };
 
-/** Sends commands through the best brick, and waits while none answers. */
+/** Makes multipathd use the ALUA-optimized path, and queue I/O while no path works. */
 const multipathFile = `defaults {
   find_multipaths yes
 }
@@ -92,7 +92,7 @@ function linuxSteps({ target, portal, wwn, proof }: Attachment): Step[] {
   ];
 }
 
-/** Splits HOST:PORT; IPv6 addresses lose their brackets, as Windows wants them. */
+/** Splits HOST:PORT, and removes the brackets of an IPv6 address, as Windows requires. */
 function partsOf(portal: string): { host: string; port: string } {
   const colon = portal.lastIndexOf(":");
   return { host: portal.slice(0, colon).replace(/^\[|\]$/g, ""), port: portal.slice(colon + 1) };
@@ -125,7 +125,7 @@ function windowsSteps({ target, portal, proof }: Attachment): Step[] {
   ];
 }
 
-/** In PowerShell's single quotes, only the quote itself has a meaning. */
+/** Escapes text for a single-quoted PowerShell string. */
 const quoted = (text: string) => text.replaceAll("'", "''");
 
 function esxiSteps({ portal, proof }: Attachment): Step[] {

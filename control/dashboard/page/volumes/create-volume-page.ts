@@ -19,7 +19,7 @@ import { type VolumeInput, whatYouGet } from "./what-you-get.ts";
 
 const newHostChoice = "new";
 
-/** What has been done already when a later step is refused: it is not done twice. */
+/** The steps that have succeeded, which a retry after a later failure skips. */
 interface Done {
   readonly volume?: string;
   readonly host?: NewHost;
@@ -72,7 +72,7 @@ export function CreateVolumePage() {
   };
 
   const toggle = (host: string) =>
-    setHosts(hosts.includes(host) ? hosts.filter((one) => one !== host) : [...hosts, host]);
+    setHosts(hosts.includes(host) ? hosts.filter((chosen) => chosen !== host) : [...hosts, host]);
   const hostBox = (value: string, text: string) =>
     html`<label class="check"><input type="checkbox" checked=${hosts.includes(value)}
       onChange=${() => toggle(value)} /><span>${text}</span></label>`;
@@ -120,5 +120,5 @@ export function CreateVolumePage() {
   </div>`;
 }
 
-/** Hosts that were named; others only came by because a volume is open to them. */
+/** False for a host that is listed only because it has logged in to an open volume. */
 const isNamed = ({ chapUser, volumes }: Host) => chapUser !== undefined || volumes.length > 0;

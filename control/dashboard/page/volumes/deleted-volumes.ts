@@ -9,7 +9,7 @@ import { Menu } from "../parts/menu.ts";
 import { dateTimeText, spanText } from "../text/date-time.ts";
 import { sizeText } from "../text/size.ts";
 
-/** Volumes that were deleted and can be brought back. */
+/** Lists the deleted volumes that can still be restored. */
 export function DeletedVolumes() {
   const { live, now, mayChange } = usePage();
   const [changes, setChanges] = useState(0);

@@ -10,7 +10,7 @@ interface VolumeDialogProps {
   readonly onClose: () => void;
 }
 
-/** Asks which brick is to keep a full copy of the volume. */
+/** Chooses the brick for the volume's pinned copy, or unpins the volume. */
 export function PinVolume({ volume, onClose }: VolumeDialogProps) {
   const { live, say } = usePage();
   const { name, pin } = volume;
@@ -18,7 +18,7 @@ export function PinVolume({ volume, onClose }: VolumeDialogProps) {
   const [chosen, choose] = useState(pin?.brick ?? 0);
   const bricks = Object.values(live.bricks)
     .filter(({ number, status, spare }) => (status === "up" && !spare) || number === pin?.brick)
-    .sort((one, other) => one.number - other.number);
+    .sort((a, b) => a.number - b.number);
   const act = () => api("POST /v1/volumes/{name}/pin", { name, brick: chosen || undefined });
   const onDone = () => {
     say(chosen === 0 ? `${name} has no pinned copy` : `Brick ${chosen} gets a pinned copy`);

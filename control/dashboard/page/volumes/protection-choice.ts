@@ -6,7 +6,7 @@ const protections = [
   { copies: 3, text: "Survives the loss of any 2 bricks. Takes 3 times the space." },
 ] as const;
 
-/** Asks on how many bricks the data are to be kept. `bricks`: how many there are. */
+/** Radio buttons for the number of copies. Choices above the number of `bricks` are disabled. */
 export function protectionChoice(chosen: number, bricks: number, choose: (copies: number) => void) {
   return html`<fieldset><legend>Protection</legend><div class="options">
     ${protections.map(({ copies, text }) => {

@@ -1,8 +1,8 @@
 import { counted } from "../text/words.ts";
 
 /**
- * What a number of copies means to the reader. `failuresMax`: how many bricks may be away at a time
- * before the cluster itself stops.
+ * Says which brick failures a volume with this many copies tolerates. `failuresMax` is how many
+ * bricks may be down before the cluster loses its quorum.
  */
 export function protectionOf(copies: number, failuresMax: number): string {
   // After the loss of a brick, some data may have no copy at all.

@@ -4,10 +4,10 @@ import { usePage } from "../frame/page-context.ts";
 import { emptyPanel, loadingRows } from "../parts/empty.ts";
 import type { Children } from "../parts/html.ts";
 
-/** Changes come every two seconds. */
+/** How long to wait for an unknown volume. The live stream is updated every two seconds. */
 const awaitedMsMax = 5_000;
 
-/** A volume, or what to show in its place. One that was just made comes with the next change. */
+/** Returns a volume, or a placeholder. A new volume appears only with the stream's next event. */
 export function useVolume(name: string): { volume: Volume } | { volume: null; instead: Children } {
   const { live } = usePage();
   const [isAwaited, setAwaited] = useState(true);

@@ -19,7 +19,7 @@ const accessTexts: Readonly<Record<Volume["access"], string>> = {
   nobody: "Nobody may use it until you allow a host.",
 };
 
-/** Which hosts may use a volume, and which do. */
+/** Lists the hosts that are allowed to use a volume, or are connected to it. */
 export function VolumeHosts({ volume }: { volume: Volume }) {
   const { mayChange } = usePage();
   const [isAdding, setAdding] = useState(false);
@@ -28,10 +28,10 @@ export function VolumeHosts({ volume }: { volume: Volume }) {
   const names = new Set([...allowed, ...connected].map(({ host }) => host));
   const hosts = useList("GET /v1/hosts", {}, [...names].join());
   const row = (host: string) => {
-    const sessions = connected.filter((one) => one.host === host);
-    const known = hosts?.ok ? hosts.value.find((one) => one.name === host) : undefined;
+    const sessions = connected.filter((session) => session.host === host);
+    const known = hosts?.ok ? hosts.value.find((entry) => entry.name === host) : undefined;
     const title = known === undefined ? host : hostTitle(known);
-    const isNamed = allowed.some((one) => one.host === host);
+    const isNamed = allowed.some((entry) => entry.host === host);
     const bricks = [...new Set(sessions.map(({ brick }) => `brick ${brick}`))].sort();
     const items: MenuItem[] = [{ text: "Revoke access", isDanger: true, act: () => deny(host) }];
     return html`<tr key=${host}>

@@ -75,7 +75,7 @@ function tagsOf({ connected, copies, copiesMade, encrypted, readOnly }: Volume) 
   ];
 }
 
-/** A volume that is made from a backup can be used while its data are still on their way. */
+/** Shows the progress of a restore, during which hosts can already use the volume. */
 function restoring(job: Job | undefined) {
   if (job === undefined) return null;
   const { doneBytes = 0, totalBytes, leftSeconds, waitsFor } = job;

@@ -7,7 +7,7 @@ import { icon } from "../parts/icon.ts";
 import { megabytes, milliseconds, partText } from "../text/size.ts";
 import { counted } from "../text/words.ts";
 
-/** `heads` replaces the plain heads, for tables that can be sorted. */
+/** `heads` replaces the column headers, for a sortable table. */
 export function volumeTable(volumes: readonly Volume[], heads: Children = plainHeads()) {
   return html`<table class="table volumes">
     <thead><tr>${heads}</tr></thead>
@@ -30,7 +30,7 @@ function plainHeads() {
   );
 }
 
-/** Drawn anew only when its volume has changed: a page may show many. */
+/** Renders again only when its volume has changed, because a page may have many rows. */
 function Row({ volume }: { volume: Volume }) {
   return useMemo(() => row(volume), [volume]);
 }

@@ -6,7 +6,7 @@ import { fullChart, type Mark } from "../parts/chart.ts";
 import { html } from "../parts/html.ts";
 import { bigNumber, trafficLines } from "../parts/traffic.ts";
 
-/** What hosts do with a volume, now and in the last 15 minutes. */
+/** Shows a volume's current traffic, with charts of the last 15 minutes. */
 export function VolumeTraffic({ volume }: { volume: Volume }) {
   const { live } = usePage();
   const [mark, setMark] = useState<Mark>(null);

@@ -21,7 +21,7 @@ export function VolumesPage() {
   const all = Object.values(live.volumes);
   const written = all.reduce((sum, { usedBytes }) => sum + usedBytes, 0);
   const create = html`<a class="button main" href="/create-volume">${icon("plus")}Create volume</a>`;
-  // Rows keep their places while their numbers change, until somebody sorts them again.
+  // Rows keep their order while their numbers change, until the user sorts again.
   const names = useMemo(() => sortedNames(all, order), [order, all.length]);
   const found = names
     .filter((name) => name.includes(wanted.trim().toLowerCase()))
@@ -67,16 +67,16 @@ const numberIn: Readonly<Record<Exclude<VolumeColumn, "name">, (volume: Volume) 
   responding: ({ traffic }) => traffic.responseMs ?? 0,
 };
 
-/** A new object each time that somebody sorts. */
+/** Each click on a header makes a new object, so that the same column is sorted again. */
 interface Order {
   readonly column: VolumeColumn;
 }
 
-/** Names from A to Z, numbers from the largest. */
+/** Sorts names ascending, and numbers descending. */
 function sortedNames(volumes: Volume[], { column }: Order): string[] {
-  const byName = (one: Volume, other: Volume) => names.compare(one.name, other.name);
+  const byName = (a: Volume, b: Volume) => names.compare(a.name, b.name);
   const value = column === "name" ? () => 0 : numberIn[column];
-  const sorted = volumes.toSorted((one, other) => value(other) - value(one) || byName(one, other));
+  const sorted = volumes.toSorted((a, b) => value(b) - value(a) || byName(a, b));
   return sorted.map(({ name }) => name);
 }
 

@@ -12,11 +12,11 @@ export interface VolumeInput {
   readonly size: SizeInput;
   readonly copies: number;
   readonly encrypt: boolean;
-  /** A schedule takes and deletes them. */
+  /** Whether the volume gets the default snapshot schedule. */
   readonly snapshots: boolean;
 }
 
-/** What the form would make, and the command that does the same. */
+/** Summarizes the volume that the form would create, and shows the equivalent command. */
 export function whatYouGet(input: VolumeInput, { space, failuresMax }: Overview) {
   const { size, copies } = input;
   const bytes = sizeBytesOf(size) ?? 0;
