@@ -41,7 +41,7 @@ function ask(headers: Headers, changed: Partial<RequestFacts & CallerDeps> = {})
 }
 
 test("a session cookie authenticates its user until it has been idle for 12 hours", () => {
-  assert.equal(ask({ cookie: "a=1; c=fresh; d=old" }), "change: ada from 10.0.0.5");
+  assert.equal(ask({ cookie: "a=1; c=fresh; d=old" }), "admin: ada from 10.0.0.5");
   for (const cookie of ["c=old", "c=widowed", "c=guessed", "x=fresh", "cc=fresh", "c="]) {
     assert.equal(ask({ cookie }), "nobody", cookie);
   }
@@ -49,12 +49,12 @@ test("a session cookie authenticates its user until it has been idle for 12 hour
 
 test("an API token authenticates its caller, whatever the Host header is", () => {
   const authorization = "Bearer lasting";
-  assert.equal(ask({ authorization }), "look: API token backup from 10.0.0.5");
-  assert.equal(ask({ authorization, host: "storage" }), "look: API token backup from 10.0.0.5");
+  assert.equal(ask({ authorization }), "viewer: API token backup from 10.0.0.5");
+  assert.equal(ask({ authorization, host: "storage" }), "viewer: API token backup from 10.0.0.5");
   for (const text of ["Bearer ended", "Bearer guessed"]) {
     assert.match(
       ask({ authorization: text, cookie: "c=fresh" }),
-      /wrong, was removed, or has ended/,
+      /wrong, was removed, or has expired/,
     );
   }
 });
@@ -63,7 +63,7 @@ test("cross-site requests are refused even with a valid cookie", () => {
   const cookie = "c=fresh";
   const post = { cookie, "content-type": "application/json; charset=utf-8" };
   const own = "https://10.0.0.1:3280";
-  const yes = "change: ada from 10.0.0.5";
+  const yes = "admin: ada from 10.0.0.5";
   const no = "pages of other sites may not use this API";
   assert.equal(ask({ ...post, origin: own }, { method: "POST" }), yes);
   assert.equal(ask({ ...post, "sec-fetch-site": "same-origin" }, { method: "POST" }), yes);
@@ -82,7 +82,7 @@ test("cross-site requests are refused even with a valid cookie", () => {
 test("a brick answers browsers only by its addresses and known names", () => {
   const cookie = "c=fresh";
   const known = ["brick1.example", "Brick1.Example:3280", "[2001:db8::1]:3280", "localhost"];
-  for (const host of known) assert.match(ask({ cookie, host }), /^change/, host);
+  for (const host of known) assert.match(ask({ cookie, host }), /^admin/, host);
   const wrong = ["evil.example", "brick1.example.evil.example", "10.0.0.1.evil.example", "", "a/b"];
   for (const host of wrong)
     assert.match(ask({ cookie, host }), /^this brick is not known as/, host);
@@ -97,7 +97,7 @@ test("without users, only the owner's own browser on this machine needs no passw
     isFromOwner: () => true,
   };
   const host = "localhost:3280";
-  assert.equal(ask({ host }, here), "change: this machine");
+  assert.equal(ask({ host }, here), "admin: this machine");
   const others: [string, Headers, Partial<RequestFacts & CallerDeps>][] = [
     ["there are users", { host }, { ...here, accounts }],
     ["another user's program", { host }, { ...here, isFromOwner: () => false }],
@@ -112,11 +112,11 @@ test("without users, only the owner's own browser on this machine needs no passw
 test("each route requires its role, and anonymous callers reach only open routes", () => {
   const status = (role: "viewer" | "admin" | null, caller: Parameters<typeof mayCall>[1]) =>
     mayCall({ role }, caller)?.status ?? 200;
-  const looker = { role: "viewer", by: "", session: null } as const;
-  const changer = { role: "admin", by: "", session: null } as const;
+  const viewer = { role: "viewer", by: "", session: null } as const;
+  const admin = { role: "admin", by: "", session: null } as const;
   const foreign = { code: "forbidden", message: "" } as const;
   const oldToken = { code: "sign_in", message: "" } as const;
-  const callers = [null, looker, changer, foreign, oldToken];
+  const callers = [null, viewer, admin, foreign, oldToken];
   assert.deepEqual(
     callers.map((caller) => status(null, caller)),
     [200, 200, 200, 403, 200],
