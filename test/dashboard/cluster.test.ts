@@ -62,6 +62,8 @@ function paste(commands: string): void {
 test("a volume is created, attached with the copied commands, and shown as connected", async () => {
   await page.goto(at(1, "/create-volume"));
   await page.getByLabel("Name", { exact: true }).fill("projects");
+  // A later test backs this volume up, and the scan takes time in proportion to its size.
+  await page.getByLabel("Unit").selectOption("GiB");
   await page.getByLabel("A new host").check();
   await button("QEMU").click();
   await page.getByLabel("Its name").fill("vm1");
