@@ -21,11 +21,11 @@ import {
 import { copyHindrance, copyProgress } from "./jobs.ts";
 import { starvationAdvice } from "./starvation-problems.ts";
 
-/** Bricks that went down within this time of each other are told as one problem. */
+/** Bricks that went down within this time of each other are reported as one problem. */
 const togetherMs = 60_000;
 const startCommand = "`endisk brick --data DIR`";
 
-/** Problems of bricks that are away, lost, leaving, or not there yet. */
+/** Problems of bricks that are down, lost, draining or joining. */
 export function absenceProblems(facts: HealthInput): Finding[] {
   const bricks = Object.values(facts.state.bricks);
   return [
@@ -64,8 +64,8 @@ function downProblem(facts: HealthInput, down: readonly BrickRecord[]): Finding 
       ? start
       : `${bricksText(starved)} got too little processor time and may still run: ${starvationAdvice}; otherwise ${start}`;
   const waits = numbers.every((number) => isAwaited(state, number))
-    ? `END waits for ${them}, however long ${stay} away`
-    : `if ${stay} away for another ${lostIn}, ${their} copies are made again on other bricks`;
+    ? `END waits for ${them}, however long ${stay} down`
+    : `if ${stay} down for another ${lostIn}, ${their} copies are rebuilt on other bricks`;
   return {
     code: "brick_down",
     subject: named,
@@ -77,7 +77,7 @@ function downProblem(facts: HealthInput, down: readonly BrickRecord[]): Finding 
   };
 }
 
-/** What becomes of reads and writes while these bricks are down. */
+/** Describes how reads and writes are affected while these bricks are down. */
 function serviceTexts(state: ClusterState, numbers: readonly number[]): string[] {
   const served = state.shards.filter((shard) => liveMembers(state, shard).length > 0);
   const led = served.filter(({ primary }) => numbers.includes(primary)).length;
@@ -101,7 +101,7 @@ function giveUpText(state: ClusterState, numbers: readonly number[]): string {
   return `if it cannot come back: \`endisk brick remove ${numbers[0]} --lost\``;
 }
 
-/** A brick that drains or was lost, until it is removed and nothing needs it any more. */
+/** Reports a draining or lost brick, until it is removed and its copies are rebuilt. */
 function leavingProblem(facts: HealthInput, brick: BrickRecord): Finding | null {
   const { number, status, moving } = brick;
   if (status === "draining") {
@@ -117,7 +117,7 @@ function leavingProblem(facts: HealthInput, brick: BrickRecord): Finding | null 
     code: isRemoved ? "brick_removed" : "brick_failed",
     subject,
     what: isRemoved
-      ? `brick ${number} was removed, and not all copies that it had are made again yet`
+      ? `brick ${number} was removed, and not all of its copies are rebuilt yet`
       : `brick ${number} counts as lost for good`,
     sinceMs: notedAt(facts, isRemoved ? "brick_removed" : "brick_failed", subject),
     doing: copyingText(facts, brick, limit),
@@ -179,7 +179,7 @@ function drainingDown(facts: HealthInput, brick: BrickRecord): Finding {
   };
 }
 
-/** A brick that the cluster expects, but that does not answer yet or right now. */
+/** Reports a brick that is still joining, or that is marked up but did not answer. */
 function arrivalProblem(facts: HealthInput, brick: BrickRecord): Finding | null {
   const { number, status, peerAddress } = brick;
   const subject = `brick ${number}`;

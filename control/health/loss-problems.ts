@@ -18,7 +18,7 @@ import { snapshotsOf } from "../state/snapshot-commands.ts";
 import { causesOf, diskOf, type Finding, type HealthInput, notedAt } from "./facts.ts";
 import { awayBricks } from "./safety.ts";
 
-/** Data that no brick has any more. Each volume has its own problem, with its own way out. */
+/** Reports data that has no copy left, as one problem for each volume. */
 
 const rangesNamedMax = 16;
 const snapshotsNamedMax = 8;
@@ -27,7 +27,7 @@ export function lossProblems(facts: HealthInput): Finding[] {
   return [...lostMaps(facts), ...lostChunks(facts)];
 }
 
-/** That END cannot tell yet whether data are lost. It follows from damage, or from a lost brick. */
+/** Reports that END is still checking for lost data, after disk damage or the loss of a brick. */
 export function doubtProblems({ state }: HealthInput): Finding[] {
   const isUnnamed = shardLosses(state).some((loss) => loss.isPartial && loss.chunks === 0);
   const due = state.shards.filter(
@@ -52,7 +52,7 @@ export function doubtProblems({ state }: HealthInput): Finding[] {
   ];
 }
 
-/** Volumes whose part of the address map is gone: nothing tells what they held there. */
+/** Reports volumes that have lost all replicas of a shard of their address map. */
 function lostMaps(facts: HealthInput): Finding[] {
   const { state } = facts;
   const shards = lostShards(state);
@@ -62,7 +62,7 @@ function lostMaps(facts: HealthInput): Finding[] {
     subject: `volume ${name}`,
     what: `${volumeText(state, uuid, name)} and its snapshots have lost data for good: all replicas of a part of its address map are gone`,
     sinceMs: notedAt(facts, "data_lost", `volume ${name}`),
-    doing: "reads of that part end with a medium error, and writes to it are not carried out",
+    doing: "reads of that part fail with a medium error, and writes to it are not carried out",
     advice: `restore a backup as a new volume, or copy what can be read; then \`endisk volume delete ${uuid} --now\`. \`endisk rescue\` can read the folder of a removed brick`,
     isCause: [`loss in ${uuid}`],
   }));
@@ -107,7 +107,7 @@ function lostChunks({ state }: HealthInput): Finding[] {
         what: `${what.join("; ")}${more}`,
         sinceMs,
         doing:
-          "no brick has a good copy: reads of these bytes end with a medium error, and backups that need them are given up; everything else is served",
+          "no brick has a good copy: reads of these bytes fail with a medium error, and backups that need them fail; everything else is served",
         advice: `${revive}${advice}`,
         isCause: [`loss in ${uuid}`],
       },
@@ -115,7 +115,7 @@ function lostChunks({ state }: HealthInput): Finding[] {
   });
 }
 
-/** What the snapshots and the journal of a volume lack; null: nothing. */
+/** Describes what a volume's snapshots and journal have lost; null if nothing. */
 function pastLoss(state: ClusterState, uuid: string, byBranch: Map<number, BranchLoss[]>) {
   const hit = new Set<BranchLoss>();
   const lacks = (branch: number, isHit: (loss: BranchLoss) => boolean) => {
@@ -151,7 +151,7 @@ function pastLoss(state: ClusterState, uuid: string, byBranch: Map<number, Branc
   return { names: names.join(" and "), ranges: text, advice };
 }
 
-/** "bytes 0 to 4095, 65536 to 69631". It says so if they add up to less than `bytes`. */
+/** "bytes 0 to 4095, 65536 to 69631", with "and others" if they add up to less than `bytes`. */
 function rangesText(ranges: readonly ByteRange[], bytes: number): string {
   const joined = joinedRanges(ranges);
   const named = joined.slice(0, rangesNamedMax);

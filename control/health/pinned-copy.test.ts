@@ -10,17 +10,17 @@ const well = healthyInput();
 const disk0 = { ...well.state.volumes.disk0!, pin: 3 };
 const shards = shardsOfFamily(well.state, disk0.family);
 
-/** The facts if the primaries of the volume's shards say that of its pinned brick. */
+/** A health input in which the shards' primaries report this about the pinned copy. */
 function factsWith(...pins: Partial<BrickStats["pins"][number]>[]) {
   const usual = { volume: disk0.uuid, doneBytes: 0, leftBytes: 0, counted: [], complete: [] };
   const told = pins.map((pin, at) => {
-    const one = { ...stats, pinBytesPerSecond: 50, pins: [{ ...usual, ...pin }] };
-    return [at + 1, one] as const;
+    const report = { ...stats, pinBytesPerSecond: 50, pins: [{ ...usual, ...pin }] };
+    return [at + 1, report] as const;
   });
   return { ...well, state: { ...well.state, volumes: { disk0 } }, stats: new Map(told) };
 }
 
-test("a pinned brick is complete only if the primary of every shard says so", () => {
+test("a pinned copy is complete only if the primary of every shard reports it", () => {
   assert.equal(pinnedCopyOf(well, well.state.volumes.disk0!), undefined);
   const all = factsWith({ doneBytes: 900, counted: shards, complete: shards });
   assert.equal(pinnedCopyOf(all, disk0)!.complete, true);
@@ -30,16 +30,16 @@ test("a pinned brick is complete only if the primary of every shard says so", ()
   assert.deepEqual([complete, totalBytes], [false, undefined], "it is not known yet");
 });
 
-test("the copying to a pinned brick is a job with progress, and says what it waits for", () => {
+test("an incomplete pinned copy is a job that reports its progress and what stalls it", () => {
   const facts = factsWith({ doneBytes: 700, leftBytes: 300, counted: shards });
   const [job] = jobsOf(facts);
   assert.equal(job!.kind, "pin");
-  assert.equal(job!.what, "copying to brick 3 what it lacks of volume disk0");
+  assert.equal(job!.what, "updating the pinned copy of volume disk0 on brick 3");
   assert.deepEqual([job!.doneBytes, job!.totalBytes], [700, 1000]);
   assert.equal(job!.leftSeconds, 6);
   assert.equal(job!.waitsFor, undefined);
   const cases = [
-    [{ full: true }, /^brick 3 is full: make space there, or choose another one/],
+    [{ full: true }, /^brick 3 is full: free some space there, or choose another brick/],
     [{ status: "down", reachable: false }, /^brick 3 must be up/],
     [{ status: "draining" }, /^brick 3 is being drained/],
     [{ status: "failed", reachable: false }, /^brick 3 counts as lost/],

@@ -30,7 +30,7 @@ import {
 interface Case {
   readonly code: string;
   readonly severity?: Problem["severity"];
-  /** Facts with the problem, and facts after it was solved. */
+  /** `broken` adds the problem to a healthy input, and `healed` solves it. */
   readonly broken: (well: HealthInput) => HealthInput;
   readonly healed?: (broken: HealthInput) => HealthInput;
   readonly agoMs?: number;
@@ -64,7 +64,7 @@ const offsite = {
   tendedMs: wallMs - hourMs,
   damagedCount: 0,
 };
-/** The volume is to be backed up every hour, and the last backup is so old. */
+/** The volume has an hourly backup schedule, and its last backup is `agoMs` old. */
 const backedUpAgo = (well: HealthInput, agoMs: number): HealthInput => {
   const to = { repository: offsite.id, uuid: uuid(50) };
   const backup = { ...to, snapshot: uuid(62), digest: "5c".repeat(32), takenMs: wallMs - agoMs };
@@ -106,7 +106,7 @@ const cases: readonly Case[] = [
     agoMs: 9 * hourMs,
     what: /^volume disk0 has no backup in offsite/,
     doing: /^the next backup/,
-    advice: /backup less often$/,
+    advice: /back up less often$/,
   },
   {
     code: "backup_stuck",
@@ -114,8 +114,8 @@ const cases: readonly Case[] = [
     healed: (broken) => stuckRun(broken, ""),
     agoMs: hourMs,
     what: /^volume disk0 cannot be backed up to offsite: access denied$/,
-    doing: /^it is tried again by itself/,
-    advice: /^mend what it says; `endisk repository test offsite` tells whether/,
+    doing: /^it is retried automatically/,
+    advice: /^fix the error; `endisk repository test offsite` shows whether/,
   },
   {
     code: "backup_stuck",
@@ -123,7 +123,7 @@ const cases: readonly Case[] = [
     healed: (broken) => stuckRun(broken, ""),
     agoMs: hourMs,
     what: /^volume disk0 cannot be backed up to offsite: cannot take snapshot$/,
-    doing: /^it is tried again by itself/,
+    doing: /^it is retried automatically/,
     advice: /^the repository is not the cause/,
   },
   {
@@ -132,7 +132,7 @@ const cases: readonly Case[] = [
       withState(well, { repositories: { offsite: { ...offsite, damagedCount: 2 } } }),
     healed: (broken) => withState(broken, { repositories: { offsite } }),
     agoMs: hourMs,
-    what: /^2 backups in repository offsite cannot be read whole$/,
+    what: /^2 backups in repository offsite cannot be read completely$/,
     doing: /^the other backups/,
     advice: /`endisk repository verify offsite` names them/,
   },
@@ -141,7 +141,7 @@ const cases: readonly Case[] = [
     broken: (well) =>
       withState(well, { repositories: { offsite: { ...offsite, isConfirmed: false } } }),
     healed: (broken) => withState(broken, { repositories: { offsite } }),
-    what: /^nobody has confirmed that the recovery key of repository offsite is written down$/,
+    what: /^nobody has confirmed that the recovery key of repository offsite is saved$/,
     doing: /nobody can read them without that key$/,
     advice: /`endisk repository confirm offsite`$/,
   },
@@ -158,7 +158,7 @@ const cases: readonly Case[] = [
       withState(well, { certificate: certificateOf(wallMs + certificateWarnMs - 1000) }),
     healed: (broken) =>
       withState(broken, { certificate: certificateOf(wallMs + certificateWarnMs + 1000) }),
-    what: /^the certificate for browsers ends on 2026-10-21$/,
+    what: /^the certificate for browsers expires on 2026-10-21$/,
     doing: /hosts are not affected/,
     advice: /`endisk certificate set`/,
   },
@@ -180,7 +180,7 @@ const cases: readonly Case[] = [
     agoMs: 5 * hourMs,
     what: /^volume disk0 had no scheduled snapshot$/,
     doing: /makes up for those that were missed$/,
-    advice: /^see to other problems first/,
+    advice: /^fix the other problems first/,
   },
   {
     code: "journals_short",
@@ -200,7 +200,7 @@ const cases: readonly Case[] = [
     broken: (well) => downFor(without(well, 3), 90_000),
     agoMs: 90_000,
     what: /^brick 3 is down$/,
-    doing: /if it stays away for another 23 h 58 min, its copies are made again on other bricks$/,
+    doing: /if it stays down for another 23 h 58 min, its copies are rebuilt on other bricks$/,
     advice:
       /start it again, by .*`endisk brick --data DIR`; .* come back: `endisk brick remove 3 --lost`$/,
   },
@@ -240,7 +240,7 @@ const cases: readonly Case[] = [
     broken: (well) =>
       moving(without(well, 3), { status: "removed", reachable: false, voter: false }),
     healed: (broken) => withBrick(broken, 3, { moving: false }),
-    what: /^brick 3 was removed, and not all copies that it had are made again yet$/,
+    what: /^brick 3 was removed, and not all of its copies are rebuilt yet$/,
     doing: /: 1MiB of 4MiB/,
     advice: /^wait$/,
   },
@@ -282,7 +282,7 @@ const cases: readonly Case[] = [
     broken: (well) => noted(withBrick(well, 2, { full: true }), "brick_full", "brick 2", 7000),
     agoMs: 7000,
     what: /^brick 2 is full: 10B used/,
-    doing: /^new data go to other bricks$/,
+    doing: /^new data goes to other bricks$/,
     advice: /add a brick/,
   },
   {
@@ -365,13 +365,13 @@ const cases: readonly Case[] = [
     code: "clocks_differ",
     broken: (well) => withStats(well, 2, { wallMs: wallMs - clockDifferenceMsMax - 1 }),
     healed: (broken) => withStats(broken, 2, { wallMs: wallMs - clockDifferenceMsMax }),
-    what: /^the clock of brick 2 is 10 s away/,
+    what: /^the clock of brick 2 is 10 s off/,
     doing: /data is safe/,
     advice: /NTP/,
   },
   {
     code: "quorum_thin",
-    // The state names the brick as a voter, but it was forgotten long ago.
+    // The brick was removed long ago, but is still recorded as a voter.
     broken: (well) =>
       withBrick(without(well, 3), 3, { status: "removed", reachable: false, downSinceMs: 0 }),
     healed: (broken) => withBrick(broken, 3, { voter: false }),
@@ -400,7 +400,7 @@ const cases: readonly Case[] = [
   {
     code: "shards_unavailable",
     severity: "critical",
-    // Its last replica was on a brick that is removed. No volume uses it, so it begins again.
+    // The shard's last replica was on a removed brick. No volume uses the shard.
     broken: (well) =>
       withShards(withBrick(well, 3, { status: "removed", reachable: false, voter: false }), {
         members: [3],
@@ -409,7 +409,7 @@ const cases: readonly Case[] = [
     agoMs: 40,
     what: /^1 of 4 map shards is unavailable/,
     doing: /BUSY/,
-    advice: /^wait a moment/,
+    advice: /^wait briefly/,
   },
   {
     code: "shards_unled",
@@ -493,7 +493,7 @@ const cases: readonly Case[] = [
   {
     code: "space_exhausted",
     severity: "critical",
-    // The third brick has space, but no partner for the second copy.
+    // Only brick 3 has free space, so there is no brick for the second copy.
     broken: (well) => [1, 2].reduce((f, n) => withBrick(f, n, { full: true }), well),
     healed: (broken) => withBrick(broken, 2, { full: false }),
     what: /^the cluster is full: writes of new data are refused$/,
@@ -519,15 +519,15 @@ const cases: readonly Case[] = [
   },
 ];
 
-test("a cluster in order has no problems", () => {
+test("a healthy cluster has no problems", () => {
   assert.deepEqual(problemsOf(healthyInput()), []);
   assert.equal(healthText([], wallMs), "health  OK");
 });
 
 for (const { code, severity = "warning", broken, healed, agoMs, what, doing, advice } of cases) {
-  test(`${code} is told, with what to do, and goes: ${what.source}`, () => {
+  test(`${code} is reported with advice, and clears: ${what.source}`, () => {
     const facts = broken(healthyInput());
-    const found = problemsOf(facts).filter((one) => one.code === code);
+    const found = problemsOf(facts).filter((problem) => problem.code === code);
     assert.equal(found.length, 1, JSON.stringify(problemsOf(facts)));
     const problem = found[0]!;
     assert.equal(problem.severity, severity);
@@ -537,13 +537,13 @@ for (const { code, severity = "warning", broken, healed, agoMs, what, doing, adv
     if (agoMs !== undefined) assert.equal(problem.since, new Date(wallMs - agoMs).toISOString());
     const well = healed === undefined ? healthyInput() : healed(facts);
     assert.deepEqual(
-      problemsOf(well).filter((one) => one.code === code),
+      problemsOf(well).filter((problem) => problem.code === code),
       [],
     );
   });
 }
 
-test("what follows from a stuck run or from its brick is told with that", () => {
+test("an overdue backup is an effect of its stalled run, and that of a brick down", () => {
   const old = stuckRun(backedUpAgo(healthyInput(), 3 * hourMs), "access denied");
   const [stuck, ...others] = problemsOf(old);
   assert.deepEqual([stuck!.code, others], ["backup_stuck", []]);
@@ -556,7 +556,7 @@ test("what follows from a stuck run or from its brick is told with that", () => 
   assert.match(effects.find(({ code }) => code === "backup_stuck")!.what, /brick 3, which alone/);
 });
 
-test("the worst comes first, and notes alone leave the cluster healthy", () => {
+test("problems are sorted worst first, and notes alone leave the cluster healthy", () => {
   const draining = withBrick(healthyInput(), 3, { status: "draining" });
   assert.ok(isHealthy(problemsOf(draining)));
   assert.match(healthText(problemsOf(draining), wallMs), /^health {2}OK\n\n {2}note: brick 3/);
@@ -580,7 +580,7 @@ test("the start of a problem is given in wall time, even if the cluster was off 
   );
 });
 
-test("space that has no partner for the other copy does not hide that the cluster fills", () => {
+test("free space on only one brick does not hide that the cluster is nearly full", () => {
   const small = [1, 2].reduce(
     (f, n) => withStats(f, n, { usedBytes: 95, freeBytes: 5 }),
     healthyInput(),
@@ -589,7 +589,7 @@ test("space that has no partner for the other copy does not hide that the cluste
   assert.equal(problem?.what, "the cluster is 95 % full: 20B free");
 });
 
-test("a volume does not seem full before its data are counted", () => {
+test("a volume is not reported as nearly full before its data is counted", () => {
   const full = withStats(healthyInput(), 1, { mapped: [[1, 2 ** 30]] });
   assert.equal(problemsOf(full).length, 1);
   assert.deepEqual(problemsOf(withStats(full, 2, { mappedGuesses: [1] })), []);

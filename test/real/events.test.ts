@@ -69,7 +69,7 @@ test("status and events report a killed brick, and its return", async () => {
   assert.equal(code, 8, output);
   assert.match(output, /^health {2}1 problem$/m, "one dead brick is one problem");
   assert.match(output, /warning: brick 3 is down, since \d{4}-.*Z \(for \d+ s\)/);
-  assert.match(output, /END: .*if it stays away for another 23 h/);
+  assert.match(output, /END: .*if it stays down for another 23 h/);
   assert.match(output, /you: start it again/);
 
   cluster.restartBrick(3);

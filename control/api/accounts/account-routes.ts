@@ -27,18 +27,18 @@ const dayMs = 24 * 3_600_000;
 const apiTokenDaysMax = 3650;
 
 const role = z.enum(roles).meta({
-  description: "viewer: sees everything but secrets; admin: all that the command line can do",
+  description: "viewer: sees everything except secrets; admin: can also change everything",
 });
 const newPassword = z
   .string()
   .min(passwordCharactersMin, `is too short: use ${passwordCharactersMin} characters at least`)
   .max(passwordCharactersMax, `is too long: use ${passwordCharactersMax} characters at most`);
-/** A password that is checked may be anything; long ones would only cost time. */
+/** A password to check may have any content. Its length is limited, because hashing takes time. */
 const password = z.string().max(passwordCharactersMax);
 
 const sessionRoutes = {
   "GET /v1/session": route({
-    summary: "Who you are, and what you may do",
+    summary: "Show who you are, and your role",
     role: "viewer",
     input: z.object({}),
     reply: session,
@@ -67,7 +67,7 @@ const sessionRoutes = {
     act: async (admin, { code, name, password }) => {
       const hash = secretHash(code);
       const link = own(admin.accounts.links, hash);
-      // Strangers must not make this brick hash passwords, or submit commands.
+      // Check the link first, so that anonymous callers cannot cause hashing or Raft commands.
       if (link === undefined || hasEnded(link, admin.wallMs())) {
         const message =
           "this link was used already, or has expired; `endisk login` prints a new one";
@@ -141,7 +141,7 @@ const userRoutes = {
         .meta({ description: "one for each brick that runs; the code is shown only here" }),
       minutes: z.int().meta({ description: "until they expire" }),
       fingerprint: z.string().optional().meta({
-        description: "of a certificate that browsers warn of: compare it with the one they show",
+        description: "the fingerprint of a self-signed certificate, to compare with the browser's",
       }),
     }),
     act: async (admin, { role }) => {

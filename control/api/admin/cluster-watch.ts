@@ -88,14 +88,14 @@ async function noLeaderProblem(node: BrickNode): Promise<Problem | undefined> {
     code: "no_leader",
     severity: problemSeverity.no_leader,
     subject: "cluster",
-    what: `brick ${node.number} hears of no leader, so it serves nothing`,
+    what: `brick ${node.number} cannot reach a leader, so it serves nothing`,
     doing: "no data is lost; service resumes once enough bricks reach each other",
     advice: await noQuorumText(node),
     effects: [],
   };
 }
 
-/** A volume may have been served by two bricks in the last seconds, and then has both sums. */
+/** Sums the bricks' activity. Two bricks report a volume if it has just moved between them. */
 function activityOf(answers: readonly (readonly [number, BrickActivity | null])[]): Activity {
   const sums = new Map<string, Sums>();
   const connected = new Map<string, Volume["connected"]>();
@@ -116,13 +116,13 @@ function activityOf(answers: readonly (readonly [number, BrickActivity | null])[
   return { traffic, connected };
 }
 
-function added(one: Sums, other: Sums): Sums {
+function added(a: Sums, b: Sums): Sums {
   return {
-    readBytes: one.readBytes + other.readBytes,
-    writeBytes: one.writeBytes + other.writeBytes,
-    reads: one.reads + other.reads,
-    writes: one.writes + other.writes,
-    busyMs: one.busyMs + other.busyMs,
+    readBytes: a.readBytes + b.readBytes,
+    writeBytes: a.writeBytes + b.writeBytes,
+    reads: a.reads + b.reads,
+    writes: a.writes + b.writes,
+    busyMs: a.busyMs + b.busyMs,
   };
 }
 

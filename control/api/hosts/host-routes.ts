@@ -13,7 +13,7 @@ import { makeChapSecret, sealedChap, wrongSecret } from "../chap-secret.ts";
 import { type Host, host } from "../resources/cluster-resources.ts";
 import { about, listOf } from "../resources/fields.ts";
 
-/** Upper case is allowed, as on the command line: initiators compare names without it. */
+/** Accepts upper case, as the command line does, because iSCSI names are case-insensitive. */
 const name = z.preprocess(
   (given) => (typeof given === "string" ? (canonicalName(given) ?? given) : given),
   initiatorName,
@@ -33,11 +33,11 @@ const chap = z.object({
   weakest: z
     .enum(chapAlgorithms)
     .default("sha256")
-    .meta({ description: "the weakest hash to accept; Windows, ESXi and QEMU know only md5" }),
+    .meta({ description: "the weakest hash to accept; Windows, ESXi and QEMU support only md5" }),
   mutual: z
     .object({ user: chapUser, secret })
     .optional()
-    .meta({ description: "how the target proves itself in return" }),
+    .meta({ description: "the target's credentials, for mutual CHAP" }),
 });
 
 const madeSecret = z

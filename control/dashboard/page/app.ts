@@ -1,9 +1,10 @@
 import { useEffect, useState } from "preact/hooks";
+import type { AdminReply } from "../../api/api.ts";
 import type { Session } from "../../api/resources/cluster-resources.ts";
 import { AccessPage } from "./access/access-page.ts";
 import { BackupsPage } from "./backups/backups-page.ts";
 import { BricksPage } from "./bricks/bricks-page.ts";
-import { type Answer, change, look } from "./cluster/ask.ts";
+import { api } from "./cluster/api.ts";
 import { useLive } from "./cluster/live.ts";
 import { EventsPage } from "./events/events-page.ts";
 import { Frame } from "./frame/frame.ts";
@@ -23,29 +24,29 @@ import { VolumesPage } from "./volumes/volumes-page.ts";
 
 const retryMs = 2_000;
 
-/** Asks for a name and password when the cluster does, and shows the dashboard otherwise. */
+/** Shows the sign-in form if the cluster requires it, and the dashboard otherwise. */
 export function App() {
-  const [answer, setAnswer] = useState<Answer<Session> | null>(null);
-  const ask = () => look<Session>("/v1/session").then(setAnswer);
+  const [answer, setAnswer] = useState<AdminReply<Session> | null>(null);
+  const ask = () => api("GET /v1/session").then(setAnswer);
   useEffect(() => void ask(), []);
-  const code = answer === null || answer.ok ? "" : answer.refusal.code;
+  const code = answer === null || answer.ok ? "" : answer.fault.code;
   useEffect(() => {
     if (code === "" || code === "sign_in") return;
     const timer = setInterval(ask, retryMs);
     return () => clearInterval(timer);
   }, [code]);
-  // The link of `endisk login` leads here, also where no password is needed yet.
+  // A link from `endisk login` opens the form even if no password is required yet.
   const hasLink = location.pathname === "/login" && location.hash !== "";
   if (answer === null) return null;
   if (code === "sign_in" || hasLink) return html`<${LoginPage} onSignedIn=${ask} />`;
-  if (!answer.ok) return noDashboard(sentence(answer.refusal.message));
-  const onSignOut = () => change("/v1/session/end").then(ask);
+  if (!answer.ok) return noDashboard(sentence(answer.fault.message));
+  const onSignOut = () => api("POST /v1/session/end").then(ask);
   return html`<${Dashboard} session=${answer.value} onRefused=${ask} onSignOut=${onSignOut} />`;
 }
 
 function noDashboard(why: string) {
   return html`<main class="first"><h1 class="unseen">END</h1>
-    ${emptyPanel("The cluster cannot be shown", `${why} The page tries again by itself.`)}</main>`;
+    ${emptyPanel("The cluster cannot be shown", `${why} The page retries automatically.`)}</main>`;
 }
 
 interface DashboardProps {
@@ -54,14 +55,14 @@ interface DashboardProps {
   readonly onSignOut: () => void;
 }
 
-const saidMs = 4_000;
+const toastMs = 4_000;
 
 function Dashboard({ session, onRefused, onSignOut }: DashboardProps) {
   const { live, isFresh } = useLive(onRefused);
   const { place, carried, go } = usePlace();
   const [said, say] = useState("");
   useEffect(() => {
-    const timer = window.setTimeout(() => say(""), saidMs);
+    const timer = window.setTimeout(() => say(""), toastMs);
     return () => clearTimeout(timer);
   }, [said]);
   if (live === null && !isFresh) return noDashboard("This brick does not answer.");
@@ -110,7 +111,7 @@ interface Shown {
   readonly carried: Carried;
 }
 
-/** The place that the address names. Links inside the dashboard load nothing anew. */
+/** Routes by the URL. Links inside the dashboard do not reload the page. */
 function usePlace() {
   const [{ place, carried }, setShown] = useState<Shown>(() => ({ place: here(), carried: {} }));
   const go = (path: string, given: Carried = {}) => {

@@ -1,12 +1,12 @@
 import type {
   Backup,
-  BackupScheduleView,
+  BackupSchedule,
   BackupStatus,
   Repository,
 } from "../../api/resources/backup-resources.ts";
 import { sampleNowMs } from "./sample-cluster.ts";
 
-/** Backups of the made-up cluster: fresh ones, one under way, an old one, and a volume without. */
+/** Sample backups: recent, running and stalled ones, and a volume without any. */
 
 const gib = 1024 ** 3;
 const timeBefore = (minutes: number) => new Date(sampleNowMs - minutes * 60_000).toISOString();
@@ -48,7 +48,7 @@ export const sampleBackupStatuses: readonly BackupStatus[] = [
   backupStatusOf("win-profiles", 52),
 ];
 
-export const sampleBackupSchedules: readonly BackupScheduleView[] = [
+export const sampleBackupSchedules: readonly BackupSchedule[] = [
   {
     volumes: ["postgres-main", "web-projects", "win-profiles"],
     repository: "offsite",

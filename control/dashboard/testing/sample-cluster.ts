@@ -15,14 +15,14 @@ import type {
 
 import type { Journal, Schedule, Snapshot } from "../../api/resources/snapshot-resources.ts";
 
-/** A made-up cluster, in the shapes of the HTTP API: for pictures and for tests of the page. */
+/** Sample API replies, for screenshots and for tests of the page. */
 
 export interface SampleCluster {
   readonly live: Live;
   readonly hosts: readonly Host[];
   readonly deleted: readonly DeletedVolume[];
   readonly events: readonly Event[];
-  /** Null: nobody has signed in. */
+  /** Null if nobody is signed in. */
   readonly session: Session | null;
 }
 
@@ -71,6 +71,7 @@ function sampleVolume(facts: VolumeFacts, number: number): Volume {
     copies,
     copiesMade: copies,
     encrypted,
+    readOnly: false,
     ...(hosts.length > 0 && { servedBy: brick }),
     access: "named",
     allowed: hosts.map((host) => ({ host: iscsiNameOf(host) })),
@@ -138,11 +139,15 @@ const volumes: readonly VolumeFacts[] = [
 function sampleBrick(number: number, used: number): Brick {
   return {
     number,
+    uuid: uuidOf(200 + number),
     status: "up",
     reachable: true,
+    voter: number <= 3,
+    leader: number === 1,
+    boot: 1,
     full: false,
     spare: false,
-    filling: false,
+    rebalancing: false,
     capacityBytes: inTib(8),
     usedBytes: inTib(used),
     memoryBytes: (300 + number * 9) * 1024 ** 2,
@@ -159,10 +164,10 @@ type EventFacts = readonly [minutes: number, subject: string, text: string, by?:
 
 const happened: readonly EventFacts[] = [
   [7, "volume web-projects", "volume web-projects created, 4.0 TiB", "admin"],
-  [65, "initiator db1", "initiator db1 may use volume postgres-main", "admin"],
+  [65, "host db1", "host db1 may use volume postgres-main", "admin"],
   [1047, "brick 2", "brick 2 is back; nothing had to be copied"],
   [1051, "brick 2", "brick 2 does not answer"],
-  [1125, "initiator web1", "initiator web1 may use volume media", "admin"],
+  [1125, "host web1", "host web1 may use volume media", "admin"],
   [2819, "volume win-profiles", "volume win-profiles created, 1.0 TiB", "admin"],
   [4100, "brick 4", "brick 4 joined, 8.0 TiB"],
   [4400, "volume media", "volume media grew from 4.0 TiB to 6.0 TiB", "anna"],
@@ -185,7 +190,7 @@ function sampleEvent([minutes, subject, text, by]: EventFacts, at: number): Even
 const byKey = <Item>(items: readonly Item[], keyOf: (item: Item) => string | number) =>
   Object.fromEntries(items.map((item) => [String(keyOf(item)), item]));
 
-/** Four bricks and six volumes, and nothing wrong. */
+/** A healthy cluster with four bricks and six volumes. */
 export function sampleCluster(): SampleCluster {
   const list = volumes.map(sampleVolume);
   const bricks = [5, 3.6, 3.9, 3.6].map((used, at) => sampleBrick(at + 1, used));
@@ -211,11 +216,15 @@ export function sampleCluster(): SampleCluster {
         writableBytes: inTib(7.65),
         copies: 2,
         reclaimableBytes: 120 * gib,
+        hiddenBytes: 8 * gib,
+        reserveBytes: 64 * gib,
+        writtenBytes: 6748 * gib,
       },
       traffic: trafficOf(122, 107, 0.6),
       counts: { volumes: list.length, bricks: bricks.length, hosts: 11 },
       rebalance: "idle",
-      tasks: [],
+      // Jobs of this kind report no byte counts.
+      jobs: [{ kind: "verify", state: "running", what: "verifying repository offsite" }],
       events,
     },
     bricks: byKey(bricks, ({ number }) => number),
@@ -240,13 +249,13 @@ const sampleDeleted: DeletedVolume = {
   restorableUntil: timeBefore(200 - 1440),
 };
 
-/** Hourly and daily ones by themselves, and one that somebody took. */
+/** Hourly and daily scheduled snapshots, and one manual snapshot. */
 export const sampleSnapshots: readonly Snapshot[] = [
   ...[47, 107, 167].map((minutes) => [minutes, "hourly"] as const),
   [1062, "before-upgrade"] as const,
   ...[647, 2087, 3527, 4967, 6407, 7847].map((minutes) => [minutes, "daily"] as const),
 ]
-  .sort(([one], [other]) => one - other)
+  .sort(([a], [b]) => a - b)
   .map(([minutes, name], at) => ({
     id: uuidOf(500 + at),
     name:
@@ -293,7 +302,7 @@ export const sampleTokens: readonly ApiToken[] = [
 function hostsOf(list: readonly Volume[]): Host[] {
   return list.flatMap(({ name: volume, allowed, connected }) =>
     allowed.map(({ host }) => {
-      const alias = connected.find((one) => one.host === host)!.alias!;
+      const alias = connected.find((session) => session.host === host)!.alias!;
       return {
         name: host,
         alias,
@@ -310,7 +319,7 @@ export function sampleSignedOut(): SampleCluster {
   return { ...sampleCluster(), session: null };
 }
 
-/** The same cluster after brick 3 was given up: its copies are being made again. */
+/** The same cluster after brick 3 was lost, while its copies are being rebuilt. */
 export function sampleRepair(): SampleCluster {
   const cluster = sampleCluster();
   const { overview, bricks } = cluster.live;
@@ -320,11 +329,12 @@ export function sampleRepair(): SampleCluster {
     subject: "brick 3",
     what: "brick 3 is lost",
     since: timeBefore(155),
-    doing: "copies what brick 3 held to the other bricks; while hosts are busy, it copies slowly",
+    doing: "rebuilds the copies of brick 3 on the other bricks, slowly while hosts are busy",
     advice: "keep bricks 1, 2 and 4 running until then; add a brick when you can",
+    effects: [],
   };
   const story: readonly EventFacts[] = [
-    [154, "brick 3", "brick 3 was given up", "admin"],
+    [154, "brick 3", "brick 3 was removed as lost", "admin"],
     [155, "brick 3", "brick 3 does not answer"],
   ];
   const live: Live = {
@@ -334,15 +344,17 @@ export function sampleRepair(): SampleCluster {
       health: {
         state: "warning",
         headline: "Brick 3 is lost. Your data is safe.",
-        detail: "All 6 volumes are online. Missing copies are being made again.",
+        detail: "All 6 volumes are online. Missing copies are being rebuilt.",
         dataIsSafe: true,
         problems: [problem],
       },
       events: [...story.map(sampleEvent), ...overview.events],
-      tasks: [
+      jobs: [
+        ...overview.jobs,
         {
           kind: "repair",
-          what: "missing copies are made again",
+          state: "running",
+          what: "rebuilding missing copies",
           doneBytes: inTib(1.5),
           totalBytes: inTib(3.6),
           bytesPerSecond: 180e6,
@@ -358,7 +370,7 @@ export function sampleRepair(): SampleCluster {
   return { ...cluster, live };
 }
 
-/** As many volumes as a large cluster has, some with very long names. */
+/** A cluster with `count` volumes, some with very long names. */
 export function sampleOfManyVolumes(count: number): SampleCluster {
   const cluster = sampleCluster();
   const list = Array.from({ length: count }, (_, at) => {
@@ -376,7 +388,7 @@ export function sampleOfManyVolumes(count: number): SampleCluster {
   return { ...cluster, live, hosts: hostsOf(list.slice(0, 300)) };
 }
 
-/** Before anything was made. */
+/** A new cluster without volumes, hosts or events. */
 export function sampleOfNothing(): SampleCluster {
   const { live } = sampleCluster();
   const { overview } = live;
@@ -391,7 +403,7 @@ export function sampleOfNothing(): SampleCluster {
   };
 }
 
-/** Waves that look like load. */
+/** A traffic history of sine waves around the given rates. */
 export function sampleHistory({
   readBytesPerSecond,
   writeBytesPerSecond,

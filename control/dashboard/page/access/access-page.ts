@@ -1,5 +1,4 @@
 import { useState } from "preact/hooks";
-import type { ApiToken, User } from "../../../api/resources/cluster-resources.ts";
 import { useList } from "../cluster/list.ts";
 import { usePage } from "../frame/page-context.ts";
 import { useTitle } from "../frame/title.ts";
@@ -8,20 +7,20 @@ import { html } from "../parts/html.ts";
 import { ApiTokens } from "./api-tokens.ts";
 import { Users } from "./users.ts";
 
-/** People and programs that may look at the cluster or change it. */
+/** Lists the users and API tokens. */
 export function AccessPage() {
   const { live } = usePage();
   const [changes, setChanges] = useState(0);
   const version = `${live.overview.events[0]?.sequence} ${changes}`;
-  const users = useList<User>("/v1/users", version);
-  const tokens = useList<ApiToken>("/v1/api-tokens", version);
+  const users = useList("GET /v1/users", {}, version);
+  const tokens = useList("GET /v1/api-tokens", {}, version);
   useTitle("Users and tokens");
   const onChange = () => setChanges(changes + 1);
   return html`<div class="page">
     <header class="title"><div><h1>Users and tokens</h1>
-      <p>Who may look at this cluster, and who may change it.</p></div></header>
+      <p>Who may view this cluster, and who may change it.</p></div></header>
     ${
-      // Both at once: the second panel would move when the first one fills.
+      // Both panels appear together; otherwise the second would jump when the first loads.
       users === null || tokens === null
         ? loadingRows()
         : html`<${Users} users=${users} onChange=${onChange} />

@@ -1,5 +1,5 @@
 import { useId, useState } from "preact/hooks";
-import { change } from "../cluster/ask.ts";
+import { api } from "../cluster/api.ts";
 import { CodeBlock } from "../parts/code-block.ts";
 import { Dialog, useChange } from "../parts/dialog.ts";
 import { html, typed } from "../parts/html.ts";
@@ -9,7 +9,7 @@ import { type Role, roleChoice } from "./role-choice.ts";
 const lifetimes: readonly (readonly [days: string, text: string])[] = [
   ["30", "30 days"],
   ["365", "1 year"],
-  ["", "Until it is removed"],
+  ["", "No expiry"],
 ];
 
 export function AddApiToken({ onClose }: { onClose: () => void }) {
@@ -22,7 +22,7 @@ export function AddApiToken({ onClose }: { onClose: () => void }) {
   const onSubmit = async (event: SubmitEvent) => {
     event.preventDefault();
     const input = { name, role, ...(days !== "" && { days: Number(days) }) };
-    const made = await carryOut(change<{ token: string }>("/v1/api-tokens", input));
+    const made = await carryOut(api("POST /v1/api-tokens", input));
     if (made !== null) setToken(made.token);
   };
   if (token !== null) {
@@ -49,7 +49,7 @@ export function AddApiToken({ onClose }: { onClose: () => void }) {
       ${refusalNotice(refusal)}
       <div class="actions">
         <button type="button" class="button" onClick=${onClose}>Cancel</button>
-        <button class="button main" disabled=${isBusy}>Make a token</button>
+        <button class="button main" disabled=${isBusy}>Create token</button>
       </div>
     </form>
   <//>`;

@@ -1,38 +1,32 @@
 import { useState } from "preact/hooks";
-import { change } from "../cluster/ask.ts";
+import type { ReplyOf } from "../../../api/client/api-call.ts";
+import { api } from "../cluster/api.ts";
 import { CodeBlock } from "../parts/code-block.ts";
 import { Dialog, useChange } from "../parts/dialog.ts";
 import { html } from "../parts/html.ts";
 import { notice, refusalNotice } from "../parts/notice.ts";
 import { type Role, roleChoice } from "./role-choice.ts";
 
-interface LoginLinks {
-  readonly links: readonly string[];
-  readonly minutes: number;
-  /** SHA-256 of a certificate that END has made itself. */
-  readonly fingerprint?: string;
-}
-
-/** Makes a link, with which the new user chooses a name and a password. */
+/** Creates a login link, with which the new user chooses a name and a password. */
 export function AddUser({ isFirst, onClose }: { isFirst: boolean; onClose: () => void }) {
-  // From then on everybody must log in, so somebody must be able to change things.
+  // Once a user exists everybody must sign in, so the first user should be an admin.
   const [role, setRole] = useState<Role>(isFirst ? "admin" : "viewer");
-  const [made, setMade] = useState<LoginLinks | null>(null);
+  const [made, setMade] = useState<ReplyOf<"POST /v1/login-links"> | null>(null);
   const { isBusy, refusal, carryOut } = useChange();
   const onSubmit = async (event: SubmitEvent) => {
     event.preventDefault();
-    setMade(await carryOut(change<LoginLinks>("/v1/login-links", { role })));
+    setMade(await carryOut(api("POST /v1/login-links", { role })));
   };
   if (made !== null) {
-    // The same brick as here, if it is among them: the others have the same page.
-    const link = made.links.find((one) => one.startsWith(location.origin)) ?? made.links[0]!;
+    // Prefer the link to this brick. Every brick's link leads to the same page.
+    const link = made.links.find((url) => url.startsWith(location.origin)) ?? made.links[0]!;
     return html`<${Dialog} title="Send this link to the new user" onClose=${onClose}>
       <div class="stack">
         <${CodeBlock} text=${link} label="Link for the new user" />
         ${notice("warning", `It works once, within ${made.minutes} minutes, for anybody who has it. It is shown only now.`)}
         ${
           made.fingerprint !== undefined &&
-          html`<p class="soft">Browsers warn of the certificate, because END made it itself. It is the
+          html`<p class="soft">Browsers warn about the certificate, because it is self-signed. It is the
             right one if it has this SHA-256 fingerprint: <code>${made.fingerprint}</code></p>`
         }
         <div class="actions"><button class="button main" onClick=${onClose}>Done</button></div>
@@ -46,7 +40,7 @@ export function AddUser({ isFirst, onClose }: { isFirst: boolean; onClose: () =>
       ${refusalNotice(refusal)}
       <div class="actions">
         <button type="button" class="button" onClick=${onClose}>Cancel</button>
-        <button class="button main" disabled=${isBusy}>Make the link</button>
+        <button class="button main" disabled=${isBusy}>Create link</button>
       </div>
     </form>
   <//>`;

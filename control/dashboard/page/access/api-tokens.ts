@@ -1,6 +1,7 @@
 import { useState } from "preact/hooks";
+import type { AdminReply } from "../../../api/api.ts";
 import type { ApiToken } from "../../../api/resources/cluster-resources.ts";
-import { type Answer, change } from "../cluster/ask.ts";
+import { api } from "../cluster/api.ts";
 import { usePage } from "../frame/page-context.ts";
 import { Confirm } from "../parts/dialog.ts";
 import { whenThere } from "../parts/empty.ts";
@@ -12,7 +13,7 @@ import { AddApiToken } from "./add-api-token.ts";
 import { roleText } from "./role-choice.ts";
 
 interface ApiTokensProps {
-  readonly tokens: Answer<ApiToken[]>;
+  readonly tokens: AdminReply<ApiToken[]>;
   readonly onChange: () => void;
 }
 
@@ -31,8 +32,7 @@ export function ApiTokens({ tokens, onChange }: ApiTokensProps) {
   };
   const row = ({ name, role, validUntil }: ApiToken) => {
     const items = [{ text: "Remove", isDanger: true, act: () => remove(name) }];
-    const end =
-      validUntil === undefined ? "Until removed" : `Until ${dayText(new Date(validUntil), now)}`;
+    const end = validUntil === undefined ? "Never" : dayText(new Date(validUntil), now);
     return html`<tr key=${name}><th scope="row">${name}</th><td>${roleText(role)}</td><td>${end}</td>
       <td>${mayChange && html`<${Menu} isSmall label=${`More for ${name}`} items=${items} />`}</td></tr>`;
   };
@@ -44,14 +44,14 @@ export function ApiTokens({ tokens, onChange }: ApiTokensProps) {
       list.length === 0
         ? html`<p class="soft pad">With a token, a program can do over HTTP what you do here.</p>`
         : html`<table class="table access">
-            <thead><tr><th scope="col">Name</th><th scope="col">Rights</th><th scope="col">Valid</th><td></td></tr></thead>
+            <thead><tr><th scope="col">Name</th><th scope="col">Role</th><th scope="col">Expires</th><td></td></tr></thead>
             <tbody>${list.map(row)}</tbody></table>`,
     )}
     ${isAdding && html`<${AddApiToken} onClose=${onAdded} />`}
     ${
       removed !== null &&
       html`<${Confirm} title=${`Remove ${removed}?`} verb="Remove" onDone=${onRemoved}
-        act=${() => change(`/v1/api-tokens/${removed}/remove`)} onClose=${() => remove(null)}>
+        act=${() => api("POST /v1/api-tokens/{name}/remove", { name: removed })} onClose=${() => remove(null)}>
         <p>Programs that use this token are refused at once.</p><//>`
     }
   </section>`;

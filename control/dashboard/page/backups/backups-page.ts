@@ -1,10 +1,6 @@
 import { useRef, useState } from "preact/hooks";
-import type {
-  BackupScheduleView,
-  BackupStatus,
-  Repository,
-} from "../../../api/resources/backup-resources.ts";
-import { change } from "../cluster/ask.ts";
+import type { BackupSchedule, Repository } from "../../../api/resources/backup-resources.ts";
+import { api } from "../cluster/api.ts";
 import { useList } from "../cluster/list.ts";
 import { usePage } from "../frame/page-context.ts";
 import { useTitle } from "../frame/title.ts";
@@ -23,8 +19,8 @@ import { RestoreBackup } from "./restore-backup.ts";
 import { ScheduleBackups } from "./schedule-backups.ts";
 import { TestRepository } from "./test-repository.ts";
 
-const lookEveryMs = 10_000;
-/** While a backup is being made. */
+const pollEveryMs = 10_000;
+/** The polling interval while a backup is running. */
 const watchEveryMs = 2_000;
 
 type Asked =
@@ -34,19 +30,19 @@ type Asked =
   | "schedule"
   | null;
 
-/** Backups outside the cluster: how old they are, where they lie, and how to get them back. */
+/** Shows the age of each volume's backup and the repositories, and offers restores. */
 export function BackupsPage() {
   const { live, now, mayChange } = usePage();
   const [asked, ask] = useState<Asked>(null);
   const [changes, setChanges] = useState(0);
-  /** New recovery files, which this page alone still knows. */
-  const [recoveryFiles, setCards] = useState<Readonly<Record<string, string>>>({});
+  /** Recovery files of new repositories. The API returns each of them only once. */
+  const [recoveryFiles, setRecoveryFiles] = useState<Readonly<Record<string, string>>>({});
   const isMaking = useRef(false);
-  const everyMs = isMaking.current ? watchEveryMs : lookEveryMs;
+  const everyMs = isMaking.current ? watchEveryMs : pollEveryMs;
   const version = `${changes} ${Math.floor(now.getTime() / everyMs)}`;
-  const repositories = useList<Repository>("/v1/repositories", version);
-  const backupStatuses = useList<BackupStatus>("/v1/backup-status", version);
-  const schedules = useList<BackupScheduleView>("/v1/backup-schedules", version);
+  const repositories = useList("GET /v1/repositories", {}, version);
+  const backupStatuses = useList("GET /v1/backup-status", {}, version);
+  const schedules = useList("GET /v1/backup-schedules", {}, version);
   isMaking.current =
     backupStatuses?.ok === true && backupStatuses.value.some(({ run }) => run !== undefined);
   useTitle("Backups");
@@ -55,7 +51,7 @@ export function BackupsPage() {
     setChanges(changes + 1);
   };
   const onAdded = ({ repository, recoveryFile }: NewRepository) => {
-    setCards({ ...recoveryFiles, [repository.name]: recoveryFile });
+    setRecoveryFiles({ ...recoveryFiles, [repository.name]: recoveryFile });
     setChanges(changes + 1);
     ask({ verb: "confirm", repository });
   };
@@ -66,19 +62,19 @@ export function BackupsPage() {
     return html`<div class="page">${head()}${loadingRows()}</div>`;
   }
   for (const answer of [repositories, backupStatuses, schedules]) {
-    if (!answer.ok) return html`<div class="page">${head()}${refusalNotice(answer.refusal)}</div>`;
+    if (!answer.ok) return html`<div class="page">${head()}${refusalNotice(answer.fault)}</div>`;
   }
   const known = repositories.ok ? repositories.value : [];
   const planned = schedules.ok ? schedules.value : [];
   const names = Object.keys(live.volumes).sort();
   const rows = backupRows(names, backupStatuses.ok ? backupStatuses.value : [], planned, now);
   const dialogs = html`<${Dialogs} asked=${asked} names=${names} known=${known} planned=${planned}
-    recovery files=${recoveryFiles} onAdded=${onAdded} onClose=${onClose} />`;
+    recoveryFiles=${recoveryFiles} onAdded=${onAdded} onClose=${onClose} />`;
   if (known.length === 0) {
     const add = html`<button class="button main" onClick=${() => ask("add")}>${icon("plus")}Add repository</button>`;
     return html`<div class="page">${head()}${emptyPanel(
       "No backups yet",
-      "Your bricks keep several copies, but a fire or a thief can take them all. Add a place elsewhere: a folder, or an S3 store.",
+      "Your bricks keep several copies, but a fire or a thief can take them all. Add a repository elsewhere: a folder, an S3 store or backup servers.",
       mayChange && add,
     )}${dialogs}</div>`;
   }
@@ -104,7 +100,7 @@ interface DialogsProps {
   readonly asked: Asked;
   readonly names: readonly string[];
   readonly known: readonly Repository[];
-  readonly planned: readonly BackupScheduleView[];
+  readonly planned: readonly BackupSchedule[];
   readonly recoveryFiles: Readonly<Record<string, string>>;
   readonly onAdded: (made: NewRepository) => void;
   readonly onClose: () => void;
@@ -122,7 +118,7 @@ function Dialogs({ asked, names, known, planned, recoveryFiles, onAdded, onClose
     const { name } = repository;
     switch (verb) {
       case "confirm":
-        return html`<${RecoveryFile} repository=${repository} recovery file=${recoveryFiles[name] ?? null}
+        return html`<${RecoveryFile} repository=${repository} recoveryFile=${recoveryFiles[name] ?? null}
           onDone=${onClose} onClose=${onClose} />`;
       case "restore":
         return html`<${RestoreBackup} repository=${name} volume=${null} onClose=${onClose} />`;
@@ -159,7 +155,7 @@ function ForgetRepository({ repository, onClose }: ForgetRepositoryProps) {
     onClose();
   };
   return html`<${Confirm} title=${`Forget ${name}?`} verb="Forget" mustType=${name} onDone=${onDone} onClose=${onClose}
-    act=${() => change(`/v1/repositories/${encodeURIComponent(name)}/forget`)}>
+    act=${() => api("POST /v1/repositories/{name}/forget", { name })}>
     <p>Nothing is backed up there any more. The backups stay in <code>${address}</code>, and can be used again
       with the recovery file.</p>
   <//>`;

@@ -1,6 +1,6 @@
 import { useState } from "preact/hooks";
 import type { Repository } from "../../../api/resources/backup-resources.ts";
-import { change } from "../cluster/ask.ts";
+import { api } from "../cluster/api.ts";
 import { usePage } from "../frame/page-context.ts";
 import { Confirm } from "../parts/dialog.ts";
 import { html } from "../parts/html.ts";
@@ -9,7 +9,7 @@ import { RepositoryChoice } from "./repository-choice.ts";
 interface BeginBackupProps {
   readonly volume: string;
   readonly repositories: readonly Repository[];
-  /** Where its last backup went. */
+  /** The repository of the volume's last backup. */
   readonly usual: string | undefined;
   readonly onClose: () => void;
 }
@@ -18,12 +18,12 @@ export function BeginBackup({ volume, repositories, usual, onClose }: BeginBacku
   const { say } = usePage();
   const [repository, choose] = useState(usual ?? repositories[0]!.name);
   const onDone = () => {
-    say(`The backup of ${volume} has begun`);
+    say(`The backup of ${volume} has started`);
     onClose();
   };
   return html`<${Confirm} title=${`Back up ${volume} now`} verb="Back up" isDanger=${false}
-    act=${() => change("/v1/backups", { volumes: [volume], repository })} onDone=${onDone} onClose=${onClose}>
+    act=${() => api("POST /v1/backups", { volumes: [volume], repository })} onDone=${onDone} onClose=${onClose}>
     <${RepositoryChoice} repositories=${repositories} chosen=${repository} choose=${choose} />
-    <p class="soft">It keeps the volume as it is now. Hosts go on working, and only what is new is sent.</p>
+    <p class="soft">It backs up the volume as it is now. Hosts keep working, and only new data is sent.</p>
   <//>`;
 }

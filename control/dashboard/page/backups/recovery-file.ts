@@ -1,6 +1,6 @@
 import { useId, useState } from "preact/hooks";
 import type { Repository } from "../../../api/resources/backup-resources.ts";
-import { change } from "../cluster/ask.ts";
+import { api } from "../cluster/api.ts";
 import { CodeBlock } from "../parts/code-block.ts";
 import { Dialog, useChange } from "../parts/dialog.ts";
 import { html, typed } from "../parts/html.ts";
@@ -8,16 +8,13 @@ import { notice, refusalNotice } from "../parts/notice.ts";
 
 interface RecoveryFileProps {
   readonly repository: Repository;
-  /** Null: it was shown before, and nobody can see it again. */
+  /** Null if the file was shown earlier and is no longer available. */
   readonly recoveryFile: string | null;
   readonly onDone: () => void;
   readonly onClose: () => void;
 }
 
-/**
- * Shows a new repository's recovery file, then asks for its key, so that it was surely written
- * down.
- */
+/** Shows a new repository's recovery file, then asks for its key to confirm that it was saved. */
 export function RecoveryFile({ repository, recoveryFile, onDone, onClose }: RecoveryFileProps) {
   const { name, confirmed, encrypted } = repository;
   const [isShown, show] = useState(recoveryFile !== null);
@@ -26,8 +23,8 @@ export function RecoveryFile({ repository, recoveryFile, onDone, onClose }: Reco
   const id = useId();
   const onSubmit = async (event: SubmitEvent) => {
     event.preventDefault();
-    const path = `/v1/repositories/${encodeURIComponent(name)}/confirm`;
-    if ((await carryOut(change(path, { key }))) !== null) onDone();
+    const reply = api("POST /v1/repositories/{name}/confirm", { name, key });
+    if ((await carryOut(reply)) !== null) onDone();
   };
   if (isShown) {
     return html`<${Dialog} title=${`Recovery file of ${name}`} onClose=${onClose}>
@@ -39,16 +36,16 @@ export function RecoveryFile({ repository, recoveryFile, onDone, onClose }: Reco
         )}
         <${CodeBlock} text=${recoveryFile} label="Recovery file" />
         <div class="actions"><button class="button main" onClick=${() => (confirmed ? onDone() : show(false))}>
-          I have kept it</button></div>
+          I have saved it</button></div>
       </div>
     <//>`;
   }
   return html`<${Dialog} title=${`Recovery key of ${name}`} onClose=${onClose}>
     <form class="stack" onSubmit=${onSubmit}>
-      <div><label for=${id}>Type the recovery key from the recovery file you kept</label>
+      <div><label for=${id}>Type the recovery key from the file that you saved</label>
         <input id=${id} class="field code" autocomplete="off" spellcheck=${false} required value=${key}
           placeholder="AGE-SECRET-KEY-1…" onInput=${(event: Event) => setKey(typed(event))} />
-        <p class="hint">So you know that you can read your backups without this cluster.</p></div>
+        <p class="hint">This confirms that you can read your backups without this cluster.</p></div>
       ${refusalNotice(refusal)}
       <div class="actions">
         ${recoveryFile !== null && html`<button type="button" class="button" onClick=${() => show(true)}>Show the recovery file again</button>`}

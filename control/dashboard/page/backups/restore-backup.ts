@@ -1,6 +1,6 @@
 import { useId, useState } from "preact/hooks";
 import type { Backup } from "../../../api/resources/backup-resources.ts";
-import { change } from "../cluster/ask.ts";
+import { api } from "../cluster/api.ts";
 import { useList } from "../cluster/list.ts";
 import { usePage } from "../frame/page-context.ts";
 import { volumePath } from "../frame/places.ts";
@@ -12,14 +12,13 @@ import { sizeText } from "../text/size.ts";
 
 interface RestoreBackupProps {
   readonly repository: string;
-  /** Null: any volume that has backups there, also one that this cluster does not know. */
+  /** Null lists the backups of all volumes, including those of other clusters. */
   readonly volume: string | null;
   readonly onClose: () => void;
 }
 
 export function RestoreBackup({ repository, volume, onClose }: RestoreBackupProps) {
-  const query = new URLSearchParams({ repository, ...(volume !== null && { volume }) });
-  const backups = useList<Backup>(`/v1/backups?${query}`, "");
+  const backups = useList("GET /v1/backups", { repository, volume: volume ?? undefined }, "");
   if (backups?.ok && backups.value.length > 0) {
     return html`<${Choose} backups=${backups.value} repository=${repository} onClose=${onClose} />`;
   }
@@ -36,7 +35,7 @@ interface ChooseProps {
   readonly onClose: () => void;
 }
 
-/** A backup becomes a new volume, so nothing that exists is touched. */
+/** A restore creates a new volume, so existing volumes are not affected. */
 function Choose({ repository, backups, onClose }: ChooseProps) {
   const { now, go, say } = usePage();
   const [chosen, choose] = useState(backups[0]!);
@@ -44,9 +43,10 @@ function Choose({ repository, backups, onClose }: ChooseProps) {
   const id = useId();
   const names = [...new Set(backups.map(({ volume }) => volume))].sort();
   const as = name ?? `${chosen.volume}-restored`;
-  const act = () => change(`/v1/backups/${chosen.digest}/restore`, { repository, as });
+  const act = () =>
+    api("POST /v1/backups/{digest}/restore", { digest: chosen.digest, repository, as });
   const onDone = () => {
-    say(`${as} can be used already; its data follow`);
+    say(`${as} can be used while it is being restored`);
     go(volumePath(as));
   };
   const own = backups.filter(({ volume }) => volume === chosen.volume);
@@ -57,19 +57,19 @@ function Choose({ repository, backups, onClose }: ChooseProps) {
     <div class="two">
       <div><label for=${`${id}-volume`}>Volume</label>
         <select id=${`${id}-volume`} class="field" onChange=${onVolume}>
-          ${names.map((one) => html`<option selected=${one === chosen.volume}>${one}</option>`)}</select></div>
-      <div><label for=${`${id}-moment`}>As it was</label>
-        <select id=${`${id}-moment`} class="field"
+          ${names.map((volume) => html`<option selected=${volume === chosen.volume}>${volume}</option>`)}</select></div>
+      <div><label for=${`${id}-time`}>Backup</label>
+        <select id=${`${id}-time`} class="field"
           onChange=${(event: Event) => choose(own[Number(typed(event))]!)}>
           ${own.map(
-            (one, at) =>
-              html`<option value=${at} selected=${one === chosen}>${exactText(new Date(one.takenAt), now)}</option>`,
+            (backup, at) =>
+              html`<option value=${at} selected=${backup === chosen}>${exactText(new Date(backup.takenAt), now)}</option>`,
           )}</select></div>
     </div>
     <div><label for=${`${id}-name`}>Name of the new volume</label>
       <input id=${`${id}-name`} class="field" autocomplete="off" spellcheck=${false} required value=${as}
         onInput=${(event: Event) => setName(typed(event))} />
-      <p class="hint">${sizeText(chosen.sizeBytes)}. It can be used at once: what is not there yet is fetched
+      <p class="hint">${sizeText(chosen.sizeBytes)}. It can be used at once: data that is not restored yet is fetched
         when a host reads it.</p></div>
   <//>`;
 }

@@ -1,6 +1,6 @@
 import { useId, useState } from "preact/hooks";
-import type { BackupScheduleView, Repository } from "../../../api/resources/backup-resources.ts";
-import { change } from "../cluster/ask.ts";
+import type { BackupSchedule, Repository } from "../../../api/resources/backup-resources.ts";
+import { api } from "../cluster/api.ts";
 import { usePage } from "../frame/page-context.ts";
 import { Confirm } from "../parts/dialog.ts";
 import { html, typed } from "../parts/html.ts";
@@ -21,10 +21,10 @@ const offered = ["daily", "weekly", "monthly"] as const;
 const usualKeep: Keep = { daily: 7, weekly: 5, monthly: 12 };
 
 interface ScheduleBackupsProps {
-  /** All volumes that can be chosen, and those that are at first. */
+  /** The volumes that can be chosen. Those in `first` are selected initially. */
   readonly volumes: readonly string[];
   readonly first: readonly string[];
-  readonly schedule: BackupScheduleView | null;
+  readonly schedule: BackupSchedule | null;
   readonly repositories: readonly Repository[];
   readonly onClose: () => void;
 }
@@ -39,15 +39,15 @@ export function ScheduleBackups(props: ScheduleBackupsProps) {
   const id = useId();
   const act = () => {
     const rule = everySeconds === 0 ? {} : { everySeconds, keep };
-    return change("/v1/backup-schedules", { volumes: chosen, repository, ...rule });
+    return api("POST /v1/backup-schedules", { volumes: [...chosen], repository, ...rule });
   };
   const onDone = () => {
     const names = listed(chosen.slice(0, 3));
-    say(everySeconds === 0 ? `${names}: no more backups by themselves` : `${names}: scheduled`);
+    say(everySeconds === 0 ? `${names}: schedule removed` : `${names}: scheduled`);
     onClose();
   };
   const toggle = (name: string) =>
-    choose(chosen.includes(name) ? chosen.filter((one) => one !== name) : [...chosen, name]);
+    choose(chosen.includes(name) ? chosen.filter((volume) => volume !== name) : [...chosen, name]);
   const onCount = (period: (typeof offered)[number], text: string) => {
     const { [period]: _, ...others } = keep;
     setKeep(Number(text) > 0 ? { ...others, [period]: Number(text) } : others);
@@ -69,13 +69,13 @@ export function ScheduleBackups(props: ScheduleBackupsProps) {
         )}</select></div>
     ${
       everySeconds > 0 &&
-      html`<fieldset><legend>How many to keep</legend>
+      html`<fieldset><legend>Retention: how many backups to keep</legend>
         <div class="counts">${offered.map(
           (period) => html`<label>${capital(period)}
             <input class="field" type="number" min="0" max="512" value=${keep[period] ?? 0}
               onInput=${(event: Event) => onCount(period, typed(event))} /></label>`,
         )}</div>
-        <p class="hint">The newest backup of a volume always stays.</p></fieldset>`
+        <p class="hint">The newest backup of a volume never expires.</p></fieldset>`
     }
   <//>`;
 }

@@ -2,17 +2,17 @@ import { useId } from "preact/hooks";
 import { usePage } from "../frame/page-context.ts";
 import { html, typed } from "../parts/html.ts";
 
-/** Where a new repository is to lie, as somebody types it. */
+/** The form fields that say where a new repository is stored. */
 export interface StoreInput {
   readonly kind: "s3" | "folder" | "servers";
-  /** Bucket and folder in it, or a folder. */
+  /** An S3 bucket with a prefix, or a folder. */
   readonly address: string;
   readonly endpoint: string;
   readonly region: string;
   readonly accessKeyId: string;
   /** For backup servers: the access tokens. */
   readonly secretAccessKey: string;
-  /** 0: all bricks have the folder. */
+  /** The only brick that has the folder, or 0 if all bricks have it. */
   readonly brick: number;
 }
 
@@ -26,11 +26,12 @@ export const emptyStore: StoreInput = {
   brick: 0,
 };
 
-/** As the API takes it. */
-export function storeIn({ kind, brick, ...s3 }: StoreInput, name: string): object {
+/** Converts the form to fields of POST /v1/repositories. */
+export function storeIn({ kind, brick, ...s3 }: StoreInput, name: string) {
   const { address, secretAccessKey } = s3;
   if (kind === "s3") return { ...s3, address: `s3://${address}` };
-  return kind === "folder" ? { address, brick } : { address: `servers:${name}`, secretAccessKey };
+  if (kind === "servers") return { address: `servers:${name}`, secretAccessKey };
+  return { address, ...(brick !== 0 && { brick }) };
 }
 
 type Texts = Exclude<keyof StoreInput, "kind" | "brick">;
@@ -50,16 +51,16 @@ export function StoreFields({ input, onInput }: StoreFieldsProps) {
   if (input.kind === "s3") {
     return html`<div class="two">
       ${field("address", "Bucket and folder in it", { required: true, placeholder: "backup/end" })}
-      ${field("endpoint", "Service", { placeholder: "https://s3.example.org" })}
+      ${field("endpoint", "Endpoint", { placeholder: "https://s3.example.org" })}
       ${field("accessKeyId", "Access key ID", { required: true })}
       ${field("secretAccessKey", "Secret access key", { required: true, type: "password" })}
-      ${field("region", "Region", { placeholder: "if the service wants one" })}</div>`;
+      ${field("region", "Region", { placeholder: "if the service needs one" })}</div>`;
   }
   if (input.kind === "servers") {
-    return html`<div><label for=${id}>Access tokens, one a line</label>
+    return html`<div><label for=${id}>Access tokens, one per line</label>
       <textarea id=${id} class="field code" rows="4" spellcheck=${false} required
         onInput=${(event: Event) => onInput({ ...input, secretAccessKey: typed(event) })}></textarea>
-      <p class="hint">Each friend runs <code>endisk backup-server open</code>, which prints one.</p></div>`;
+      <p class="hint">On each backup server, <code>endisk backup-server open</code> prints one.</p></div>`;
   }
   const onBrick = (event: Event) => onInput({ ...input, brick: Number(typed(event)) });
   return html`<div class="two">

@@ -1,5 +1,5 @@
 import type { Overview } from "../../../api/resources/cluster-resources.ts";
-import { change } from "../cluster/ask.ts";
+import { api } from "../cluster/api.ts";
 import { usePage } from "../frame/page-context.ts";
 import { useChange } from "../parts/dialog.ts";
 import { html } from "../parts/html.ts";
@@ -8,24 +8,24 @@ import { refusalNotice } from "../parts/notice.ts";
 type Mode = Overview["rebalance"];
 
 const modes: readonly (readonly [Mode, string])[] = [
-  ["idle", "When hosts are quiet"],
+  ["idle", "When hosts are idle"],
   ["on", "Always"],
   ["off", "Never"],
 ];
 
-/** When existing data move to a brick that was added. */
+/** Sets when rebalancing moves existing data to new bricks. */
 export function Rebalance({ mode }: { mode: Mode }) {
   const { mayChange } = usePage();
   const { isBusy, refusal, carryOut } = useChange();
   return html`<section class="panel setting">
-    <div><h2 id="rebalance">Filling new bricks</h2><p class="soft">When existing data move to a brick that was added</p></div>
+    <div><h2 id="rebalance">Rebalancing</h2><p class="soft">When to move existing data to new bricks</p></div>
     <div class="choice" role="group" aria-labelledby="rebalance">
       ${modes.map(
         ([
           value,
           text,
         ]) => html`<button aria-pressed=${value === mode} disabled=${isBusy || !mayChange}
-          onClick=${() => carryOut(change("/v1/rebalance", { mode: value }))}>${text}</button>`,
+          onClick=${() => carryOut(api("POST /v1/rebalance", { mode: value }))}>${text}</button>`,
       )}
     </div>
     ${refusalNotice(refusal)}

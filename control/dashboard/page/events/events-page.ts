@@ -16,8 +16,11 @@ export function EventsPage() {
   const [showsInternal, setShowsInternal] = useState(false);
   const [rows, setRows] = useState(rowsAtOnce);
   useTitle("Events");
-  const path = showsInternal ? "/v1/events?internal=true" : "/v1/events";
-  const events = useList<ClusterEvent>(path, live.overview.events[0]?.sequence);
+  const events = useList(
+    "GET /v1/events",
+    { internal: showsInternal },
+    live.overview.events[0]?.sequence,
+  );
   const isWanted = ({ text }: ClusterEvent) =>
     text.toLowerCase().includes(wanted.trim().toLowerCase());
   return html`<div class="page">
@@ -25,7 +28,7 @@ export function EventsPage() {
       <div><h1>Events</h1><p>What happened, the newest first.</p></div>
       <div class="actions">
         <label class="check"><input type="checkbox" checked=${showsInternal}
-          onChange=${() => setShowsInternal(!showsInternal)} /><span>END's inner workings</span></label>
+          onChange=${() => setShowsInternal(!showsInternal)} /><span>Internal events</span></label>
         <input class="field search" type="search" placeholder="Find an event" aria-label="Find an event"
           value=${wanted} onInput=${(event: Event) => setWanted(typed(event))} />
       </div>

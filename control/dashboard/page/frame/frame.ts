@@ -21,7 +21,7 @@ interface FrameProps {
   readonly children?: Children;
 }
 
-/** What stays around every place: navigation, search and the user. */
+/** The layout around every page: navigation, search and the user's menu. */
 export function Frame({ live, session, place, go, onSignOut, say, children }: FrameProps) {
   const [shown, show] = useState<"jump" | "help" | "password" | null>(null);
   const close = () => show(null);
@@ -30,7 +30,7 @@ export function Frame({ live, session, place, go, onSignOut, say, children }: Fr
   const { user } = session;
   const items: MenuItem[] = [
     { text: "Light or dark", act: switchTheme },
-    { text: "Keys", act: () => show("help") },
+    { text: "Keyboard shortcuts", act: () => show("help") },
     { text: "Users and tokens", act: () => go("/access") },
   ];
   if (user !== undefined) {

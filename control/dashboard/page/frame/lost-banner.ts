@@ -3,7 +3,7 @@ import { html } from "../parts/html.ts";
 import { icon } from "../parts/icon.ts";
 import { secondText } from "../text/date-time.ts";
 
-/** Shown while the brick that serves the page does not answer: every other one serves it, too. */
+/** Warns while the brick that serves the page does not answer, and links to another brick. */
 export function lostBanner({ at, overview, bricks }: Live, isFresh: boolean) {
   if (isFresh) return null;
   const others = Object.values(bricks).filter(
@@ -12,11 +12,11 @@ export function lostBanner({ at, overview, bricks }: Live, isFresh: boolean) {
   const next = others.find(({ number }) => number > overview.brick) ?? others[0];
   return html`<div class="banner" role="alert"><div>
     ${icon("warning")}
-    <span><b>Brick ${overview.brick} stopped answering.</b> You see the state of ${secondText(new Date(at))}.</span>
+    <span><b>Brick ${overview.brick} stopped answering.</b> This is the state as of ${secondText(new Date(at))}.</span>
     ${
       next &&
       html`<a class="button small" href=${`${location.protocol}//${next.apiAddress}${location.pathname}`}
-        >Go on at brick ${next.number}</a>`
+        >Continue at brick ${next.number}</a>`
     }
   </div></div>`;
 }

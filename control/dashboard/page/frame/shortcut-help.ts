@@ -9,11 +9,11 @@ export function ShortcutHelp({ onClose }: { onClose: () => void }) {
     singleKeys.set(!areOn);
     setOn(!areOn);
   };
-  return html`<${Dialog} title="Keys" onClose=${onClose}>
+  return html`<${Dialog} title="Keyboard shortcuts" onClose=${onClose}>
     <dl class="facts keys">
       ${shortcutTexts.map(
         ([keys, does]) => html`<div><dt>${does}</dt>
-          <dd>${keys.split(" ").map((one) => html`<kbd>${one}</kbd>`)}</dd></div>`,
+          <dd>${keys.split(" ").map((key) => html`<kbd>${key}</kbd>`)}</dd></div>`,
       )}
       <div><dt>The same as /, always</dt><dd><kbd>Ctrl</kbd><kbd>K</kbd></dd></div>
     </dl>

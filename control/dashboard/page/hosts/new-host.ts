@@ -1,11 +1,11 @@
 import { useId } from "preact/hooks";
-import type { Host } from "../../../api/resources/cluster-resources.ts";
-import { type Answer, change } from "../cluster/ask.ts";
+import type { AdminReply } from "../../../api/api.ts";
+import { api } from "../cluster/api.ts";
 import { type HostSystem, hostSystems, type NewHost } from "../frame/page-context.ts";
 import { html, typed } from "../parts/html.ts";
 import { notice } from "../parts/notice.ts";
 
-/** What somebody types about a host that the cluster does not know yet. */
+/** The form fields for a new host. */
 export interface HostInput {
   readonly user: string;
   readonly name: string;
@@ -14,7 +14,7 @@ export interface HostInput {
 
 export const emptyHost: HostInput = { user: "", name: "", system: "Linux" };
 
-/** Where the iSCSI name of a host stands. */
+/** Where the user finds the host's iSCSI name on each system. */
 const nameHints: Readonly<Record<HostSystem, string>> = {
   Linux: "In /etc/iscsi/initiatorname.iscsi",
   Windows: "In iSCSI Initiator, under Configuration",
@@ -23,13 +23,13 @@ const nameHints: Readonly<Record<HostSystem, string>> = {
   Other: "In the settings of its iSCSI initiator",
 };
 
-/** Only Linux knows a better hash than MD5 for the password. */
+/** Only Linux supports a stronger CHAP hash than MD5. */
 const knowsOnlyMd5 = (system: HostSystem) => system !== "Linux";
 
-/** Adds the host, and gets the secret that the cluster has made for it. */
-export async function addHost(input: HostInput, replace: boolean): Promise<Answer<NewHost>> {
+/** Adds the host, and returns the CHAP secret that the cluster has generated for it. */
+export async function addHost(input: HostInput, replace: boolean): Promise<AdminReply<NewHost>> {
   const user = input.user.trim();
-  const answer = await change<{ host: Host; secret: string }>("/v1/hosts", {
+  const answer = await api("POST /v1/hosts", {
     name: input.name.trim(),
     chap: {
       ...(user !== "" && { user }),
@@ -40,12 +40,12 @@ export async function addHost(input: HostInput, replace: boolean): Promise<Answe
   if (!answer.ok) return answer;
   const { host, secret } = answer.value;
   const { name, chapUser = name } = host;
-  return { ok: true, value: { name, user: chapUser, secret, system: input.system } };
+  return { ok: true, value: { name, user: chapUser, secret: secret!, system: input.system } };
 }
 
 function md5Text(system: HostSystem): string {
-  const who = system === "Other" ? "Many systems know" : `${system} knows`;
-  return `${who} only MD5 to prove a secret, so END accepts it from this host. Use a separate network.`;
+  const who = system === "Other" ? "Many systems support" : `${system} supports`;
+  return `${who} only MD5 for CHAP, so END accepts it from this host. Use a separate network.`;
 }
 
 interface HostFieldsProps {
@@ -73,7 +73,7 @@ export function HostFields({ input, onInput }: HostFieldsProps) {
   </div>`;
 }
 
-/** Buttons of which one is pressed. */
+/** A row of toggle buttons for the host's operating system. */
 export function systemChoice(chosen: HostSystem, choose: (system: HostSystem) => void) {
   return html`<div class="choice" role="group" aria-label="System of the host">
     ${hostSystems.map(

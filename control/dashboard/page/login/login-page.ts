@@ -1,5 +1,5 @@
 import { useId, useState } from "preact/hooks";
-import { change } from "../cluster/ask.ts";
+import { api } from "../cluster/api.ts";
 import { useTitle } from "../frame/title.ts";
 import { CodeBlock } from "../parts/code-block.ts";
 import { useChange } from "../parts/dialog.ts";
@@ -8,7 +8,7 @@ import { html, typed } from "../parts/html.ts";
 import { refusalNotice } from "../parts/notice.ts";
 import { brickWork } from "./brick-work.ts";
 
-/** Asks who somebody is. The link of `endisk login` carries a code after "#" instead. */
+/** Signs a user in. With the code of a login link after "#", it sets a new password instead. */
 export function LoginPage({ onSignedIn }: { onSignedIn: () => void }) {
   const [code] = useState(() => location.hash.slice(1));
   const [name, setName] = useState("");
@@ -19,9 +19,10 @@ export function LoginPage({ onSignedIn }: { onSignedIn: () => void }) {
   useTitle(isFirst ? "Choose a password" : "Sign in");
   const onSubmit = async (event: SubmitEvent) => {
     event.preventDefault();
-    const input = isFirst ? { code, name, password } : { name, password };
-    const path = isFirst ? "/v1/session/first" : "/v1/session";
-    if ((await carryOut(change(path, input))) === null) return;
+    const reply = isFirst
+      ? api("POST /v1/session/first", { code, name, password })
+      : api("POST /v1/session", { name, password });
+    if ((await carryOut(reply)) === null) return;
     history.replaceState(null, "", location.pathname === "/login" ? "/" : location.pathname);
     onSignedIn();
   };
@@ -42,7 +43,7 @@ export function LoginPage({ onSignedIn }: { onSignedIn: () => void }) {
       ${
         !isFirst &&
         html`<div class="first-time"><p class="soft">First time, or password lost? Run this on any brick,
-          with its folder in the place of DIR, and open the link that it prints:</p>
+          with its data directory in place of DIR, and open the link that it prints:</p>
           <${CodeBlock} text="endisk login --data DIR" label="Command that prints a link" /></div>`
       }
     </form></main>

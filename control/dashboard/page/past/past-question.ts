@@ -1,6 +1,6 @@
 import { useId, useState } from "preact/hooks";
 import type { Volume } from "../../../api/resources/cluster-resources.ts";
-import { change } from "../cluster/ask.ts";
+import { api } from "../cluster/api.ts";
 import { usePage } from "../frame/page-context.ts";
 import { volumePath } from "../frame/places.ts";
 import { Confirm } from "../parts/dialog.ts";
@@ -10,7 +10,7 @@ import { exactText } from "../text/date-time.ts";
 import { counted, listed } from "../text/words.ts";
 import { choiceOf, type RecoveryPoint } from "./recovery-points.ts";
 
-/** What can be done with a recovery point of the past, after a question. */
+/** Actions on a snapshot or recovery point. Each needs a confirmation. */
 export type PastVerb = "rollback" | "clone" | "lock" | "delete";
 
 export interface PastQuestionProps {
@@ -19,8 +19,6 @@ export interface PastQuestionProps {
   readonly onClose: () => void;
 }
 
-const pathOf = ({ name }: Volume) => `/v1/volumes/${encodeURIComponent(name)}`;
-
 export function RollBack({ volume, recoveryPoint, onClose }: PastQuestionProps) {
   const { now, say } = usePage();
   const [isForced, setForced] = useState(false);
@@ -28,19 +26,19 @@ export function RollBack({ volume, recoveryPoint, onClose }: PastQuestionProps) 
   const hosts = new Set(connected.map(({ host }) => host)).size;
   const text = exactText(new Date(recoveryPoint.ms), now);
   const act = () =>
-    change(`${pathOf(volume)}/rollback`, { ...choiceOf(recoveryPoint), force: isForced });
+    api("POST /v1/volumes/{name}/rollback", { name, ...choiceOf(recoveryPoint), force: isForced });
   const onDone = () => {
-    say(`${name} is as it was: ${text}`);
+    say(`${name} is rolled back to ${text}`);
     onClose();
   };
   return html`<${Confirm} title=${`Roll back ${name}?`} verb="Roll back" mustType=${name}
     act=${act} onDone=${onDone} onClose=${onClose}>
-    <p>It becomes what it was then: <b>${text}</b>. What was written since is taken back.</p>
+    <p>It returns to its state of <b>${text}</b>. Later writes are undone.</p>
     ${
       hosts > 0 &&
       html`${notice("warning", html`<b>${counted(hosts, "host")} ${hosts === 1 ? "uses" : "use"} it now.</b> Unmount it there first.`)}
         <label class="check"><input type="checkbox" checked=${isForced} onChange=${() => setForced(!isForced)} />
-          <span>Roll back all the same<small>Hosts may then write old data from their memory.</small></span></label>`
+          <span>Roll back anyway<small>Hosts may then write old data from their memory.</small></span></label>`
     }
     <p class="soft">END takes a snapshot first, so you can undo this.</p>
   <//>`;
@@ -48,14 +46,19 @@ export function RollBack({ volume, recoveryPoint, onClose }: PastQuestionProps) 
 
 export function OpenCopy({ volume, recoveryPoint, onClose }: PastQuestionProps) {
   const { now, go, say } = usePage();
-  const [name, setName] = useState(`${volume.name}-copy`);
+  const [name, setName] = useState(`${volume.name}-clone`);
   const id = useId();
-  const act = () => change(`${pathOf(volume)}/clone`, { as: name, ...choiceOf(recoveryPoint) });
+  const act = () =>
+    api("POST /v1/volumes/{name}/clone", {
+      name: volume.name,
+      as: name,
+      ...choiceOf(recoveryPoint),
+    });
   const onDone = () => {
     say(`${name} is ready`);
     go(volumePath(name));
   };
-  return html`<${Confirm} title=${`Open a copy of ${volume.name}`} verb="Open a copy" isDanger=${false}
+  return html`<${Confirm} title=${`Clone ${volume.name}`} verb="Clone" isDanger=${false}
     act=${act} onDone=${onDone} onClose=${onClose}>
     <p>A new volume, as ${volume.name} was then: <b>${exactText(new Date(recoveryPoint.ms), now)}</b>. It is ready
       at once, and takes space only as it is changed.</p>
@@ -72,9 +75,9 @@ export function LockSnapshot({ volume, recoveryPoint, onClose }: PastQuestionPro
   const id = useId();
   const tomorrow = new Date(now.getTime() + 24 * 3_600_000).toISOString().slice(0, 10);
   const act = () => {
-    // Until the end of that day, in the time zone of the reader.
-    const input = { volume: volume.name, until: new Date(`${until}T23:59:59`).toISOString() };
-    return change(`/v1/snapshots/${encodeURIComponent(name)}/lock`, input);
+    // The lock lasts until the end of that day, in the browser's time zone.
+    const end = new Date(`${until}T23:59:59`).toISOString();
+    return api("POST /v1/snapshots/{name}/lock", { name, volume: volume.name, until: end });
   };
   const onDone = () => {
     say(`${name} is locked`);
@@ -82,8 +85,8 @@ export function LockSnapshot({ volume, recoveryPoint, onClose }: PastQuestionPro
   };
   return html`<${Confirm} title=${`Lock ${name}?`} verb="Lock" isDanger=${false}
     act=${act} onDone=${onDone} onClose=${onClose}>
-    <p>Until then nobody can delete the snapshot or its volume, not even you. A lock can be made longer,
-      never shorter.</p>
+    <p>Until then nobody can delete the snapshot or its volume, not even you. A lock can be extended,
+      but never shortened.</p>
     <div><label for=${id}>Locked until</label>
       <input id=${id} class="field" type="date" required min=${tomorrow} value=${until}
         onInput=${(event: Event) => setUntil(typed(event))} /></div>
@@ -93,13 +96,12 @@ export function LockSnapshot({ volume, recoveryPoint, onClose }: PastQuestionPro
 export function DeleteSnapshot({ volume, recoveryPoint, onClose }: PastQuestionProps) {
   const { say } = usePage();
   const { name, volumes } = recoveryPoint.snapshot!;
-  const act = () =>
-    change(`/v1/snapshots/${encodeURIComponent(name)}/delete`, { volume: volume.name });
+  const act = () => api("POST /v1/snapshots/{name}/delete", { name, volume: volume.name });
   const onDone = () => {
     say(`${name} is deleted`);
     onClose();
   };
   return html`<${Confirm} title=${`Delete ${name}?`} verb="Delete" act=${act} onDone=${onDone} onClose=${onClose}>
-    <p>${listed(volumes)} can no longer go back to it. Copies that were made of it stay.</p>
+    <p>${listed(volumes)} can no longer be rolled back to it. Its clones are not affected.</p>
   <//>`;
 }

@@ -1,6 +1,5 @@
 import { useState } from "preact/hooks";
 import type { Volume } from "../../../api/resources/cluster-resources.ts";
-import type { Journal, Schedule, Snapshot } from "../../../api/resources/snapshot-resources.ts";
 import { useList } from "../cluster/list.ts";
 import { usePage } from "../frame/page-context.ts";
 import { loadingRows } from "../parts/empty.ts";
@@ -39,28 +38,28 @@ type Asked =
 
 interface VolumePastProps {
   readonly volume: Volume;
-  /** What stands beside the snapshots. */
+  /** The panels beside the snapshot table. */
   readonly children?: Children;
 }
 
-/** Everything that a volume can go back to. */
+/** Shows a volume's snapshots and journal. */
 export function VolumePast({ volume, children }: VolumePastProps) {
   const { live, now, mayChange } = usePage();
   const [asked, ask] = useState<Asked>(null);
   const [changes, setChanges] = useState(0);
   const [rows, setRows] = useState(rowsAtOnce);
   const { name } = volume;
-  // Schedules and journals work by themselves, so the lists are asked for once a minute, too.
+  // Schedules and journals change the lists without an event, so they are also polled every minute.
   const minute = Math.floor(now.getTime() / 60_000);
   const version = `${live.overview.events[0]?.sequence} ${changes} ${minute}`;
-  const snapshots = useList<Snapshot>(`/v1/snapshots?volume=${encodeURIComponent(name)}`, version);
-  const schedules = useList<Schedule>("/v1/schedules", version);
-  const journals = useList<Journal>("/v1/journals", version);
-  // All at once, so that nothing moves when one of them comes.
+  const snapshots = useList("GET /v1/snapshots", { volume: name }, version);
+  const schedules = useList("GET /v1/schedules", {}, version);
+  const journals = useList("GET /v1/journals", {}, version);
+  // Wait for all three lists, so that the layout does not shift as they arrive.
   if (snapshots === null || schedules === null || journals === null) return loadingRows();
   const schedule =
-    (schedules.ok && schedules.value.find((one) => one.volumes.includes(name))) || null;
-  const journal = (journals.ok && journals.value.find((one) => one.volume === name)) || null;
+    (schedules.ok && schedules.value.find((entry) => entry.volumes.includes(name))) || null;
+  const journal = (journals.ok && journals.value.find((entry) => entry.volume === name)) || null;
   const onClose = () => {
     ask(null);
     setChanges(changes + 1);
@@ -73,11 +72,11 @@ export function VolumePast({ volume, children }: VolumePastProps) {
       <header><h2>Snapshots</h2>
         ${
           mayChange &&
-          html`<span class="actions"><button class="button small" onClick=${() => ask("rules")}>What to keep</button>
+          html`<span class="actions"><button class="button small" onClick=${() => ask("rules")}>Retention</button>
             <button class="button small" onClick=${() => ask("snapshot")}>${icon("camera")}Take snapshot</button></span>`
         }</header>
       <p class="soft pad">${pastText(schedule, journal)}.</p>
-      ${!snapshots.ok && html`<div class="pad">${refusalNotice(snapshots.refusal)}</div>`}
+      ${!snapshots.ok && html`<div class="pad">${refusalNotice(snapshots.fault)}</div>`}
       ${list.length > 0 && snapshotTable(list.slice(0, rows), now, mayChange ? onAsk : null)}
       ${
         list.length > rows &&
@@ -90,6 +89,6 @@ export function VolumePast({ volume, children }: VolumePastProps) {
     ${
       asked !== null &&
       typeof asked === "object" &&
-      html`<${questions[asked.verb]} volume=${volume} recovery point=${asked.recoveryPoint} onClose=${onClose} />`
+      html`<${questions[asked.verb]} volume=${volume} recoveryPoint=${asked.recoveryPoint} onClose=${onClose} />`
     }`;
 }

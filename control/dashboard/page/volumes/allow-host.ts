@@ -1,6 +1,5 @@
 import { useState } from "preact/hooks";
-import type { Host } from "../../../api/resources/cluster-resources.ts";
-import { change } from "../cluster/ask.ts";
+import { api } from "../cluster/api.ts";
 import { useList } from "../cluster/list.ts";
 import { type NewHost, usePage } from "../frame/page-context.ts";
 import { volumePath } from "../frame/places.ts";
@@ -10,10 +9,10 @@ import { Dialog, useChange } from "../parts/dialog.ts";
 import { html, typed } from "../parts/html.ts";
 import { refusalNotice } from "../parts/notice.ts";
 
-/** Lets a known host or a new one use a volume. */
+/** Allows an existing or a new host to use a volume. */
 export function AllowHost({ volume, onClose }: { volume: string; onClose: () => void }) {
   const { go, say } = usePage();
-  const hosts = useList<Host>("/v1/hosts", volume);
+  const hosts = useList("GET /v1/hosts", {}, volume);
   const [chosen, choose] = useState("");
   const [input, setInput] = useState(emptyHost);
   const [added, setAdded] = useState<NewHost | null>(null);
@@ -25,13 +24,13 @@ export function AllowHost({ volume, onClose }: { volume: string; onClose: () => 
   const isNew = chosen === "";
   const onSubmit = async (event: SubmitEvent) => {
     event.preventDefault();
-    // If only the second step failed, the host is there already, and its secret is in `added`.
+    // On a retry after the allow call failed, the host exists already and is in `added`.
     const made = isNew ? (added ?? (await carryOut(addHost(input, false)))) : null;
     if (isNew && made === null) return;
     setAdded(made);
     const to = made?.name ?? chosen;
-    const path = `/v1/volumes/${encodeURIComponent(volume)}/allow`;
-    if ((await carryOut(change(path, { to }))) === null) return;
+    const reply = api("POST /v1/volumes/{name}/allow", { name: volume, to });
+    if ((await carryOut(reply)) === null) return;
     const title = made?.user ?? hostTitle(known.find((host) => host.name === to)!);
     say(`${title} may use ${volume}`);
     if (made === null) onClose();

@@ -1,5 +1,5 @@
 import { useState } from "preact/hooks";
-import type { Brick, Host, Volume } from "../../../api/resources/cluster-resources.ts";
+import type { Brick, Volume } from "../../../api/resources/cluster-resources.ts";
 import { useList } from "../cluster/list.ts";
 import { type HostSystem, type NewHost, usePage } from "../frame/page-context.ts";
 import { volumePath } from "../frame/places.ts";
@@ -16,25 +16,25 @@ import { useVolume } from "./use-volume.ts";
 
 interface AttachPageProps {
   readonly name: string;
-  /** Given just after the host was added: its secret is shown only now. */
+  /** Present only just after the host was added, the one time that its secret is known. */
   readonly newHost?: NewHost | undefined;
 }
 
 const hiddenSecret = "ITS-SECRET";
 
-/** How to attach a volume to a host, until the host has connected. */
+/** Shows the commands that attach a volume to a host, and whether the host has connected. */
 export function AttachPage({ name, newHost }: AttachPageProps) {
   const { live } = usePage();
-  const hosts = useList<Host>("/v1/hosts", name);
+  const hosts = useList("GET /v1/hosts", {}, name);
   const found = useVolume(name);
   const [system, setSystem] = useState<HostSystem>(newHost?.system ?? "Linux");
   useTitle(`Attach ${name}`);
   if (found.volume === null) return found.instead;
   const { volume } = found;
-  // The commands depend on what the host has to prove.
+  // The commands depend on the host's CHAP credentials, so wait for the hosts.
   if (hosts === null && newHost === undefined) return loadingRows();
   const known = hosts?.ok ? hosts.value : [];
-  const allowed = known.find((host) => volume.allowed.some((one) => one.host === host.name));
+  const allowed = known.find((host) => volume.allowed.some((entry) => entry.host === host.name));
   const proof =
     newHost ??
     (allowed?.chapUser === undefined
@@ -83,12 +83,12 @@ function secretNotice({ access, name }: Volume, newHost: NewHost | undefined, ha
   if (!hasProof) return null;
   return notice(
     "plain",
-    html`Put the host's secret in the place of <code>${hiddenSecret}</code>. It was
+    html`Put the host's secret in place of <code>${hiddenSecret}</code>. It was
     shown when the host was added. Lost it? Make a new one under <a class="link" href="/hosts">Hosts</a>.`,
   );
 }
 
-/** Turns into a check mark as soon as the host has logged in. */
+/** Shows a spinner, and a check mark as soon as the host has logged in. */
 function connection({ name, connected }: Volume, newHost: NewHost | undefined) {
   const found = connected.find(({ host }) => newHost === undefined || host === newHost.name);
   const who = newHost?.user ?? "a host";

@@ -1,6 +1,6 @@
 import type { HostSystem } from "../frame/page-context.ts";
 
-/** How a host attaches a volume, as text to copy. */
+/** Builds the commands that attach a volume, for each operating system. */
 
 export interface Attachment {
   readonly volume: string;
@@ -10,7 +10,7 @@ export interface Attachment {
   readonly portal: string;
   /** Worldwide name of the disk. */
   readonly wwn: string;
-  /** Absent: the host needs no proof. */
+  /** The host's CHAP credentials, if it has any. */
   readonly proof?: { readonly user: string; readonly secret: string } | undefined;
   /** The host's own iSCSI name, if it is known. */
   readonly host?: string | undefined;
@@ -29,7 +29,7 @@ export const stepsFor: Readonly<Record<HostSystem, (attachment: Attachment) => S
   Other: plainFacts,
 };
 
-/** Sends commands through the best brick, and waits while none answers. */
+/** Makes multipathd use the ALUA-optimized path, and queue I/O while no path works. */
 const multipathFile = `defaults {
   find_multipaths yes
 }
@@ -46,7 +46,7 @@ devices {
 }`;
 
 const multipathStep: Step = {
-  text: "Let the host reach the disk through every brick, so that it goes on when one fails. Once for each host (Debian, Ubuntu):",
+  text: "Let the host reach the disk through every brick, so that I/O continues when one fails. Once for each host (Debian, Ubuntu):",
   code: [
     "sudo apt install open-iscsi multipath-tools",
     "sudo mkdir -p /etc/multipath/conf.d",
@@ -65,7 +65,7 @@ function linuxSteps({ target, portal, wwn, proof }: Attachment): Step[] {
     `${prefix}.password = ${proof!.secret}`,
   ];
   const prove = proof && {
-    text: "Let the host prove who it is. Once for each host:",
+    text: "Set the host's CHAP credentials. Once for each host:",
     code: [
       "sudo tee -a /etc/iscsi/iscsid.conf >/dev/null <<'EOF'",
       ...settings("discovery.sendtargets.auth"),
@@ -92,7 +92,7 @@ function linuxSteps({ target, portal, wwn, proof }: Attachment): Step[] {
   ];
 }
 
-/** Splits HOST:PORT; IPv6 addresses lose their brackets, as Windows wants them. */
+/** Splits HOST:PORT, and removes the brackets of an IPv6 address, as Windows requires. */
 function partsOf(portal: string): { host: string; port: string } {
   const colon = portal.lastIndexOf(":");
   return { host: portal.slice(0, colon).replace(/^\[|\]$/g, ""), port: portal.slice(colon + 1) };
@@ -107,7 +107,7 @@ function windowsSteps({ target, portal, proof }: Attachment): Step[] {
     : ["$chap = @{}"];
   return [
     {
-      text: "In PowerShell, as administrator. The disk waits while this brick is away, unless you set up Windows' Multipath I/O:",
+      text: "In PowerShell, as administrator. The disk waits while this brick is down, unless you set up Windows' Multipath I/O:",
       code: [
         ...chap,
         "Set-Service MSiSCSI -StartupType Automatic; Start-Service MSiSCSI",
@@ -125,7 +125,7 @@ function windowsSteps({ target, portal, proof }: Attachment): Step[] {
   ];
 }
 
-/** In PowerShell's single quotes, only the quote itself has a meaning. */
+/** Escapes text for a single-quoted PowerShell string. */
 const quoted = (text: string) => text.replaceAll("'", "''");
 
 function esxiSteps({ portal, proof }: Attachment): Step[] {
@@ -160,7 +160,7 @@ function qemuSteps({ volume, target, portal, proof, host }: Attachment): Step[] 
   const name = host === undefined ? "" : ` -iscsi initiator-name=${host}`;
   return [
     {
-      text: "Start a virtual machine with the volume as its disk. It waits while this brick is away; if it must go on, attach the volume to its host as under Linux:",
+      text: "Start a virtual machine with the volume as its disk. It waits while this brick is down; for failover, attach the volume to its host as under Linux:",
       code: [
         ...user,
         `qemu-system-x86_64${name} -m 2G -drive file=${url},format=raw,if=virtio`,

@@ -1,6 +1,6 @@
 import { useId, useState } from "preact/hooks";
 import type { Host } from "../../../api/resources/cluster-resources.ts";
-import { change } from "../cluster/ask.ts";
+import { api } from "../cluster/api.ts";
 import { useList } from "../cluster/list.ts";
 import { type NewHost, usePage } from "../frame/page-context.ts";
 import { volumePath } from "../frame/places.ts";
@@ -19,7 +19,7 @@ import { type VolumeInput, whatYouGet } from "./what-you-get.ts";
 
 const newHostChoice = "new";
 
-/** What has been done already when a later step is refused: it is not done twice. */
+/** The steps that have succeeded, which a retry after a later failure skips. */
 interface Done {
   readonly volume?: string;
   readonly host?: NewHost;
@@ -39,11 +39,10 @@ export function CreateVolumePage() {
   const [newHost, setNewHost] = useState(emptyHost);
   const [done, setDone] = useState<Done>({});
   const { isBusy, refusal, carryOut } = useChange();
-  const known = useList<Host>("/v1/hosts", "");
+  const known = useList("GET /v1/hosts", {}, "");
   const id = useId();
   useTitle("Create volume");
   const { name } = input;
-  const path = volumePath(name);
   if (known === null) return loadingRows();
 
   const onSubmit = async (event: SubmitEvent) => {
@@ -51,13 +50,13 @@ export function CreateVolumePage() {
     const sizeBytes = sizeBytesOf(input.size) ?? 0;
     if (done.volume !== name) {
       const { copies, encrypt } = input;
-      const made = await carryOut(change("/v1/volumes", { name, sizeBytes, copies, encrypt }));
+      const made = await carryOut(api("POST /v1/volumes", { name, sizeBytes, copies, encrypt }));
       if (made === null) return;
       setDone({ ...done, volume: name });
     }
     if (input.snapshots) {
       const schedule = { volumes: [name], keep: usualKeep };
-      if ((await carryOut(change("/v1/schedules", schedule))) === null) return;
+      if ((await carryOut(api("POST /v1/schedules", schedule))) === null) return;
     }
     let added = done.host;
     if (hosts.includes(newHostChoice) && added === undefined) {
@@ -67,13 +66,13 @@ export function CreateVolumePage() {
     }
     const allowed = hosts.filter((host) => host !== newHostChoice);
     for (const to of [...allowed, ...(added === undefined ? [] : [added.name])]) {
-      if ((await carryOut(change(`/v1${path}/allow`, { to }))) === null) return;
+      if ((await carryOut(api("POST /v1/volumes/{name}/allow", { name, to }))) === null) return;
     }
-    go(`${path}/attach`, added === undefined ? {} : { newHost: added });
+    go(`${volumePath(name)}/attach`, added === undefined ? {} : { newHost: added });
   };
 
   const toggle = (host: string) =>
-    setHosts(hosts.includes(host) ? hosts.filter((one) => one !== host) : [...hosts, host]);
+    setHosts(hosts.includes(host) ? hosts.filter((chosen) => chosen !== host) : [...hosts, host]);
   const hostBox = (value: string, text: string) =>
     html`<label class="check"><input type="checkbox" checked=${hosts.includes(value)}
       onChange=${() => toggle(value)} /><span>${text}</span></label>`;
@@ -86,9 +85,9 @@ export function CreateVolumePage() {
           <div><label for=${id}>Name</label>
             <input id=${id} class="field" autocomplete="off" spellcheck=${false} required maxlength="63"
               pattern="[a-z0-9]([a-z0-9.\\-]*[a-z0-9])?" value=${name}
-              title="Small letters, digits, dots and hyphens"
+              title="Lowercase letters, digits, dots and hyphens"
               onInput=${(event: Event) => setInput({ ...input, name: typed(event) })} />
-            <p class="hint">Small letters, digits, dots and hyphens.</p></div>
+            <p class="hint">Lowercase letters, digits, dots and hyphens.</p></div>
           <${SizeField} input=${input.size} onInput=${(size: VolumeInput["size"]) => setInput({ ...input, size })}
             hint="Takes space only as it is written. You can grow it later." />
         </div>
@@ -109,7 +108,7 @@ export function CreateVolumePage() {
           <span><b>Take snapshots</b><small>${keepText(usualKeep)}.</small></span></label>
         <label class="check"><input type="checkbox" checked=${input.encrypt}
           onChange=${() => setInput({ ...input, encrypt: !input.encrypt })} />
-          <span><b>Encrypt</b><small>A stolen disk tells nothing. This cannot be changed later.</small></span></label>
+          <span><b>Encrypt</b><small>A stolen disk cannot be read. This cannot be changed later.</small></span></label>
         ${refusalNotice(refusal)}
         <div class="actions start">
           <button class="button main" disabled=${isBusy || !mayChange}>Create volume</button>
@@ -121,5 +120,5 @@ export function CreateVolumePage() {
   </div>`;
 }
 
-/** Hosts that were named; others only came by because a volume is open to them. */
+/** False for a host that is listed only because it has logged in to an open volume. */
 const isNamed = ({ chapUser, volumes }: Host) => chapUser !== undefined || volumes.length > 0;

@@ -1,6 +1,6 @@
 import { useId, useState } from "preact/hooks";
 import type { Volume } from "../../../api/resources/cluster-resources.ts";
-import { change } from "../cluster/ask.ts";
+import { api } from "../cluster/api.ts";
 import { usePage } from "../frame/page-context.ts";
 import { Confirm } from "../parts/dialog.ts";
 import { html, typed } from "../parts/html.ts";
@@ -10,7 +10,7 @@ interface VolumeDialogProps {
   readonly onClose: () => void;
 }
 
-/** Asks which brick is to keep a full copy of the volume. */
+/** Chooses the brick for the volume's pinned copy, or unpins the volume. */
 export function PinVolume({ volume, onClose }: VolumeDialogProps) {
   const { live, say } = usePage();
   const { name, pin } = volume;
@@ -18,18 +18,13 @@ export function PinVolume({ volume, onClose }: VolumeDialogProps) {
   const [chosen, choose] = useState(pin?.brick ?? 0);
   const bricks = Object.values(live.bricks)
     .filter(({ number, status, spare }) => (status === "up" && !spare) || number === pin?.brick)
-    .sort((one, other) => one.number - other.number);
-  const act = () => {
-    const wanted = chosen === 0 ? {} : { brick: chosen };
-    return change(`/v1/volumes/${encodeURIComponent(name)}/pin`, wanted);
-  };
+    .sort((a, b) => a.number - b.number);
+  const act = () => api("POST /v1/volumes/{name}/pin", { name, brick: chosen || undefined });
   const onDone = () => {
-    say(
-      chosen === 0 ? `No brick keeps a full copy of ${name}` : `Brick ${chosen} gets a full copy`,
-    );
+    say(chosen === 0 ? `${name} has no pinned copy` : `Brick ${chosen} gets a pinned copy`);
     onClose();
   };
-  return html`<${Confirm} title=${`A full copy of ${name}`} verb="Change" act=${act} onDone=${onDone}
+  return html`<${Confirm} title=${`Pinned copy of ${name}`} verb="Change" act=${act} onDone=${onDone}
     onClose=${onClose}>
     <label for=${id}>Kept on</label>
     <select id=${id} class="field" onChange=${(event: Event) => choose(Number(typed(event)))}>
@@ -38,8 +33,8 @@ export function PinVolume({ volume, onClose }: VolumeDialogProps) {
         return html`<option value=${number} selected=${number === chosen}>Brick ${number}</option>`;
       })}
     </select>
-    <p class="soft">The disk of that brick alone then gives back the volume and its snapshots, when all
-      else is lost. It takes no more space than before.</p>
+    <p class="soft">That brick keeps a full copy. If all other bricks are lost, the volume and its
+      snapshots can be recovered from its disk alone. This takes no extra space.</p>
   <//>`;
 }
 

@@ -1,6 +1,6 @@
 import { useState } from "preact/hooks";
-import type { Host, Volume } from "../../../api/resources/cluster-resources.ts";
-import { change } from "../cluster/ask.ts";
+import type { Volume } from "../../../api/resources/cluster-resources.ts";
+import { api } from "../cluster/api.ts";
 import { useList } from "../cluster/list.ts";
 import { usePage } from "../frame/page-context.ts";
 import { hostTitle } from "../hosts/host-name.ts";
@@ -19,21 +19,21 @@ const accessTexts: Readonly<Record<Volume["access"], string>> = {
   nobody: "Nobody may use it until you allow a host.",
 };
 
-/** Which hosts may use a volume, and which do. */
+/** Lists the hosts that are allowed to use a volume, or are connected to it. */
 export function VolumeHosts({ volume }: { volume: Volume }) {
   const { mayChange } = usePage();
   const [isAdding, setAdding] = useState(false);
   const [denied, deny] = useState<string | null>(null);
   const { name, access, allowed, connected } = volume;
   const names = new Set([...allowed, ...connected].map(({ host }) => host));
-  const hosts = useList<Host>("/v1/hosts", [...names].join());
+  const hosts = useList("GET /v1/hosts", {}, [...names].join());
   const row = (host: string) => {
-    const sessions = connected.filter((one) => one.host === host);
-    const known = hosts?.ok ? hosts.value.find((one) => one.name === host) : undefined;
+    const sessions = connected.filter((session) => session.host === host);
+    const known = hosts?.ok ? hosts.value.find((entry) => entry.name === host) : undefined;
     const title = known === undefined ? host : hostTitle(known);
-    const isNamed = allowed.some((one) => one.host === host);
+    const isNamed = allowed.some((entry) => entry.host === host);
     const bricks = [...new Set(sessions.map(({ brick }) => `brick ${brick}`))].sort();
-    const items: MenuItem[] = [{ text: "Take access away", isDanger: true, act: () => deny(host) }];
+    const items: MenuItem[] = [{ text: "Revoke access", isDanger: true, act: () => deny(host) }];
     return html`<tr key=${host}>
       <th scope="row">${title}${title !== host && html`<small>${host}</small>`}</th>
       <td>${
@@ -63,12 +63,12 @@ interface DenyHostProps {
 
 function DenyHost({ volume, host, onClose }: DenyHostProps) {
   const { say } = usePage();
-  const act = () => change(`/v1/volumes/${encodeURIComponent(volume)}/deny`, { to: host });
+  const act = () => api("POST /v1/volumes/{name}/deny", { name: volume, to: host });
   const onDone = () => {
     say(`${host} may no longer use ${volume}`);
     onClose();
   };
-  return html`<${Confirm} title="Take access away?" verb="Take access away" act=${act}
+  return html`<${Confirm} title="Revoke access?" verb="Revoke access" act=${act}
     onDone=${onDone} onClose=${onClose}>
     <p><b>${host}</b> loses ${volume} at once, even while it writes.</p>
   <//>`;
