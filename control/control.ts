@@ -20,8 +20,8 @@ import { KeepaliveSender } from "./membership/keepalive-sender.ts";
 import { isLeaseValid, noLease, reachVersion, takeGrant } from "./membership/lease.ts";
 import type { MapControl } from "./membership/map-control.ts";
 import { defaultTiming, type MembershipTiming } from "./membership/membership.ts";
-import { placesFile, readPeers, writePeers } from "./membership/peer-files.ts";
-import { type PeerPlace, peersOf } from "./membership/peers.ts";
+import { addressesFile, readPeers, writePeers } from "./membership/peer-files.ts";
+import { type PeerAddress, peersOf } from "./membership/peers.ts";
 import { Proposals } from "./membership/proposals.ts";
 import { Recoveries, serveRecovery } from "./membership/recovery.ts";
 import { Submitter } from "./membership/submitter.ts";
@@ -93,7 +93,7 @@ const refreshTimeoutMs = 5000;
 /** How long a removed brick stays a peer, so that it can still learn of its removal. */
 const farewellMs = 60_000;
 
-function addressesOf(peers: ReadonlyMap<BrickNumber, PeerPlace>): Map<BrickNumber, string> {
+function addressesOf(peers: ReadonlyMap<BrickNumber, PeerAddress>): Map<BrickNumber, string> {
   return new Map([...peers].map(([number, { address }]) => [number, address]));
 }
 
@@ -121,7 +121,7 @@ export class Control {
   #raft!: RaftPort;
   #leadership: Leadership | null = null;
   #ledTerm = 0;
-  #peers = new Map<BrickNumber, PeerPlace>();
+  #peers = new Map<BrickNumber, PeerAddress>();
   #peersWrite: Promise<void> = Promise.resolve();
   /** Removed bricks, and until when they stay peers. */
   readonly #removedUntilMs = new Map<BrickNumber, number>();
@@ -266,7 +266,7 @@ export class Control {
   }
 
   /** The addresses at which this brick reaches the others. */
-  peers(): ReadonlyMap<BrickNumber, PeerPlace> {
+  peers(): ReadonlyMap<BrickNumber, PeerAddress> {
     return this.#peers;
   }
 
@@ -322,7 +322,7 @@ export class Control {
 
   async #start(): Promise<void> {
     const { host, calls, map, seeds, bootstrap, openRaft } = this.#options;
-    this.#peers = await readPeers(host, placesFile);
+    this.#peers = await readPeers(host, addressesFile);
     for (const [number, address] of seeds ?? []) {
       if (!this.#peers.has(number)) this.#peers.set(number, { address, boot: 0 });
     }
@@ -449,16 +449,16 @@ export class Control {
     if (!isDeepStrictEqual(peers, known)) this.#usePeers(peers);
   }
 
-  #notePeer(number: BrickNumber, place: PeerPlace): void {
+  #notePeer(number: BrickNumber, place: PeerAddress): void {
     this.#usePeers(new Map(this.#peers).set(number, place));
   }
 
-  #usePeers(peers: Map<BrickNumber, PeerPlace>): void {
+  #usePeers(peers: Map<BrickNumber, PeerAddress>): void {
     const { host } = this.#options;
     this.#peers = peers;
     host.network.setPeers(addressesOf(peers));
     this.#peersWrite = this.#peersWrite
-      .then(() => writePeers(host, placesFile, peers))
+      .then(() => writePeers(host, addressesFile, peers))
       .catch((error) => host.log(`peers could not be noted: ${error}`));
   }
 
@@ -466,7 +466,11 @@ export class Control {
    * A removed brick stays a peer for a while, so that it learns of its removal if it is running. An
    * expelled brick may return at any time, so it stays until another brick takes its address.
    */
-  #staysPeer(number: BrickNumber, place: PeerPlace, others: Map<BrickNumber, PeerPlace>): boolean {
+  #staysPeer(
+    number: BrickNumber,
+    place: PeerAddress,
+    others: Map<BrickNumber, PeerAddress>,
+  ): boolean {
     if (this.#expelled().includes(number)) {
       return ![...others.values()].some(({ address }) => address === place.address);
     }

@@ -19,7 +19,6 @@ import {
   hasLongBeenQuiescent,
   heardBricks,
   identityMismatch,
-  isTimeWorthNoting,
   type MembershipTiming,
   markedShards,
   mayGrant,
@@ -28,6 +27,7 @@ import {
   recordGrant,
   recordKeepalive,
   shardReports,
+  shouldCommitTime,
 } from "./membership/membership.ts";
 import type { Recoveries } from "./membership/recovery.ts";
 import { planGc } from "./planning/gc-planner.ts";
@@ -314,7 +314,7 @@ export class Leadership {
       this.#deps.levels.newest > state.level ? levelCommand(this.#tracker, state) : null;
     if (level !== null) this.#decideIfValid(level);
     const toMs = this.timeMs();
-    if (isTimeWorthNoting(state, toMs)) this.#decideIfValid({ type: "advanceTime", toMs });
+    if (shouldCommitTime(state, toMs)) this.#decideIfValid({ type: "advanceTime", toMs });
     this.wake();
   }
 

@@ -12,7 +12,7 @@ import { snapshotsDue, snapshotsExpired } from "./planning/schedule-planner.ts";
 import { backupFaultMax } from "./state/backup-schema.ts";
 import type { Command } from "./state/commands.ts";
 import { isGarbageUncounted } from "./state/free-space.ts";
-import { cutsAbandoned } from "./state/snapshot-commands.ts";
+import { abandonedSnapshots } from "./state/snapshot-commands.ts";
 import { snapshotIdsMax, snapshotVolumesMax } from "./state/snapshot-schema.ts";
 
 /** Takes a snapshot, from `beginSnapshot` to `endSnapshot`. */
@@ -81,7 +81,7 @@ export class SnapshotKeeper {
   review(): void {
     const { decide, host, timeMs } = this.#deps;
     const state = this.#deps.state();
-    for (const command of cutsAbandoned(state, timeMs())) decide(command);
+    for (const command of abandonedSnapshots(state, timeMs())) decide(command);
     this.#followSchedules(state);
     this.#followBackups(state);
     this.#followJournals(state);

@@ -200,7 +200,7 @@ function beginLogin(connection: Connection, pdu: Pdu): void {
   connection.portalGroup.authority.catchUp((isCurrent) => {
     if (connection.phase === "ended" || connection.closing !== null) return;
     connection.phase = "login";
-    connection.login!.mayBeBehind = !isCurrent;
+    connection.login!.rulesMayBeStale = !isCurrent;
     performLogin(connection, stepLogin(connection.login!, request));
   });
 }
@@ -313,7 +313,7 @@ function refuseLogin(
 ): void {
   const { portalGroup, remote, login } = connection;
   const { text } = refusal;
-  const isInDoubt = login?.mayBeBehind === true && finalRefusals.has(refusal.status);
+  const isInDoubt = login?.rulesMayBeStale === true && finalRefusals.has(refusal.status);
   const status = isInDoubt ? loginStatus.serviceUnavailable : refusal.status;
   const reason = `${refusal.reason}${isInDoubt ? ", by access rules that may be out of date" : ""}`;
   const who = login?.identity?.initiatorName ?? "an initiator";

@@ -4,10 +4,10 @@ import { MiB, TiB } from "../sizes.ts";
 import { BackupReader } from "./backup-reader.ts";
 import type { NamedBackup } from "./backup-record.ts";
 import { backUpVolume, type RunDeps } from "./backup-run.ts";
-import { removeBackup } from "./keeping.ts";
 import { prune } from "./prune.ts";
 import type { NamedList } from "./removal-list.ts";
 import type { Repository } from "./repository.ts";
+import { removeBackup } from "./retention.ts";
 import { digestOfSource } from "./source-digest.ts";
 import {
   BackupScene,

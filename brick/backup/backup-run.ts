@@ -10,7 +10,6 @@ import {
   unfinishedName,
 } from "./backup-record.ts";
 import { blockHash, digestOf, fanOut, pageCounts } from "./digest.ts";
-import { removeBackup, unlessDenied } from "./keeping.ts";
 import type { KnownBlocks } from "./known-blocks.ts";
 import { inParallel } from "./pack-reader.ts";
 import { PackWriter } from "./pack-writer.ts";
@@ -27,7 +26,8 @@ import {
   zeroEntry,
 } from "./page.ts";
 import { DeadPlaces, isClearOf, type NamedList } from "./removal-list.ts";
-import { ifSound, type Repository } from "./repository.ts";
+import { type Repository, unlessDamagedBackup } from "./repository.ts";
+import { removeBackup, unlessDenied } from "./retention.ts";
 import { storeNowMs } from "./store-time.ts";
 import { listDamaged } from "./verify.ts";
 
@@ -63,7 +63,10 @@ export class SnapshotGoneError extends Error {
 }
 
 /** The metadata of a backup: which volume and snapshot it holds. */
-export type BackupAbout = Pick<BackupRecord, "volume" | "clusterId" | "snapshot" | "isScheduled">;
+export type BackupMetadata = Pick<
+  BackupRecord,
+  "volume" | "clusterId" | "snapshot" | "isScheduled"
+>;
 
 /**
  * Backs up one snapshot of one volume. To keep uploads small, only changed grains are read, and
@@ -72,7 +75,7 @@ export type BackupAbout = Pick<BackupRecord, "volume" | "clusterId" | "snapshot"
  */
 export function backUpVolume(
   deps: RunDeps,
-  about: BackupAbout,
+  about: BackupMetadata,
   source: SnapshotSource,
   base: NamedBackup | null,
 ): Promise<NamedBackup> {
@@ -84,7 +87,7 @@ type KnownEntry = (at: number) => Entry | null;
 
 class BackupRun {
   readonly #deps: RunDeps;
-  readonly #about: BackupAbout;
+  readonly #about: BackupMetadata;
   readonly #source: SnapshotSource;
   readonly #base: NamedBackup | null;
   readonly #blocks: PackWriter;
@@ -103,7 +106,12 @@ class BackupRun {
   #doneBytes = 0;
   #totalBytes = 0;
 
-  constructor(deps: RunDeps, about: BackupAbout, source: SnapshotSource, base: NamedBackup | null) {
+  constructor(
+    deps: RunDeps,
+    about: BackupMetadata,
+    source: SnapshotSource,
+    base: NamedBackup | null,
+  ) {
     this.#deps = deps;
     this.#about = about;
     this.#source = source;
@@ -246,10 +254,10 @@ class BackupRun {
 
   async #resume(): Promise<BackupRecord | null> {
     const { repository } = this.#deps;
-    const begun = await ifSound(() => repository.backup(this.#unfinished));
+    const begun = await unlessDamagedBackup(() => repository.backup(this.#unfinished));
     if (begun === null) return null;
     const { record } = begun;
-    const leaves = await ifSound(() => repository.leaves(record));
+    const leaves = await unlessDamagedBackup(() => repository.leaves(record));
     if (leaves === null) return null;
     for (let index = 0; index < record.doneLeaves!; index += 1) {
       this.#leaves.set(index, leaves.at(index));
@@ -269,7 +277,7 @@ class BackupRun {
     const { repository, clock } = this.#deps;
     const { record = null } = this.#base ?? {};
     // The older backup may have been deleted since the run began.
-    const old = record && (await ifSound(() => repository.leaves(record)));
+    const old = record && (await unlessDamagedBackup(() => repository.leaves(record)));
     let savedMs = clock.nowMs();
     for (let first = from; first < this.#leaves.count; first += leavesAtOnce) {
       const count = Math.min(leavesAtOnce, this.#leaves.count - first);
@@ -392,7 +400,7 @@ class BackupRun {
   }
 
   #pageAt(entry: Entry): Promise<Buffer | null> {
-    return ifSound(async () => (await this.#deps.repository.readPages([entry]))[0]!);
+    return unlessDamagedBackup(async () => (await this.#deps.repository.readPages([entry]))[0]!);
   }
 }
 

@@ -1,6 +1,5 @@
 import { grainBytes } from "../sizes.ts";
 import { type BackupRecord, unfinishedFolder } from "./backup-record.ts";
-import { removeBackup, unlessDenied } from "./keeping.ts";
 import { compressed, decompressed, type Frame, packOf, packSlotsMax } from "./pack.ts";
 import { inParallel, unlessDamaged } from "./pack-reader.ts";
 import type { PackFolder } from "./pack-writer.ts";
@@ -14,7 +13,8 @@ import {
   type RemovalList,
   removalsFolder,
 } from "./removal-list.ts";
-import { ifSound, type Repository } from "./repository.ts";
+import { type Repository, unlessDamagedBackup } from "./repository.ts";
+import { removeBackup, unlessDenied } from "./retention.ts";
 import { StoreError } from "./store/backup-store.ts";
 import { storeNowMs } from "./store-time.ts";
 import { findUsage, type UsedPlaces } from "./used-places.ts";
@@ -95,7 +95,7 @@ function freedName({ name }: NamedList): string {
 async function unfinishedRuns(repository: Repository): Promise<(BackupRecord | null)[]> {
   const runs: (BackupRecord | null)[] = [];
   for (const name of await repository.namesIn(unfinishedFolder)) {
-    const run = await ifSound(() => repository.backup(name));
+    const run = await unlessDamagedBackup(() => repository.backup(name));
     runs.push(run?.record ?? null);
   }
   return runs;

@@ -40,7 +40,9 @@ export class DamagedBackupError extends Error {
 }
 
 /** Runs the read, and returns null if it hits damaged or missing backup data. */
-export async function ifSound<Value>(read: () => Promise<Value>): Promise<Value | null> {
+export async function unlessDamagedBackup<Value>(
+  read: () => Promise<Value>,
+): Promise<Value | null> {
   try {
     return await read();
   } catch (error) {

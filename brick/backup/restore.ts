@@ -2,7 +2,7 @@ import { grainBytes } from "../sizes.ts";
 import type { BackupReader } from "./backup-reader.ts";
 import { blockHash, fanOut } from "./digest.ts";
 import { inParallel } from "./pack-reader.ts";
-import { ifSound } from "./repository.ts";
+import { unlessDamagedBackup } from "./repository.ts";
 
 /** A file or a disk that a backup is written to. */
 export interface RestoreTarget {
@@ -33,7 +33,7 @@ export async function restoreTo(
   let doneBytes = 0;
   await inParallel(groups, async (first) => {
     const count = Math.min(fanOut, grainCount - first);
-    const entries = await ifSound(() => reader.entries(first, count));
+    const entries = await unlessDamagedBackup(() => reader.entries(first, count));
     const wanted: number[] = [];
     for (let at = 0; at < count; at += 1) {
       if (entries === null) damaged.push(first + at);

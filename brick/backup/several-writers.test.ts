@@ -3,6 +3,8 @@ import { test } from "node:test";
 import { BackupReader } from "./backup-reader.ts";
 import type { NamedBackup } from "./backup-record.ts";
 import { backUpVolume } from "./backup-run.ts";
+import { prune } from "./prune.ts";
+import type { Repository } from "./repository.ts";
 import {
   expireBackups,
   listBackups,
@@ -10,9 +12,7 @@ import {
   locksIn,
   removeBackup,
   reserveBackup,
-} from "./keeping.ts";
-import { prune } from "./prune.ts";
-import type { Repository } from "./repository.ts";
+} from "./retention.ts";
 import type { BackupStore } from "./store/backup-store.ts";
 import { beginScene, MemoryVolume } from "./testing/backup-scene.ts";
 

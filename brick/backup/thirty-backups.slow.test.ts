@@ -2,8 +2,8 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { BackupReader } from "./backup-reader.ts";
 import { backUpVolume } from "./backup-run.ts";
-import { listBackups, removeBackup } from "./keeping.ts";
 import { prune } from "./prune.ts";
+import { listBackups, removeBackup } from "./retention.ts";
 import { BackupScene, MemoryVolume } from "./testing/backup-scene.ts";
 
 const day = 24 * 3_600_000;

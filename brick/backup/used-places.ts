@@ -9,7 +9,7 @@ import { packSlotsMax } from "./pack.ts";
 import { inParallel } from "./pack-reader.ts";
 import type { PackFolder } from "./pack-writer.ts";
 import { decodePlace, type Entry, entryIn, hasBit, isZero, setBit } from "./page.ts";
-import { DamagedBackupError, ifSound, type Repository } from "./repository.ts";
+import { DamagedBackupError, type Repository, unlessDamagedBackup } from "./repository.ts";
 
 /** Pages read at a time. */
 const pagesAtOnce = 64;
@@ -65,7 +65,7 @@ export async function findUsage(repository: Repository): Promise<Usage> {
   const used = new UsedPlaces();
   for (const name of await repository.namesIn(unfinishedFolder)) {
     // A stalled run's checkpoint may name pages that were pruned. The run will recreate them.
-    await ifSound(() => walkBackup(repository, name, used));
+    await unlessDamagedBackup(() => walkBackup(repository, name, used));
   }
   const backups: string[] = [];
   const damaged: { name: string; error: DamagedBackupError }[] = [];

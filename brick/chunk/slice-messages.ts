@@ -23,7 +23,7 @@ const flagOutboard = 1;
 export const slicesWishedMax = 64;
 const sliceNumbers = chunkBytesMax / hashSliceBytes;
 
-export interface SliceWish {
+export interface SliceRequest {
   readonly key: Buffer;
   readonly first: number;
   readonly count: number;
@@ -38,7 +38,7 @@ export type SliceResult =
     }
   | { readonly status: Exclude<GetStatus, 0> };
 
-export function encodeSliceRequest(wishes: readonly SliceWish[]): Buffer[] {
+export function encodeSliceRequest(wishes: readonly SliceRequest[]): Buffer[] {
   assert(wishes.length >= 1 && wishes.length <= slicesWishedMax);
   const out = pooledZeros(headerBytes + wishes.length * wishBytes);
   out[0] = version;
@@ -55,12 +55,12 @@ export function encodeSliceRequest(wishes: readonly SliceWish[]): Buffer[] {
   return [out];
 }
 
-export function decodeSliceRequest(body: Buffer): SliceWish[] | null {
+export function decodeSliceRequest(body: Buffer): SliceRequest[] | null {
   if (body.length < headerBytes || body[0] !== version) return null;
   const wishCount = body[1]!;
   if (wishCount < 1 || wishCount > slicesWishedMax) return null;
   if (body.length !== headerBytes + wishCount * wishBytes) return null;
-  const wishes: SliceWish[] = [];
+  const wishes: SliceRequest[] = [];
   for (let at = headerBytes; at < body.length; at += wishBytes) {
     const first = body[at + chunkKeyBytes]!;
     const count = body[at + chunkKeyBytes + 1]!;

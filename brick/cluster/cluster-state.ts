@@ -47,7 +47,7 @@ export interface ClusterState {
    */
   readonly snapshots: readonly SnapshotRecord[];
   /** Pending snapshots, by id. They cannot be read yet, and may still fail. */
-  readonly cuts: { readonly [id: string]: CutRecord };
+  readonly cuts: { readonly [id: string]: PendingSnapshot };
   /** Snapshot schedules, which the leader runs. A volume has at most one. */
   readonly schedules: readonly ScheduleRecord[];
   /** The journals of recovery points for point-in-time recovery, by volume uuid. */
@@ -393,7 +393,7 @@ export const snapshotKinds = ["named", "scheduled", "recoveryPoint", "backup"] a
 export type SnapshotKind = (typeof snapshotKinds)[number];
 
 /** A pending snapshot: its volumes' shards are still being switched to the new generation. */
-export interface CutRecord extends Pick<SnapshotRecord, "id" | "name" | "volumes"> {
+export interface PendingSnapshot extends Pick<SnapshotRecord, "id" | "name" | "volumes"> {
   readonly kind: SnapshotKind;
   /** The brick that is taking the snapshot. If that brick restarts, the snapshot fails. */
   readonly by: { readonly brick: BrickNumber; readonly boot: number };

@@ -89,7 +89,7 @@ export class VolumeCipher {
  * whole encryption units, even where later writes have shortened the extent. Returns the extent as
  * first written, and the needed range of it.
  */
-export function neededOf(
+export function writeQuorum(
   extent: Extent,
   firstSector: number,
   endSector: number,

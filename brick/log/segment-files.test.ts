@@ -50,7 +50,7 @@ test("large reads of an uncached segment bypass the cache until its size has bee
   await files.readChunk(1, 0, short);
   assert.deepEqual(seen.splice(0), ["open 1 past the cache", "read 1 past the cache"]);
   files.endWriting(1, 3 * long);
-  assert.ok(files.readsPast(1, long) && !files.readsPast(1, short));
+  assert.ok(files.bypassesCache(1, long) && !files.bypassesCache(1, short));
   await files.readChunk(1, 0, short);
   await files.readChunk(1, 0, long);
   await files.readChunk(1, 0, long);
@@ -62,7 +62,7 @@ test("large reads of an uncached segment bypass the cache until its size has bee
   ]);
   // By now as many bytes have been read as the segment holds.
   await files.readChunk(1, 0, long);
-  assert.ok(!files.readsPast(1, long));
+  assert.ok(!files.bypassesCache(1, long));
   seen.length = 0;
   await files.readChunk(1, 0, long);
   await files.with(1, (file) => file.read(0, long), { passing: true });

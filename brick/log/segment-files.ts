@@ -90,13 +90,13 @@ export class SegmentFiles {
   }
 
   /** Whether such a read bypasses the cache, and therefore has to wait for the disk. */
-  readsPast(segment: number, lengthBytes: number): boolean {
+  bypassesCache(segment: number, lengthBytes: number): boolean {
     return lengthBytes >= passingBytesMin && this.#readableUncached.has(segment);
   }
 
   readChunk(segment: number, offsetBytes: number, lengthBytes: number): Promise<Buffer> {
     this.#readCount += 1;
-    const passing = this.readsPast(segment, lengthBytes);
+    const passing = this.bypassesCache(segment, lengthBytes);
     if (passing) {
       // After as many bytes as the segment holds, chunks are probably being read again.
       const leftBytes = this.#readableUncached.get(segment)! - lengthBytes;

@@ -44,7 +44,7 @@ export function newSegment(number: number): Segment {
 }
 
 /** Starts a new epoch, discarding the contents. It must be durable before the next write. */
-export function beginAnew(segment: Segment): void {
+export function startNewEpoch(segment: Segment): void {
   segment.epoch += 1;
   segment.lastPosition = 0;
   segment.writtenBytes = 0;

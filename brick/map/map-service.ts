@@ -19,12 +19,12 @@ import { type BrickNumber, sectorBytes } from "../sizes.ts";
 import { MapLog } from "./map-log.ts";
 import { MessageDispatch } from "./message-dispatch.ts";
 import type { Entry } from "./messages/entry.ts";
-import { becomeBackup, startAfresh, wakeBackup } from "./replica/backup-replica.ts";
+import { becomeBackupReplica, startAfresh, wakeBackup } from "./replica/backup-replica.ts";
 import { LogMerges } from "./replica/log-merges.ts";
 import { type MergePlan, planMerge, type ReplicaReport } from "./replica/merge-plan.ts";
 import { becomePrimary, wakePrimary } from "./replica/primary.ts";
 import { encodeFetch, type Fetch, mergeLogs, reportOf } from "./replica/recovery.ts";
-import { abandonQueuedRecords, journalFacts, leads } from "./replica/replica.ts";
+import { abandonQueuedRecords, journalMetadata, leads } from "./replica/replica.ts";
 import type { MapCounters, Replica } from "./replica/replica-state.ts";
 import { type ShardStatus, statusOf } from "./replica/shard-status.ts";
 import type { MapTable } from "./table/map-table.ts";
@@ -159,7 +159,7 @@ export class MapService {
       if (record.transfer) this.#wake(shard);
     } else if (record.primary === this.#self) becomePrimary(replica);
     else {
-      becomeBackup(replica);
+      becomeBackupReplica(replica);
       this.#dispatch.deliverEarlyStart(shard, record.view);
     }
   }
@@ -174,7 +174,7 @@ export class MapService {
     const isNews = record.view >= facts.promised;
     if (isNews && !inChain && !isAwaited && (facts.lastOp > 0 || facts.baseOp > 0)) {
       startAfresh(replica);
-      journalFacts(replica, 0, () => {});
+      journalMetadata(replica, 0, () => {});
     }
   }
 
@@ -212,7 +212,7 @@ export class MapService {
     facts.promised = view;
     // A repeated request gets the same report, and nothing is logged again.
     if (replica.promisedDurable !== view || replica.acceptedInFlight.size > 0) {
-      await new Promise<void>((resolve) => journalFacts(replica, 0, resolve));
+      await new Promise<void>((resolve) => journalMetadata(replica, 0, resolve));
     }
     if (replica.facts.promised !== view) return null;
     return Buffer.from(JSON.stringify(reportOf(replica)));

@@ -21,13 +21,13 @@ import {
   type MapPastRequest,
 } from "./messages/past-messages.ts";
 import { learnCommit, onOverlay, onPrepare, onRecords, onStart } from "./replica/backup-replica.ts";
-import { findChanges, lookUpPast } from "./replica/look-past.ts";
 import { lookUp } from "./replica/look-up.ts";
 import { onAck, onHello, onNeed } from "./replica/primary.ts";
 import { answerFetch, decodeFetch } from "./replica/recovery.ts";
 import { decodeReplicaHead } from "./replica/replica-messages.ts";
 import type { Replica } from "./replica/replica-state.ts";
 import { onCancel, onFence, onGroup, onRehint, onWrite } from "./replica/requests.ts";
+import { findChanges, lookUpSnapshot } from "./replica/snapshot-lookup.ts";
 import { onRecordsTaken } from "./replica/transfer.ts";
 
 const nothingFound = { view: 0, generation: 0, coveredCount: 0, grains: new Map() };
@@ -59,7 +59,7 @@ export class MessageDispatch {
       const status = statusWithoutReplica(request);
       reply(encodeLookupReply({ status, ...nothingFound }));
     });
-    this.#servePast(messageType.mapPast, lookUpPast, encodeLookupReply, nothingFound);
+    this.#servePast(messageType.mapPast, lookUpSnapshot, encodeLookupReply, nothingFound);
     const noStates = { view: 0, states: new Uint8Array() };
     this.#servePast(messageType.mapChanges, findChanges, encodeChangesReply, noStates);
     calls.serve(messageType.mapFetch, (_from, body, reply) => {

@@ -8,7 +8,11 @@ import {
   recordType,
   truncate,
 } from "../map/replica/replica.ts";
-import { decodeMetadata, emptyMetadata, type FactsImage } from "../map/replica/replica-metadata.ts";
+import {
+  decodeMetadata,
+  emptyMetadata,
+  type MetadataImage,
+} from "../map/replica/replica-metadata.ts";
 import type { Replica, ReplicaEffects } from "../map/replica/replica-state.ts";
 import { MapTable } from "../map/table/map-table.ts";
 import {
@@ -198,7 +202,7 @@ function endAt(commitOp: number) {
 }
 
 /** Applies a metadata record to a replica that began after a hole and has its own tables. */
-function applyMetadata(replica: Replica, { facts: next, acceptedTo }: FactsImage): void {
+function applyMetadata(replica: Replica, { facts: next, acceptedTo }: MetadataImage): void {
   const { facts, pending } = replica;
   if (next.commitOp > facts.lastOp) {
     replica.broken = true;

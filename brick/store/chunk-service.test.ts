@@ -16,7 +16,11 @@ import { chunkKey } from "../chunk/key.ts";
 import type { MarkSource } from "../chunk/mark-messages.ts";
 import { hashSliceBytes, outboardOf } from "../chunk/outboard.ts";
 import { decodeChunkPutsReply, encodeChunkPuts } from "../chunk/puts-messages.ts";
-import { decodeSliceReply, encodeSliceRequest, type SliceWish } from "../chunk/slice-messages.ts";
+import {
+  decodeSliceReply,
+  encodeSliceRequest,
+  type SliceRequest,
+} from "../chunk/slice-messages.ts";
 import { Calls } from "../rpc/calls.ts";
 import { type MessageType, messageType } from "../rpc/message-types.ts";
 import { KiB, MiB } from "../sizes.ts";
@@ -153,7 +157,7 @@ test("the first read of a slice reads the whole chunk, later ones only slices", 
   for (const chunk of [bytes, small]) {
     await ask(messageType.chunkPut, encodeChunkPut(chunkKey(chunk), origin, chunk, 0));
   }
-  const wishes: SliceWish[] = [
+  const wishes: SliceRequest[] = [
     { key, first: 2, count: 1, withOutboard: true },
     { key, first: 6, count: 2, withOutboard: false },
     // Beyond the end of the chunk; a chunk without slices; an absent chunk.

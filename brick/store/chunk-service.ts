@@ -18,8 +18,8 @@ import { decodeChunkPuts, encodeChunkPutsReply } from "../chunk/puts-messages.ts
 import {
   decodeSliceRequest,
   encodeSliceReply,
+  type SliceRequest,
   type SliceResult,
-  type SliceWish,
 } from "../chunk/slice-messages.ts";
 import { giveBack, isLent } from "../memory/lent-memory.ts";
 import type { Calls } from "../rpc/calls.ts";
@@ -135,7 +135,7 @@ function whenAll<T extends object>(
   else Promise.all(values).then(action);
 }
 
-function sliceResult(read: SliceRead, { withOutboard }: SliceWish): SliceResult {
+function sliceResult(read: SliceRead, { withOutboard }: SliceRequest): SliceResult {
   if (!read.ok) return { status: getStatus[read.fault.code] };
   const { outboard, bytes } = read;
   return { status: getStatus.found, outboard: withOutboard ? outboard : null, bytes };

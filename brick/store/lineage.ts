@@ -52,7 +52,7 @@ export function descendsFrom({ starts }: Lineage, mark: Mark): boolean {
 }
 
 /** The new lineage of a rolled-back store, given the highest numbers known for this brick. */
-export function afterSetBack(highest: { boot: number; progress: number; term: number }): Lineage {
+export function afterRevert(highest: { boot: number; progress: number; term: number }): Lineage {
   return {
     progress: highest.progress + progressGap,
     starts: [],

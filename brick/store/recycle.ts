@@ -1,6 +1,6 @@
 import { assert } from "../assert.ts";
 import { batchAlignBytes } from "../log/batch-format.ts";
-import { beginAnew } from "../log/segment.ts";
+import { startNewEpoch } from "../log/segment.ts";
 import type { SegmentFiles } from "../log/segment-files.ts";
 import type { Segments } from "../log/segments.ts";
 import { encodeSegmentRow, segmentKvKey } from "./index/store-keys.ts";
@@ -28,12 +28,12 @@ export async function recycleSegments(
   // 1. Make the new epoch durable, which invalidates every pointer into the old contents.
   const rows = found.map((segment) => {
     const anew = { ...segment };
-    beginAnew(anew);
+    startNewEpoch(anew);
     const value = encodeSegmentRow({ ...anew, state: "free" });
     return { key: segmentKvKey(segment.number), value };
   });
   if (!indexSpace.write(rows)) return 0;
-  for (const segment of found) beginAnew(segment);
+  for (const segment of found) startNewEpoch(segment);
   // 2. Record the recycling outside the index as well, so that an outdated index is recognised.
   superblock.recycled = recycledIn(segments.table.byNumber.values());
   await copies.write(superblock);

@@ -37,8 +37,8 @@ export class VolumeStats {
   readHedges = 0;
   writeHedges = 0;
   /** A brick named in an extent did not have the chunk, or had it damaged. */
-  missingNotes = 0;
-  damagedNotes = 0;
+  missingCopyReads = 0;
+  damagedCopyReads = 0;
   mapResends = 0;
   lookups = 0;
   forwarded = 0;

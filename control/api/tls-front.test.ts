@@ -4,7 +4,7 @@ import { createServer, request as httpsRequest } from "node:https";
 import { test } from "node:test";
 import type { TLSSocket } from "node:tls";
 import { listenApiFront } from "./api-front-io.ts";
-import { askAsMember } from "./client/http-client-io.ts";
+import { sendWithSecret } from "./client/http-client-io.ts";
 import { exporterBytes, exporterLabel, memberProof, proofHeader } from "./member-key.ts";
 import { selfSignedCertificate } from "./self-signed.ts";
 import { type Certificate, isMember } from "./tls-front-io.ts";
@@ -47,7 +47,7 @@ async function withFront(
 async function call(port: number, clusterSecret: Buffer): Promise<string> {
   const wanted = { method: "GET", path: "/", body: "", by: "", timeoutMs: 5000 } as const;
   const address = `127.0.0.1:${port}`;
-  const reply = await askAsMember({ ...wanted, address, clusterSecret });
+  const reply = await sendWithSecret({ ...wanted, address, clusterSecret });
   return reply.body;
 }
 

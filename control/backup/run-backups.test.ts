@@ -4,7 +4,7 @@ import { clockOf } from "../../brick/backup/store/testing/fake-clock.ts";
 import type { BackupRun, BackupRunDone } from "../../brick/backup/worker/backup-worker.ts";
 import { workerBrickOf } from "../../brick/cluster/worker-brick.ts";
 import type { Host } from "../../brick/host/host.ts";
-import { SnapshotFault } from "../../brick/volume/past/snapshot-fault.ts";
+import { SnapshotFault } from "../../brick/volume/snapshot/snapshot-fault.ts";
 import { FakeTime } from "../../brick/volume/testing/fake-time.ts";
 import type { Command } from "../state/commands.ts";
 import { BackupScene, digest, offsite } from "../state/testing/backup-scene.ts";

@@ -22,7 +22,7 @@ import { workerBrickOf } from "../../brick/cluster/worker-brick.ts";
 import type { Host } from "../../brick/host/host.ts";
 import { pauseFor } from "../../brick/host/pause.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
-import { SnapshotFault } from "../../brick/volume/past/snapshot-fault.ts";
+import { SnapshotFault } from "../../brick/volume/snapshot/snapshot-fault.ts";
 import { backupFaultMax } from "../state/backup-schema.ts";
 import type { CommandResult } from "../state/command-result.ts";
 import type { Command } from "../state/commands.ts";

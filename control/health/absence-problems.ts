@@ -17,7 +17,7 @@ import {
   notedAt,
   processorOf,
   wallOf,
-} from "./facts.ts";
+} from "./health-input.ts";
 import { copyHindrance, copyProgress } from "./jobs.ts";
 import { starvationAdvice } from "./starvation-problems.ts";
 

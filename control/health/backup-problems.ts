@@ -4,7 +4,7 @@ import { durationText } from "../../brick/metrics/duration-text.ts";
 import { counted } from "../state/counted-text.ts";
 import { volumesText } from "../state/event-rules-snapshots.ts";
 import { type OldBackup, obstacleOf, oldBackups } from "./backup-status.ts";
-import { causesOf, type Finding, type HealthInput } from "./facts.ts";
+import { causesOf, type Finding, type HealthInput } from "./health-input.ts";
 
 /** Reports stalled, failed, overdue and damaged backups, and unconfirmed recovery keys. */
 export function backupProblems(facts: HealthInput): Finding[] {

@@ -15,7 +15,7 @@ import type { Job } from "../api/resources/cluster-resources.ts";
 import { knownTime, progressView } from "../api/resources/fields.ts";
 import type { BrickStats } from "../node/brick-stats.ts";
 import { volumesText } from "../state/event-rules-snapshots.ts";
-import type { HealthInput } from "./facts.ts";
+import type { HealthInput } from "./health-input.ts";
 
 type Stats = ReadonlyMap<number, BrickStats>;
 

@@ -4,7 +4,7 @@ import { mayHoldChunks } from "../../brick/cluster/placement.ts";
 import { durationText } from "../../brick/metrics/duration-text.ts";
 import type { BrickStats } from "../node/brick-stats.ts";
 import { bricksText, counted, isAre } from "../state/counted-text.ts";
-import { diskOf, type Finding, type HealthInput, notedAt } from "./facts.ts";
+import { diskOf, type Finding, type HealthInput, notedAt } from "./health-input.ts";
 import { hasDamagedLog, mayLackChunks } from "./safety.ts";
 
 /** Clocks of bricks may differ by this much before it is a problem. */

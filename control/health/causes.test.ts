@@ -3,7 +3,7 @@ import { test } from "node:test";
 import type { DeletedVolume } from "../../brick/cluster/cluster-state.ts";
 import { healthText } from "../../tools/endisk/command-line/health-text.ts";
 import { withEvents } from "../state/events.ts";
-import type { HealthInput } from "./facts.ts";
+import type { HealthInput } from "./health-input.ts";
 import { problemsOf } from "./problems.ts";
 import {
   clusterMs,
@@ -16,7 +16,7 @@ import {
   withShards,
   withState,
   withStats,
-} from "./testing/well-facts.ts";
+} from "./testing/healthy-input.ts";
 
 /** Tests that problems with one cause are merged into one problem with effects. */
 

@@ -1,5 +1,5 @@
 import { readCertificate } from "../api/certificate.ts";
-import type { Finding, HealthInput } from "./facts.ts";
+import type { Finding, HealthInput } from "./health-input.ts";
 
 /** The warning begins this long before the certificate expires. */
 export const certificateWarnMs = 30 * 24 * 3_600_000;

@@ -3,8 +3,8 @@ import { test } from "node:test";
 import { withLayout } from "../state/testing/machine-layout.ts";
 import { TestCluster } from "../state/testing/test-cluster.ts";
 import { domainProblems } from "./domain-problems.ts";
-import type { HealthInput } from "./facts.ts";
-import { healthyInput, withBrick, withShards, withStats } from "./testing/well-facts.ts";
+import type { HealthInput } from "./health-input.ts";
+import { healthyInput, withBrick, withShards, withStats } from "./testing/healthy-input.ts";
 
 /** Bricks 1 to 3 are voters, and the first and the last brick hold the address map. */
 function factsOf(machines: string, racks = ""): HealthInput {

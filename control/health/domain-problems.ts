@@ -10,7 +10,7 @@ import { parseAddress } from "../../brick/rpc/address.ts";
 import { voteSpread } from "../planning/voters.ts";
 import { isLoopback } from "../state/access.ts";
 import { counted } from "../state/counted-text.ts";
-import { causesOf, type Finding, type HealthInput } from "./facts.ts";
+import { causesOf, type Finding, type HealthInput } from "./health-input.ts";
 
 /** Failure domains whose loss would stop the cluster, or lose data. */
 export function domainProblems(facts: HealthInput): Finding[] {

@@ -4,7 +4,7 @@ import type { RepositoryRecord } from "../../brick/cluster/backups.ts";
 import { newUnit } from "../../brick/logical-unit/unit-record.ts";
 import { progressOf } from "../../brick/metrics/progress.ts";
 import { uuid } from "../state/testing/test-cluster.ts";
-import type { HealthInput } from "./facts.ts";
+import type { HealthInput } from "./health-input.ts";
 import { jobsOf } from "./jobs.ts";
 import { problemsOf } from "./problems.ts";
 import {
@@ -15,7 +15,7 @@ import {
   withBrick,
   withState,
   withStats,
-} from "./testing/well-facts.ts";
+} from "./testing/healthy-input.ts";
 
 const MiB = 2 ** 20;
 const GiB = 2 ** 30;

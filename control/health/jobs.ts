@@ -14,7 +14,7 @@ import { bricksText } from "../state/counted-text.ts";
 import { shareBytesOf } from "../state/growth.ts";
 import { backupJobs } from "./backup-status.ts";
 import { type CopyLimit, repairLimit } from "./copy-limit.ts";
-import { type HealthInput, notedAt } from "./facts.ts";
+import { type HealthInput, notedAt } from "./health-input.ts";
 import { pinnedCopyOf } from "./pinned-copy.ts";
 import { isCounted } from "./safety.ts";
 
@@ -23,7 +23,7 @@ export function jobsOf(facts: HealthInput): Job[] {
   const bricks = Object.values(facts.state.bricks);
   const jobs = bricks.flatMap((brick) => {
     if (brick.moving) return [moveJob(facts, brick)];
-    return isFilling(brick) ? [rebalanceJob(facts, brick)] : [];
+    return isRebalancing(brick) ? [rebalanceJob(facts, brick)] : [];
   });
   const ofVolumes = [
     ...pinJobs(facts),
@@ -177,13 +177,13 @@ function sumOf(stats: HealthInput["stats"], pick: (report: BrickStats) => number
   return [...stats.values()].reduce((sum, report) => sum + pick(report), 0);
 }
 
-export function isFilling(brick: BrickRecord): boolean {
+export function isRebalancing(brick: BrickRecord): boolean {
   return brick.growing && isReachable(brick);
 }
 
 function rebalanceJob(facts: HealthInput, brick: BrickRecord): Job {
   const { state, stats } = facts;
-  const filling = Object.values(state.bricks).filter(isFilling);
+  const filling = Object.values(state.bricks).filter(isRebalancing);
   const leftOf = (target: BrickRecord) =>
     Math.max(0, shareBytesOf(state, target) - target.usedBytes);
   const allLeftBytes = filling.reduce((sum, target) => sum + leftOf(target), 0);

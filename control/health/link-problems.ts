@@ -1,7 +1,7 @@
 import { brokenLinks } from "../../brick/cluster/broken-links.ts";
 import { brickOf } from "../../brick/cluster/cluster-state.ts";
 import { counted } from "../state/counted-text.ts";
-import { type Finding, type HealthInput, linkOf, notedAt } from "./facts.ts";
+import { type Finding, type HealthInput, linkOf, notedAt } from "./health-input.ts";
 
 const linksNamedMax = 4;
 

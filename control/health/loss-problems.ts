@@ -15,8 +15,8 @@ import {
 import { sizeText } from "../../brick/metrics/size-text.ts";
 import { bricksText, counted, listText } from "../state/counted-text.ts";
 import { snapshotsOf } from "../state/snapshot-commands.ts";
-import { causesOf, diskOf, type Finding, type HealthInput, notedAt } from "./facts.ts";
-import { awayBricks } from "./safety.ts";
+import { causesOf, diskOf, type Finding, type HealthInput, notedAt } from "./health-input.ts";
+import { downBricks } from "./safety.ts";
 
 /** Reports data that has no copy left, as one problem for each volume. */
 
@@ -35,7 +35,7 @@ export function doubtProblems({ state }: HealthInput): Finding[] {
   );
   if (due.length === 0 && !isUnnamed) return [];
   const bricks = Object.values(state.bricks);
-  const away = awayBricks(state);
+  const away = downBricks(state);
   return [
     {
       code: "data_in_doubt",

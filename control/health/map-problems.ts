@@ -11,12 +11,19 @@ import { durationText } from "../../brick/metrics/duration-text.ts";
 import { progressText } from "../../brick/metrics/progress.ts";
 import { sizeText } from "../../brick/metrics/size-text.ts";
 import { bricksText, counted, isAre, listText } from "../state/counted-text.ts";
-import { awaitsNobody } from "../state/loss-commands.ts";
+import { isShardLost } from "../state/loss-commands.ts";
 import { chainBricks, isDamaged, liveMembers, replicasNow } from "../state/shard-commands.ts";
 import { copyLimit } from "./copy-limit.ts";
-import { causesOf, diskOf, type Finding, type HealthInput, notedAt, wallOf } from "./facts.ts";
+import {
+  causesOf,
+  diskOf,
+  type Finding,
+  type HealthInput,
+  notedAt,
+  wallOf,
+} from "./health-input.ts";
 import { copyProgress } from "./jobs.ts";
-import { awayBricks } from "./safety.ts";
+import { downBricks } from "./safety.ts";
 
 /** Garbage collection is reported as stuck when one epoch takes longer than this. */
 export const gcStuckAfterMs = 15 * 60_000;
@@ -43,7 +50,7 @@ function unavailable(facts: HealthInput): Finding[] {
   const needed = awayOf(state, shards.flatMap(chainBricks)).filter(
     (brick) => !isGone(state, brick),
   );
-  const hopeless = [...state.shards.keys()].filter((at) => awaitsNobody(state, state.shards[at]!));
+  const hopeless = [...state.shards.keys()].filter((at) => isShardLost(state, state.shards[at]!));
   const doomed = volumesIn(state, hopeless);
   const names = doomed.map(({ name }) => name);
   let advice = "wait briefly; if it persists, read the logs of the bricks";
@@ -112,7 +119,7 @@ function short(facts: HealthInput): Finding[] {
     const when = since > 0 && waitMs > 0 ? `in ${durationText(waitMs)}` : "now";
     doing = `another replica records new writes; older map records are copied to it ${when}, unless the missing one returns`;
   }
-  const isAnyDown = awayBricks(state).length > 0;
+  const isAnyDown = downBricks(state).length > 0;
   const action = isAnyDown ? "start the bricks that are down" : "keep all bricks running";
   const problem = {
     code: "shards_short",

@@ -4,7 +4,7 @@ import { shardsOfFamily } from "../../brick/cluster/cluster-state.ts";
 import type { BrickStats } from "../node/brick-stats.ts";
 import { jobsOf } from "./jobs.ts";
 import { pinnedCopyOf } from "./pinned-copy.ts";
-import { healthyInput, stats, withBrick } from "./testing/well-facts.ts";
+import { healthyInput, stats, withBrick } from "./testing/healthy-input.ts";
 
 const well = healthyInput();
 const disk0 = { ...well.state.volumes.disk0!, pin: 3 };

@@ -9,7 +9,7 @@ import type { BrickNumber } from "../../brick/sizes.ts";
 import type { Volume } from "../api/resources/cluster-resources.ts";
 import { progressView } from "../api/resources/fields.ts";
 import type { BrickStats } from "../node/brick-stats.ts";
-import type { HealthInput } from "./facts.ts";
+import type { HealthInput } from "./health-input.ts";
 
 /** The progress of a volume's pinned copy; undefined if it has none. */
 export function pinnedCopyOf(

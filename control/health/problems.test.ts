@@ -9,7 +9,7 @@ import { emptyEventLog, withEvents } from "../state/events.ts";
 import { uuid } from "../state/testing/test-cluster.ts";
 import { clockDifferenceMsMax } from "./brick-problems.ts";
 import { certificateWarnMs } from "./certificate-problems.ts";
-import type { HealthInput } from "./facts.ts";
+import type { HealthInput } from "./health-input.ts";
 import { gcStuckAfterMs } from "./map-problems.ts";
 import { isHealthy, problemsOf } from "./problems.ts";
 import {
@@ -25,7 +25,7 @@ import {
   withShards,
   withState,
   withStats,
-} from "./testing/well-facts.ts";
+} from "./testing/healthy-input.ts";
 
 interface Case {
   readonly code: string;

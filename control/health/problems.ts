@@ -7,7 +7,7 @@ import { backupProblems } from "./backup-problems.ts";
 import { brickProblems } from "./brick-problems.ts";
 import { certificateProblems } from "./certificate-problems.ts";
 import { domainProblems } from "./domain-problems.ts";
-import type { Finding, HealthInput } from "./facts.ts";
+import type { Finding, HealthInput } from "./health-input.ts";
 import { linkProblems } from "./link-problems.ts";
 import { doubtProblems, lossProblems } from "./loss-problems.ts";
 import { mapProblems } from "./map-problems.ts";

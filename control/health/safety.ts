@@ -11,7 +11,7 @@ import type { Problem } from "../api/resources/cluster-resources.ts";
 import type { BrickStats } from "../node/brick-stats.ts";
 import { bricksText } from "../state/counted-text.ts";
 import { isDamaged } from "../state/shard-commands.ts";
-import { causesOf, type Finding, type HealthInput } from "./facts.ts";
+import { causesOf, type Finding, type HealthInput } from "./health-input.ts";
 import type { ProblemCode } from "./problem-codes.ts";
 
 /**
@@ -39,7 +39,7 @@ export function isDataSafe(facts: Facts, problems: readonly Problem[]): boolean 
   if (codes.some((code) => unsafeCodes.has(code))) return false;
   const up = Object.values(state.bricks).filter((brick) => isReachable(brick));
   if (up.some(({ number }) => stats.get(number)?.chunksInDoubt !== false)) return false;
-  const away = awayBricks(state);
+  const away = downBricks(state);
   const lacking = up.filter((brick) => mayLackChunks(facts, brick)).map(({ number }) => number);
   const weak = [...away, ...lacking];
   if ((away.length > 0 || weak.length > 1) && !isCounted(facts)) return false;
@@ -60,7 +60,7 @@ function mayHoldAll(state: ClusterState, bricks: readonly number[], copies: numb
 /** Reports data whose copies are, or may be, all on bricks that are down. */
 export function unreachableProblems(facts: HealthInput): Finding[] {
   const { state } = facts;
-  const away = awayBricks(state);
+  const away = downBricks(state);
   if (away.length === 0) return [];
   const isKnown = hasDataOnlyOn(facts, away);
   // Fully replicated chunks are not tracked, so any of them may be on just these bricks. A brick
@@ -119,7 +119,7 @@ const uncounted = {
 };
 
 /** Bricks that may hold chunks, but do not answer. */
-export function awayBricks({ bricks }: ClusterState): number[] {
+export function downBricks({ bricks }: ClusterState): number[] {
   const holds = (brick: BrickRecord) =>
     mayHoldChunks(brick) && brick.status !== "joining" && !brick.spare;
   return Object.values(bricks)

@@ -1,7 +1,7 @@
 import { isReachable, volumeByUuid } from "../../brick/cluster/cluster-state.ts";
 import { stalledAfterMs } from "../../brick/volume/stats.ts";
 import { bricksText, isAre, listText } from "../state/counted-text.ts";
-import { causesOf, type Finding, type HealthInput, processorOf } from "./facts.ts";
+import { causesOf, type Finding, type HealthInput, processorOf } from "./health-input.ts";
 
 /**
  * Reports stalled I/O, whatever the cause. A hung disk does not stop keepalives, so all bricks may

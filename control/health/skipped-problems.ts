@@ -1,6 +1,6 @@
 import { skippedKind } from "../state/committed-entry.ts";
 import { eventText } from "../state/events.ts";
-import type { Finding, HealthInput } from "./facts.ts";
+import type { Finding, HealthInput } from "./health-input.ts";
 
 /** Nothing needs repair, so the status shows it for a day only; the event log keeps it. */
 const reportedForMs = 24 * 3_600_000;

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { problemsOf } from "./problems.ts";
-import { clusterMs, healthyInput, withState } from "./testing/well-facts.ts";
+import { clusterMs, healthyInput, withState } from "./testing/healthy-input.ts";
 
 test("shortened journals are only a note once there is free space again", () => {
   const journalSpaceFreed = { atMs: clusterMs - 60_000, epoch: 2, markedMs: 0 };

@@ -1,7 +1,7 @@
 import { type ScheduleRecord, volumeByUuid } from "../../brick/cluster/cluster-state.ts";
 import { isDue } from "../planning/schedule-planner.ts";
 import { isShortOfSpace } from "../state/free-space.ts";
-import { type Finding, type HealthInput, wallOf } from "./facts.ts";
+import { type Finding, type HealthInput, wallOf } from "./health-input.ts";
 
 /** A failed snapshot is retried every minute, so it is reported only after this delay. */
 const lateMs = 10 * 60_000;

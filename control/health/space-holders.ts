@@ -1,7 +1,7 @@
 import { keptVolumes } from "../../brick/cluster/cluster-state.ts";
 import { sizeText } from "../../brick/metrics/size-text.ts";
 import { counted, listText } from "../state/counted-text.ts";
-import type { HealthInput } from "./facts.ts";
+import type { HealthInput } from "./health-input.ts";
 
 /**
  * A trim frees nothing that a snapshot still holds, and hosts do not see deleted volumes at all. So

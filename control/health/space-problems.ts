@@ -7,7 +7,7 @@ import { isMappedKnown, mappedBytes, writableBytesBy } from "../node/brick-stats
 import { spaceThresholds } from "../state/brick-commands.ts";
 import { bricksText, listText } from "../state/counted-text.ts";
 import { usualCopies } from "../state/free-space.ts";
-import { type Finding, type HealthInput, notedAt } from "./facts.ts";
+import { type Finding, type HealthInput, notedAt } from "./health-input.ts";
 import { type SpaceHolders, spaceHolders } from "./space-holders.ts";
 
 /** A volume is reported when this share of its size is written. */

@@ -1,6 +1,6 @@
 import { isReachable } from "../../brick/cluster/cluster-state.ts";
 import { bricksText } from "../state/counted-text.ts";
-import { type Finding, type HealthInput, notedAt, processorOf } from "./facts.ts";
+import { type Finding, type HealthInput, notedAt, processorOf } from "./health-input.ts";
 
 export const starvationAdvice =
   "look at the machine's load, CPU limits and swapping, and move other workloads elsewhere";

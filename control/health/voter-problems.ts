@@ -4,7 +4,7 @@ import {
   isReachable,
 } from "../../brick/cluster/cluster-state.ts";
 import { bricksText, counted, isAre } from "../state/counted-text.ts";
-import { causesOf, type Finding, type HealthInput, wallOf } from "./facts.ts";
+import { causesOf, type Finding, type HealthInput, wallOf } from "./health-input.ts";
 
 /** Problems of the control plane. */
 export function voterProblems(facts: HealthInput): Finding[] {

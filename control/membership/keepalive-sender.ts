@@ -9,7 +9,7 @@ import {
   type KeepaliveAnswer,
 } from "./keepalive.ts";
 import type { MembershipTiming } from "./membership.ts";
-import type { PeerPlace } from "./peers.ts";
+import type { PeerAddress } from "./peers.ts";
 
 /** Minimum interval before an unscheduled keepalive. */
 const nudgeGapMs = 20;
@@ -25,7 +25,7 @@ interface KeepaliveDeps {
   peers(): readonly BrickNumber[];
   onAnswer(answer: Exclude<KeepaliveAnswer, { type: "elsewhere" }>): void;
   /** Another brick has reported the leader and its address. */
-  onLeaderAt(leader: BrickNumber, place: PeerPlace): void;
+  onLeaderAt(leader: BrickNumber, place: PeerAddress): void;
 }
 
 /** Sends this brick's keepalives to the Raft leader, wherever it is. */

@@ -1,7 +1,7 @@
 import { z } from "zod";
 import { brickHealth, spacePressure } from "../state/brick-commands.ts";
 import { journalsMax } from "../state/snapshot-schema.ts";
-import type { PeerPlace } from "./peers.ts";
+import type { PeerAddress } from "./peers.ts";
 
 /**
  * What a brick sends to the Raft leader every `keepaliveEveryMs`. The answer is the brick's lease.
@@ -111,7 +111,7 @@ export type KeepaliveAnswer =
       stateVersion: number;
       release: { shard: number; view: number }[];
     }
-  | { type: "elsewhere"; leader: number; at: PeerPlace | null }
+  | { type: "elsewhere"; leader: number; at: PeerAddress | null }
   | { type: "refused"; code: string; message: string };
 
 export function encodeKeepalive(value: Keepalive): Buffer {

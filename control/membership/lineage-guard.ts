@@ -11,9 +11,9 @@ import { pauseFor } from "../../brick/host/pause.ts";
 import { NumberMap } from "../../brick/memory/number-map.ts";
 import { inquiryMessage, messageType } from "../../brick/rpc/message-types.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
-import { afterForcedQuorum, afterSetBack } from "../../brick/store/lineage.ts";
+import { afterForcedQuorum, afterRevert } from "../../brick/store/lineage.ts";
 import type { Store } from "../../brick/store/store.ts";
-import { placesFile, readPeers, writePeers } from "./peer-files.ts";
+import { addressesFile, readPeers, writePeers } from "./peer-files.ts";
 import {
   aliveMs,
   decodeReport,
@@ -121,7 +121,7 @@ export class LineageGuard implements Network {
     const { host, inquiries } = this.#deps;
     this.#sightings = await readPeers(host, sightingsFile);
     this.saved = new Map(this.#sightings);
-    const savedAddresses = await readPeers(host, placesFile);
+    const savedAddresses = await readPeers(host, addressesFile);
     const addresses = savedAddresses.size > 0 ? savedAddresses : this.#sightings;
     this.#store = store;
     this.#counted = { progress: store.superblock.lineage.progress, written: "", tick: 0 };
@@ -305,7 +305,7 @@ export class LineageGuard implements Network {
     const progress = Math.max(store.superblock.lineage.progress, seen.progress ?? 0);
     const term = Math.max(control()?.term() ?? 0, seen.term ?? 0);
     host.log(`this is an older copy of the brick (${evidence}): it restarts, to be repaired`);
-    const lineage = afterSetBack({ boot, progress, term });
+    const lineage = afterRevert({ boot, progress, term });
     this.#end(store.changeSuperblock({ boot, damaged: true, lineage }), restart);
   }
 

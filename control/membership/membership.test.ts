@@ -20,12 +20,12 @@ import {
   downSettled,
   drainedBricks,
   heardBricks,
-  isTimeWorthNoting,
   mayGrant,
   membershipCommands,
   recordGrant,
   recordKeepalive,
   shardReports,
+  shouldCommitTime,
 } from "./membership.ts";
 
 /** A leader that is not itself a brick of the state. */
@@ -201,7 +201,7 @@ test("cluster time is committed when a record expires, and each minute until the
     ["a key", minute, [{ type: "reserveKeyDomain", uuid: disk, check: "0".repeat(32) }]],
   ] as const) {
     const cluster = new TestCluster(1);
-    const isWorthNoting = (nowMs: number) => isTimeWorthNoting(cluster.state, nowMs);
+    const isWorthNoting = (nowMs: number) => shouldCommitTime(cluster.state, nowMs);
     const fromMs = cluster.state.clusterTimeMs;
     assert.equal(isWorthNoting(fromMs + day), false, "nothing depends on it");
     for (const command of commands) cluster.ok(command);
@@ -216,7 +216,7 @@ test("cluster time is committed when a record expires, and each minute until the
 test("cluster time is committed while writes may wait for a destroyed volume's space", () => {
   const spaceFreed = { atMs: 1000, epoch: 2, markedMs: 11_000 };
   const isWorthNotingAt = (clusterTimeMs: number) =>
-    isTimeWorthNoting({ ...new TestCluster(1).state, spaceFreed, clusterTimeMs }, 100_000);
+    shouldCommitTime({ ...new TestCluster(1).state, spaceFreed, clusterTimeMs }, 100_000);
   assert.deepEqual([20_000, 21_000].map(isWorthNotingAt), [true, false]);
 });
 

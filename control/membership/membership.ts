@@ -22,7 +22,7 @@ import { mayHaveLostPower } from "../state/unit-commands.ts";
 import { looksComplete, looksDrained } from "./drained.ts";
 import type { Keepalive, ShardStatus } from "./keepalive.ts";
 import { nextQuiescence, type Quiescence } from "./quiescence.ts";
-import { isSpaceWorthNoting, notedSpace } from "./space-reports.ts";
+import { notedSpace, shouldCommitSpace } from "./space-reports.ts";
 
 /**
  * A brick must stop serving before another takes over, even if it is only partitioned. So bricks
@@ -306,7 +306,7 @@ function hasWitness(tracker: BrickTracker, state: ClusterState): boolean {
 }
 
 /** Whether to commit the cluster time: a timer depends on it, and it has advanced enough. */
-export function isTimeWorthNoting(state: ClusterState, clusterNowMs: number): boolean {
+export function shouldCommitTime(state: ClusterState, clusterNowMs: number): boolean {
   const { clusterTimeMs, deleted, orphans, pendingKeys } = state;
   const sinceMs = clusterNowMs - clusterTimeMs;
   const ending = [...Object.values(deleted), ...orphans, ...Object.values(pendingKeys)];
@@ -536,7 +536,7 @@ function spaceCommands(state: ClusterState, heard: HeardBrick): Command[] {
   const brick = Object.values(state.bricks).find((record) => record.uuid === keepalive.uuid);
   if (brick === undefined) return [];
   const worse = isHealthWorthNoting(state, brick, keepalive.health);
-  if (!worse && !isSpaceWorthNoting(brick, keepalive)) return [];
+  if (!worse && !shouldCommitSpace(brick, keepalive)) return [];
   const health = worse ? keepalive.health : brick.health;
   return [{ type: "brickSpace", number: brick.number, ...notedSpace(keepalive), health }];
 }

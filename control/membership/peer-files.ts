@@ -2,7 +2,7 @@ import { z } from "zod";
 import { crc32 } from "../../brick/crc32.ts";
 import { DiskError, type Host } from "../../brick/host/host.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
-import type { PeerPlace } from "./peers.ts";
+import type { PeerAddress } from "./peers.ts";
 
 const folder = "control";
 const fileBytesMax = 1024 * 1024;
@@ -17,7 +17,7 @@ export interface PeerFile<Note> {
 }
 
 /** The last known addresses of the other bricks. */
-export const placesFile: PeerFile<PeerPlace> = {
+export const addressesFile: PeerFile<PeerAddress> = {
   name: "peers.json",
   schema: z.object({ address: z.string(), boot: z.int().min(0) }),
 };

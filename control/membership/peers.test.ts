@@ -2,10 +2,10 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { BrickNumber } from "../../brick/sizes.ts";
 import { announcement, facts, TestCluster } from "../state/testing/test-cluster.ts";
-import { type PeerPlace, peersOf } from "./peers.ts";
+import { type PeerAddress, peersOf } from "./peers.ts";
 
 const addressOf = (number: BrickNumber) => facts(number, 1).peerAddress;
-const numbers = (peers: ReadonlyMap<BrickNumber, PeerPlace>) => [...peers.keys()].sort();
+const numbers = (peers: ReadonlyMap<BrickNumber, PeerAddress>) => [...peers.keys()].sort();
 const placesOf = (bricks: readonly BrickNumber[], address: string, boot: number) =>
   new Map(bricks.map((number) => [number, { address, boot }]));
 

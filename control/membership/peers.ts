@@ -2,7 +2,7 @@ import type { ClusterState } from "../../brick/cluster/cluster-state.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 
 /** A peer's network address. */
-export interface PeerPlace {
+export interface PeerAddress {
   readonly address: string;
   /** The peer's newest known boot when this address was learned. */
   readonly boot: number;
@@ -20,9 +20,9 @@ export interface PeerPlace {
 export function peersOf(
   self: BrickNumber,
   state: ClusterState,
-  learned: ReadonlyMap<BrickNumber, PeerPlace>,
-): Map<BrickNumber, PeerPlace> {
-  const peers = new Map<BrickNumber, PeerPlace>();
+  learned: ReadonlyMap<BrickNumber, PeerAddress>,
+): Map<BrickNumber, PeerAddress> {
+  const peers = new Map<BrickNumber, PeerAddress>();
   for (const { number, status, peerAddress, boot } of Object.values(state.bricks)) {
     if (number === self || status === "removed") continue;
     const known = learned.get(number);

@@ -15,7 +15,7 @@ const garbageStepShareMin = 1 / 512;
 type SpaceReport = Pick<Keepalive, "capacityBytes" | "usedBytes" | "full" | "pressure">;
 
 /** Whether the report differs enough from the brick's record in the cluster state to commit it. */
-export function isSpaceWorthNoting(brick: BrickRecord, report: SpaceReport): boolean {
+export function shouldCommitSpace(brick: BrickRecord, report: SpaceReport): boolean {
   const { capacityBytes, usedBytes, full, pressure } = report;
   if (brick.full !== full || brick.capacityBytes !== capacityBytes) return true;
   if (Math.abs(brick.usedBytes - usedBytes) >= usedStepBytes(capacityBytes)) return true;

@@ -11,7 +11,7 @@ import { jsonCodec, sendRequest, serveRequests } from "../../brick/rpc/typed-cal
 import type { BrickNumber } from "../../brick/sizes.ts";
 import type { Store } from "../../brick/store/store.ts";
 import type { Gc } from "../../brick/upkeep/gc/gc.ts";
-import type { PastCount } from "../../brick/upkeep/gc/past-space-walk.ts";
+import type { PastCount } from "../../brick/upkeep/gc/snapshot-space-walk.ts";
 import type { PinnedCopies } from "../../brick/upkeep/pin/pinned-copies.ts";
 import type { Heal } from "../../brick/upkeep/repair/heal.ts";
 import type { Repair } from "../../brick/upkeep/repair/repair.ts";

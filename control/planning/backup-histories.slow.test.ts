@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
-import { makeStable, membersOf, offer, rest, span } from "./testing/backup-spread.ts";
 import { emptyModel, event, happen, writeAll } from "./testing/planner-model.ts";
+import { makeStable, membersOf, offer, rest, span } from "./testing/replica-balance.ts";
 
 const volumeCount = 10;
 const brickCountMax = 8;

@@ -26,9 +26,9 @@ import {
   replicasMax,
   replicasNow,
 } from "../state/shard-commands.ts";
-import { BackupSpread } from "./backup-spread.ts";
 import { shardOrders } from "./balanced-orders.ts";
 import { LeadCounts } from "./lead-counts.ts";
+import { ReplicaBalancer } from "./replica-balancer.ts";
 import { ShardGateways } from "./shard-gateways.ts";
 
 /**
@@ -84,7 +84,7 @@ interface Planning {
   orderOf(number: number): readonly BrickNumber[];
   readonly gateways: ShardGateways;
   /** Computed on first use, because most plans move no backup replicas. */
-  spread(): BackupSpread;
+  spread(): ReplicaBalancer;
   readonly leadCounts: LeadCounts;
   /** Bricks that are out of space. They are replaced in their views as if they were down. */
   readonly leaving: ReadonlySet<BrickNumber>;
@@ -162,7 +162,7 @@ function beginPlanning(state: ClusterState, input: PlanInput): Planning {
   }
   const growthLeft = Math.max(0, growthShardsMax - growing);
   const gateways = new ShardGateways(state, input.stableVolumes);
-  let spread: BackupSpread | null = null;
+  let spread: ReplicaBalancer | null = null;
   return {
     state,
     input,
@@ -170,7 +170,7 @@ function beginPlanning(state: ClusterState, input: PlanInput): Planning {
     orderOf: shardOrders(state, holders),
     gateways,
     spread: () => {
-      spread ??= new BackupSpread(state, gateways);
+      spread ??= new ReplicaBalancer(state, gateways);
       return spread;
     },
     leadCounts: new LeadCounts(state.shards.map(({ primary }) => primary)),

@@ -2,7 +2,13 @@ import { assert } from "../../brick/assert.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 import { isVoter, quorumSize } from "./configuration.ts";
 import { isHardStateDurable, persistHardState, send } from "./outbox.ts";
-import { configurationOf, mayStand, mayVote, type Raft, resetElectionTimer } from "./raft-state.ts";
+import {
+  configurationOf,
+  mayCampaign,
+  mayVote,
+  type Raft,
+  resetElectionTimer,
+} from "./raft-state.ts";
 import type { PreVote, PreVoteReply, Vote, VoteReply } from "./raft-types.ts";
 import { becomeLeader } from "./replication.ts";
 import { becomeFollower, enterTerm, isSticky } from "./roles.ts";
@@ -12,7 +18,7 @@ import { becomeFollower, enterTerm, isSticky } from "./roles.ts";
  * that a partitioned server does not depose the leader when it reconnects.
  */
 export function startPreVote(raft: Raft): void {
-  assert(mayStand(raft));
+  assert(mayCampaign(raft));
   becomeFollower(raft, raft.term, 0);
   const own = isVoter(configurationOf(raft), raft.self) ? [raft.self] : [];
   raft.role = { name: "preCandidate", granted: new Set(own) };
@@ -26,7 +32,7 @@ export function startPreVote(raft: Raft): void {
  * Raft figure 2: "increment currentTerm, vote for self, reset election timer, send RequestVote".
  */
 export function startElection(raft: Raft, transfer: boolean): void {
-  assert(mayStand(raft));
+  assert(mayCampaign(raft));
   becomeFollower(raft, raft.term, 0);
   enterTerm(raft, raft.term + 1, raft.self);
   // The candidate's own vote is counted by countOwnVote, once it is durable.

@@ -203,7 +203,7 @@ export function mayVote(raft: Raft): boolean {
  * whose removal is in its log but not known to be committed, because its log may be the only one
  * that can win.
  */
-export function mayStand(raft: Raft): boolean {
+export function mayCampaign(raft: Raft): boolean {
   if (raft.healing !== null || raft.log.holes.length > 0) return false;
   const ruling = raft.configurations.at(-1)!;
   const earlier = ruling.index > raft.commitIndex ? raft.configurations.at(-2) : undefined;

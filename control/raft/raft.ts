@@ -5,7 +5,7 @@ import * as election from "./election.ts";
 import { takeForce } from "./force.ts";
 import { leaveIfNoVoter, takeMembershipChange } from "./membership.ts";
 import { flushOutbox, send, takePersisted } from "./outbox.ts";
-import { configurationOf, type Leader, mayStand, type Raft } from "./raft-state.ts";
+import { configurationOf, type Leader, mayCampaign, type Raft } from "./raft-state.ts";
 import type { RaftEffect, RaftEvent, RaftMessage, RejectFault } from "./raft-types.ts";
 import { beginRound, confirmReads, sendHeartbeats, takeRead } from "./read-index.ts";
 import * as repair from "./repair.ts";
@@ -209,7 +209,7 @@ function wake(raft: Raft): void {
   if (raft.nowMs >= raft.repairAtMs) repair.requestRepairs(raft, repair.knownMembers(raft));
   if (role.name === "leader") {
     if (raft.nowMs >= role.heartbeatAtMs) heartbeat(raft, role);
-  } else if (raft.nowMs >= raft.electionDeadlineMs && mayStand(raft)) {
+  } else if (raft.nowMs >= raft.electionDeadlineMs && mayCampaign(raft)) {
     election.startPreVote(raft);
   }
 }
@@ -283,5 +283,5 @@ function nextWakeMs(raft: Raft): number {
   const { role } = raft;
   const repairMs = raft.log.holes.length > 0 ? raft.repairAtMs : Number.POSITIVE_INFINITY;
   if (role.name === "leader") return Math.min(role.heartbeatAtMs, repairMs);
-  return Math.min(mayStand(raft) ? raft.electionDeadlineMs : Number.POSITIVE_INFINITY, repairMs);
+  return Math.min(mayCampaign(raft) ? raft.electionDeadlineMs : Number.POSITIVE_INFINITY, repairMs);
 }

@@ -2,7 +2,7 @@ import type { BrickNumber } from "../../brick/sizes.ts";
 import { isVoter } from "./configuration.ts";
 import { startElection } from "./election.ts";
 import { send } from "./outbox.ts";
-import { configurationOf, type Leader, mayStand, type Raft } from "./raft-state.ts";
+import { configurationOf, type Leader, mayCampaign, type Raft } from "./raft-state.ts";
 
 /** Thesis, section 3.10: stops proposals, catches `to` up, then has it start an election. */
 export function takeTransfer(raft: Raft, to: BrickNumber): void {
@@ -26,5 +26,5 @@ export function continueTransfer(raft: Raft, leader: Leader): void {
 }
 
 export function receiveTimeoutNow(raft: Raft): void {
-  if (raft.role.name !== "leader" && mayStand(raft)) startElection(raft, true);
+  if (raft.role.name !== "leader" && mayCampaign(raft)) startElection(raft, true);
 }

@@ -11,7 +11,7 @@ import { lineSummary } from "../../brick/cluster/recovery-points.ts";
 import { type Applied, done, refuse } from "./command-result.ts";
 import { addingCommand, type CommandIn, id128, plainCommand } from "./command-row.ts";
 import { restoreObstacle } from "./restore-commands.ts";
-import { cutObstacle, snapshotsOf, withoutCutsOf } from "./snapshot-commands.ts";
+import { snapshotObstacle, snapshotsOf, withoutPendingSnapshots } from "./snapshot-commands.ts";
 import { point } from "./snapshot-schema.ts";
 import { rolledBackUnit } from "./unit-commands.ts";
 import { volumeName } from "./values.ts";
@@ -104,8 +104,8 @@ function rollbackVolume(state: ClusterState, command: CommandOf<"rollbackVolume"
   const origins = originsFrom(past, volume);
   if (origins.length > originsMax) return tooDeep(state, `roll back volume ${volume.name}`);
   // Abort a pending recovery point of the journal.
-  const uncut = withoutCutsOf(state, uuid, ["recoveryPoint"]);
-  const obstacle = cutObstacle(uncut, volume);
+  const uncut = withoutPendingSnapshots(state, uuid, ["recoveryPoint"]);
+  const obstacle = snapshotObstacle(uncut, volume);
   if (obstacle !== null) return refuse(state, "not_now", `${action}: ${obstacle}`);
   const branch = state.branchNext;
   // A rollback never shrinks: growing later would expose the snapshot's data beyond the end.

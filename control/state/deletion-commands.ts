@@ -16,7 +16,12 @@ import { type Applied, done, refuse } from "./command-result.ts";
 import { type CommandIn, counter, id128, plainCommand } from "./command-row.ts";
 import { counted } from "./counted-text.ts";
 import { isShortageCertain, isShortOfSpace } from "./free-space.ts";
-import { lockText, snapshotsOf, withoutCutsOf, withoutPastOf } from "./snapshot-commands.ts";
+import {
+  lockText,
+  snapshotsOf,
+  withoutHistoryOf,
+  withoutPendingSnapshots,
+} from "./snapshot-commands.ts";
 import { restoredUnit } from "./unit-commands.ts";
 import { backupPrefix, volumeName } from "./values.ts";
 import { takenName, volumesMax, withVolume } from "./volume-commands.ts";
@@ -73,9 +78,9 @@ function deleteVolume(state: ClusterState, command: CommandOf<"deleteVolume">): 
   }
   const { [volume.name]: _volume, ...volumes } = state.volumes;
   const { [uuid]: attachment = null, ...attachments } = state.attachments;
-  const uncut = withoutCutsOf({ ...state, volumes, attachments }, uuid);
+  const uncut = withoutPendingSnapshots({ ...state, volumes, attachments }, uuid);
   const after = withOrphans(uncut, volume, command.sessions);
-  if (keepMs === 0) return done(withoutUnit(withoutPastOf(after, uuid), uuid));
+  if (keepMs === 0) return done(withoutUnit(withoutHistoryOf(after, uuid), uuid));
   const deletedMs = state.clusterTimeMs;
   const record: DeletedVolume = {
     ...volume,
@@ -189,7 +194,7 @@ function accessOf(state: ClusterState, { access }: VolumeRecord): Pick<VolumeRec
 
 function destroyed(state: ClusterState, uuid: string): ClusterState {
   const { [uuid]: _destroyed, ...deleted } = state.deleted;
-  return withoutUnit(withoutPastOf({ ...state, deleted }, uuid), uuid);
+  return withoutUnit(withoutHistoryOf({ ...state, deleted }, uuid), uuid);
 }
 
 function withoutUnit(state: ClusterState, uuid: string): ClusterState {

@@ -1,9 +1,9 @@
 import { z } from "zod";
 import {
   type ClusterState,
-  type CutRecord,
   type JournalLine,
   type JournalRecord,
+  type PendingSnapshot,
   type SnapshotVolume,
   volumeByUuid,
 } from "../../brick/cluster/cluster-state.ts";
@@ -90,7 +90,10 @@ function trimJournals(state: ClusterState, command: CommandOf<"trimJournals">): 
 }
 
 /** Adds the recovery point to the journals of its volumes. */
-export function withRecoveryPoints(state: ClusterState, { volumes }: CutRecord): ClusterState {
+export function withRecoveryPoints(
+  state: ClusterState,
+  { volumes }: PendingSnapshot,
+): ClusterState {
   const nowMs = state.clusterTimeMs;
   const clusterS = Math.floor(nowMs / 1000);
   const wallS = Math.ceil(state.wallTimeMs / 1000);

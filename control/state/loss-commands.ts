@@ -91,7 +91,7 @@ function withAudited(state: ClusterState, shard: number, round: number, loss: Sh
  * is either gone permanently, or up but damaged or incomplete. Their replicas may or may not
  * suffice.
  */
-export function awaitsNobody(state: ClusterState, shard: ShardRecord): boolean {
+export function isShardLost(state: ClusterState, shard: ShardRecord): boolean {
   if (liveMembers(state, shard).length > 0) return false;
   const bricks = chainBricks(shard);
   const left = bricks.filter((number) => !isGone(state, number));
@@ -102,7 +102,7 @@ export function awaitsNobody(state: ClusterState, shard: ShardRecord): boolean {
 /** Commands to restart lost shards. `restartShard` refuses those that are still in use. */
 export function restartsDue(state: ClusterState): CommandOf<"restartShard">[] {
   return [...state.shards.keys()]
-    .filter((shard) => awaitsNobody(state, state.shards[shard]!))
+    .filter((shard) => isShardLost(state, state.shards[shard]!))
     .map((shard) => ({ type: "restartShard", shard }));
 }
 
@@ -115,7 +115,7 @@ function restartShard(state: ClusterState, { shard }: CommandOf<"restartShard">)
   const takers = Object.values(state.bricks).filter(
     (brick) => brick.status === "up" && !brick.spare,
   );
-  if (old === undefined || !awaitsNobody(state, old) || takers.length === 0) {
+  if (old === undefined || !isShardLost(state, old) || takers.length === 0) {
     return refuse(state, "not_now", `shard ${shard} is not lost, or no brick can take it`);
   }
   const [volume] = volumesIn(state, [shard]);

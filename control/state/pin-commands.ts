@@ -13,7 +13,7 @@ import { type Applied, done, refuse } from "./command-result.ts";
 import { brickNumber, type CommandIn, plainCommand } from "./command-row.ts";
 import { bricksText } from "./counted-text.ts";
 import { volumeName } from "./values.ts";
-import { unknownVolume, withOtherKeeping } from "./volume-commands.ts";
+import { unknownVolume, withNewPlacement } from "./volume-commands.ts";
 
 /**
  * Volumes share the shards of the address map, and a shard has a replica on each brick to which one
@@ -31,14 +31,14 @@ function pinVolume(state: ClusterState, { name, brick: number }: CommandOf<"pinV
   const volume = volumeCalled(state, name);
   if (volume === undefined) return unknownVolume(state, number === null ? "unpin" : "pin", name);
   if (number === null) {
-    if (volume.pin !== undefined) return done(withOtherKeeping(state, withoutPin(volume)));
+    if (volume.pin !== undefined) return done(withNewPlacement(state, withoutPin(volume)));
     return refuse(state, "no_change", `volume ${name} has no pinned copy`);
   }
   if (volume.pin === number) {
     return refuse(state, "no_change", `volume ${name} is already pinned to brick ${number}`);
   }
   const wrong = wrongPin(state, volume, number);
-  if (wrong === null) return done(withOtherKeeping(state, { ...volume, pin: number }));
+  if (wrong === null) return done(withNewPlacement(state, { ...volume, pin: number }));
   const message = `cannot pin volume ${name} to brick ${number}: ${wrong}`;
   return refuse(state, isThere(state, number) ? "bad_value" : "unknown", message);
 }
@@ -72,7 +72,7 @@ function wrongPin(
 /** Unpins all volumes from a brick that is being removed. */
 export function withoutPinsOn(state: ClusterState, number: BrickNumber): ClusterState {
   const there = keptVolumes(state).filter(({ pin }) => pin === number);
-  return there.reduce((after, volume) => withOtherKeeping(after, withoutPin(volume)), state);
+  return there.reduce((after, volume) => withNewPlacement(after, withoutPin(volume)), state);
 }
 
 function withoutPin<Kept extends VolumeRecord | DeletedVolume>({ pin: _pin, ...volume }: Kept) {

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { snapshotById } from "../../brick/cluster/cluster-state.ts";
-import { cutsAbandoned, snapshotsPerVolumeMax } from "./snapshot-commands.ts";
+import { abandonedSnapshots, snapshotsPerVolumeMax } from "./snapshot-commands.ts";
 import { by, green, red, SnapshotScene } from "./testing/snapshot-scene.ts";
 import { deletion, uuid } from "./testing/test-cluster.ts";
 
@@ -53,7 +53,7 @@ test("a volume has one pending snapshot at a time, and an aborted one leaves not
 test("a pending snapshot is aborted when its brick restarts, or after a timeout", () => {
   const cluster = new SnapshotScene();
   const id = cluster.begin("monday", [red]);
-  const abandoned = () => cutsAbandoned(cluster.state, cluster.state.clusterTimeMs);
+  const abandoned = () => abandonedSnapshots(cluster.state, cluster.state.clusterTimeMs);
   assert.deepEqual(abandoned(), []);
   cluster.announce(1, 2);
   assert.deepEqual(abandoned(), [{ type: "endSnapshot", id, generation: 2, ok: false }]);

@@ -2,8 +2,8 @@ import { z } from "zod";
 import { liveGeneration } from "../../brick/cluster/branches.ts";
 import {
   type ClusterState,
-  type CutRecord,
   isHeld,
+  type PendingSnapshot,
   type SnapshotKind,
   type SnapshotRecord,
   type SnapshotVolume,
@@ -112,7 +112,7 @@ function beginSnapshot(state: ClusterState, command: CommandOf<"beginSnapshot">)
   for (const uuid of new Set(uuids)) {
     const volume = volumeByUuid(state, uuid);
     if (volume === undefined) return refused("unknown", `there is no volume ${uuid}`);
-    const obstacle = cutObstacle(state, volume);
+    const obstacle = snapshotObstacle(state, volume);
     if (obstacle !== null) return refused("not_now", obstacle);
     volumes.push(volume);
   }
@@ -130,7 +130,7 @@ function beginSnapshot(state: ClusterState, command: CommandOf<"beginSnapshot">)
     return [uuid, { branch, generation, origins, sizeBytes }] as const;
   });
   const begunMs = state.clusterTimeMs;
-  const cut: CutRecord = { id, name, kind, by, begunMs, volumes: Object.fromEntries(parts) };
+  const cut: PendingSnapshot = { id, name, kind, by, begunMs, volumes: Object.fromEntries(parts) };
   const raised = volumes.map((volume) => [volume.name, { ...volume, generation }] as const);
   return done(
     {
@@ -238,7 +238,7 @@ export function snapshotsOf({ snapshots }: ClusterState, uuid: string): Snapshot
 }
 
 /** Returns why no snapshot of the volume can start now, or null if one can. */
-export function cutObstacle(state: ClusterState, { uuid, name }: VolumeRecord): string | null {
+export function snapshotObstacle(state: ClusterState, { uuid, name }: VolumeRecord): string | null {
   const isBeingCut = Object.values(state.cuts).some(({ volumes }) => volumes[uuid] !== undefined);
   if (isBeingCut) return `another snapshot of volume ${name} is being taken`;
   const sanitize = state.units[uuid]?.sanitize ?? null;
@@ -246,7 +246,7 @@ export function cutObstacle(state: ClusterState, { uuid, name }: VolumeRecord): 
 }
 
 /** Aborts pending snapshots that have timed out, or whose brick has restarted or is down. */
-export function cutsAbandoned(state: ClusterState, nowMs: number): CommandOf<"endSnapshot">[] {
+export function abandonedSnapshots(state: ClusterState, nowMs: number): CommandOf<"endSnapshot">[] {
   return Object.values(state.cuts)
     .filter(({ by, begunMs }) => !isHeld(state, by) || nowMs - begunMs >= cutMsMax)
     .map(({ id, volumes }) => {
@@ -257,7 +257,7 @@ export function cutsAbandoned(state: ClusterState, nowMs: number): CommandOf<"en
 }
 
 /** Aborts the volume's pending snapshots of these kinds. */
-export function withoutCutsOf(
+export function withoutPendingSnapshots(
   state: ClusterState,
   uuid: string,
   kinds: readonly SnapshotKind[] = snapshotKinds,
@@ -270,7 +270,7 @@ export function withoutCutsOf(
 }
 
 /** Drops a destroyed volume's history and schedules. Group snapshots keep their other volumes. */
-export function withoutPastOf(before: ClusterState, uuid: string): ClusterState {
+export function withoutHistoryOf(before: ClusterState, uuid: string): ClusterState {
   const state = withoutBackupsOf(before, uuid);
   const { [uuid]: journal, ...journals } = state.journals;
   const after = {

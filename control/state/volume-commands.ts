@@ -29,7 +29,7 @@ import {
   plainCommand,
 } from "./command-row.ts";
 import { counted } from "./counted-text.ts";
-import { awaitsNobody } from "./loss-commands.ts";
+import { isShardLost } from "./loss-commands.ts";
 import { pendingUnknown, takePending } from "./pending-keys.ts";
 import { clientId, volumeName, wrongCopies, wrongVolumeSize } from "./values.ts";
 
@@ -118,8 +118,7 @@ function createVolume(state: ClusterState, command: CommandOf<"createVolume">): 
 function soundFamily(state: ClusterState): number | null {
   const { shards, branchNext } = state;
   for (let family = branchNext; family < branchNext + shards.length; family += 1) {
-    if (!shardsOfFamily(state, family).some((at) => awaitsNobody(state, shards[at]!)))
-      return family;
+    if (!shardsOfFamily(state, family).some((at) => isShardLost(state, shards[at]!))) return family;
   }
   return null;
 }
@@ -167,14 +166,14 @@ function protectVolume(state: ClusterState, { name, copies }: CommandOf<"protect
   }
   const { copiesMade: made = volume.copies, ...rest } = volume;
   const changed = { ...rest, copies, ...(made < copies && { copiesMade: made }) };
-  return done(withOtherKeeping(state, changed));
+  return done(withNewPlacement(state, changed));
 }
 
 /**
  * Stores a live or deleted volume whose copies or pin have changed. It also copies the records of
  * the volume's history, which invalidates the placement that branches.ts has cached for them.
  */
-export function withOtherKeeping(state: ClusterState, volume: VolumeRecord): ClusterState {
+export function withNewPlacement(state: ClusterState, volume: VolumeRecord): ClusterState {
   const { uuid } = volume;
   const old = state.deleted[uuid];
   const after =

@@ -66,7 +66,7 @@ export interface Login {
   /** Later requests must agree with the first (`headerFault`). */
   firstRequest: LoginRequest | null;
   /** The portal could not confirm that its access rules are current when the login began. */
-  mayBeBehind: boolean;
+  rulesMayBeStale: boolean;
 }
 
 export type LoginStep =
@@ -102,7 +102,7 @@ export function startLogin(policy: LoginPolicy): Login {
     textBytes: 0,
     unsentText: null,
     firstRequest: null,
-    mayBeBehind: false,
+    rulesMayBeStale: false,
   };
 }
 

@@ -98,7 +98,7 @@ export const backupMutants: readonly Mutant[] = [
   ...inFile("brick/backup/several-writers.test.ts", [
     {
       name: "a lock can be made shorter",
-      file: "brick/backup/keeping.ts",
+      file: "brick/backup/retention.ts",
       text: "lock.untilMs = Math.max(lock.untilMs, ",
       instead: "lock.untilMs ||= Math.max(0, ",
       scenario: "a restore's reservation does not shorten a concurrently created lock",
@@ -112,7 +112,7 @@ export const backupMutants: readonly Mutant[] = [
     },
     {
       name: "a schedule may delete the only whole backup of a snapshot",
-      file: "brick/backup/keeping.ts",
+      file: "brick/backup/retention.ts",
       text: "!kept.has(id) &&",
       instead: "(!kept.has(id) || name !== backups[0]?.name) &&",
       scenario: "a damaged backup published days late does not displace its intact twin",
@@ -144,7 +144,7 @@ export const backupMutants: readonly Mutant[] = [
     },
     {
       name: "the last backup of a volume goes with the others",
-      file: "brick/backup/keeping.ts",
+      file: "brick/backup/retention.ts",
       text: "    backups[0]?.record.snapshot.id,\n",
       instead: "",
       scenario: "retention never deletes locked backups, backups in use or the newest backup",

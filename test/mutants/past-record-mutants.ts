@@ -106,17 +106,17 @@ const rewriting = inFile("test/sim/defrag.test.ts", [
 ]);
 
 const reading = [
-  ...inFile("brick/map/look-past.test.ts", [
+  ...inFile("brick/map/snapshot-lookup.test.ts", [
     {
       name: "a shard tells of a snapshot whose generation it has not begun",
-      file: "brick/map/replica/look-past.ts",
+      file: "brick/map/replica/snapshot-lookup.ts",
       text: "return begun >= generation || effects.isDead(branch);",
       instead: "return begun > 0 || effects.isDead(branch);",
       scenario: "only an up-to-date primary that has begun a snapshot's generation serves it",
     },
     {
       name: "a change in the first generation after a snapshot counts as none",
-      file: "brick/map/replica/look-past.ts",
+      file: "brick/map/replica/snapshot-lookup.ts",
       text: "(changedIn.get(grain) ?? 0) < since",
       instead: "(changedIn.get(grain) ?? 0) <= since",
       scenario: "a primary reports which grains changed between two snapshots",
@@ -139,7 +139,7 @@ const reading = [
   ...inFile("test/sim/past-reads.test.ts", [
     {
       name: "a snapshot counts as there because this brick has not heard of its deletion",
-      file: "brick/volume/past/snapshot-reader.ts",
+      file: "brick/volume/snapshot/snapshot-reader.ts",
       text: "if (!(await this.#deps.refresh())) {",
       instead: "if (this.sizeBytes === 0) {",
       scenario: "reads of a snapshot are not confirmed if it was deleted meanwhile",

@@ -44,7 +44,7 @@ export const restoreMutants: readonly Mutant[] = [
   ...inFile("brick/volume/restore/grains-here.test.ts", [
     {
       name: "a restore is over before all of the backup is here",
-      file: "brick/volume/restore/grains-here.ts",
+      file: "brick/volume/restore/restored-grains.ts",
       text: "while (this.#beyond.delete(this.#upTo)) this.#upTo += 1;",
       instead: "this.#upTo = Math.max(this.#upTo, grain + 1);",
       scenario: "restored grains are tracked as a contiguous prefix plus single grains beyond it",

@@ -24,8 +24,8 @@ const recovering = inFile("test/sim/rules/recovery.test.ts", [
   {
     name: "a promise is sent before it is durable",
     file: "brick/map/map-service.ts",
-    text: "await new Promise<void>((resolve) => journalFacts(replica, 0, resolve));",
-    instead: "journalFacts(replica, 0, () => {});",
+    text: "await new Promise<void>((resolve) => journalMetadata(replica, 0, resolve));",
+    instead: "journalMetadata(replica, 0, () => {});",
     scenario: "a replica's promise to leave an old view survives a power cut",
   },
   {

@@ -26,7 +26,7 @@ export const shardPlaceMutants: readonly Mutant[] = [
         "a new volume's gateway leads all its shards, with all backup replicas on one brick",
     },
   ]),
-  ...inFile("control/planning/backup-spread.slow.test.ts", [
+  ...inFile("control/planning/replica-balancer.slow.test.ts", [
     {
       name: "a stand-in keeps its place after the brick has returned",
       file: "control/planning/view-planner.ts",
@@ -52,14 +52,14 @@ export const shardPlaceMutants: readonly Mutant[] = [
     },
     {
       name: "backups are spread without counting primaries",
-      file: "control/planning/backup-spread.ts",
+      file: "control/planning/replica-balancer.ts",
       text: "    for (const brick of members) {\n",
       instead: "    for (const brick of members.filter((member) => member !== primary)) {\n",
       scenario: "reboots move no replicas, even when gateways fail over permanently",
     },
     {
       name: "a backup moves to a brick with fewer, even without a gain",
-      file: "control/planning/backup-spread.ts",
+      file: "control/planning/replica-balancer.ts",
       text: "return this.#shareWith(family, to) <= without;",
       instead: "return without >= 0;",
       scenario: "a backup replica does not move if that would only reverse the imbalance",
@@ -74,7 +74,7 @@ export const shardPlaceMutants: readonly Mutant[] = [
     },
     {
       name: "a volume keeps its backups divided after a reboot",
-      file: "control/planning/backup-spread.ts",
+      file: "control/planning/replica-balancer.ts",
       text: "      if (move !== null) return move;\n",
       instead: "      if (move !== null && move.shards.length === 0) return move;\n",
       scenario:

@@ -157,7 +157,7 @@ export const statusMutants: readonly Mutant[] = [
     {
       name: "status: a portal that is behind refuses for good",
       file: "iscsi/connection.ts",
-      text: "connection.login!.mayBeBehind = !isCurrent;",
+      text: "connection.login!.rulesMayBeStale = !isCurrent;",
       instead: "",
       scenario: "a portal with possibly stale access rules makes every refusal retryable",
     },

@@ -55,7 +55,7 @@ export const storeMutants: readonly Mutant[] = [
     {
       name: "what a few backup servers still have is not deleted",
       file: servers,
-      text: "return present + unknown <= this.#serverCount - neededOf(this.#serverCount);",
+      text: "return present + unknown <= this.#serverCount - writeQuorum(this.#serverCount);",
       instead: "return present + unknown === 0;",
       scenario: missed,
     },

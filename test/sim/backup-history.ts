@@ -1,10 +1,10 @@
 import { BackupReader } from "../../brick/backup/backup-reader.ts";
-import { type BackupAbout, backUpVolume } from "../../brick/backup/backup-run.ts";
+import { type BackupMetadata, backUpVolume } from "../../brick/backup/backup-run.ts";
 import { fanOut } from "../../brick/backup/digest.ts";
-import { listBackups, removeBackup } from "../../brick/backup/keeping.ts";
 import { KnownBlocks } from "../../brick/backup/known-blocks.ts";
 import { prune } from "../../brick/backup/prune.ts";
 import { Repository } from "../../brick/backup/repository.ts";
+import { listBackups, removeBackup } from "../../brick/backup/retention.ts";
 import type { BackupStore } from "../../brick/backup/store/backup-store.ts";
 import { MemoryStore } from "../../brick/backup/store/testing/memory-store.ts";
 import { type MemorySnapshot, MemoryVolume } from "../../brick/backup/testing/backup-scene.ts";
@@ -104,7 +104,7 @@ class BackupHistory {
       this.#snapshots.set(id, snapshot);
       const { name, uuid } = volume;
       const taken = { id, name: `daily-${count}`, takenMs: this.#host.wallMs(), volumeCount: 1 };
-      const what: BackupAbout = {
+      const what: BackupMetadata = {
         volume: { name, uuid },
         clusterId,
         snapshot: taken,

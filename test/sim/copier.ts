@@ -1,7 +1,7 @@
 import type { Prng } from "../../brick/host/prng.ts";
 import { sectorBytes, sectorsPerGrain } from "../../brick/sizes.ts";
 import type { Histories } from "./histories.ts";
-import { choosePlace, patiently, type Scene } from "./scene.ts";
+import { choosePortal, patiently, type Scene } from "./scene.ts";
 
 /** A copy whose portal died may still be applied for as long as the network delays messages. */
 const unsureMs = 60_000;
@@ -46,8 +46,8 @@ export class Copier {
     const from = prng.between(0, this.#source.sectors - count);
     const to = area.firstSector + prng.between(0, area.sectors - count);
     await this.#checkUnchanged(prng, area, to, count);
-    const source = choosePlace(this.#scene, prng, this.#source.volumeName);
-    const place = choosePlace(this.#scene, prng, area.volumeName);
+    const source = choosePortal(this.#scene, prng, this.#source.volumeName);
+    const place = choosePortal(this.#scene, prng, area.volumeName);
     if (source === null || place === null) return;
     const { uuid } = source.volume.info;
     const start = this.#histories.tick();
@@ -92,7 +92,7 @@ export class Copier {
 
   /** Returns null if the read fails or a late copy may still change the range. */
   async #read(prng: Prng, area: CopyArea, first: number, count: number): Promise<Buffer | null> {
-    const place = choosePlace(this.#scene, prng, area.volumeName);
+    const place = choosePortal(this.#scene, prng, area.volumeName);
     if (place === null) return null;
     for (let at = 0; at < count; at += 1) {
       const known = this.#known.get(nameOf(area, first + at));

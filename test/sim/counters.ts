@@ -2,7 +2,7 @@ import { grainsPerShardRun } from "../../brick/cluster/cluster-state.ts";
 import type { Prng } from "../../brick/host/prng.ts";
 import { sectorBytes, sectorsPerGrain } from "../../brick/sizes.ts";
 import type { Volume } from "../../brick/volume/volume.ts";
-import { choosePlace, patiently, type Scene } from "./scene.ts";
+import { choosePortal, patiently, type Scene } from "./scene.ts";
 
 /**
  * Initiators update ranges by COMPARE AND WRITE through any portal, as VMFS takes its locks (ATS),
@@ -82,7 +82,7 @@ export class Counters {
 
   async #countUp(prng: Prng, counter: number): Promise<void> {
     const { offsetBytes, lengthBytes } = this.#ranges[counter]!;
-    const place = choosePlace(this.#scene, prng, this.#volumeName);
+    const place = choosePortal(this.#scene, prng, this.#volumeName);
     if (place === null) return;
     const read = place.volume.read(offsetBytes, lengthBytes);
     const found = await patiently(this.#scene, place.brick, read);
@@ -99,7 +99,7 @@ export class Counters {
     };
     this.#attempts.set(id, attempt);
     // The write may use another portal than the read.
-    const there = choosePlace(this.#scene, prng, this.#volumeName) ?? place;
+    const there = choosePortal(this.#scene, prng, this.#volumeName) ?? place;
     const swap = there.volume.compareAndWrite(offsetBytes, [old], [contentOf(id, lengthBytes)]);
     const result = await patiently(this.#scene, there.brick, swap);
     if (result === null) return;
@@ -117,7 +117,7 @@ export class Counters {
   }
 
   async #setBit(prng: Prng): Promise<void> {
-    const place = choosePlace(this.#scene, prng, this.#volumeName);
+    const place = choosePortal(this.#scene, prng, this.#volumeName);
     if (place === null || this.#bitNext >= sectorBytes * 8) return;
     const bit = this.#bitNext;
     this.#bitNext += 1;
@@ -133,7 +133,7 @@ export class Counters {
   }
 
   async #readAndCheckBits(prng: Prng): Promise<void> {
-    const place = choosePlace(this.#scene, prng, this.#volumeName);
+    const place = choosePortal(this.#scene, prng, this.#volumeName);
     if (place === null) return;
     const start = this.#tick;
     const read = place.volume.read(this.#bitsOffset, sectorBytes);

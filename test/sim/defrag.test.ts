@@ -196,7 +196,7 @@ test("a gateway rereads the map when its cached records name collected chunks", 
   for (const { key } of old) await scene.swept(key);
   const faults = gateway.volumes.stats.faults;
   for (const brick of scene.cluster.bricks) await scene.check(brick);
-  assert.ok(gateway.volumes.stats.missingNotes > 0, "its cache was never out of date");
+  assert.ok(gateway.volumes.stats.missingCopyReads > 0, "its cache was never out of date");
   assert.equal(gateway.volumes.stats.faults, faults);
 });
 

@@ -4,7 +4,7 @@ import type { BrickNumber } from "../../brick/sizes.ts";
 import { sectorBytes } from "../../brick/sizes.ts";
 import { unconfirmedMsMax } from "../../brick/volume/forward/forward-service.ts";
 import { VolumeTask } from "../../brick/volume/volume.ts";
-import { choosePlace, patiently, pause, type Scene } from "./scene.ts";
+import { choosePortal, patiently, pause, type Scene } from "./scene.ts";
 
 /**
  * An initiator with two paths. Its write through one portal hangs in the network. The portal is
@@ -62,7 +62,7 @@ export class Failover {
   }
 
   async #writeElsewhere(prng: Prng, hanging: BrickNumber): Promise<void> {
-    const place = choosePlace(this.#scene, prng, this.#volumeName);
+    const place = choosePortal(this.#scene, prng, this.#volumeName);
     if (place === null || place.brick === hanging) return;
     const write = place.volume.write(this.#offset, [this.#next()]);
     const tag = this.#tag;
@@ -73,7 +73,7 @@ export class Failover {
   }
 
   async #checkSector(prng: Prng): Promise<void> {
-    const place = choosePlace(this.#scene, prng, this.#volumeName);
+    const place = choosePortal(this.#scene, prng, this.#volumeName);
     if (place === null) return;
     const found = await patiently(
       this.#scene,

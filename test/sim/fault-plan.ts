@@ -30,7 +30,7 @@ const machineShare = 0.7;
 const wallSkewMsMax = 30 * 24 * 3_600_000;
 
 /** Injects faults until it is stopped, then repairs everything. */
-export class Misfortune {
+export class FaultInjector {
   readonly partitions: Partitions;
   readonly #counts = {
     crashes: 0,

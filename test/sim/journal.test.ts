@@ -5,7 +5,7 @@ import { MiB, sectorBytes } from "../../brick/sizes.ts";
 import type { AdminReply } from "../../control/api/api.ts";
 import type { Api } from "../../control/api/client/api-call.ts";
 import { timeOf } from "../../control/api/resources/fields.ts";
-import { pastPointAt } from "../../control/state/past-points.ts";
+import { pointInTimeAt } from "../../control/state/points-in-time.ts";
 import { SimCluster, volumeName } from "./sim-cluster.ts";
 import { apiAt } from "./testing/sim-api.ts";
 
@@ -115,5 +115,5 @@ test("point-in-time recovery works across a rollback and the loss of the leader"
   );
   assert.equal(await scene.read(volumeName), before, "the rollback is undone");
   const { uuid } = cluster.anyNode()!.control.state().volumes[volumeName]!;
-  assert.notEqual(pastPointAt(cluster.anyNode()!.control.state(), uuid, early), null);
+  assert.notEqual(pointInTimeAt(cluster.anyNode()!.control.state(), uuid, early), null);
 });

@@ -4,7 +4,7 @@ import { grainState } from "../../brick/backup/backup-data.ts";
 import { Prng } from "../../brick/host/prng.ts";
 import { grainBytes, MiB, sectorBytes } from "../../brick/sizes.ts";
 import { ChunkReader } from "../../brick/volume/chunks/chunk-reader.ts";
-import type { SnapshotReader } from "../../brick/volume/past/snapshot-reader.ts";
+import type { SnapshotReader } from "../../brick/volume/snapshot/snapshot-reader.ts";
 import { keepDoing, patiently, pause, type Scene } from "./scene.ts";
 import { SimCluster, volumeName } from "./sim-cluster.ts";
 import { apiAt } from "./testing/sim-api.ts";

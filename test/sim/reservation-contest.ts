@@ -4,7 +4,7 @@ import { type NexusId, reservationType } from "../../brick/logical-unit/unit-rec
 import type { BrickNumber } from "../../brick/sizes.ts";
 import { sectorBytes } from "../../brick/sizes.ts";
 import { VolumeTask } from "../../brick/volume/volume.ts";
-import { choosePlace, type Place, patiently, pause, type Scene } from "./scene.ts";
+import { choosePortal, type Place, patiently, pause, type Scene } from "./scene.ts";
 
 /**
  * Two initiators take a volume from each other by PREEMPT AND ABORT, as failover clusters do, while
@@ -58,14 +58,14 @@ export class ReservationContest {
   async contend(prng: Prng, number: 0 | 1): Promise<void> {
     const me = this.#contenders[number];
     const other = this.#contenders[1 - number]!;
-    const place = choosePlace(this.#scene, prng, this.#volumeName);
+    const place = choosePortal(this.#scene, prng, this.#volumeName);
     if (place === null) return;
     if (prng.chance(0.3)) await this.#challenge(prng, place, me, other);
     else await this.#write(prng, place, me);
   }
 
   async intrude(prng: Prng): Promise<void> {
-    const place = choosePlace(this.#scene, prng, this.#volumeName);
+    const place = choosePortal(this.#scene, prng, this.#volumeName);
     if (place === null) return;
     const reserved = this.#reserved;
     const { result } = this.#begin(prng, place, 0);
@@ -147,7 +147,7 @@ export class ReservationContest {
     const isOurs = () => other.challenges === challenges && !this.#isUnsure(other);
     let before = await this.#readTags(prng);
     for (let round = 0; round < 3 && before !== null; round += 1) {
-      const place = choosePlace(this.#scene, prng, this.#volumeName);
+      const place = choosePortal(this.#scene, prng, this.#volumeName);
       if (place !== null) {
         const { first, count, result } = this.#begin(prng, place, me.number);
         const outcome = await patiently(this.#scene, place.brick, result);
@@ -166,7 +166,7 @@ export class ReservationContest {
   }
 
   async #readTags(prng: Prng): Promise<number[] | null> {
-    const place = choosePlace(this.#scene, prng, this.#volumeName);
+    const place = choosePortal(this.#scene, prng, this.#volumeName);
     if (place === null) return null;
     const offsetBytes = this.#firstSector * sectorBytes;
     const read = place.volume.read(offsetBytes, contestedSectors * sectorBytes);

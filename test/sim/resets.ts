@@ -1,7 +1,7 @@
 import type { Prng } from "../../brick/host/prng.ts";
 import { sectorBytes } from "../../brick/sizes.ts";
 import { VolumeTask } from "../../brick/volume/volume.ts";
-import { choosePlace, type Place, patiently, pause, type Scene } from "./scene.ts";
+import { choosePortal, type Place, patiently, pause, type Scene } from "./scene.ts";
 
 /**
  * An initiator resets the logical unit through another portal while its writes are in flight: once
@@ -33,7 +33,7 @@ export class Resets {
   async act(prng: Prng): Promise<void> {
     const scene = this.#scene;
     const hang = prng.chance(0.5) ? this.#planHang(prng) : null;
-    const place = hang?.place ?? choosePlace(scene, prng, this.#volumeName);
+    const place = hang?.place ?? choosePortal(scene, prng, this.#volumeName);
     if (place === null) return;
     hang?.begin();
     const nexus = {
@@ -50,7 +50,7 @@ export class Resets {
       return patiently(scene, place.brick, write);
     });
     await pause(scene, prng.unit() * 30);
-    const other = hang?.other ?? choosePlace(scene, prng, this.#volumeName);
+    const other = hang?.other ?? choosePortal(scene, prng, this.#volumeName);
     const reset = other?.volume.changeUnit({
       type: "reset",
       nexus: { ...nexus, targetPort: other.brick },
@@ -102,7 +102,7 @@ export class Resets {
   }
 
   async #read(prng: Prng): Promise<Buffer | null> {
-    const place = choosePlace(this.#scene, prng, this.#volumeName);
+    const place = choosePortal(this.#scene, prng, this.#volumeName);
     if (place === null) return null;
     const offsetBytes = this.#firstSector * sectorBytes;
     const read = place.volume.read(offsetBytes, resetSectors * sectorBytes);

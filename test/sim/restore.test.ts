@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Prng } from "../../brick/host/prng.ts";
 import { grainBytes, MiB } from "../../brick/sizes.ts";
-import type { SnapshotReader } from "../../brick/volume/past/snapshot-reader.ts";
+import type { SnapshotReader } from "../../brick/volume/snapshot/snapshot-reader.ts";
 import type { VolumeDone, VolumeRead } from "../../brick/volume/volume.ts";
 import { StoppedBricks } from "../../tools/endisk/rescue/stopped-bricks.ts";
 import { keepDoing, patiently, pause, type Scene } from "./scene.ts";

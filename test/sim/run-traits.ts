@@ -39,7 +39,7 @@ export function isNarrow(seed: number): boolean {
 /** Share of runs in which snapshots are taken. */
 const snapshotShare = 0.5;
 
-export function isCutting(seed: number): boolean {
+export function takesSnapshots(seed: number): boolean {
   return new Prng(seed + 0.875 * 2 ** 32).chance(snapshotShare);
 }
 

@@ -25,7 +25,7 @@ export interface Place {
 }
 
 /** Picks a portal: usually the same one, as an initiator does, sometimes another. */
-export function choosePlace({ cluster }: Scene, prng: Prng, volumeName: string): Place | null {
+export function choosePortal({ cluster }: Scene, prng: Prng, volumeName: string): Place | null {
   const running = [...cluster.nodes.keys()];
   if (running.length === 0) return null;
   const brick = prng.chance(0.5) ? running[0]! : prng.pick(running);

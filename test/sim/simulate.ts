@@ -16,7 +16,7 @@ import {
   type FaultDials,
   quickened,
 } from "./fault-dials.ts";
-import { type FaultCounts, Misfortune } from "./fault-plan.ts";
+import { type FaultCounts, FaultInjector } from "./fault-plan.ts";
 import { type GcReport, GcWatch } from "./gc-watch.ts";
 import { Histories } from "./histories.ts";
 import { machinesOf } from "./machines.ts";
@@ -27,11 +27,11 @@ import { ReservationContest, type ReservationContestCounts } from "./reservation
 import { Resets } from "./resets.ts";
 import {
   defragOptions,
-  isCutting,
   isDefragging,
   isEncrypted,
   isNarrow,
   pinOf,
+  takesSnapshots,
 } from "./run-traits.ts";
 import { keepDoing, patienceMs, type Scene } from "./scene.ts";
 import { SimCluster, volumeName } from "./sim-cluster.ts";
@@ -141,7 +141,7 @@ class Run {
   readonly #clients: Client[] = [];
   readonly #dials: FaultDials;
   readonly #convergence: Convergence;
-  readonly #misfortune: Misfortune;
+  readonly #misfortune: FaultInjector;
   readonly #scene: Scene;
   readonly #counters: Counters;
   readonly #copier: Copier;
@@ -202,7 +202,7 @@ class Run {
       [this.#turnover, this.#disks, this.#olderCopies].some(({ isInFlight }) => isInFlight);
     this.#convergence = new Convergence(this.#cluster, isDisturbed, violated);
     const faults = this.#prng.fork();
-    this.#misfortune = new Misfortune(this.#cluster, faults, this.#dials, this.#convergence);
+    this.#misfortune = new FaultInjector(this.#cluster, faults, this.#dials, this.#convergence);
     const scene = this.#makeScene();
     this.#scene = scene;
     this.#status = new StatusWatch(scene, new Prng(seed + 0.4375 * 2 ** 32));
@@ -213,7 +213,7 @@ class Run {
     this.#resets = new Resets(scene, contestedName, resetFirst);
     this.#failover = new Failover(scene, volumeName, failoverSector);
     const cutNames = [volumeName, contestedName];
-    this.#chain = isCutting(seed)
+    this.#chain = takesSnapshots(seed)
       ? new SnapshotChain(scene, cutNames, chainFirstSector, volumeBytes, Number.POSITIVE_INFINITY)
       : null;
     this.#occupancy = new Occupancy(scene, () => this.#counts().faults.no_space ?? 0);

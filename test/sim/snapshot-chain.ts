@@ -1,12 +1,12 @@
 import type { Prng } from "../../brick/host/prng.ts";
 import { MiB, sectorBytes, sectorsPerGrain } from "../../brick/sizes.ts";
-import { SnapshotFault } from "../../brick/volume/past/snapshot-fault.ts";
+import { SnapshotFault } from "../../brick/volume/snapshot/snapshot-fault.ts";
 import type { Volume } from "../../brick/volume/volume.ts";
 import type { AdminReply } from "../../control/api/api.ts";
 import type { Api } from "../../control/api/client/api-call.ts";
 import { timeOf } from "../../control/api/resources/fields.ts";
 import { type Link, linkData, Moments, numberIn, type Span } from "./moments.ts";
-import { choosePlace, patiently, type Scene } from "./scene.ts";
+import { choosePortal, patiently, type Scene } from "./scene.ts";
 import { apiAt } from "./testing/sim-api.ts";
 
 interface Taken extends Span {
@@ -88,7 +88,7 @@ export class SnapshotChain {
     if (prng.chance(0.3)) await this.#read(prng);
     const at = prng.between(0, this.#writeOrder.links.length - 1);
     const link = this.#writeOrder.links[at]!;
-    const place = choosePlace(this.#scene, prng, link.volume);
+    const place = choosePortal(this.#scene, prng, link.volume);
     if (place === null || (this.#busy.get(at) ?? 0) > this.#nowMs) return;
     this.#busy.set(at, Number.POSITIVE_INFINITY);
     const isDone = await patiently(
@@ -125,7 +125,7 @@ export class SnapshotChain {
   /** Reads a link. The number found counts as applied, even if its write is unanswered. */
   async #read(prng: Prng): Promise<void> {
     const { volume, sector } = prng.pick(this.#writeOrder.links);
-    const place = choosePlace(this.#scene, prng, volume);
+    const place = choosePortal(this.#scene, prng, volume);
     if (place === null) return;
     const read = place.volume.read(sector * sectorBytes, sectorBytes);
     const found = await patiently(this.#scene, place.brick, read);
@@ -328,7 +328,7 @@ export class SnapshotChain {
     act: (volume: Volume) => Promise<Result>,
   ): Promise<Result | null> {
     for (let tries = 0; tries < triesMax; tries += 1) {
-      const place = choosePlace(this.#scene, prng, name);
+      const place = choosePortal(this.#scene, prng, name);
       const result = place && (await patiently(this.#scene, place.brick, act(place.volume)));
       if (result?.ok === true) return result;
       await new Promise<void>((resolve) => void this.#scene.cluster.world.after(500, resolve));

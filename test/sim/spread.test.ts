@@ -3,10 +3,12 @@ import { test } from "node:test";
 import { type ClusterState, shardsOfFamily } from "../../brick/cluster/cluster-state.ts";
 import { Prng } from "../../brick/host/prng.ts";
 import { type BrickNumber, grainBytes, KiB, MiB } from "../../brick/sizes.ts";
-import { choosePlace, keepDoing, patiently, type Scene } from "./scene.ts";
+import { choosePortal, keepDoing, patiently, type Scene } from "./scene.ts";
 import { SimCluster, volumeName } from "./sim-cluster.ts";
 
-/** Backup replicas spread evenly (control/planning/backup-spread.ts) while volumes are in use. */
+/**
+ * Backup replicas spread evenly (control/planning/replica-balancer.ts) while volumes are in use.
+ */
 
 const span = 2;
 const volumeCount = 8;
@@ -59,7 +61,7 @@ class Load {
 
   async #write(at: number): Promise<void> {
     const block = this.#blocks[at]!;
-    const portal = choosePlace(this.#scene, this.#prng, this.#name);
+    const portal = choosePortal(this.#scene, this.#prng, this.#name);
     if (portal === null) return;
     this.#last += 1;
     const number = this.#last;
@@ -77,7 +79,7 @@ class Load {
   /** Reads and checks one block. Returns whether the read succeeded. */
   async #read(at: number): Promise<boolean> {
     const { sure, perhaps } = this.#blocks[at]!;
-    const portal = choosePlace(this.#scene, this.#prng, this.#name);
+    const portal = choosePortal(this.#scene, this.#prng, this.#name);
     if (portal === null) return false;
     const done = portal.volume.read(at * grainStep * grainBytes, blockBytes);
     const result = await patiently(this.#scene, portal.brick, done);

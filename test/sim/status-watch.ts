@@ -6,7 +6,7 @@ import { linkReportMsMax } from "../../brick/rpc/relay.ts";
 import { sectorBytes } from "../../brick/sizes.ts";
 import type { BrickNode } from "../../control/node/brick-node.ts";
 import { BrickStopped } from "./host/sim-clock.ts";
-import { choosePlace, type Place, patiently, pause, type Scene } from "./scene.ts";
+import { choosePortal, type Place, patiently, pause, type Scene } from "./scene.ts";
 import type { SimCluster } from "./sim-cluster.ts";
 import { apiAt } from "./testing/sim-api.ts";
 
@@ -140,7 +140,7 @@ export class StatusWatch {
     const { cluster } = this.#scene;
     const brick = this.#refusing?.brick ?? 0;
     const volume = cluster.volumeAt(brick, volumeName);
-    const place = volume ? { brick, volume } : choosePlace(this.#scene, this.#prng, volumeName);
+    const place = volume ? { brick, volume } : choosePortal(this.#scene, this.#prng, volumeName);
     this.#refusing = place;
     if (place === null) return;
     const data = [this.#prng.fill(Buffer.alloc(sectorBytes))];

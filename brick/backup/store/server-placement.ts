@@ -24,7 +24,7 @@ export function requireCode({ dataCount, parityCount }: CodeName, serverCount: n
 }
 
 /** The write quorum: three quarters of an object's servers. */
-export function neededOf(serverCount: number): number {
+export function writeQuorum(serverCount: number): number {
   return Math.ceil((3 * serverCount) / 4);
 }
 

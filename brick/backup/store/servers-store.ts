@@ -28,7 +28,7 @@ import { requireObjectName } from "./object-name.ts";
 import { rangeWithin } from "./object-range.ts";
 import { ServerLink } from "./server-link.ts";
 import { type Fragment, listServers } from "./server-lists.ts";
-import { neededOf, requireCode, ServerPlacement } from "./server-placement.ts";
+import { requireCode, ServerPlacement, writeQuorum } from "./server-placement.ts";
 import { agreeOnServers } from "./servers-in-use.ts";
 import { type PutMembers, type TendedServers, tendServers } from "./servers-upkeep.ts";
 
@@ -200,7 +200,7 @@ export class ServersStore implements BackupStore, TendedServers {
   ): number {
     const own = this.serversOf(name);
     const mayBeElsewhere =
-      holders.length + away.size >= neededOf(this.#serverCount) ||
+      holders.length + away.size >= writeQuorum(this.#serverCount) ||
       holders.some((link) => !own.includes(link));
     return mayBeElsewhere ? away.size : own.filter((link) => away.has(link)).length;
   }
@@ -219,23 +219,23 @@ export class ServersStore implements BackupStore, TendedServers {
 
   /** The read quorum: enough fragments of one put to restore it and to prove it current. */
   get #readQuorum(): number {
-    return Math.max(this.#code.dataCount, this.#serverCount - neededOf(this.#serverCount) + 1);
+    return Math.max(this.#code.dataCount, this.#serverCount - writeQuorum(this.#serverCount) + 1);
   }
 
   /** Whether the object is deleted, given `present` holders and `unknown` unreachable servers. */
   #isGone(present: number, unknown: number): boolean {
-    return present + unknown <= this.#serverCount - neededOf(this.#serverCount);
+    return present + unknown <= this.#serverCount - writeQuorum(this.#serverCount);
   }
 
   /** Fails if so many servers are down that a listing could miss objects. */
   #requireMost(away: ReadonlySet<ServerLink>): void {
-    if (away.size < neededOf(this.#serverCount)) return;
+    if (away.size < writeQuorum(this.#serverCount)) return;
     const text = `${away.size} of ${this.links.length} backup servers do not answer`;
     throw new StoreError("unreachable", `${this.address}: ${text}`);
   }
 
   /** Resolves once `needed` calls have succeeded. The other calls continue in the background. */
-  #awaitQuorum(calls: readonly Promise<void>[], needed = neededOf(calls.length)): Promise<void> {
+  #awaitQuorum(calls: readonly Promise<void>[], needed = writeQuorum(calls.length)): Promise<void> {
     const { promise, resolve, reject } = Promise.withResolvers<void>();
     const failures: StoreError[] = [];
     let done = 0;

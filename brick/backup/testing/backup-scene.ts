@@ -2,7 +2,7 @@ import type { Clock } from "../../host/host.ts";
 import { Prng } from "../../host/prng.ts";
 import { grainBytes, MiB } from "../../sizes.ts";
 import { grainState, type SnapshotSource } from "../backup-data.ts";
-import type { BackupAbout, RunDeps } from "../backup-run.ts";
+import type { BackupMetadata, RunDeps } from "../backup-run.ts";
 import { KnownBlocks } from "../known-blocks.ts";
 import { prune } from "../prune.ts";
 import { Repository } from "../repository.ts";
@@ -144,7 +144,7 @@ export class BackupScene {
     }
   }
 
-  about({ name, uuid }: MemoryVolume): BackupAbout {
+  about({ name, uuid }: MemoryVolume): BackupMetadata {
     this.#snapshots += 1;
     const id = String(this.#snapshots).padStart(32, "5");
     const snapshot = { id, name: `daily-${this.#snapshots}`, takenMs: this.wallMs, volumeCount: 1 };

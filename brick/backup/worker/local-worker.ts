@@ -12,6 +12,9 @@ import {
   takenMsInName,
 } from "../backup-record.ts";
 import { backUpVolume, SnapshotGoneError } from "../backup-run.ts";
+import type { KnownBlocks } from "../known-blocks.ts";
+import { prune } from "../prune.ts";
+import { DamagedBackupError, Repository } from "../repository.ts";
 import {
   expireBackups,
   listBackups,
@@ -19,10 +22,7 @@ import {
   locksIn,
   removeBackup,
   reserveBackup,
-} from "../keeping.ts";
-import type { KnownBlocks } from "../known-blocks.ts";
-import { prune } from "../prune.ts";
-import { DamagedBackupError, Repository } from "../repository.ts";
+} from "../retention.ts";
 import { digestOfSource } from "../source-digest.ts";
 import { type BackupStore, StoreError } from "../store/backup-store.ts";
 import { PacedStore } from "../store/paced-store.ts";

@@ -4,11 +4,11 @@ import { mergeOverlay } from "./apply-entry.ts";
 import {
   commitTo,
   completeAt,
-  cutLog,
   isComplete,
   journalEntry,
-  journalFacts,
+  journalMetadata,
   overlaysOf,
+  recordTruncation,
   send,
   truncate,
 } from "./replica.ts";
@@ -40,7 +40,7 @@ const needAfterMs = 20;
  */
 const askAfterMs = 500;
 
-export function becomeBackup(replica: Replica): void {
+export function becomeBackupReplica(replica: Replica): void {
   replica.role = {
     is: "backup",
     greeted: false,
@@ -76,11 +76,11 @@ export function onStart(
     // Entries that the primary's log lacks never committed, so drop them. From here on this log is
     // a prefix of the primary's, even before the view is accepted.
     truncate(replica, sharedTo(facts, payload.starts));
-    cutLog(replica, facts.lastOp);
+    recordTruncation(replica, facts.lastOp);
     facts.starts = payload.starts;
     facts.promised = view;
     role.validatedOp = facts.lastOp;
-    journalFacts(replica, 0, () => {});
+    journalMetadata(replica, 0, () => {});
   }
   const hello = {
     boot: replica.effects.boot(),
@@ -102,7 +102,7 @@ export function onOverlay(replica: Replica, role: Backup, commitOp: number, body
   if (payload.fresh) startAfresh(replica);
   else {
     commitTo(replica, role.validatedOp);
-    cutLog(replica, role.validatedOp);
+    recordTruncation(replica, role.validatedOp);
     setOverlayAside(replica);
   }
   const { facts } = replica;
@@ -117,7 +117,7 @@ export function onOverlay(replica: Replica, role: Backup, commitOp: number, body
   // The control plane assumes that a member is complete, so report that this one is not.
   if (replica.view!.members.includes(replica.self)) facts.damaged = true;
   role.validatedOp = commitOp;
-  journalFacts(replica, 0, () => {});
+  journalMetadata(replica, 0, () => {});
   acceptWhenReady(replica, role);
 }
 
@@ -138,7 +138,7 @@ function setOverlayAside(replica: Replica): void {
 /** Resets the replica to empty tables. The table sweep removes the old tables' records. */
 export function startAfresh(replica: Replica): void {
   const { promised, incarnationLast, number } = replica.facts;
-  cutLog(replica, 0);
+  recordTruncation(replica, 0);
   replica.facts = { ...emptyMetadata(incarnationLast + 1), promised, number };
   replica.newWindows = replica.facts.windows;
   replica.acceptedDurable = 0;
@@ -162,7 +162,7 @@ function acceptWhenReady(replica: Replica, role: Backup): void {
   }
   for (const entry of replica.pending.values()) entry.view = view;
   const acceptedTo = role.validatedOp;
-  journalFacts(replica, acceptedTo, () => {
+  journalMetadata(replica, acceptedTo, () => {
     if (replica.role !== role) return;
     role.startDurable = true;
     role.durableOp = Math.max(role.durableOp, acceptedTo);

@@ -13,7 +13,7 @@ import {
   commitTo,
   isComplete,
   journalEntry,
-  journalFacts,
+  journalMetadata,
   otherReplicas,
   rememberStart,
   send,
@@ -98,7 +98,7 @@ export function becomePrimary(replica: Replica): void {
     role.peers.set(brick, newPeer(brick, facts.commitOp));
   }
   const startOp = facts.lastOp;
-  journalFacts(replica, startOp, () => {
+  journalMetadata(replica, startOp, () => {
     if (replica.role !== role) return;
     role.startDurable = true;
     role.durableOp = Math.max(role.durableOp, startOp);

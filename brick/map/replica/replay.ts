@@ -4,7 +4,7 @@ import {
   decodeCheckpoint,
   decodeMetadata,
   encodeCheckpoint,
-  type FactsImage,
+  type MetadataImage,
 } from "./replica-metadata.ts";
 import type { Replica } from "./replica-state.ts";
 
@@ -81,7 +81,7 @@ function replayEntry(replica: Replica, entry: Entry, commitOp: number): void {
   commitTo(replica, Math.min(Math.max(commitOp, facts.commitOp), entry.op));
 }
 
-function replayMetadata(replica: Replica, image: FactsImage): void {
+function replayMetadata(replica: Replica, image: MetadataImage): void {
   const next = image.facts;
   const { facts, pending } = replica;
   replica.cuts = replica.cuts.filter((cut) => cut.number > next.number);

@@ -121,7 +121,7 @@ export interface Cut {
   readonly keptTo: number;
 }
 
-export interface FactsImage {
+export interface MetadataImage {
   facts: ReplicaMetadata;
   hasWindows: boolean;
   shard: number;
@@ -157,7 +157,7 @@ export function encodeMetadata(
   return Buffer.from(JSON.stringify(image));
 }
 
-export function decodeMetadata(bytes: Buffer): FactsImage | null {
+export function decodeMetadata(bytes: Buffer): MetadataImage | null {
   let plain: unknown;
   try {
     plain = JSON.parse(bytes.toString("utf8"));
@@ -197,7 +197,7 @@ export function encodeCheckpoint(
   return Buffer.concat([length, image, ...heads]);
 }
 
-export function decodeCheckpoint(bytes: Buffer): (FactsImage & { pending: Entry[] }) | null {
+export function decodeCheckpoint(bytes: Buffer): (MetadataImage & { pending: Entry[] }) | null {
   if (bytes.length < 4) return null;
   let at = 4 + bytes.readUInt32BE(0);
   const image = decodeMetadata(bytes.subarray(4, at));

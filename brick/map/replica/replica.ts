@@ -128,7 +128,7 @@ export function journalEntry(
 }
 
 /** Logs the metadata. Pending entries up to `acceptedTo` count as accepted in its view. */
-export function journalFacts(replica: Replica, acceptedTo: number, durable: () => void): void {
+export function journalMetadata(replica: Replica, acceptedTo: number, durable: () => void): void {
   replica.facts.number += 1;
   const { accepted, promised, number } = replica.facts;
   const { newWindows } = replica;
@@ -164,7 +164,7 @@ export function abandonQueuedRecords(replica: Replica): void {
 }
 
 /** Invalidates logged entries above `keptTo`. The next metadata record makes this durable. */
-export function cutLog(replica: Replica, keptTo: number): void {
+export function recordTruncation(replica: Replica, keptTo: number): void {
   replica.cuts.push({ number: replica.facts.number + 1, keptTo });
 }
 

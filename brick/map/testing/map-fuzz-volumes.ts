@@ -1,7 +1,7 @@
 import { liveGeneration } from "../../cluster/branches.ts";
 import type {
   ClusterState,
-  CutRecord,
+  PendingSnapshot,
   Point,
   SnapshotRecord,
   SnapshotVolume,
@@ -127,7 +127,7 @@ export class FuzzVolumes {
     const id = `snapshot-${this.#idNext}`;
     this.#idNext += 1;
     const next = { ...volume, generation: volume.generation + this.#prng.between(1, 2) };
-    const cut = { id, name: id, volumes: { [volume.uuid]: next } } as unknown as CutRecord;
+    const cut = { id, name: id, volumes: { [volume.uuid]: next } } as unknown as PendingSnapshot;
     this.#change({ volumes: { ...volumes, [volume.name]: next }, cuts: { ...cuts, [id]: cut } });
   }
 

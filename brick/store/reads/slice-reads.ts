@@ -75,7 +75,7 @@ export class SliceReads {
     const entry = this.#index.find(key);
     if (entry === null || entry.damaged) return null;
     const { segment, offsetBytes, lengthBytes } = entry;
-    if (this.#files.readsPast(segment, lengthBytes)) return null;
+    if (this.#files.bypassesCache(segment, lengthBytes)) return null;
     try {
       return this.#files.readNow(segment, offsetBytes, lengthBytes);
     } catch (error) {
@@ -153,7 +153,7 @@ export class SliceReads {
    * through the page cache, because reads of its other parts will probably follow.
    */
   #isCold({ segment, lengthBytes }: ChunkEntry): boolean {
-    return this.#files.readsPast(segment, lengthBytes);
+    return this.#files.bypassesCache(segment, lengthBytes);
   }
 
   /** Unchecked bytes; null if they cannot be read now. */

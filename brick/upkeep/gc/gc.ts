@@ -13,10 +13,10 @@ import type { Store } from "../../store/store.ts";
 import { EpochDemand, epochsToWait } from "./epoch-demand.ts";
 import { GarbageLedger, type GarbageTotals } from "./garbage-ledger.ts";
 import { type GcOptions, gcOptionsDefault } from "./gc-options.ts";
-import { isSomeBrickAway } from "./mark-page.ts";
+import { isAnyBrickDown } from "./mark-page.ts";
 import { type MarkCounters, MarkWalk } from "./mark-walk.ts";
-import { type PastCount, PastSpaceWalk } from "./past-space-walk.ts";
 import { releaseBetween } from "./released-data.ts";
+import { type PastCount, SnapshotSpaceWalk } from "./snapshot-space-walk.ts";
 import { StallWatch } from "./stall-watch.ts";
 import { Sweeper } from "./sweep.ts";
 import { VisibleSpace } from "./visible-space.ts";
@@ -64,7 +64,7 @@ export class Gc {
   readonly #marks: MarkWalk;
   readonly #sweeper: Sweeper;
   readonly #demand: EpochDemand;
-  readonly #pastSpace: PastSpaceWalk;
+  readonly #pastSpace: SnapshotSpaceWalk;
   readonly #visibleSpace: VisibleSpace;
   readonly #ledger = new GarbageLedger();
   readonly #stall = new StallWatch();
@@ -91,7 +91,7 @@ export class Gc {
     this.#marks = new MarkWalk(shared);
     this.#sweeper = new Sweeper(shared);
     this.#demand = new EpochDemand(this.#options);
-    this.#pastSpace = new PastSpaceWalk(shared);
+    this.#pastSpace = new SnapshotSpaceWalk(shared);
     this.#visibleSpace = new VisibleSpace(shared);
     deps.map.markedIn = (shard, view) => this.#marks.markedIn(shard, view);
     deps.store.gauge.garbage = () => this.#estimate();
@@ -284,7 +284,7 @@ export class Gc {
       stepBytes: gauge.limits().stepBytes,
       sweptBytes: counters.sweptBytes,
       roundMs: this.#ledger.roundMs(nowMs),
-      isSomeBrickAway: isSomeBrickAway(this.#deps.state()),
+      isAnyBrickDown: isAnyBrickDown(this.#deps.state()),
     });
   }
 

@@ -129,7 +129,7 @@ export class MarkPage {
       if (having.length < copies) {
         // A full brick cannot refetch the chunk. Unlist it, so that repair picks another brick.
         const full = lacking.filter((brick) => isFull(state, brick));
-        if (full.length === 0 || having.length === 0 || isSomeBrickAway(state)) continue;
+        if (full.length === 0 || having.length === 0 || isAnyBrickDown(state)) continue;
         const named = new Set([...having, ...holders].filter((brick) => !full.includes(brick)));
         found.push({ key, holders: [...named].slice(0, holdersMax), surplus: 0 });
         continue;
@@ -166,7 +166,7 @@ export class MarkPage {
    */
   shortfalls(state: ClusterState): Map<BrickNumber, Buffer[]> {
     const short = new Map<BrickNumber, Buffer[]>();
-    if (isSomeBrickAway(state)) return short;
+    if (isAnyBrickDown(state)) return short;
     for (const { key, copies, having, lacking } of this.#marked.values()) {
       if (having.length === 0) continue;
       const able = lacking.filter((brick) => !isFull(state, brick));
@@ -179,7 +179,7 @@ export class MarkPage {
 
   /** Chunks that no brick has. Call once all have answered. Empty if any could not be asked. */
   unfound(state: ClusterState): Buffer[] {
-    if (isSomeBrickAway(state)) return [];
+    if (isAnyBrickDown(state)) return [];
     return [...this.#marked.values()].flatMap(({ key, having }) =>
       having.length > 0 ? [] : [key],
     );
@@ -187,7 +187,7 @@ export class MarkPage {
 }
 
 /** Whether a brick that may hold chunks is down, or has been in this epoch. */
-export function isSomeBrickAway(state: ClusterState): boolean {
+export function isAnyBrickDown(state: ClusterState): boolean {
   return Object.values(state.bricks).some(
     (brick) => mayHoldChunks(brick) && !isSteady(state, brick.number),
   );

@@ -8,7 +8,7 @@ const blocked: StallView = {
   stepBytes: 1000,
   sweptBytes: 0,
   roundMs: 1500,
-  isSomeBrickAway: false,
+  isAnyBrickDown: false,
 };
 
 /** Whether a brick that is blocked at first has stalled after these changes. */
@@ -25,7 +25,7 @@ test("a blocked brick declares a stall only after a long wait with no space free
   assert.equal(hasStalled({ roundMs: stallMsMin / 2 }), false, "rounds are slow");
   assert.equal(hasStalled({ sweptBytes: 1 }), false, "space returns");
   assert.equal(hasStalled({ headroomBytes: 500 }), false, "writes move");
-  assert.equal(hasStalled({ isSomeBrickAway: true }, {}), false);
+  assert.equal(hasStalled({ isAnyBrickDown: true }, {}), false);
 });
 
 test("a stall ends only when the headroom exceeds one step of the reserve", () => {

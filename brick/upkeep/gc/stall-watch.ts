@@ -22,7 +22,7 @@ export interface StallView {
   /** How long a round of garbage collection takes. */
   readonly roundMs: number;
   /** Splits may be waiting for a brick that is down, so a lack of progress is not yet a stall. */
-  readonly isSomeBrickAway: boolean;
+  readonly isAnyBrickDown: boolean;
 }
 
 export class StallWatch {
@@ -35,7 +35,7 @@ export class StallWatch {
   update(view: StallView): void {
     const { nowMs, headroomBytes, stepBytes, sweptBytes, roundMs } = view;
     const isBlocked = headroomBytes < blockedSteps * stepBytes;
-    const isInVain = isBlocked && sweptBytes === this.#sweptBytes && !view.isSomeBrickAway;
+    const isInVain = isBlocked && sweptBytes === this.#sweptBytes && !view.isAnyBrickDown;
     this.#sweptBytes = sweptBytes;
     this.#sinceMs = isInVain ? (this.#sinceMs ?? nowMs) : null;
     const waitedMs = nowMs - (this.#sinceMs ?? nowMs);

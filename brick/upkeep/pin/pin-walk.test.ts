@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { awayLookMs, PinWalk, retryMs } from "./pin-walk.ts";
+import { downScanMs, PinWalk, retryMs } from "./pin-walk.ts";
 
 /** Runs one scan of a shard whose pinned brick lacks `lackedBytes` of the volume. */
 function scan(walk: PinWalk, nowMs: number, lackedBytes: number, isPinOpen = true): void {
@@ -62,6 +62,6 @@ test("while the pinned brick is down, scans are rare and nothing is fetched", ()
   assert.equal(walk.isFetching, false);
   assert.deepEqual(walk.shareOf("disk"), { doneBytes: 1000, leftBytes: 300 });
   walk.noteMissed("disk", false, 1000);
-  assert.equal(walk.isDue(awayLookMs - 1), false);
-  scan(walk, awayLookMs, 600, false);
+  assert.equal(walk.isDue(downScanMs - 1), false);
+  scan(walk, downScanMs, 600, false);
 });

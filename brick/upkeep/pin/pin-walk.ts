@@ -3,7 +3,7 @@ import type { GrainKey } from "../../map/table/map-table-keys.ts";
 /** The delay before the next scan if a fetch failed, or a write missed the pinned brick. */
 export const retryMs = 2000;
 /** The scan interval while the pinned brick is down or full. Such a scan only counts. */
-export const awayLookMs = 300_000;
+export const downScanMs = 300_000;
 
 /** How much of a volume's data its pinned brick has and lacks, in one shard. */
 export interface PinShare {
@@ -84,7 +84,7 @@ export class PinWalk {
   /** Records that a write committed without a copy on the volume's pinned brick. */
   noteMissed(volume: string, isPinOpen: boolean, nowMs: number): void {
     this.#missed.add(volume);
-    const dueMs = nowMs + (isPinOpen ? retryMs : awayLookMs);
+    const dueMs = nowMs + (isPinOpen ? retryMs : downScanMs);
     this.#missedDueMs = Math.min(this.#missedDueMs, dueMs);
     this.#resumeAtMs = Math.min(this.#resumeAtMs, this.#missedDueMs);
   }
@@ -105,7 +105,7 @@ export class PinWalk {
       return;
     }
     const isShort = [...this.#shares.values()].some(({ leftBytes }) => leftBytes > 0);
-    const againMs = isShort ? nowMs + awayLookMs : Number.POSITIVE_INFINITY;
+    const againMs = isShort ? nowMs + downScanMs : Number.POSITIVE_INFINITY;
     // Rescan for missed writes too: the scan may already have passed their grains.
     this.#resumeAtMs = Math.min(againMs, this.#missedDueMs);
   }

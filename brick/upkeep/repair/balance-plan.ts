@@ -13,12 +13,12 @@ import type { Relocation } from "./chunk-mover.ts";
 /** The growing bricks that can accept chunks now, as a comma-separated list (empty if none). */
 export function growingBricks(state: ClusterState): string {
   return Object.values(state.bricks)
-    .filter(({ number }) => isFilling(state, number))
+    .filter(({ number }) => isRebalancing(state, number))
     .map(({ number }) => number)
     .join(",");
 }
 
-function isFilling(state: ClusterState, number: BrickNumber): boolean {
+function isRebalancing(state: ClusterState, number: BrickNumber): boolean {
   const brick = brickOf(state, number);
   return brick?.status === "up" && brick.reachable && brick.growing && !brick.full;
 }
@@ -48,7 +48,7 @@ export function planMove(
   const usedShare = (number: BrickNumber) => usedShareOf([brickOf(state, number)!]);
   misplaced.sort((a, b) => usedShare(b) - usedShare(a) || a - b);
   for (const target of ideal) {
-    if (holders.includes(target) || !isFilling(state, target)) continue;
+    if (holders.includes(target) || !isRebalancing(state, target)) continue;
     for (const from of misplaced) {
       const kept = holders.filter((holder) => holder !== from);
       if (domainCount(state, [...kept, target]) < domainCount(state, holders)) continue;

@@ -118,16 +118,16 @@ export class Heal {
   async #heal(key: Buffer): Promise<number | "later"> {
     const { calls, self, store, state } = this.#deps;
     if (store.chunks.has(key)) return 0;
-    let isSomeBrickAway = false;
+    let isAnyBrickDown = false;
     for (const brick of readPlacement(state()).order(key)) {
       if (brick === self) continue;
       const record = state().bricks[String(brick)];
       const bytes = isReachable(record) ? await fetchChunk(calls, key, brick) : "away";
       if (this.#closed) return 0;
-      if (bytes === "away") isSomeBrickAway = true;
+      if (bytes === "away") isAnyBrickDown = true;
       else if (bytes !== "without") return this.#replace(key, bytes);
     }
-    if (isSomeBrickAway) return "later";
+    if (isAnyBrickDown) return "later";
     // The read error may have been transient, so try the local copy once more.
     if (!(await store.chunks.recheck(key))) this.#deps.suspect(key);
     return 0;

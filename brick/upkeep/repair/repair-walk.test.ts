@@ -31,7 +31,7 @@ function walkThrough(walk: RepairWalk, tasks: RepairTask[]): number[] {
       else if (task.living <= walk.livingMax) {
         order.push(task.living);
         tasks.splice(tasks.indexOf(task), 1);
-        walk.noteMended(task, true);
+        walk.noteRepaired(task, true);
       }
     }
     walk.finish(nowMs);
@@ -64,7 +64,7 @@ test("a scan counts the repair backlog, and completed repairs reduce it", () => 
   );
   assert.equal(walk.urgency, 1);
   walk.begin();
-  walk.noteMended(tasks[0]!, true);
+  walk.noteRepaired(tasks[0]!, true);
   assert.deepEqual([walk.left, walk.stuck], [2, 1]);
   assert.deepEqual([...walk.leftBytes], [[8, 4096]]);
 });
@@ -106,7 +106,7 @@ test("a failed repair is retried soon, and a stuck one after a longer delay", ()
   walk.finish(0);
   assert.ok(walk.isDue(0));
   walk.begin();
-  walk.noteMended(taskWith(1), false);
+  walk.noteRepaired(taskWith(1), false);
   walk.finish(0);
   assert.ok(!walk.isDue(retryMs - 1) && walk.isDue(retryMs));
   walk.begin();

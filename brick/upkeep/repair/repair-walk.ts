@@ -32,7 +32,7 @@ export class RepairWalk {
   /** The `purpose` of the last scan that found nothing to repair; empty if there was none. */
   cleanPurpose = "";
   /** The `purpose` of the last completed scan; empty if there was none. */
-  surveyedPurpose = "";
+  scannedPurpose = "";
   /** Identifies the view and the leaving bricks that the current walk applies to. */
   purpose = "";
   /** The key after which the walk continues. */
@@ -123,7 +123,7 @@ export class RepairWalk {
   }
 
   /** Records whether the repair pass completed the task. */
-  noteMended(task: RepairTask, done: boolean): void {
+  noteRepaired(task: RepairTask, done: boolean): void {
     if (done) this.#short.add(task, -1);
     else this.#failed = true;
   }
@@ -139,7 +139,7 @@ export class RepairWalk {
     this.#short = this.#found;
     this.#stuck = this.#foundStuck;
     this.#thin = this.#foundThin;
-    this.surveyedPurpose = this.purpose;
+    this.scannedPurpose = this.purpose;
     if (this.#short.extents.size > 0) {
       this.livingMax = Math.min(...this.#short.extents.keys());
       this.#failed = false;

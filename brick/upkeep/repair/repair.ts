@@ -204,7 +204,7 @@ export class Repair {
       doneBytes: this.#copied.get(brick) ?? 0,
       leftBytes: leftOf.get(brick) ?? 0,
     }));
-    const uncounted = this.#ledWithout(state, causeOf(state), (walk) => walk.surveyedPurpose);
+    const uncounted = this.#ledWithout(state, causeOf(state), (walk) => walk.scannedPurpose);
     const nowMs = this.#deps.host.clock.nowMs();
     const bytesPerSecond = this.#copying.bytesPerSecond(nowMs);
     const fillBytesPerSecond = this.#filling.bytesPerSecond(nowMs);
@@ -346,7 +346,7 @@ export class Repair {
     });
     if (task.lost) this.counters.repairBytes += bytes;
     else this.counters.rebalanceBytes += bytes;
-    walk.noteMended(task, done);
+    walk.noteRepaired(task, done);
     if (!done) return;
     // A new repair job starts with a new rate measurement.
     if (this.#copied.size === 0) this.#copying = new Throughput();

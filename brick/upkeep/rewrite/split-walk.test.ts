@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { type SplitSight, SplitWalk } from "./split-walk.ts";
+import { type SplitInputs, SplitWalk } from "./split-walk.ts";
 
-const short: SplitSight = {
+const short: SplitInputs = {
   nowMs: 0,
   slack: 0.1,
   isShort: true,

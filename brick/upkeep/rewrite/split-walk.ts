@@ -12,7 +12,7 @@ const hiddenShare = 1 / 16;
 const slackStepShare = 1 / 8;
 
 /** The inputs that decide whether a walk is due. Sizes are in bytes. */
-export interface SplitSight {
+export interface SplitInputs {
   readonly nowMs: number;
   /** The lowest slack of any brick, and whether it is low enough to split (split-rule.ts). */
   readonly slack: number;
@@ -32,7 +32,7 @@ export class SplitWalk {
   /** Whether at least one walk has completed. */
   isCounted = false;
   /** The inputs when the last walk began, or null before the first. */
-  #begun: SplitSight | null = null;
+  #begun: SplitInputs | null = null;
   #isInFlight = false;
   /** An entry has committed since the last walk began. */
   #isChanged = true;
@@ -68,7 +68,7 @@ export class SplitWalk {
     this.#isChanged = true;
   }
 
-  isDue(now: SplitSight): boolean {
+  isDue(now: SplitInputs): boolean {
     const begun = this.#begun;
     if (this.#isInFlight || begun === null) return true;
     const passedMs = now.nowMs - begun.nowMs;
@@ -86,7 +86,7 @@ export class SplitWalk {
   }
 
   /** Call this before each page. */
-  begin(now: SplitSight): void {
+  begin(now: SplitInputs): void {
     if (this.#isInFlight) return;
     this.#isInFlight = true;
     this.#begun = now;

@@ -20,7 +20,7 @@ import { GrainRewriter, type RewriterDeps, type RewriteTask } from "./grain-rewr
 import { sourcesOf } from "./rewrite-plan.ts";
 import { coveredBytesOf, type GrainInShard, readRecords } from "./rewrite-records.ts";
 import { isSplitDue, paysIfShared, possibleSplits, type Split } from "./split-rule.ts";
-import { type SplitSight, SplitWalk } from "./split-walk.ts";
+import { type SplitInputs, SplitWalk } from "./split-walk.ts";
 
 const pauseMs = 2;
 /** The poll interval while no walk is due. */
@@ -123,7 +123,7 @@ export class Splitter {
     return next !== undefined;
   }
 
-  #sight(ledCount: number): Omit<SplitSight, "hiddenByHostsBytes"> {
+  #sight(ledCount: number): Omit<SplitInputs, "hiddenByHostsBytes"> {
     const { host, store } = this.#deps;
     const state = this.#deps.state();
     const slack = slackOf(state);
@@ -147,7 +147,7 @@ export class Splitter {
     return walk;
   }
 
-  async #page(replica: Replica, walk: SplitWalk, sight: SplitSight): Promise<void> {
+  async #page(replica: Replica, walk: SplitWalk, sight: SplitInputs): Promise<void> {
     const { clock } = this.#deps.host;
     this.#lastShard = replica.shard;
     walk.begin(sight);

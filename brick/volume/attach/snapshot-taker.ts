@@ -1,8 +1,8 @@
 import {
   type AttachmentRecord,
   type ClusterState,
-  type CutRecord,
   isLed,
+  type PendingSnapshot,
   type SnapshotKind,
   shardsOfFamily,
   snapshotById,
@@ -207,7 +207,7 @@ export class SnapshotTaker {
     id: string,
     generation: number,
     deadlineMs: number,
-  ): Promise<CutRecord | "ready" | null> {
+  ): Promise<PendingSnapshot | "ready" | null> {
     const { host, state, changed } = this.#deps;
     for (;;) {
       if (snapshotById(state(), id) !== undefined) return "ready";
@@ -220,7 +220,7 @@ export class SnapshotTaker {
   }
 
   /** Runs the hold, cut and confirm steps on every volume. Returns null, or what failed. */
-  async #cut({ volumes }: CutRecord, holdMs: number): Promise<string | null> {
+  async #cut({ volumes }: PendingSnapshot, holdMs: number): Promise<string | null> {
     // Use the same gateways throughout: one that takes over midway has not held its answers.
     const state = this.#deps.state();
     const held = Object.keys(volumes).map((uuid) => ({ uuid, at: state.attachments[uuid] }));

@@ -260,8 +260,8 @@ export class ChunkReader {
     // A missing chunk needs repair only on a brick that is recorded as its holder.
     if (what === "missing" && !search.holders.includes(brick)) return;
     const { stats } = this.#context;
-    if (what === "missing") stats.missingNotes += 1;
-    else stats.damagedNotes += 1;
+    if (what === "missing") stats.missingCopyReads += 1;
+    else stats.damagedCopyReads += 1;
   }
 
   #end(search: Search, outcome: FetchOutcome): void {

@@ -75,7 +75,7 @@ test("a chunk corrupted in a batch is fetched again alone before its holder is r
   };
   assert.ok(bytesOf(await read(bench, 0, wide.length)).equals(wide));
   assert.ok(damagedOnTheWay > 0);
-  assert.deepEqual([stats.damagedNotes, stats.missingNotes], [0, 0]);
+  assert.deepEqual([stats.damagedCopyReads, stats.missingCopyReads], [0, 0]);
   cluster.onTheWay = (_to, body) => body;
   const harmed = cluster.brick(2);
   for (const [name, bytes] of harmed.chunks) {
@@ -84,8 +84,8 @@ test("a chunk corrupted in a batch is fetched again alone before its holder is r
     harmed.chunks.set(name, damaged);
   }
   assert.ok(bytesOf(await read(bench, 0, wide.length)).equals(wide));
-  assert.ok(stats.damagedNotes > 0 && stats.damagedNotes <= harmed.chunks.size);
-  assert.equal(stats.missingNotes, 0);
+  assert.ok(stats.damagedCopyReads > 0 && stats.damagedCopyReads <= harmed.chunks.size);
+  assert.equal(stats.missingCopyReads, 0);
 });
 
 test("no copy is missing after a brick dies in a write, or messages arrive twice", async () => {

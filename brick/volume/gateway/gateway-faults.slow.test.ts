@@ -33,10 +33,10 @@ test("a chunk counts as lost only when every brick has answered that it lacks it
   const unavailable = await read(bench, 0, large.length);
   assert.equal(!unavailable.ok && unavailable.fault.code, "unavailable");
   cluster.revive(away);
-  const missingBefore = bench.stats.missingNotes;
+  const missingBefore = bench.stats.missingCopyReads;
   const lost = await read(bench, 4096, 4096);
   assert.deepEqual(!lost.ok && lost.fault, { code: "lost", offsetBytes: 4096 });
-  assert.ok(bench.stats.missingNotes - missingBefore >= holders.length);
+  assert.ok(bench.stats.missingCopyReads - missingBefore >= holders.length);
 });
 
 test("a read skips a damaged copy, uses the next holder, and reports the damage", async () => {
@@ -50,13 +50,13 @@ test("a read skips a damaged copy, uses the next holder, and reports the damage"
   for (let round = 0; round < 4; round += 1) {
     assert.ok(bytesOf(await read(bench, 0, large.length)).equals(large));
   }
-  const { damagedNotes } = bench.stats;
-  assert.ok(damagedNotes <= 4);
+  const { damagedCopyReads } = bench.stats;
+  assert.ok(damagedCopyReads <= 4);
   for (const number of holders.slice(1)) bench.cluster.brick(number).chunks.set(name, damaged);
   const lost = await read(bench, 0, large.length);
   assert.equal(!lost.ok && lost.fault.code, "lost");
-  assert.ok(bench.stats.damagedNotes - damagedNotes >= holders.length);
-  assert.equal(bench.stats.missingNotes, 0);
+  assert.ok(bench.stats.damagedCopyReads - damagedCopyReads >= holders.length);
+  assert.equal(bench.stats.missingCopyReads, 0);
 });
 
 test("a chunk that moved off its recorded holders is found by its placement order", async () => {

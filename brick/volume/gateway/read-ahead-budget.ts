@@ -8,7 +8,7 @@ import { LinkedSet, type ListNode } from "../../memory/linked-set.ts";
 export const aheadStaleMs = 1000;
 
 /** Prefetched bytes that count against the budget until they are used or evicted. */
-export interface AheadGuest {
+export interface PrefetchedChunk {
   readonly lengthBytes: number;
   readonly sinceMs: number;
   /** Frees the bytes at once. */
@@ -19,7 +19,7 @@ export interface AheadGuest {
 export class ReadAheadBudget {
   readonly #bytesMax: number;
   /** The oldest first. */
-  readonly #guests = new LinkedSet<AheadGuest>();
+  readonly #guests = new LinkedSet<PrefetchedChunk>();
   #bytes = 0;
 
   constructor(bytesMax: number) {
@@ -41,13 +41,13 @@ export class ReadAheadBudget {
     return true;
   }
 
-  enter(guest: AheadGuest): ListNode<AheadGuest> {
+  enter(guest: PrefetchedChunk): ListNode<PrefetchedChunk> {
     this.#bytes += guest.lengthBytes;
     assert(this.#bytes <= this.#bytesMax, "more is fetched ahead than there is space for");
     return this.#guests.enter(guest);
   }
 
-  leave(listNode: ListNode<AheadGuest>): void {
+  leave(listNode: ListNode<PrefetchedChunk>): void {
     const wasIn = this.#guests.leave(listNode);
     assert(wasIn, "it has left the space before");
     this.#bytes -= listNode.value.lengthBytes;

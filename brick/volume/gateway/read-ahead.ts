@@ -8,7 +8,7 @@ import { keyName } from "../../store/index/chunk-index.ts";
 import type { ChunkReader, FetchOutcome } from "../chunks/chunk-reader.ts";
 import type { VolumeStats } from "../stats.ts";
 import type { MapCache } from "./map-cache.ts";
-import type { AheadGuest, ReadAheadBudget } from "./read-ahead-budget.ts";
+import type { PrefetchedChunk, ReadAheadBudget } from "./read-ahead-budget.ts";
 
 /** The limit per volume for prefetched bytes, including those in flight. */
 export const aheadBytesMax = 4 * MiB;
@@ -27,7 +27,7 @@ export interface ReadSide {
 }
 
 /** A chunk that the next read of a stream will ask for. */
-class Ahead implements AheadGuest, Keyed<Ahead> {
+class Ahead implements PrefetchedChunk, Keyed<Ahead> {
   readonly name: string;
   next: Ahead | null = null;
   readonly lengthBytes: number;
@@ -36,7 +36,7 @@ class Ahead implements AheadGuest, Keyed<Ahead> {
   bytes: Buffer | null = null;
   memory: LentMemory | null = null;
   /** The chunk's node in the brick's budget. Null once it is used or evicted. */
-  listNode: ListNode<AheadGuest> | null = null;
+  listNode: ListNode<PrefetchedChunk> | null = null;
   /** The chunk's node in its volume's eviction order. */
   place: ListNode<Ahead> | null = null;
   readonly #giveUp: (ahead: Ahead) => void;

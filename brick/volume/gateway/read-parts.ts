@@ -1,5 +1,5 @@
 import { keyEquals } from "../../chunk/key.ts";
-import { neededOf, type VolumeCipher } from "../../crypt/volume-cipher.ts";
+import { type VolumeCipher, writeQuorum } from "../../crypt/volume-cipher.ts";
 import type { Extent } from "../../map/table/grain.ts";
 import type { LentMemory } from "../../memory/lent-memory.ts";
 import { grainBytes, sectorBytes } from "../../sizes.ts";
@@ -109,7 +109,7 @@ export function isSameChunk(a: Extent, b: Extent): boolean {
 export function slicesOf(extent: Extent, part: Part, encrypted: boolean) {
   const { firstSector, endSector } = part;
   if (!encrypted) return slicesFor(extent, firstSector, endSector, part.sliceCosts);
-  const { extent: whole, wanted } = neededOf(extent, firstSector, endSector);
+  const { extent: whole, wanted } = writeQuorum(extent, firstSector, endSector);
   return slicesFor(whole, wanted.firstSector, wanted.endSector, part.sliceCosts);
 }
 

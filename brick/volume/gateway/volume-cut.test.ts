@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { handoffBranch } from "../../cluster/branch-numbers.ts";
-import type { CutRecord } from "../../cluster/cluster-state.ts";
+import type { PendingSnapshot } from "../../cluster/cluster-state.ts";
 import { KiB, MiB } from "../../sizes.ts";
 import { type Bench, bytesOf, makeBench, makeCluster } from "../testing/gateway-bench.ts";
 import { fillWith } from "../testing/sector-model.ts";
@@ -86,7 +86,7 @@ test("a copy from a volume with a pending snapshot waits until the snapshot is r
   const { cluster } = bench;
   const uuid = "e".repeat(32);
   const source = { ...cluster.volume, name: "source", uuid, branch: 9, family: 9 };
-  const withSource = (generation: number, cuts: Record<string, CutRecord>) =>
+  const withSource = (generation: number, cuts: Record<string, PendingSnapshot>) =>
     cluster.setState({
       volumes: { ...cluster.state.volumes, source: { ...source, generation } },
       attachments: { [uuid]: { brick: 2, boot: 1, epoch: 1 } },
@@ -104,7 +104,7 @@ test("a copy from a volume with a pending snapshot waits until the snapshot is r
   );
   await cluster.time.run(holdMs / 5);
   assert.deepEqual(log, [], "this brick does not know of the snapshot yet");
-  const cut = { volumes: { [uuid]: { ...source, generation: 2 } } } as unknown as CutRecord;
+  const cut = { volumes: { [uuid]: { ...source, generation: 2 } } } as unknown as PendingSnapshot;
   withSource(2, { cut });
   await cluster.time.run(holdMs / 5);
   assert.deepEqual(log, [], "the snapshot is still being taken");

@@ -35,15 +35,15 @@ import type { PortalStamp } from "../gateway/operation.ts";
 import { ReadAheadBudget } from "../gateway/read-ahead-budget.ts";
 import { type VolumeOptions, volumeOptionsDefault } from "../options.ts";
 import {
-  type SnapshotChoice,
-  SnapshotReader,
-  type SnapshotReaderDeps,
-} from "../past/snapshot-reader.ts";
-import {
   type BackupSource,
   type RestoreCommand,
   VolumeRestore,
 } from "../restore/volume-restore.ts";
+import {
+  type SnapshotChoice,
+  SnapshotReader,
+  type SnapshotReaderDeps,
+} from "../snapshot/snapshot-reader.ts";
 import { noHooks, stalledAfterMs, type VolumeHooks, VolumeStats } from "../stats.ts";
 import type { Volume, VolumeDirectory, VolumeDone, VolumeInfo, VolumeSpace } from "../volume.ts";
 import { VolumeHandle, type VolumeHandleDeps } from "./volume-handle.ts";

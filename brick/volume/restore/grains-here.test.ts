@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { GrainsHere } from "./grains-here.ts";
+import { RestoredGrains } from "./restored-grains.ts";
 
 test("restored grains are tracked as a contiguous prefix plus single grains beyond it", () => {
-  const here = new GrainsHere({ firstGrain: 2, endGrain: 8 });
+  const here = new RestoredGrains({ firstGrain: 2, endGrain: 8 });
   assert.deepEqual([here.has(1), here.has(2), here.has(8)], [true, false, true]);
   for (const grain of [4, 3, 6]) here.add(grain);
   assert.deepEqual([here.upTo, here.has(4), here.has(5), here.has(6)], [2, true, false, true]);

@@ -9,7 +9,7 @@ import type { Gateway } from "../gateway/gateway.ts";
 import type { Restoring } from "../gateway/restoring.ts";
 import { Lookup } from "../gateway/shard-link.ts";
 import { backupGateway, backupRecord } from "./backup-gateway.ts";
-import { GrainsHere } from "./grains-here.ts";
+import { RestoredGrains } from "./restored-grains.ts";
 
 /** Where backups are read. */
 export interface BackupSource {
@@ -67,7 +67,7 @@ export class VolumeRestore implements Restoring {
   readonly #attached: AttachedVolume;
   /** Writes the backup's branch. */
   readonly #target: Gateway;
-  readonly #here: GrainsHere;
+  readonly #here: RestoredGrains;
   readonly #waiters = new Map<number, Waiter[]>();
   /** Grains that commands wait for and that are not being fetched yet, oldest first. */
   readonly #asked = new Set<number>();
@@ -86,7 +86,7 @@ export class VolumeRestore implements Restoring {
     this.#deps = deps;
     this.#attached = attached;
     this.#target = backupGateway(deps.gateway, attached);
-    this.#here = new GrainsHere(unrestoredGrains(attached.record.restore));
+    this.#here = new RestoredGrains(unrestoredGrains(attached.record.restore));
     this.#next = this.#here.upTo;
     this.#clock.soon(() => this.#startFetches());
     this.#noteLater();

@@ -5,7 +5,7 @@ import {
   isReachable,
 } from "../../../brick/cluster/cluster-state.ts";
 import { targetNameOf } from "../../../brick/logical-unit/target-name.ts";
-import type { HealthInput } from "../../health/facts.ts";
+import type { HealthInput } from "../../health/health-input.ts";
 import { jobsOf } from "../../health/jobs.ts";
 import { problemsOf } from "../../health/problems.ts";
 import { isDataSafe } from "../../health/safety.ts";

@@ -2,7 +2,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { type AdminReply, faultReply } from "../api.ts";
 import { isChange, uncertainText } from "../uncertain.ts";
 import { type Api, type ApiRequest, apiOver, replyIn } from "./api-call.ts";
-import { askAsMember, NotMemberError, noGreeting } from "./http-client-io.ts";
+import { NotMemberError, noGreeting, sendWithSecret } from "./http-client-io.ts";
 import { unreachedText, whyUnreached } from "./unreached.ts";
 
 /** Time limit of a call. */
@@ -79,7 +79,7 @@ async function sendToBrick(
   };
   try {
     const link = { address, clusterSecret, by, timeoutMs, connectMs, onSend };
-    const { status, body } = await askAsMember({ ...request, ...link });
+    const { status, body } = await sendWithSecret({ ...request, ...link });
     return replyIn(status, body);
   } catch (error) {
     const secret = secretText(secretFolder);

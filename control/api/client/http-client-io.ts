@@ -47,7 +47,7 @@ export class NotMemberError extends Error {
 export const noGreeting = "no TLS handshake";
 
 /** Rejects if there is no reply, or if the server is not a brick of this cluster. */
-export async function askAsMember(asked: MemberRequest): Promise<HttpReply> {
+export async function sendWithSecret(asked: MemberRequest): Promise<HttpReply> {
   const { address, clusterSecret, by, method, path, body, timeoutMs } = asked;
   const psk = memberKey(clusterSecret);
   const options: RequestOptions & ConnectionOptions = {

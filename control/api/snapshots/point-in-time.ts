@@ -1,5 +1,5 @@
 import { snapshotById, type VolumeRecord } from "../../../brick/cluster/cluster-state.ts";
-import { type PastPoint, pastPointAt } from "../../state/past-points.ts";
+import { type PointInTime, pointInTimeAt } from "../../state/points-in-time.ts";
 import { snapshotsOf } from "../../state/snapshot-commands.ts";
 import type { Admin } from "../admin/admin.ts";
 import { Refusal, replyOf } from "../admin/refusal.ts";
@@ -107,7 +107,7 @@ function undoName(admin: Admin, uuid: string): string {
 async function chosenPoint(
   admin: Admin,
   { name, snapshot, at }: PointChoice,
-): Promise<{ source: VolumeRecord; point: PastPoint }> {
+): Promise<{ source: VolumeRecord; point: PointInTime }> {
   if ((snapshot === undefined) === (at === undefined)) {
     throw new Refusal("invalid", "give either `snapshot` or `at`, and not both");
   }
@@ -118,18 +118,18 @@ async function chosenPoint(
   };
 }
 
-function pointIn({ state }: Admin, { uuid, name }: VolumeRecord, given: string): PastPoint {
+function pointIn({ state }: Admin, { uuid, name }: VolumeRecord, given: string): PointInTime {
   const found = snapshotsOf(state, uuid).find((snapshot) => isCalled(snapshot, given));
   if (found !== undefined) return { ...found.volumes[uuid]!, takenMs: found.takenMs };
   throw new Refusal("not_found", `volume ${name} has no snapshot ${given}`);
 }
 
-function pointAt(admin: Admin, { uuid, name }: VolumeRecord, atMs: number): PastPoint {
+function pointAt(admin: Admin, { uuid, name }: VolumeRecord, atMs: number): PointInTime {
   if (atMs > admin.wallMs() + clockSlackMs) {
     const message = `volume ${name} cannot go to ${timeOf(atMs)}: that time is in the future`;
     throw new Refusal("invalid", message);
   }
-  const found = pastPointAt(admin.state, uuid, atMs);
+  const found = pointInTimeAt(admin.state, uuid, atMs);
   if (found !== null) return found;
   const message = `volume ${name} has no snapshot or recovery point from that time or before; \`endisk snapshot list --volume ${name}\` shows what there is`;
   throw new Refusal("not_found", message);

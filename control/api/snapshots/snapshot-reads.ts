@@ -5,8 +5,8 @@ import { grainBytes } from "../../../brick/sizes.ts";
 import {
   SnapshotFault,
   type SnapshotFaultCode,
-} from "../../../brick/volume/past/snapshot-fault.ts";
-import type { SnapshotReader } from "../../../brick/volume/past/snapshot-reader.ts";
+} from "../../../brick/volume/snapshot/snapshot-fault.ts";
+import type { SnapshotReader } from "../../../brick/volume/snapshot/snapshot-reader.ts";
 import { snapshotsOf } from "../../state/snapshot-commands.ts";
 import type { Admin } from "../admin/admin.ts";
 import { Refusal } from "../admin/refusal.ts";

@@ -3,8 +3,8 @@ import type { BackupRunRecord } from "../../../brick/cluster/backups.ts";
 import { Branches, liveGeneration } from "../../../brick/cluster/branches.ts";
 import {
   type ClusterState,
-  type CutRecord,
   keptVolumes,
+  type PendingSnapshot,
   type Point,
   type SnapshotKind,
   snapshotById,
@@ -220,7 +220,7 @@ export class SnapshotHistory {
   }
 
   /** The shards start the new generation. Unless `isWhole`, the first volume's shards do not. */
-  #cut(cut: CutRecord | undefined, isWhole: boolean): void {
+  #cut(cut: PendingSnapshot | undefined, isWhole: boolean): void {
     if (cut === undefined || this.#isCut.has(cut.id)) return;
     for (const { branch, generation } of Object.values(cut.volumes).slice(isWhole ? 0 : 1)) {
       this.#reached.set(branch, generation);
@@ -229,7 +229,7 @@ export class SnapshotHistory {
     this.#isCut.set(cut.id, isWhole);
   }
 
-  #end(cut: CutRecord | undefined): void {
+  #end(cut: PendingSnapshot | undefined): void {
     if (cut === undefined) return;
     this.cluster.ok({ type: "endSnapshot", id: cut.id, ok: this.#isCut.get(cut.id) ?? false });
   }

@@ -3,7 +3,7 @@ import { encodeRecoveryPoints } from "../../../brick/cluster/recovery-points.ts"
 import { messageType } from "../../../brick/rpc/message-types.ts";
 import type { RouteName } from "../../../control/api/client/api-call.ts";
 import { routes } from "../../../control/api/http/routes.ts";
-import { stats, wallMs, wellState } from "../../../control/health/testing/well-facts.ts";
+import { stats, wallMs, wellState } from "../../../control/health/testing/healthy-input.ts";
 import { defaultTiming } from "../../../control/membership/membership.ts";
 import type { BrickNode } from "../../../control/node/brick-node.ts";
 import type { BrickStats } from "../../../control/node/brick-stats.ts";

@@ -7,7 +7,7 @@ import {
 } from "../../../brick/sizes.ts";
 import type { VolumeDone, VolumeRead } from "../../../brick/volume/volume.ts";
 import type { Api } from "../../../control/api/client/api-call.ts";
-import { choosePlace, keepDoing, patiently, pause, type Scene } from "../scene.ts";
+import { choosePortal, keepDoing, patiently, pause, type Scene } from "../scene.ts";
 import { apiAt } from "./sim-api.ts";
 
 const hosts = 4;
@@ -98,10 +98,10 @@ export class RestoreLoad {
   /** Retries the command at random portals until it succeeds. */
   async #answered<Result extends VolumeDone | VolumeRead>(
     prng: Prng,
-    send: (volume: NonNullable<ReturnType<typeof choosePlace>>["volume"]) => Promise<Result>,
+    send: (volume: NonNullable<ReturnType<typeof choosePortal>>["volume"]) => Promise<Result>,
   ): Promise<Result | null> {
     for (;;) {
-      const place = choosePlace(this.#scene, prng, this.#name);
+      const place = choosePortal(this.#scene, prng, this.#name);
       const sent = place && patiently<Result>(this.#scene, place.brick, send(place.volume));
       const result = await sent;
       if (result?.ok) return result;

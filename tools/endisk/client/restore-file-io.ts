@@ -1,9 +1,9 @@
 import fs, { type FileHandle } from "node:fs/promises";
 import { BackupReader } from "../../../brick/backup/backup-reader.ts";
 import type { BackupRecord, NamedBackup } from "../../../brick/backup/backup-record.ts";
-import { backupWithDigest, listBackups } from "../../../brick/backup/keeping.ts";
 import { Repository } from "../../../brick/backup/repository.ts";
 import { type DamagedRange, type RestoreTarget, restoreTo } from "../../../brick/backup/restore.ts";
+import { backupWithDigest, listBackups } from "../../../brick/backup/retention.ts";
 import { openStore } from "../../../brick/backup/store/open-store-io.ts";
 import type { RepositoryAccess } from "../../../brick/backup/store/repository-access.ts";
 import { grainBytes } from "../../../brick/sizes.ts";

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { volumeViews } from "../../../control/api/admin/views.ts";
-import { healthyInput } from "../../../control/health/testing/well-facts.ts";
+import { healthyInput } from "../../../control/health/testing/healthy-input.ts";
 import type { BrickNode } from "../../../control/node/brick-node.ts";
 import { volumesText } from "./status.ts";
 import { protectionText } from "./volume.ts";

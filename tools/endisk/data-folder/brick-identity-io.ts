@@ -30,11 +30,11 @@ import { parseJoinToken } from "../../../control/api/join-token.ts";
 import { type BrickOptions, BrickStartError } from "../command-line/brick-options.ts";
 import { schemaFault } from "../command-line/failure.ts";
 import { addressHere, addressSchema, brickCapacityMin } from "../command-line/options.ts";
+import { addressFault, advertisedAddresses, type BrickAddresses } from "./advertised-addresses.ts";
 import { requireFree } from "./free-address-io.ts";
 import { beginJoining, endJoining, giveSpace } from "./joining-io.ts";
 import { rememberCluster } from "./known-clusters-io.ts";
 import { syncFolder } from "./sync-folder-io.ts";
-import { addressFault, type BrickAddresses, toldAddresses } from "./told-addresses.ts";
 
 /**
  * A brick must come back from a restart as the same member of the same cluster. This file, beside
@@ -256,7 +256,7 @@ async function joinOne(
   for (const address of [brick.listen, brick.portal, brick.api]) {
     await requireFree(parseAddress(address));
   }
-  const told = toldAddresses(brick);
+  const told = advertisedAddresses(brick);
   for (;;) {
     const { uuid, hasAsked } = beginJoining(options.dataFolder);
     const reply: AdminReply<JoinGrant> = await joinCluster(address, token, {

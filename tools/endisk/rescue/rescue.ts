@@ -37,7 +37,7 @@ export interface RescueSources {
 }
 
 /** The volume to rescue, and its destination: a new file or an iSCSI portal. */
-export interface RescueWish {
+export interface RescueRequest {
   /** Name or uuid. */
   readonly volume: string;
   /** A snapshot's name or id, or null for the volume's latest state. */
@@ -53,7 +53,7 @@ let onStop = (): void => process.exit(exitCode.failed);
 /** Recovers one volume, or lists all volumes if `wish` is null. */
 export async function rescue(
   { data, masterKeyFiles, json }: RescueSources,
-  wish: RescueWish | null,
+  wish: RescueRequest | null,
 ): Promise<void> {
   for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) process.on(signal, () => onStop());
   const target = wish?.target;

@@ -31,12 +31,12 @@ import {
   type RunningBrick,
 } from "../command-line/brick-options.ts";
 import { exitCode } from "../command-line/exit-codes.ts";
+import { advertisedAddresses } from "../data-folder/advertised-addresses.ts";
 import {
   type BrickIdentity,
   establishIdentity,
   markBegun,
 } from "../data-folder/brick-identity-io.ts";
-import { toldAddresses } from "../data-folder/told-addresses.ts";
 import { settleCompiler } from "../runtime/compiler-settings.ts";
 import { ownMachine } from "../runtime/machine-io.ts";
 import { replaceProcess } from "../runtime/memory-exec-io.ts";
@@ -100,7 +100,7 @@ export async function startBrick(options: BrickOptions): Promise<RunningBrick> {
       residentBytes: () => process.memoryUsage.rss(),
     },
     ...(!identity.begun && { identity: { clusterId, brick: self, uuid } }),
-    addresses: toldAddresses(identity),
+    addresses: advertisedAddresses(identity),
     domain: identity.domain,
     machine: ownMachine(options.machine ?? ""),
     keys: { masterKey: master.bytes, clusterSecret: secret, random: randomBytes },

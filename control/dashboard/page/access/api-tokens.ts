@@ -4,7 +4,7 @@ import type { ApiToken } from "../../../api/resources/cluster-resources.ts";
 import { api } from "../cluster/api.ts";
 import { usePage } from "../frame/page-context.ts";
 import { Confirm } from "../parts/dialog.ts";
-import { whenThere } from "../parts/empty.ts";
+import { whenLoaded } from "../parts/empty.ts";
 import { html } from "../parts/html.ts";
 import { icon } from "../parts/icon.ts";
 import { Menu } from "../parts/menu.ts";
@@ -40,7 +40,7 @@ export function ApiTokens({ tokens, onChange }: ApiTokensProps) {
     <header><h2>API tokens</h2>
       ${mayChange && html`<button class="button small" onClick=${() => setAdding(true)}>${icon("plus")}Add token</button>`}
     </header>
-    ${whenThere(tokens, (list) =>
+    ${whenLoaded(tokens, (list) =>
       list.length === 0
         ? html`<p class="soft pad">With a token, a program can do over HTTP what you do here.</p>`
         : html`<table class="table access">

@@ -4,7 +4,7 @@ import type { User } from "../../../api/resources/cluster-resources.ts";
 import { api } from "../cluster/api.ts";
 import { usePage } from "../frame/page-context.ts";
 import { Confirm } from "../parts/dialog.ts";
-import { whenThere } from "../parts/empty.ts";
+import { whenLoaded } from "../parts/empty.ts";
 import { html } from "../parts/html.ts";
 import { icon } from "../parts/icon.ts";
 import { Menu } from "../parts/menu.ts";
@@ -36,7 +36,7 @@ export function Users({ users, onChange }: UsersProps) {
     <header><h2>Users</h2>
       ${mayChange && html`<button class="button small" onClick=${() => setAdding(true)}>${icon("plus")}Add user</button>`}
     </header>
-    ${whenThere(users, (list) =>
+    ${whenLoaded(users, (list) =>
       list.length === 0
         ? html`<p class="soft pad">There are none yet, so a browser on a brick's own machine needs no password.</p>`
         : html`<table class="table access">

@@ -5,7 +5,7 @@ import { useList } from "../cluster/list.ts";
 import { usePage } from "../frame/page-context.ts";
 import { volumePath } from "../frame/places.ts";
 import { Confirm, Dialog } from "../parts/dialog.ts";
-import { whenThere } from "../parts/empty.ts";
+import { whenLoaded } from "../parts/empty.ts";
 import { html, typed } from "../parts/html.ts";
 import { exactText } from "../text/date-time.ts";
 import { sizeText } from "../text/size.ts";
@@ -23,7 +23,7 @@ export function RestoreBackup({ repository, volume, onClose }: RestoreBackupProp
     return html`<${Choose} backups=${backups.value} repository=${repository} onClose=${onClose} />`;
   }
   return html`<${Dialog} title=${`Restore from ${repository}`} onClose=${onClose}>
-    ${whenThere(backups, () => html`<p class="soft">There are no backups in it yet.</p>`)}
+    ${whenLoaded(backups, () => html`<p class="soft">There are no backups in it yet.</p>`)}
     <div class="actions"><button class="button" onClick=${onClose}>Close</button></div>
   <//>`;
 }

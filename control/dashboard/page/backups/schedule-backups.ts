@@ -4,7 +4,7 @@ import { api } from "../cluster/api.ts";
 import { usePage } from "../frame/page-context.ts";
 import { Confirm } from "../parts/dialog.ts";
 import { html, typed } from "../parts/html.ts";
-import type { Keep } from "../past/keep-rules.ts";
+import type { Keep } from "../snapshots/keep-rules.ts";
 import { spanText } from "../text/date-time.ts";
 import { capital, listed } from "../text/words.ts";
 import { RepositoryChoice } from "./repository-choice.ts";

@@ -3,7 +3,7 @@ import type { AdminReply } from "../../../api/api.ts";
 import type { ReplyOf } from "../../../api/client/api-call.ts";
 import { api } from "../cluster/api.ts";
 import { Dialog } from "../parts/dialog.ts";
-import { whenThere } from "../parts/empty.ts";
+import { whenLoaded } from "../parts/empty.ts";
 import { html } from "../parts/html.ts";
 import { icon } from "../parts/icon.ts";
 import { withCode } from "../parts/notice.ts";
@@ -18,7 +18,7 @@ export function TestRepository({ name, onClose }: { name: string; onClose: () =>
     api("POST /v1/repositories/{name}/test", { name }).then(setAnswer);
   }, [name]);
   return html`<${Dialog} title=${`Test of ${name}`} onClose=${onClose}>
-    ${whenThere(
+    ${whenLoaded(
       answer,
       ({ items }) =>
         html`<ul class="feed">${items.map(

@@ -3,7 +3,7 @@ import type { Event as ClusterEvent } from "../../../api/resources/cluster-resou
 import { useList } from "../cluster/list.ts";
 import { usePage } from "../frame/page-context.ts";
 import { useTitle } from "../frame/title.ts";
-import { whenThere } from "../parts/empty.ts";
+import { whenLoaded } from "../parts/empty.ts";
 import { html, typed } from "../parts/html.ts";
 import { clockText, wholeDayText } from "../text/date-time.ts";
 import { eventRow } from "./event-row.ts";
@@ -33,7 +33,7 @@ export function EventsPage() {
           value=${wanted} onInput=${(event: Event) => setWanted(typed(event))} />
       </div>
     </header>
-    ${whenThere(events, (all) => {
+    ${whenLoaded(events, (all) => {
       const found = all.filter(isWanted).reverse();
       return [
         ...byDay(found.slice(0, rows), now),

@@ -3,7 +3,7 @@ import type { Host } from "../../../api/resources/cluster-resources.ts";
 import { useList } from "../cluster/list.ts";
 import { usePage } from "../frame/page-context.ts";
 import { useTitle } from "../frame/title.ts";
-import { emptyPanel, whenThere } from "../parts/empty.ts";
+import { emptyPanel, whenLoaded } from "../parts/empty.ts";
 import { html } from "../parts/html.ts";
 import { icon } from "../parts/icon.ts";
 import { AddHost } from "./add-host.ts";
@@ -37,7 +37,7 @@ export function HostsPage() {
     ${
       hosts?.ok && hosts.value.length === 0
         ? emptyPanel("No hosts yet", "Add a host to let it use volumes with its own CHAP secret.")
-        : html`<section class="panel">${whenThere(hosts, (list) => table(list, mayChange, ask))}</section>`
+        : html`<section class="panel">${whenLoaded(hosts, (list) => table(list, mayChange, ask))}</section>`
     }
     ${isAdding && html`<${AddHost} onClose=${onClose} />`}
     ${asked?.verb === "secret" && html`<${NewSecret} host=${asked.host} onClose=${onClose} />`}

@@ -21,7 +21,7 @@ export function loadingRows(count = 3) {
 }
 
 /** Renders a reply with `show`, a placeholder while it is loading, or its fault. */
-export function whenThere<Value>(
+export function whenLoaded<Value>(
   answer: AdminReply<Value> | null,
   show: (value: Value) => Children,
 ): Children {

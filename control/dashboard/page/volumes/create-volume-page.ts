@@ -13,7 +13,7 @@ import { html, typed } from "../parts/html.ts";
 import { icon } from "../parts/icon.ts";
 import { refusalNotice } from "../parts/notice.ts";
 import { SizeField, sizeBytesOf } from "../parts/size-field.ts";
-import { keepText, usualKeep } from "../past/keep-rules.ts";
+import { keepText, usualKeep } from "../snapshots/keep-rules.ts";
 import { protectionChoice } from "./protection-choice.ts";
 import { type VolumeInput, whatYouGet } from "./what-you-get.ts";
 

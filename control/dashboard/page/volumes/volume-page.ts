@@ -7,7 +7,7 @@ import { html } from "../parts/html.ts";
 import { icon } from "../parts/icon.ts";
 import { Menu } from "../parts/menu.ts";
 import { notice, tag, withCode } from "../parts/notice.ts";
-import { VolumePast } from "../past/volume-past.ts";
+import { VolumePast } from "../snapshots/volume-past.ts";
 import { spanText } from "../text/date-time.ts";
 import { partText, sizeText } from "../text/size.ts";
 import { counted, sentence } from "../text/words.ts";

@@ -3,7 +3,7 @@ import { CodeBlock } from "../parts/code-block.ts";
 import { html } from "../parts/html.ts";
 import { icon } from "../parts/icon.ts";
 import { type SizeInput, sizeBytesOf } from "../parts/size-field.ts";
-import { usualKeep } from "../past/keep-rules.ts";
+import { usualKeep } from "../snapshots/keep-rules.ts";
 import { sizeText } from "../text/size.ts";
 import { protectionOf } from "./protection.ts";
 

@@ -9,21 +9,21 @@ import { refusalNotice } from "../parts/notice.ts";
 import { ChangeRules } from "./change-rules.ts";
 import { pastText } from "./keep-rules.ts";
 import {
+  CloneVolume,
   DeleteSnapshot,
   LockSnapshot,
-  OpenCopy,
   type PastQuestionProps,
   type PastVerb,
   RollBack,
 } from "./past-question.ts";
 import type { RecoveryPoint } from "./recovery-points.ts";
+import { RecoveryTimeline } from "./recovery-timeline.ts";
 import { snapshotTable } from "./snapshot-table.ts";
 import { TakeSnapshot } from "./take-snapshot.ts";
-import { TimeTravel } from "./time-travel.ts";
 
 const questions: Readonly<Record<PastVerb, (props: PastQuestionProps) => unknown>> = {
   rollback: RollBack,
-  clone: OpenCopy,
+  clone: CloneVolume,
   lock: LockSnapshot,
   delete: DeleteSnapshot,
 };
@@ -67,7 +67,7 @@ export function VolumePast({ volume, children }: VolumePastProps) {
   const onAsk = (verb: PastVerb, recoveryPoint: RecoveryPoint) => ask({ verb, recoveryPoint });
   const list = snapshots.ok ? snapshots.value : [];
   return html`
-    <${TimeTravel} volume=${volume} past=${{ snapshots: list, journal }} ask=${onAsk} />
+    <${RecoveryTimeline} volume=${volume} past=${{ snapshots: list, journal }} ask=${onAsk} />
     <div class="columns even"><section class="panel">
       <header><h2>Snapshots</h2>
         ${

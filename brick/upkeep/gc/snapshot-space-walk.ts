@@ -3,7 +3,7 @@ import { Branches } from "../../cluster/branches.ts";
 import type { Replica } from "../../map/replica/replica-state.ts";
 import type { TableEntry } from "../../map/table/cached-records.ts";
 import { type CountDeps, eachGrain, isLed } from "./grain-walk.ts";
-import { PastSpace } from "./past-space.ts";
+import { SnapshotSpace } from "./snapshot-space.ts";
 
 /** The pause between two walks. */
 const everyMs = 60_000;
@@ -11,15 +11,15 @@ const pollEveryMs = 2000;
 
 export interface PastCount {
   readonly shards: readonly number[];
-  readonly branches: ReadonlyMap<number, PastSpace>;
+  readonly branches: ReadonlyMap<number, SnapshotSpace>;
 }
 
 /** Periodically counts the space that snapshots and recovery points use in the shards led here. */
-export class PastSpaceWalk {
+export class SnapshotSpaceWalk {
   readonly #deps: CountDeps;
   readonly #branches = new Branches();
   /** By shard and branch, from the last whole walk of the shard. */
-  readonly #counted = new Map<number, ReadonlyMap<number, PastSpace>>();
+  readonly #counted = new Map<number, ReadonlyMap<number, SnapshotSpace>>();
   #dueMs = Number.NEGATIVE_INFINITY;
 
   constructor(deps: CountDeps) {
@@ -33,14 +33,14 @@ export class PastSpaceWalk {
 
   /** The shards led here that have been walked, and what they hold together, by branch. */
   counted(): PastCount {
-    const branches = new Map<number, PastSpace>();
+    const branches = new Map<number, SnapshotSpace>();
     const shards: number[] = [];
     for (const { shard, role } of this.#deps.replicas()) {
       const counted = this.#counted.get(shard);
       if (role.is !== "primary" || counted === undefined) continue;
       shards.push(shard);
       for (const [branch, space] of counted) {
-        if (!branches.has(branch)) branches.set(branch, new PastSpace());
+        if (!branches.has(branch)) branches.set(branch, new SnapshotSpace());
         branches.get(branch)!.add(space);
       }
     }
@@ -54,7 +54,7 @@ export class PastSpaceWalk {
     this.#dueMs = Number.POSITIVE_INFINITY;
     const branches = this.#branches.pastRead(this.#deps.state());
     for (const replica of this.#deps.replicas()) {
-      const space = new Map<number, PastSpace>();
+      const space = new Map<number, SnapshotSpace>();
       for (const branch of branches) {
         const isThere = [branch, pastBranch(branch)].some((own) => replica.mapped.has(own));
         if (isThere) space.set(branch, await this.#count(replica, branch));
@@ -66,9 +66,9 @@ export class PastSpaceWalk {
     return pollEveryMs;
   }
 
-  async #count(replica: Replica, branch: number): Promise<PastSpace> {
+  async #count(replica: Replica, branch: number): Promise<SnapshotSpace> {
     const { table, shard, facts } = replica;
-    const space = new PastSpace();
+    const space = new SnapshotSpace();
     const add = (records: readonly TableEntry[]) =>
       space.addGrain(this.#branches, this.#deps.state(), branch, records);
     await eachGrain(this.#deps, replica, pastBranch(branch), (past) => {

@@ -15,9 +15,9 @@ import { grainBytes } from "../../sizes.ts";
 import type { ChunkContext } from "../chunks/chunk-context.ts";
 import type { ChunkReader } from "../chunks/chunk-reader.ts";
 import { GrainChunks, type GrainRead } from "./grain-chunks.ts";
-import { type GrainRange, PastMap } from "./past-map.ts";
 import { ReadPace } from "./read-pace.ts";
 import { SnapshotFault } from "./snapshot-fault.ts";
+import { type GrainRange, SnapshotMap } from "./snapshot-map.ts";
 
 /** Grains that are read at a time: 2 MiB. */
 const batchGrains = 32;
@@ -53,7 +53,7 @@ export class SnapshotReader implements SnapshotSource {
   readonly sizeBytes: number;
   readonly #deps: SnapshotReaderDeps;
   readonly #choice: SnapshotChoice;
-  readonly #map: PastMap;
+  readonly #map: SnapshotMap;
   readonly #grains: GrainChunks;
   readonly #pace: ReadPace;
   /** Grains before `end` are compared with the generation `since`. */
@@ -83,7 +83,7 @@ export class SnapshotReader implements SnapshotSource {
     this.#deps = deps;
     this.#choice = choice;
     const points = [{ branch, generation }, ...origins];
-    this.#map = new PastMap(context, family, points, () => this.#volume());
+    this.#map = new SnapshotMap(context, family, points, () => this.#volume());
     this.#grains = new GrainChunks(chunks, reader, (action) => clock.soon(action));
     this.#pace = new ReadPace(clock, () => context.stats.reads + context.stats.writes);
     this.#compared =

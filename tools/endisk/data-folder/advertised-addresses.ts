@@ -13,7 +13,7 @@ export interface BrickAddresses {
  * machines use the host of `listen`. A wildcard portal is reported as it is: each portal replaces
  * it by an address that suits the initiator.
  */
-export function toldAddresses({ listen, announce, api }: BrickAddresses) {
+export function advertisedAddresses({ listen, announce, api }: BrickAddresses) {
   return { peer: listen, portal: announce, api: withHostFor(api, parseAddress(listen).host) };
 }
 

@@ -30,7 +30,7 @@ interface TimeTravelProps {
 }
 
 /** A timeline with a slider that selects a snapshot or a recovery point in the journal. */
-export function TimeTravel({ volume, past, ask }: TimeTravelProps) {
+export function RecoveryTimeline({ volume, past, ask }: TimeTravelProps) {
   const { now, mayChange } = usePage();
   const [span, setSpan] = useState<number>(spans[1].ms);
   const [chosen, choose] = useState<RecoveryPoint | null>(null);

@@ -27,7 +27,7 @@ function decodeExtents(body: Buffer): MapLookupReply | null {
 }
 
 /** Looks up a snapshot's map at the shards' primaries, with retries until a deadline. */
-export class PastMap {
+export class SnapshotMap {
   readonly #context: ChunkContext;
   readonly #family: number;
   readonly #points: readonly Point[];

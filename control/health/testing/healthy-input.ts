@@ -7,7 +7,7 @@ import type { BrickStats } from "../../node/brick-stats.ts";
 import type { EventKind } from "../../state/event-kinds.ts";
 import { emptyEventLog, withEvents } from "../../state/events.ts";
 import { TestCluster, uuid } from "../../state/testing/test-cluster.ts";
-import type { HealthInput } from "../facts.ts";
+import type { HealthInput } from "../health-input.ts";
 
 /** The health input of a healthy cluster, and functions that break it. */
 

@@ -16,7 +16,7 @@ import type { Replica } from "./replica-state.ts";
 const comparedMax = 128;
 
 /** The extents that grains had at these points. */
-export function lookUpPast(replica: Replica, request: MapPastRequest): MapLookupReply {
+export function lookUpSnapshot(replica: Replica, request: MapPastRequest): MapLookupReply {
   const { points, firstGrain, grainCount } = request;
   const about = { view: replica.view?.view ?? 0, generation: 0 };
   if (!isFinalAt(replica, points)) {

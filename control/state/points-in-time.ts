@@ -3,7 +3,7 @@ import { decodeRecoveryPoints } from "../../brick/cluster/recovery-points.ts";
 import { snapshotsOf } from "./snapshot-commands.ts";
 
 /** A snapshot or recovery point of a volume. */
-export interface PastPoint extends Point {
+export interface PointInTime extends Point {
   /** When it was taken, by the leader's wall clock. */
   readonly takenMs: number;
 }
@@ -11,9 +11,13 @@ export interface PastPoint extends Point {
 /**
  * The volume's newest snapshot or recovery point at or before `wallMs`, or null if there is none.
  */
-export function pastPointAt(state: ClusterState, uuid: string, wallMs: number): PastPoint | null {
-  let best: PastPoint | null = null;
-  const consider = (point: PastPoint) => {
+export function pointInTimeAt(
+  state: ClusterState,
+  uuid: string,
+  wallMs: number,
+): PointInTime | null {
+  let best: PointInTime | null = null;
+  const consider = (point: PointInTime) => {
     const isBetter = best === null || point.takenMs > best.takenMs;
     if (point.takenMs <= wallMs && isBetter) best = point;
   };

@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { grainState } from "../backup/backup-data.ts";
 import { liveGeneration } from "../cluster/branches.ts";
 import { grainsPerShardRun, type Point } from "../cluster/cluster-state.ts";
-import { findChanges, lookUpPast } from "./replica/look-past.ts";
+import { findChanges, lookUpSnapshot } from "./replica/snapshot-lookup.ts";
 import { branch, type MapCluster, replicaOf, volumesOf } from "./testing/map-cluster.ts";
 import { begin, replaceSecond, writeAll } from "./testing/map-cluster-writes.ts";
 import { clone, cut, pointsAt } from "./testing/map-snapshots.ts";
@@ -124,7 +124,7 @@ test("a clone's snapshot shows its origin's data, unaffected by later origin wri
   assert.equal(changes(cluster, points, 2), "sC-s----");
   assert.equal(changes(cluster, points, 0), "CC-C----");
   const request = { shard: 0, points, since: 0, firstGrain: 0, grainCount: 40 };
-  const { grains } = lookUpPast(replicaOf(cluster, 1), request);
+  const { grains } = lookUpSnapshot(replicaOf(cluster, 1), request);
   assert.deepEqual([...grains.keys()], [0, 1, 3]);
   const keys = [...grains.values()].map(([extent]) => extent!.key.toString("hex"));
   assert.deepEqual(keys, [origin.get(0), own.get(1), origin.get(3)]);

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { addressFault } from "./told-addresses.ts";
+import { addressFault } from "./advertised-addresses.ts";
 
 test("one port for two purposes is refused", () => {
   const portal = "10.0.0.1:3260";

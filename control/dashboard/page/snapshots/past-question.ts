@@ -44,7 +44,7 @@ export function RollBack({ volume, recoveryPoint, onClose }: PastQuestionProps) 
   <//>`;
 }
 
-export function OpenCopy({ volume, recoveryPoint, onClose }: PastQuestionProps) {
+export function CloneVolume({ volume, recoveryPoint, onClose }: PastQuestionProps) {
   const { now, go, say } = usePage();
   const [name, setName] = useState(`${volume.name}-clone`);
   const id = useId();

@@ -4,7 +4,7 @@ import type { GrainRange } from "../../cluster/restore.ts";
 const beyondMax = 262_144;
 
 /** Tracks the restored grains of a backup: a contiguous prefix, plus single grains beyond it. */
-export class GrainsHere {
+export class RestoredGrains {
   readonly endGrain: number;
   #upTo: number;
   readonly #beyond = new Set<number>();

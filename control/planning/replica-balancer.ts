@@ -35,7 +35,7 @@ interface Family {
  * split: uniting them lowers the number of bricks that hold them. Any other move keeps that number,
  * and lowers the sum of replicas² / capacity over the bricks.
  */
-export class BackupSpread {
+export class ReplicaBalancer {
   readonly #state: ClusterState;
   readonly #families = new Map<number, Family>();
   /** Replicas of used shards that each brick has. */

@@ -8,8 +8,8 @@ import { branch } from "../../map/testing/map-cluster.ts";
 import { begin, writeAll } from "../../map/testing/map-cluster-writes.ts";
 import { cut } from "../../map/testing/map-snapshots.ts";
 import { KiB } from "../../sizes.ts";
-import { PastSpace } from "./past-space.ts";
-import { PastSpaceWalk } from "./past-space-walk.ts";
+import { SnapshotSpace } from "./snapshot-space.ts";
+import { SnapshotSpaceWalk } from "./snapshot-space-walk.ts";
 
 interface Readers {
   readonly snapshots?: readonly number[];
@@ -61,8 +61,8 @@ const past = (generation: number, value: ReturnType<typeof grain>) => {
 const present = (value: ReturnType<typeof grain>) => ({ branch, grain: 0, generation: 0, value });
 
 /** In units of 4 KiB: all, what only recovery points read, and what each snapshot alone reads. */
-function count(readers: Readers, ...records: Parameters<PastSpace["addGrain"]>[3]) {
-  const space = new PastSpace();
+function count(readers: Readers, ...records: Parameters<SnapshotSpace["addGrain"]>[3]) {
+  const space = new SnapshotSpace();
   space.addGrain(new Branches(), stateOf(readers), branch, records);
   const alone = [...space.snapshotBytes].map(([at, bytes]) => `${at}: ${bytes / (4 * KiB)}`);
   return [space.bytes / (4 * KiB), space.recoveryPointBytes / (4 * KiB), ...alone];
@@ -110,7 +110,7 @@ test("after a rollback, the old branch's last data counts as snapshot space", ()
 test("the snapshot space walk counts every grain once, including unchanged ones", async () => {
   const { cluster, expected } = await begin(1);
   const { host, map } = cluster.nodes.get(1)!;
-  const walk = new PastSpaceWalk({
+  const walk = new SnapshotSpaceWalk({
     host,
     replicas: () => map.replicas(),
     state: () => cluster.state(),

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { noHealth } from "../state/brick-commands.ts";
+import { emptyModel, type Model, transferAfterMs, writeAll } from "./testing/planner-model.ts";
 import {
   grownModel,
   heldBy,
@@ -10,8 +11,7 @@ import {
   offer,
   rest,
   span,
-} from "./testing/backup-spread.ts";
-import { emptyModel, type Model, transferAfterMs, writeAll } from "./testing/planner-model.ts";
+} from "./testing/replica-balance.ts";
 
 test("backup replicas spread evenly when a cluster grows from two bricks to eight", () => {
   const cluster = grownModel(8, 16);

@@ -10,14 +10,14 @@ import { sectorBytes } from "../../sizes.ts";
  * parts of chunks that are still in use, which a split can free. A chunk shared by several grains
  * is counted for each of them.
  */
-export class PastSpace {
+export class SnapshotSpace {
   bytes = 0;
   /** The bytes that only the journal's recovery points reference. */
   recoveryPointBytes = 0;
   /** By generation, the bytes unique to that snapshot. Deleting the snapshot frees them. */
   readonly snapshotBytes = new Map<number, number>();
 
-  add({ bytes, recoveryPointBytes, snapshotBytes }: PastSpace): void {
+  add({ bytes, recoveryPointBytes, snapshotBytes }: SnapshotSpace): void {
     this.bytes += bytes;
     this.recoveryPointBytes += recoveryPointBytes;
     for (const [generation, more] of snapshotBytes) this.#addSnapshot(generation, more);
