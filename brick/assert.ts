@@ -1,5 +1,5 @@
 /** Something that cannot happen has happened: the process must not go on answering. */
-export class AssertionFailure extends Error {
+class AssertionFailure extends Error {
   override readonly name = "AssertionFailure";
 }
 

@@ -144,7 +144,7 @@ function rejectDamagedPdu(connection: Connection, pdu: Pdu): void {
 }
 
 /** Closes the connection once everything queued has been sent. */
-export function closeConnection(connection: Connection, why: string): void {
+function closeConnection(connection: Connection, why: string): void {
   const { portalGroup, remote } = connection;
   portalGroup.metrics?.protocolError(why);
   portalGroup.audit.write(

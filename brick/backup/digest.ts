@@ -33,7 +33,7 @@ export function digestOf(sizeBytes: number, top: Buffer): Buffer {
 }
 
 /** The size limit: a backup needs about 80 bytes of memory for each 16 MiB of the volume. */
-export const backedUpBytesMax = 64 * TiB;
+const backedUpBytesMax = 64 * TiB;
 
 /**
  * The number of pages on each level of the tree, from the leaves to the single root. Volumes have

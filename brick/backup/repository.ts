@@ -24,7 +24,7 @@ import {
 import { type BackupStore, DamagedObjectError, StoreError } from "./store/backup-store.ts";
 import { recipientOf, SealedStore } from "./store/sealed-store.ts";
 
-export const repositoryFileName = "repository.json";
+const repositoryFileName = "repository.json";
 /** The longest a run may take from reading the removal lists to publishing. Prunes wait a day. */
 const publishMsMax = 60 * 60_000;
 

@@ -11,7 +11,7 @@ import { inverse, inverseMatrix, type Matrix, multiply } from "./galois-field.ts
  * fragment is the plain XOR of the data.
  */
 
-export const membersMax = 255;
+const membersMax = 255;
 
 /** Four parity fragments are computed at once, in the bytes of one 32-bit word. */
 const rowsAtOnce = 4;

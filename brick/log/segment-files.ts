@@ -4,7 +4,7 @@ import { KiB } from "../sizes.ts";
 
 export const logFolder = "log";
 /** The number of segment files kept open. */
-export const openFilesMax = 256;
+const openFilesMax = 256;
 /** Shorter chunks are read through the cache, because their neighbours are often read next. */
 const passingBytesMin = 32 * KiB;
 

@@ -68,7 +68,7 @@ export class SegmentReader {
   }
 }
 
-export function isReadFailure(error: unknown): boolean {
+function isReadFailure(error: unknown): boolean {
   return error instanceof DiskError && error.code === "EIO";
 }
 

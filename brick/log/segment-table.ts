@@ -2,7 +2,7 @@ import { assert } from "../assert.ts";
 import { newSegment, type Segment } from "./segment.ts";
 
 /** The minimum: one reserved segment, the current one, and one more. */
-export const segmentCountMin = 3;
+const segmentCountMin = 3;
 
 /** The segments of one brick's log and what each is used for. Plain state, without any I/O. */
 export class SegmentTable {

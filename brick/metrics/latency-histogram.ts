@@ -1,7 +1,7 @@
 import { assert } from "../assert.ts";
 
 /** Upper bounds of a command's buckets, in milliseconds; the last bucket has none. */
-export const latencyBoundsMs: readonly number[] = [
+const latencyBoundsMs: readonly number[] = [
   0.05, 0.1, 0.2, 0.5, 1, 2, 5, 10, 20, 50, 100, 200, 500, 1000, 2000, 5000, 10_000, 30_000,
 ];
 

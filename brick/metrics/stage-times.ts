@@ -9,7 +9,7 @@ import { LatencyHistogram } from "./latency-histogram.ts";
 export const stageSampling = 8;
 
 /** Upper bounds of the buckets, in milliseconds: 1 us to 5 s. */
-export const stageBoundsMs: readonly number[] = [
+const stageBoundsMs: readonly number[] = [
   0.001, 0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1, 2, 5, 10, 20, 50, 100, 200, 500, 1000,
   2000, 5000,
 ];

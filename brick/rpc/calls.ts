@@ -70,7 +70,7 @@ export type DataHandler = (
 const nothing: readonly Buffer[] = [];
 
 /** Calls in flight from this brick; more fail with `busy`. */
-export const callsOutstandingMax = 65_536;
+const callsOutstandingMax = 65_536;
 /** Deadlines are checked this often, so a call may time out this much late. */
 const sweepEveryMs = 50;
 

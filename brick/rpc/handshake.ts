@@ -47,7 +47,7 @@ import type { BrickNumber } from "../sizes.ts";
 export const handshakeRecordBytes = 96;
 export const nonceBytes = 32;
 /** A shorter secret could be guessed from a recorded proof. */
-export const secretBytesMin = 16;
+const secretBytesMin = 16;
 
 const handshakeMagic = 0x454e4468;
 const handshakeVersion = 1;
@@ -81,7 +81,7 @@ export interface FrameVersions {
 }
 
 /** The frame versions of this build (frame.ts). */
-export const ownFrameVersions: FrameVersions = { oldest: 1, newest: 1 };
+const ownFrameVersions: FrameVersions = { oldest: 1, newest: 1 };
 
 export interface HandshakeIdentity {
   self: BrickNumber;

@@ -113,7 +113,7 @@ export function isTooLong(command: VolumeCommand, lengthBytes: number): boolean 
   }
 }
 
-export function lengthOf(buffers: readonly Buffer[]): number {
+function lengthOf(buffers: readonly Buffer[]): number {
   let lengthBytes = 0;
   for (const buffer of buffers) lengthBytes += buffer.length;
   return lengthBytes;

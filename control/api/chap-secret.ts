@@ -4,10 +4,10 @@ import { type SecretOwner, sealIvBytes, sealSecret } from "./secret-seal.ts";
 /** Validates, generates and seals CHAP secrets. */
 
 /** 96 bits: RFC 7143 §9.2.1 forbids shorter secrets without IPsec, and recommends 128 bits. */
-export const chapSecretBytesMin = 12;
+const chapSecretBytesMin = 12;
 /** Limit of the Windows initiator. */
 export const windowsSecretBytesMax = 16;
-export const chapSecretBytesMax = 128;
+const chapSecretBytesMax = 128;
 
 /** Why a secret is invalid, without showing it; null if it is valid. */
 export function wrongSecret(secret: string): string | null {

@@ -177,7 +177,7 @@ function sumOf(stats: HealthInput["stats"], pick: (report: BrickStats) => number
   return [...stats.values()].reduce((sum, report) => sum + pick(report), 0);
 }
 
-export function isRebalancing(brick: BrickRecord): boolean {
+function isRebalancing(brick: BrickRecord): boolean {
   return brick.growing && isReachable(brick);
 }
 

@@ -11,7 +11,7 @@ import { type Finding, type HealthInput, notedAt } from "./health-input.ts";
 import { type SpaceHolders, spaceHolders } from "./space-holders.ts";
 
 /** A volume is reported when this share of its size is written. */
-export const volumePercentMax = 90;
+const volumePercentMax = 90;
 
 /** Reports low space in the cluster, on single bricks and in volumes. */
 export function spaceProblems(facts: HealthInput): Finding[] {

@@ -131,7 +131,7 @@ export function createTracker(
 }
 
 /** How long after a grant its lease may still be used, by the leader's clock. */
-export function leaseSpanMs(timing: MembershipTiming): number {
+function leaseSpanMs(timing: MembershipTiming): number {
   return timing.leaseMs * (1 + timing.clockDriftPercent / 100);
 }
 

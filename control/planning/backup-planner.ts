@@ -37,7 +37,7 @@ export function backupsDue(state: ClusterState, wallMs: number): DueBackup[] {
 }
 
 /** Periods count from when the schedule was set, so its time of day is the operator's choice. */
-export function isBackupDue(schedule: BackupScheduleRecord, wallMs: number): boolean {
+function isBackupDue(schedule: BackupScheduleRecord, wallMs: number): boolean {
   const { everyMs, setMs, begunMs } = schedule;
   const periodAt = (atMs: number) => Math.floor((atMs - setMs) / everyMs);
   // A last run that lies in the future means that the clock was ahead and has been corrected.

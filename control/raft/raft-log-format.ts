@@ -47,7 +47,7 @@ const recordKindNumber = {
 } as const;
 type RecordKind = keyof typeof recordKindNumber;
 
-export const recordHeaderBytes = 48;
+const recordHeaderBytes = 48;
 export const recordAlignBytes = 8;
 const recordMagic = 0x454e4472;
 const recordVersion = 1;

@@ -5,7 +5,7 @@ import type { Peer, Raft } from "./raft-state.ts";
 import type { Snapshot } from "./raft-types.ts";
 
 /** The snapshot's CRC-32, cached across chunks and followers. */
-export function checksumOf(snapshot: Snapshot): number {
+function checksumOf(snapshot: Snapshot): number {
   const known = checksums.get(snapshot);
   if (known !== undefined) return known;
   const checksum = crc32(snapshot.data);
@@ -31,4 +31,4 @@ export function sendSnapshotChunk(raft: Raft, peer: Peer): void {
   peer.retryAtMs = raft.nowMs + raft.timing.retryMs;
 }
 
-export const checksums = new WeakMap<Snapshot, number>();
+const checksums = new WeakMap<Snapshot, number>();

@@ -115,7 +115,7 @@ function rollbackVolume(state: ClusterState, command: CommandOf<"rollbackVolume"
 }
 
 /** The volume as of a point, or null if no snapshot or recovery point retains that point. */
-export function pastOf(
+function pastOf(
   state: ClusterState,
   { uuid }: VolumeRecord,
   { branch, generation }: Point,

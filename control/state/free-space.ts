@@ -11,7 +11,7 @@ import { freeBytesOf } from "../../brick/cluster/space-pressure.ts";
 /** Decides when deleted volumes and old recovery points are destroyed to make space for writes. */
 
 /** Below this fraction of free space, a brick cannot afford to keep deleted volumes. */
-export const freeShareMin = 1 / 10;
+const freeShareMin = 1 / 10;
 /** Journals and the snapshots of finished backups are trimmed earlier, long before writes fail. */
 export const earlyFreeShareMin = 1.5 * freeShareMin;
 /**

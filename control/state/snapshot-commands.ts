@@ -38,7 +38,7 @@ import { backupPrefix, scheduledPrefix, snapshotName } from "./values.ts";
  */
 
 /** A snapshot of several volumes counts once for each of them. */
-export const snapshotsMax = 65_536;
+const snapshotsMax = 65_536;
 export const snapshotsPerVolumeMax = 1024;
 /** Longer locks are refused, because a wrong clock could make them last forever. */
 const lockMsMax = 10 * 366 * 24 * 3_600_000;

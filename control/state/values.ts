@@ -92,7 +92,7 @@ export const chapUser = z
   .regex(/^[\x21-\x7e]{1,223}$/, "is not a CHAP name: 1 to 223 printable characters, no spaces");
 
 /** Returns the error message for an invalid value, or null if the value is valid. */
-export function wrongText(value: string, rule: z.ZodType<string>): string | null {
+function wrongText(value: string, rule: z.ZodType<string>): string | null {
   const { error } = rule.safeParse(value);
   return error ? `${JSON.stringify(value.slice(0, 80))} ${error.issues[0]!.message}` : null;
 }

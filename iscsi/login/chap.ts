@@ -13,7 +13,7 @@ const hashes: ReadonlyMap<number, { name: string; bytes: number }> = new Map([
   [8, { name: "sha3-256", bytes: 32 }],
 ]);
 /** Strongest first. */
-export const chapAlgorithms: readonly number[] = [...hashes.keys()].sort((a, b) => b - a);
+const chapAlgorithms: readonly number[] = [...hashes.keys()].sort((a, b) => b - a);
 
 export const challengeBytes = 32;
 /**

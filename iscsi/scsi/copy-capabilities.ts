@@ -13,7 +13,7 @@ const copyResultsAction = { copyStatus: 0x00, operatingParameters: 0x03 } as con
 /** Descriptor type codes: copy from block device to block device; identification descriptor. */
 export const copyDescriptor = { blockToBlock: 0x02, identification: 0xe4 } as const;
 /** NUMBER OF BLOCKS in a segment descriptor has 16 bits. */
-export const copySegmentBytesMax = 0xffff * blockBytes;
+const copySegmentBytesMax = 0xffff * blockBytes;
 /** The copy granularity, one block, as a power of two. */
 const granularityExponent = Math.log2(blockBytes);
 

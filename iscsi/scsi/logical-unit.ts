@@ -135,7 +135,7 @@ function endingOf({ abortedBy }: UnitNotice, nexus: Nexus): Ending {
 }
 
 /** Queues a condition for every nexus but `except`. */
-export function raiseAttention(unit: LogicalUnit, condition: Sense, except: Nexus | null): void {
+function raiseAttention(unit: LogicalUnit, condition: Sense, except: Nexus | null): void {
   for (const nexus of unit.nexuses) {
     if (nexus !== except) queueAttention(nexus, condition);
   }

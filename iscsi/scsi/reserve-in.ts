@@ -93,7 +93,7 @@ function perHolding(
   });
 }
 
-export function isAllRegistrants(type: number): boolean {
+function isAllRegistrants(type: number): boolean {
   return (
     type === reservationType.writeExclusiveAllRegistrants ||
     type === reservationType.exclusiveAccessAllRegistrants

@@ -15,7 +15,7 @@ import type { ScsiTask, Session } from "./session-state.ts";
  * shared state.
  */
 
-export const taskManagementFunction = {
+const taskManagementFunction = {
   abortTask: 1,
   abortTaskSet: 2,
   clearAca: 3,
@@ -30,7 +30,7 @@ export const taskManagementFunction = {
   queryAsynchronousEvent: 12,
 } as const;
 
-export const taskManagementAnswer = {
+const taskManagementAnswer = {
   complete: 0,
   taskUnknown: 1,
   lunUnknown: 2,

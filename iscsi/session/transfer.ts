@@ -9,7 +9,7 @@ import type { ScsiTask } from "./session-state.ts";
 /** Collects a command's write data: R2Ts request it, Data-Out delivers it (RFC 7143 §4.2.5). */
 
 /** How much Data-Out the command will get. */
-export function collectedBytes(task: ScsiTask): number {
+function collectedBytes(task: ScsiTask): number {
   return Math.min(task.wantedBytes, task.expectedBytes);
 }
 

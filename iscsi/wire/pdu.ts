@@ -347,7 +347,7 @@ export function decode<F extends Fields>(layout: Layout<F>, bhs: Buffer): Values
 }
 
 /** Additional header segments (RFC 7143 §11.2.2): length[2] type[1] specific[length], padded. */
-export const ahsType = { extendedCdb: 1, bidirectionalReadLength: 2 } as const;
+const ahsType = { extendedCdb: 1, bidirectionalReadLength: 2 } as const;
 
 export interface Ahs {
   type: number;

@@ -72,7 +72,7 @@ export function broken(promised: Promised, round: Round): string[] {
   return found;
 }
 
-export const roundHeads = [
+const roundHeads = [
   "scenario",
   "rounds",
   "pause p50",

@@ -25,7 +25,7 @@ import { demand } from "./violation.ts";
 
 const volumeBytes = { wild: 64 << 20, calm: 64 << 20, innocent: 1 << 20 } as const;
 export type VolumeRole = keyof typeof volumeBytes;
-export const volumeRoles = ["wild", "calm", "innocent"] as const;
+const volumeRoles = ["wild", "calm", "innocent"] as const;
 
 export interface TargetUnderTest {
   readonly portalGroup: PortalGroup;

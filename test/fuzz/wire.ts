@@ -47,8 +47,8 @@ function digestOf(bytes: Buffer, wrong: boolean): Buffer {
 export const opcodeOf = (bhs: Buffer): number => bhs[0]! & 0x3f;
 export const isImmediate = (bhs: Buffer): boolean => (bhs[0]! & 0x40) !== 0;
 export const tagOf = (bhs: Buffer): number => bhs.readUInt32BE(16);
-export const ahsLengthOf = (bhs: Buffer): number => bhs[4]! * 4;
-export const dataLengthOf = (bhs: Buffer): number => bhs.readUIntBE(5, 3);
+const ahsLengthOf = (bhs: Buffer): number => bhs[4]! * 4;
+const dataLengthOf = (bhs: Buffer): number => bhs.readUIntBE(5, 3);
 
 /** The request opcodes of RFC 7143 §11.2.1.2. */
 export const requestOpcode = {

@@ -36,7 +36,7 @@ export async function examine(name: string, ...urls: readonly string[]): Promise
  * A test that gives up prints [SKIPPED] and counts as passed in the suite's own summary. Here it
  * counts as skipped. Without a summary (the test hung or crashed) it has failed.
  */
-export function verdictOf(output: string): Verdict {
+function verdictOf(output: string): Verdict {
   const began = output.search(/^ {2}Test: /m);
   const summary = summaryPattern.exec(output);
   const [total, passed] = [Number(summary?.[1]), Number(summary?.[3])];

@@ -1,7 +1,7 @@
 import type { SimCluster } from "./sim-cluster.ts";
 
 /** The cluster must be healthy this long after a partition heals, if there is no other fault. */
-export const convergeMsMax = 30_000;
+const convergeMsMax = 30_000;
 const checkEveryMs = 250;
 
 export interface ConvergenceCounts {

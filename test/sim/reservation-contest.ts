@@ -13,7 +13,7 @@ import { choosePortal, type Place, patiently, pause, type Scene } from "./scene.
  * again.
  */
 const reservation = reservationType.writeExclusiveRegistrantsOnly;
-export const contestedSectors = 24;
+const contestedSectors = 24;
 const noKey = "0".repeat(16);
 /** A change with unknown outcome may take effect within this time. */
 const unsureMs = 30_000;

@@ -7,7 +7,7 @@ import { choosePortal, type Place, patiently, pause, type Scene } from "./scene.
  * An initiator resets the logical unit through another portal while its writes are in flight: once
  * the reset is answered, no earlier write is applied.
  */
-export const resetSectors = 16;
+const resetSectors = 16;
 const hangMsMax = 1500;
 
 interface Hang {

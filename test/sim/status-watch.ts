@@ -23,7 +23,7 @@ import { apiAt } from "./testing/sim-api.ts";
  */
 
 /** How long status may take to report each kind of breach. */
-export const detectionMs = {
+const detectionMs = {
   /** Some chunk is on fewer running bricks than its volume requires. */
   copies: 3000,
   /** Some chunk is on no running brick, or no running brick has all of some shard. */

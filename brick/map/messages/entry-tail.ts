@@ -44,7 +44,7 @@ export interface RewrittenRecord {
   readonly record: Buffer;
 }
 
-export const droppedKeysMax = 1024;
+const droppedKeysMax = 1024;
 /** A key of a drop: grain[6], generation[4]. */
 const droppedKeyBytes = 10;
 /** Bytes per unit of the head's `partCount`: a group part, a dropped key or a bitmap byte. */

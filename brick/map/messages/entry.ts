@@ -116,7 +116,7 @@ export const entryBytesMax = entryHeadBytes + tailBytesMax;
 const entryVersion = 1;
 const flagInlineFollows = 1;
 const flagInlineStored = 2;
-export const grainsPerUnmapMax = 1024;
+const grainsPerUnmapMax = 1024;
 
 /**
  * The head of an entry, version 1, big-endian, 152 bytes, on the wire and in the log alike. Its

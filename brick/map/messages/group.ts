@@ -47,7 +47,7 @@ export const groupPartsMax = groupBytesMax / grainBytes + 1;
 export const groupPartBytes = 8 + extentBytes;
 
 /** Whether the parts form a valid group: ascending, one per grain, within `groupPartsMax`. */
-export function isGroup(parts: readonly GroupPart[]): boolean {
+function isGroup(parts: readonly GroupPart[]): boolean {
   const [first] = parts;
   if (first === undefined) return false;
   return parts.every(({ grain }, at) => {
@@ -63,7 +63,7 @@ export function hidesOrigin({ grain: first, hidden }: MapChange, grain: number):
 }
 
 /** The `hidden` bitmap for an unmap within a single grain whose origin has data. */
-export const oneHidden = Buffer.of(0x80);
+const oneHidden = Buffer.of(0x80);
 
 /** An unmap is encoded with `zeroKey`, or with `nothingKey` if it hides the origin's data. */
 export function writeGroupParts(out: Buffer, parts: readonly GroupPart[], at: number): number {

@@ -147,7 +147,7 @@ const statuses: readonly MapStatus[] = [
 ];
 
 /** A look-up may ask for this many grains: one run of a shard. */
-export const lookupGrainsMax = grainsPerShardRun;
+const lookupGrainsMax = grainsPerShardRun;
 
 const version = 1;
 const grainEnd = 2 ** 48;

@@ -39,13 +39,13 @@ import { entriesLateMax, imageOf } from "./windows.ts";
 
 /** Entries and bytes that a shard may have in flight; further requests are answered `not_now`. */
 export const pipelineOpsMax = 1024;
-export const pipelineBytesMax = 16 * 1024 * 1024;
+const pipelineBytesMax = 16 * 1024 * 1024;
 assert(pipelineOpsMax <= entriesLateMax);
 /**
  * A view that inherits more pending entries than this adds no rehints, which would pile up across
  * views that commit nothing. Garbage collection corrects the stale holder lists later.
  */
-export const pendingHintedMax = 4 * pipelineOpsMax;
+const pendingHintedMax = 4 * pipelineOpsMax;
 /** Unanswered messages are resent after this time. */
 const resendAfterMs = 100;
 /** If no entry carries the commit point for this long, a `commit` message is sent. */

@@ -122,7 +122,7 @@ export function receiveRecords(
   send(replica, replica.view!.primary, "recordsTaken", part, [partHead(id, false)]);
 }
 
-export function putRecords(replica: Replica, records: readonly RecordPart[]): boolean {
+function putRecords(replica: Replica, records: readonly RecordPart[]): boolean {
   const { table, shard, facts } = replica;
   for (const { branch, grain, generation, bytes } of records) {
     const key = { branch, grain, generation };

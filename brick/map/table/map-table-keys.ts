@@ -26,7 +26,7 @@ export class MapTableError extends Error {
   override readonly name = "MapTableError";
 }
 
-export const noteNameBytesMax = 64;
+const noteNameBytesMax = 64;
 
 /**
  * Keys of the map in the key-value store, big-endian:

@@ -16,8 +16,8 @@ export type ChunkReadFault =
   | { code: "io" };
 export type ChunkRead = { ok: true; bytes: Buffer } | { ok: false; fault: ChunkReadFault };
 
-export const readsInFlightMax = 64;
-export const readsWaitingMax = 4096;
+const readsInFlightMax = 64;
+const readsWaitingMax = 4096;
 
 /** Chunks read together, whose bytes have not been checked. */
 export interface ChunksRead {

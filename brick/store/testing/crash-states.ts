@@ -164,7 +164,7 @@ function count(counts: StateCounts, kind: string): void {
 }
 
 /** The operation that the power was cut after, with the kind of file. */
-export function kindOf(event: TraceEvent): string {
+function kindOf(event: TraceEvent): string {
   if (event.type === "mark") return "mark";
   if (event.type === "kv") {
     const isCheckpoint = event.batch.some(({ key }) => key.equals(checkpointKvKey));

@@ -21,7 +21,7 @@ export interface KnownChunk {
   readonly key: Buffer;
 }
 
-export function chunkOf(seed: number, lengthBytes: number): KnownChunk {
+function chunkOf(seed: number, lengthBytes: number): KnownChunk {
   const bytes = new Prng(seed).fill(Buffer.alloc(lengthBytes));
   return { seed, bytes, key: chunkKey(bytes) };
 }

@@ -210,7 +210,7 @@ function folderOf(path: string): string {
 }
 
 /** Thrown when the brick stops itself. */
-export class BrickCrash extends Error {
+class BrickCrash extends Error {
   override readonly name = "BrickCrash";
 }
 

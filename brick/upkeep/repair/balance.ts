@@ -16,9 +16,9 @@ const pauseMs = 20;
 /** The poll interval while there is nothing to move. */
 const idleMs = 1000;
 /** Chunks that one brick moves at a time. */
-export const movesInFlightMax = 2;
+const movesInFlightMax = 2;
 /** The brick counts as idle once it has served no initiator for this long. */
-export const quietAfterMs = 10_000;
+const quietAfterMs = 10_000;
 /** A walk that could not move everything is repeated after this. */
 const retryMs = 30_000;
 

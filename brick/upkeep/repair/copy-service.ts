@@ -11,7 +11,7 @@ import { fetchChunk } from "./fetch-chunk.ts";
 /**
  * The queue limit for copies that wait for the budget. Further requests are refused and retried.
  */
-export const copiesQueuedMax = 1024;
+const copiesQueuedMax = 1024;
 /** Queued requests expire after this time, when the caller has timed out (`copyTimeoutMs`). */
 const queuedMsMax = 10_000;
 

@@ -28,7 +28,7 @@ import { ShardLink, type ShardLinkDeps } from "./shard-link.ts";
 import { type Access, isEnded, refusalUnder } from "./unit-check.ts";
 
 /** Commands of one volume in flight; more are refused. */
-export const operationsMax = 4096;
+const operationsMax = 4096;
 /** Deadlines and the lease are checked this often. */
 const sweepEveryMs = 20;
 

@@ -2,7 +2,7 @@ import { assert } from "../../assert.ts";
 import { LinkedSet, type ListNode } from "../../memory/linked-set.ts";
 
 /** Commands that may hold or wait for ranges of one volume at a time; more are refused. */
-export const rangesMax = 8192;
+const rangesMax = 8192;
 
 export interface HeldRange {
   readonly start: number;

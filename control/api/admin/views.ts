@@ -48,7 +48,7 @@ export interface Reports {
   readonly activity: Activity;
 }
 
-export const idle: Traffic = {
+const idle: Traffic = {
   readBytesPerSecond: 0,
   writeBytesPerSecond: 0,
   readsPerSecond: 0,

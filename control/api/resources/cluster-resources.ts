@@ -39,7 +39,7 @@ export const history = z
   .meta({ id: "History" });
 export type History = z.infer<typeof history>;
 
-export const refusal = z.object({
+const refusal = z.object({
   code: z.enum(Object.keys(statusOfFault) as AdminFaultCode[]),
   message: about(z.string(), "what was wrong, the value, and what would be right"),
   askAnother: about(z.literal(true).optional(), "nothing was changed; try another brick"),
@@ -48,7 +48,7 @@ export const refusal = z.object({
 export const fault = z.object({ error: refusal }).meta({ id: "Fault" });
 
 /** The result of a prune, verify or digest job. */
-export const jobResult = z.object({
+const jobResult = z.object({
   freedBytes: about(bytes.optional(), "prune: what it freed"),
   laterBytes: about(bytes.optional(), "prune: what a prune one day later can free"),
   readBytes: about(bytes.optional(), "verify: what it read"),

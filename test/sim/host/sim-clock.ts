@@ -50,7 +50,7 @@ export class SimEvent {
 }
 
 /** A running 64-bit hash of all events. The same seed must give the same hash. */
-export class TraceHash {
+class TraceHash {
   #high = 0x243f6a88;
   #low = 0x85a308d3;
   readonly #double = new Float64Array(1);

@@ -48,7 +48,7 @@ export interface DiskDials {
   kvReadErrorChance: number;
 }
 
-export function healthyDisk(): DiskDials {
+function healthyDisk(): DiskDials {
   return {
     readMs: [0.02, 0.2],
     writeMs: [0.02, 0.1],

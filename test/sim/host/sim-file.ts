@@ -3,7 +3,7 @@ import type { Prng } from "../../../brick/host/prng.ts";
 import { KiB, sectorBytes } from "../../../brick/sizes.ts";
 
 /** Content is kept in pages; an absent page reads as zeros and takes no space. */
-export const pageBytes = 64 * KiB;
+const pageBytes = 64 * KiB;
 
 /** A change that may not be on the disk yet, with the data needed to undo it. */
 interface Unsynced {

@@ -29,7 +29,7 @@ export interface LinkDials {
   halfOpen: boolean;
 }
 
-export function healthyLink(): LinkDials {
+function healthyLink(): LinkDials {
   return {
     latencyMs: [0.05, 0.3],
     lossChance: 0,

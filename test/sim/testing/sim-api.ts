@@ -10,7 +10,7 @@ import { routes } from "../../../control/api/http/routes.ts";
 import type { Job } from "../../../control/api/resources/cluster-resources.ts";
 import type { BrickNode } from "../../../control/node/brick-node.ts";
 
-export const simClusterSecret = Buffer.alloc(32, 7);
+const simClusterSecret = Buffer.alloc(32, 7);
 
 interface SimApiOptions {
   /** The source of ids and secrets. By default the brick's clock and number seed one. */

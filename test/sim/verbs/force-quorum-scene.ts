@@ -22,7 +22,7 @@ export const outages: readonly Outage[] = [
 ];
 
 /** Starts a cluster that loses `lost` under load. The operator talks to the last survivor. */
-export async function afterOutage({ cluster: options, lost }: Outage, seed: number) {
+async function afterOutage({ cluster: options, lost }: Outage, seed: number) {
   const scene = await VerbScene.begin(seed, options);
   const { cluster, load } = scene;
   load.begin(scene.gateway);
@@ -34,7 +34,7 @@ export async function afterOutage({ cluster: options, lost }: Outage, seed: numb
   return scene;
 }
 
-export function force(scene: VerbScene, lost: readonly BrickNumber[], acceptLoss = true) {
+function force(scene: VerbScene, lost: readonly BrickNumber[], acceptLoss = true) {
   return scene.ask((api) => api("POST /v1/force-quorum", { lost: [...lost], acceptLoss }));
 }
 

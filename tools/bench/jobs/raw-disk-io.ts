@@ -7,7 +7,7 @@ import type { Job } from "./jobs.ts";
 import { waitForQuietDisk } from "./quiet-disk-io.ts";
 
 /** The target name of the baseline, which writes the same blocks directly to the disk. */
-export const rawDiskName = "disk";
+const rawDiskName = "disk";
 
 const write = promisify(fs.write) as (
   file: number,

@@ -22,7 +22,7 @@ interface Piece {
 export type StoreFile = (mb: number) => Piece[] | null;
 
 /** The paper's fixed chunk size. `probedChunkMb` is the most that a probed node takes at once. */
-export const fixedChunkMb = 4;
+const fixedChunkMb = 4;
 export const probedChunkMb = 12;
 
 export function storeAll(trace: Trace, storeFile: StoreFile): StoreResult {

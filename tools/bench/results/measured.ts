@@ -78,7 +78,7 @@ function jobAndTarget({ job, depth, target }: Measured): string {
 }
 
 /** The result of another target for the same job and depth. */
-export function resultOfTarget(
+function resultOfTarget(
   measured: readonly Measured[],
   row: Measured,
   target: string,

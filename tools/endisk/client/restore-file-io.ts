@@ -17,7 +17,7 @@ export async function backupsIn(access: RepositoryAccess): Promise<NamedBackup[]
 }
 
 /** The target is a disk of another size. */
-export class TargetSizeError extends Error {
+class TargetSizeError extends Error {
   override readonly name = "TargetSizeError";
 }
 

@@ -45,7 +45,7 @@ export function addEvents(endisk: Command): void {
   });
 }
 
-export function eventLine({ sequence, at, severity, text, by }: Event): string {
+function eventLine({ sequence, at, severity, text, by }: Event): string {
   const who = by === undefined ? "" : ` (${by})`;
   return `${String(sequence).padStart(6)}  ${timeText(at)}  ${severity.padEnd(8)}  ${text}${who}`;
 }

@@ -166,7 +166,7 @@ function reasonText(loss: Loss): string {
 }
 
 /** How recent the data are, and which bricks could have newer ones. */
-export function freshnessText(freshness: Freshness, written: TimeRange): string {
+function freshnessText(freshness: Freshness, written: TimeRange): string {
   const until = written.toMs === 0 ? "" : ` These bricks wrote last: ${rangeText(written)}.`;
   switch (freshness.code) {
     case "newest":
@@ -216,6 +216,6 @@ export function freshnessTexts(volumes: readonly VolumeFindings[], written: Time
   return [...texts, ...[...names].map(([text, known]) => `${known.join(", ")}: ${text}`)];
 }
 
-export function bytesOf(missing: readonly MissingRange[]): number {
+function bytesOf(missing: readonly MissingRange[]): number {
   return missing.reduce((sum, { lengthBytes }) => sum + lengthBytes, 0);
 }

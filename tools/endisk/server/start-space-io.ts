@@ -17,7 +17,7 @@ const smallFileBytes = 64 * 1024;
 const newBrickBytes = 24 * MiB;
 
 /** Free space that new bricks on one file system need so that they do not start full. */
-export function newBricksSpaceBytes(bricks: number): number {
+function newBricksSpaceBytes(bricks: number): number {
   return diskFloorBytesDefault * (1 + spaceAboveFloorShare) + bricks * newBrickBytes;
 }
 

@@ -111,7 +111,7 @@ function digestOf(parts: readonly Buffer[]): Buffer {
   return digest;
 }
 
-export function padded(bytes: number): number {
+function padded(bytes: number): number {
   return (bytes + 3) & ~3;
 }
 

@@ -36,7 +36,7 @@ export function whatYouGet(input: VolumeInput, { space, failuresMax }: Overview)
   </div>`;
 }
 
-export function commandOf({ name, size, copies, encrypt, snapshots }: VolumeInput): string {
+function commandOf({ name, size, copies, encrypt, snapshots }: VolumeInput): string {
   const options = [copies !== 2 && `--copies ${copies}`, encrypt && "--encrypt"].filter(Boolean);
   const words = ["endisk volume create", name || "NAME", `--size ${size.text}${size.unit}`];
   const create = [...words, ...options].join(" ");
