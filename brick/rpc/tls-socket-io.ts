@@ -66,7 +66,7 @@ type Chunks = Parameters<NonNullable<net.Socket["_writev"]>>[0];
  * and a quarter more CPU. Node allows that only for a TLS socket that creates its own handle, so
  * `_wrapHandle` substitutes the existing one.
  */
-class SharedKeySocket extends tls.TLSSocket {
+export class SharedKeySocket extends tls.TLSSocket {
   constructor(connected: net.Socket, { key, isServer, onread, proven }: TlsStart) {
     const options: TlsOptions = {
       secureContext: sharedKeyContext(),

@@ -91,12 +91,6 @@ export const chapUser = z
   .string()
   .regex(/^[\x21-\x7e]{1,223}$/, "is not a CHAP name: 1 to 223 printable characters, no spaces");
 
-/** Returns the error message for an invalid value, or null if the value is valid. */
-function wrongText(value: string, rule: z.ZodType<string>): string | null {
-  const { error } = rule.safeParse(value);
-  return error ? `${JSON.stringify(value.slice(0, 80))} ${error.issues[0]!.message}` : null;
-}
-
 /** Returns why a volume size is invalid, or null if it is valid. */
 export function wrongVolumeSize(sizeBytes: number): string | null {
   const isWhole = sizeBytes % volumeBytesStep === 0;

@@ -76,7 +76,7 @@ export function healthInput({ node, stats }: Omit<Reports, "activity">): HealthI
     events: control.events(),
     stats,
     wallMs: host.clock.wallMs(),
-    build,
+    build: node.build,
     permanentAfterMs: control.timing.permanentAfterMs,
     transferAfterMs: control.timing.transferAfterMs,
   };

@@ -11,7 +11,7 @@ import {
   secretFileName,
   writeSecret,
 } from "../../../control/api/api-secret-io.ts";
-import { type Joining, startApiServer } from "../../../control/api/api-server-io.ts";
+import { type Joining as JoinServer, startApiServer } from "../../../control/api/api-server-io.ts";
 import { joinTokenText, tokenHash } from "../../../control/api/join-token.ts";
 import { freePort } from "../../harness/free-port-io.ts";
 import { BrickStartError } from "../command-line/brick-options.ts";
@@ -76,7 +76,7 @@ test("a damaged or truncated identity is refused, unless its content is intact",
   });
 });
 
-type Join = Joining["join"];
+type Join = JoinServer["join"];
 
 const secret = Buffer.alloc(32, 0x5a);
 
@@ -97,7 +97,7 @@ async function joining(
   const asked: string[] = [];
   const folder = mkdtempSync(join(tmpdir(), "end-identity-"));
   const [tokenId, tokenSecret] = [Buffer.alloc(8, 1), Buffer.alloc(32, 2)];
-  const joining: Joining = {
+  const joining: JoinServer = {
     tokenHash: async () => ({ ok: true, value: tokenHash(tokenSecret) }),
     join: async (_, { uuid }) => answer(asked.push(uuid)),
   };
