@@ -46,6 +46,29 @@ export const verbMutants: readonly Mutant[] = [
       scenario: "a renamed volume's session is barred from the next volume with the old name",
     },
   ]),
+  ...inFile("test/sim/repeated-requests.test.ts", [
+    {
+      name: "a repeated rollback discards what was written since the first",
+      file: "control/api/snapshots/point-in-time.ts",
+      text: "earlier?.volumes[uuid]?.branch ?? source.branch",
+      instead: "source.branch",
+      scenario: "a repeated rollback keeps what was written after the first one",
+    },
+    {
+      name: "a repeated rollback to another target reports success",
+      file: "control/api/snapshots/point-in-time.ts",
+      text: "origin?.branch !== point.branch || origin.generation !== point.generation",
+      instead: "origin === undefined",
+      scenario: "a rollback is refused if its id was used for another target or a snapshot",
+    },
+    {
+      name: "a repeated repository create shows a confirmed recovery key",
+      file: "control/api/backups/repositories.ts",
+      text: "    !known.isConfirmed &&\n",
+      instead: "",
+      scenario: "a repeated repository create gets the recovery file until the key is confirmed",
+    },
+  ]),
   ...inFile("control/api/api.test.ts", [
     {
       name: "a change without an answer is sent to the next brick",
