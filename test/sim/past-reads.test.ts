@@ -180,10 +180,18 @@ test("a backup program can update its copy from the changes between two snapshot
     const changes = await world.complete(api("GET /v1/snapshots/{name}/changes", { name, since }));
     assert.ok(changes.ok && changes.value.next === undefined);
     for (const { offset: offsetBytes, length: lengthBytes, hasData } of changes.value.ranges) {
-      const read = await world.complete(readAt(name, offsetBytes, lengthBytes));
-      assert.ok(read.ok && read.value.some((byte) => byte !== 0) === hasData);
+      const parts: Buffer[] = [];
+      // One request reads at most 4 MiB.
+      for (let at = 0; at < lengthBytes; at += 4 * MiB) {
+        const length = Math.min(4 * MiB, lengthBytes - at);
+        const read = await world.complete(readAt(name, offsetBytes + at, length));
+        assert.ok(read.ok, read.ok ? "" : read.fault.message);
+        parts.push(read.value);
+      }
+      const data = Buffer.concat(parts);
+      assert.equal(!data.equals(Buffer.alloc(lengthBytes)), hasData);
       for (let at = 0; at < lengthBytes; at += grainBytes) {
-        copy.set((offsetBytes + at) / grainBytes, read.value.subarray(at, at + grainBytes));
+        copy.set((offsetBytes + at) / grainBytes, data.subarray(at, at + grainBytes));
       }
     }
     const zeros = Buffer.alloc(grainBytes);
