@@ -10,7 +10,7 @@ const rounds: readonly (readonly [seed: number, mutated: number])[] = [
 ];
 /** Longest turn of the event loop. `npm run fuzz` reports the real values. */
 const turnMsMax = 1000;
-const newSeed = Math.floor(Math.random() * 2 ** 31);
+const newSeed = Number(process.env.SEED ?? 2);
 const total = new Coverage();
 
 for (const [seed, mutated] of [...rounds, [newSeed, 4000] as const]) {

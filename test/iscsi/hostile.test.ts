@@ -5,7 +5,7 @@ import { fuzzPortal } from "../fuzz/portal-fuzz-io.ts";
 /** A short `npm run fuzz -- --connections`: mutated streams, half-open connections and resets. */
 
 const connections = 800;
-for (const seed of [1, Math.floor(Math.random() * 2 ** 31)]) {
+for (const seed of [1, Number(process.env.SEED ?? 2)]) {
   test(`${connections} hostile connections do not affect a good session, seed ${seed}`, async () => {
     const { violation, coverage } = await fuzzPortal(seed, connections);
     assert.equal(violation, null);

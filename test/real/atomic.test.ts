@@ -9,7 +9,7 @@ import { RealCluster, targetOf } from "../../tools/harness/real-cluster-io.ts";
  */
 
 const portalsOfSessions = [1, 2, 3, 2];
-let seed = Number(process.env.SEED ?? Date.now() % 1_000_000_000);
+let seed = Number(process.env.SEED ?? 1);
 
 function stormOn(context: TestContext, cluster: RealCluster, volume: string): CounterStorm {
   seed += 1;

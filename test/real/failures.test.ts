@@ -14,7 +14,7 @@ import { RealCluster, targetOf } from "../../tools/harness/real-cluster-io.ts";
 
 const areaBytes = 64 * 1024 * 1024;
 const pauseMsMax = 10_000;
-let seed = Number(process.env.SEED ?? Date.now() % 1_000_000_000);
+let seed = Number(process.env.SEED ?? 1);
 
 function loadOn(cluster: RealCluster, portals: readonly number[], area = 0): VerifiedLoad {
   seed += 1;

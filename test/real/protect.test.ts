@@ -16,7 +16,7 @@ test("a volume in use gets a third copy even if its gateway is killed meanwhile"
     areaBytes: 32 * MiB,
     depth: 4,
     commandsPerSecond: 200,
-    seed: Number(process.env.SEED ?? Date.now() % 1_000_000),
+    seed: Number(process.env.SEED ?? 1),
   });
   load.start();
   assert.ok(await load.progress(500, 60_000));

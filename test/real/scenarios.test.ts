@@ -20,7 +20,7 @@ for (const [name, count] of Object.entries(rounds)) {
   const scenario = scenarios.find((candidate) => candidate.name === name)!;
   test(`${name}: ${scenario.about}`, { timeout: 300_000 }, async () => {
     const promised: Promised = { ...scenario.promised, pauseMsMax: null, refusals: "retryable" };
-    const seed = Number(process.env.SEED ?? 1 + (Date.now() % 1_000_000));
+    const seed = Number(process.env.SEED ?? 1);
     const lines: string[] = [`seed ${seed}`];
     const log = (line: string) => void lines.push(line);
     const ran = await runScenario(

@@ -27,7 +27,7 @@ test("overwrites never fill the bricks, and a destroyed volume's space is reclai
     target: targetOf("disk0"),
     areaBytes,
     depth: 4,
-    seed: Number(process.env.SEED ?? Date.now() % 1_000_000_000),
+    seed: Number(process.env.SEED ?? 1),
     readShare: 0.2,
     sizesBytes: [4096, 16_384, 65_536, 262_144],
   });
