@@ -32,7 +32,7 @@ const backupSchema = z.object({
     id: hex(16),
     name: z.string(),
     /** Wall clock, ms since 1970. */
-    takenMs: count,
+    takenMs: count.max(Date.UTC(10_000, 0) - 1),
     /** The number of volumes in the snapshot. Each gets its own backup. */
     volumeCount: count,
   }),

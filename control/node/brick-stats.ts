@@ -106,7 +106,7 @@ const statsSchema = z.object({
   mappedShards: count,
   mappedGuesses: z.array(count),
   /** Jobs that callers started here. The API checks their form. */
-  jobs: z.array(z.unknown()).max(startedJobsMax),
+  jobs: z.array(z.unknown()).max(8 * startedJobsMax),
   /** The progress of the backups that this brick is running, by repository id and volume uuid. */
   backups: z.array(
     z.object({

@@ -1,8 +1,8 @@
 import type { Clock } from "../../brick/host/host.ts";
 import type { Job } from "../api/resources/cluster-resources.ts";
 
-/** Jobs that one brick keeps, whether they run or have ended. */
-export const startedJobsMax = 16;
+/** Jobs of each kind that a brick keeps. So a viewer's digests cannot displace an admin's jobs. */
+export const startedJobsMax = 8;
 /** How long the result of a job can be fetched, unless newer jobs displace it. */
 const retentionMs = 3_600_000;
 
@@ -33,7 +33,7 @@ export class StartedJobs {
 
   /** `work` resolves to how the job ended, and must not reject. False if too many jobs run. */
   start(id: string, job: Job, work: () => Promise<Partial<Job>>, onEnd: () => void): boolean {
-    const jobs = this.list();
+    const jobs = this.list().filter(({ kind }) => kind === job.kind);
     if (jobs.length >= startedJobsMax) {
       const ended = jobs.find(({ state }) => state !== "running");
       if (ended === undefined) return false;

@@ -8,6 +8,15 @@ const trimmed = "a trim under a snapshot frees no space, and status names the sn
  * (docs/internals/space.md).
  */
 export const spaceMutants: readonly Mutant[] = [
+  ...inFile("brick/store/upkeep/stamps.test.ts", [
+    {
+      name: "the cleaner's copy of an old chunk takes the protection from a new one in its slot",
+      file: "brick/store/upkeep/stamps.ts",
+      text: " && !this.isProtectedSince(epoch, to)",
+      instead: "",
+      scenario: "copying an old chunk next to a new one in the same slot keeps the newer stamp",
+    },
+  ]),
   ...inFile("test/sim/overwrite.test.ts", [
     {
       name: "space: chunks are never split",

@@ -57,9 +57,23 @@ export const verbMutants: readonly Mutant[] = [
     {
       name: "a repeated rollback to another target reports success",
       file: "control/api/snapshots/point-in-time.ts",
-      text: "origin?.branch !== point.branch || origin.generation !== point.generation",
+      text: "point !== undefined && !isSamePoint(point, origin)",
       instead: "origin === undefined",
       scenario: "a rollback is refused if its id was used for another target or a snapshot",
+    },
+    {
+      name: "two retries of a rollback both roll back",
+      file: "control/api/snapshots/point-in-time.ts",
+      text: "?.volumes[uuid]?.branch === oldBranch) {",
+      instead: " !== undefined) {",
+      scenario: "two retries of an interrupted rollback roll back once, however they overlap",
+    },
+    {
+      name: "a repository that the cluster refuses has already been made in the store",
+      file: "control/api/backups/repositories.ts",
+      text: "if (!preview.ok) throw refusalOf(preview.fault);",
+      instead: "",
+      scenario: "a repository at the address of another one is refused before its store is touched",
     },
     {
       name: "a repeated repository create shows a confirmed recovery key",

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { memoryIdentity } from "../../brick/backup/worker/testing/memory-worker.ts";
+import { MemoryWorker, memoryIdentity } from "../../brick/backup/worker/testing/memory-worker.ts";
+import { apiAt } from "./testing/sim-api.ts";
 import { beginOperating } from "./verbs/operator.ts";
 
 /** A client that got no reply repeats its request with the same id. It must take effect once. */
@@ -71,6 +72,44 @@ test("a repeated rollback keeps what was written after the first one", async () 
   await order(rollback, { name, snapshot: undo });
   await order(rollback, request);
   assert.equal(await read(), 2, "a late repeat does not revert a later rollback");
+});
+
+test("a rollback or clone to a time can be repeated, although that time now means a newer point", async () => {
+  const { operator, order, name, write, read } = await begin();
+  const at = new Date(operator.wallMs() + 30_000).toISOString();
+  const cloning = { name, at, as: "copy", uuid: operator.id() };
+  const { wwn } = (await order(clone, cloning)).volume;
+  const request = { name, at, id: operator.id() };
+  await order(rollback, request);
+  await write(3);
+  await order(rollback, request);
+  assert.equal(await read(), 3);
+  assert.equal((await order(clone, cloning)).volume.wwn, wwn);
+});
+
+test("two retries of an interrupted rollback roll back once, however they overlap", async () => {
+  const { cluster, world, operator, name, state, asked } = await begin();
+  const node = cluster.nodes.get(asked)!;
+  const { uuid } = state().volumes[name]!;
+  for (let delayMs = 0; delayMs < 60; delayMs += 4) {
+    const request = { name, snapshot: "first", id: operator.id() };
+    const undo = { id: request.id, name: `before-rollback-${delayMs}`, uuids: [uuid] };
+    await world.complete(node.volumes.snapshots.take({ ...undo, kind: "named" }));
+    const { branchNext } = state();
+    const first = apiAt(node)(rollback, request);
+    await world.runFor(delayMs);
+    await world.complete(Promise.all([first, apiAt(node)(rollback, request)]));
+    assert.equal(state().branchNext, branchNext + 1, `the second came ${delayMs} ms later`);
+  }
+});
+
+test("a repository at the address of another one is refused before its store is touched", async (t) => {
+  const { operator, order, refusal } = await beginOperating(1, "another brick");
+  const request = operator.newRepository();
+  await order("POST /v1/repositories", request);
+  const made = t.mock.method(MemoryWorker.prototype, "make");
+  assert.match(await refusal("POST /v1/repositories", { ...request, name: "twin" }), /already/);
+  assert.equal(made.mock.callCount(), 0);
 });
 
 test("a rollback is refused if its id was used for another target or a snapshot", async () => {

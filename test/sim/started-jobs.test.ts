@@ -48,6 +48,7 @@ test("the same id gives the same job at any brick, and is refused for other work
   assert.deepEqual(await world.complete(other(verify, { name, id })), { ok: true, value: started });
   assert.deepEqual((await order("GET /v1/jobs")).items, [started]);
   assert.match(await refusal(prune, { name, id }), /^exists: job \w+ is verifying repository/);
+  assert.match(await refusal(verify, { name, id, share: 0.01 }), /^exists: /);
 });
 
 test("a job that fails keeps its error", async () => {
@@ -60,16 +61,17 @@ test("a job that fails keeps its error", async () => {
   assert.match(error!.message, /the store is denied/);
 });
 
-test("a brick runs at most 16 jobs, and a new job displaces the oldest result", async () => {
+test("a brick runs at most 8 jobs of a kind, and a new one displaces the oldest result", async () => {
   const { world, store, order, refusal, name, id } = await begin();
   store.pauseMs = 3 * verifyMs;
   await order(verify, { name, id });
   for (let count = 1; count < startedJobsMax; count += 1) await order(verify, { name });
-  assert.match(await refusal(prune, { name }), /^too_many: this brick runs 16 jobs/);
+  assert.match(await refusal(verify, { name }), /^too_many: this brick runs 8 verify jobs/);
+  assert.equal((await order(prune, { name })).kind, "prune", "another kind has its own limit");
   store.pauseMs = 0;
   await world.runFor(4 * verifyMs);
-  assert.deepEqual((await order(prune, { name })).result, { freedBytes: 0, laterBytes: 0 });
-  assert.equal((await order("GET /v1/jobs")).items.length, startedJobsMax);
+  assert.equal((await order(verify, { name })).state, "done");
+  assert.equal((await order("GET /v1/jobs")).items.length, startedJobsMax + 1);
   assert.match(await refusal("GET /v1/jobs/{id}", { id }), /^not_found: /);
 });
 

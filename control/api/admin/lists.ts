@@ -2,7 +2,7 @@ import { z } from "zod";
 
 /** Lists come in pages: `after` is the `next` of the page before. */
 
-const pageItemsMax = 1000;
+const pageItemsMax = 10_000;
 const pageItemsDefault = 200;
 
 export const pageInput = {

@@ -23,7 +23,8 @@ export async function startJob(
 ): Promise<Job> {
   const { jobs, host } = admin.node;
   const isSame = (job: Job) => job.id === id;
-  const known = startedJobs(await admin.stats()).find(isSame) ?? jobs.list().find(isSame);
+  const reported = startedJobs(await admin.stats());
+  const known = jobs.list().find(isSame) ?? reported.find(isSame);
   if (known?.what === what) return known;
   if (known !== undefined) {
     throw new Refusal("exists", `job ${id} is ${known.what}: choose another id`);
@@ -40,7 +41,7 @@ export async function startJob(
   };
   const job: Job = { id, kind, state: "running", what, startedAt: timeOf(admin.wallMs()) };
   if (!jobs.start(id, job, run, ended.resolve)) {
-    const message = `this brick runs ${startedJobsMax} jobs already; wait until one has ended`;
+    const message = `this brick runs ${startedJobsMax} ${kind} jobs already; wait until one has ended`;
     throw new Refusal("too_many", message);
   }
   await Promise.race([ended.promise, pauseFor(host.clock, quickMs)]);

@@ -123,7 +123,7 @@ export const repositoryRoutes = {
     reply: job,
     act: async (admin, { name, share, id }) => {
       const found = await freshRepository(admin, name);
-      const what = `verifying repository ${name}`;
+      const what = `verifying repository ${name}${share < 1 ? `, ${+(share * 100).toFixed(6)} % of it` : ""}`;
       return startJob(admin, { id, kind: "verify", what }, async () => {
         const { readBytes, damaged } = await work(admin, found, { name: "verify", share });
         const damagedCount = damaged.length;

@@ -118,10 +118,11 @@ export async function restoreBackup(
   const { as: name, uuid = admin.newId() } = request;
   const made = await madeBefore(admin, name, uuid, {});
   // Once a restore is complete, the cluster no longer knows its digest.
-  if (made?.source?.backup?.startsWith(request.digest) === false || made?.source?.volume) {
+  if (made !== null) {
+    const { volume, backup = request.digest } = made.source ?? {};
+    if (volume === undefined && backup.startsWith(request.digest)) return made;
     throw uuidTaken(made, "it began as something else");
   }
-  if (made !== null) return made;
   const { repository, equal } = await chosenBackups(admin, request);
   const { backup, digest, sizeBytes, uuid: from } = equal[0]!;
   const original = volumeByUuid(admin.state, from);

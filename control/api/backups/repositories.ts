@@ -17,9 +17,10 @@ import {
   storeEndpoint,
   storeRegion,
 } from "../../state/backup-schema.ts";
+import { previewCommand } from "../../state/committed-entry.ts";
 import { clientId, recoveryKey } from "../../state/values.ts";
 import type { Admin } from "../admin/admin.ts";
-import { Refusal, unwrap } from "../admin/refusal.ts";
+import { Refusal, refusalOf, unwrap } from "../admin/refusal.ts";
 import type { Repository } from "../resources/backup-resources.ts";
 import { about, brickNumber } from "../resources/fields.ts";
 
@@ -60,15 +61,28 @@ export async function createRepository(admin: Admin, request: NewRepository) {
   if ((repositoryById(state, id) ?? keptVolume(state, id)) !== undefined) {
     throw new Refusal("exists", `id ${id} is that of another repository or volume: choose another`);
   }
+  // A second attempt would replace the key that the first one is about to commit.
+  if (Object.values(state.pendingKeys).some(({ uuid }) => uuid === id)) {
+    throw new Refusal(
+      "unavailable",
+      `repository ${name} is still being added; try again in a minute`,
+    );
+  }
   const key = await admin.node.keys.make(id, keyCopies);
   if (!key.ok) throw new Refusal("unavailable", `cannot add repository ${name}: ${key.reason}`);
   const draft = { id, address, endpoint, region, brick, keyDomain: key.domain };
   const sealed = seal(admin, draft, request);
+  const rateBytes = request.bytesPerSecondMax ?? 0;
+  const command = { type: "createRepository", name, ...draft, rateBytes } as const;
+  // What the cluster would refuse, such as the address of another repository, must not reach the
+  // store.
+  const unmade = { sealed, isEncrypted: request.encrypt, isConfirmed: true };
+  const preview = previewCommand(await admin.fresh(), { ...command, ...unmade });
+  if (!preview.ok) throw refusalOf(preview.fault);
   const made = await work(admin, { ...draft, sealed }, { name: "make", encrypt: request.encrypt });
   const access = accessTo(admin, name, { ...draft, sealed: made.sealed });
   const isConfirmed = !made.isEncrypted || request.key !== undefined;
-  const rateBytes = request.bytesPerSecondMax ?? 0;
-  await admin.submit({ type: "createRepository", name, ...draft, ...made, isConfirmed, rateBytes });
+  await admin.submit({ ...command, ...made, isConfirmed });
   return withRecoveryFile(admin, name, access);
 }
 

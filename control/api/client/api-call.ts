@@ -37,7 +37,7 @@ export interface ApiRequest {
 export type Send = (request: ApiRequest) => Promise<AdminReply<unknown>>;
 
 /** Further pages are as large as the server allows (admin/lists.ts). */
-const pageItemsMax = 1000;
+const pageItemsMax = 10_000;
 
 export function apiOver(send: Send): Api {
   const call = async (route: RouteName, fields: object = {}) => {

@@ -67,6 +67,7 @@ class HttpApi {
   readonly #options: HttpApiOptions;
   readonly #deps: AdminDeps;
   readonly #live: LiveStream;
+  #openApi: object | null = null;
   readonly #noting = new Set<string>();
 
   constructor(options: HttpApiOptions) {
@@ -89,7 +90,7 @@ class HttpApi {
     } else if (refusal !== null) {
       await write(request, reply, faultAnswer(refusal.code, refusal.message));
     } else if (path === "/v1/openapi.json") {
-      await write(request, reply, { status: 200, body: openApi(routes) });
+      await write(request, reply, { status: 200, body: (this.#openApi ??= openApi(routes)) });
     } else if (isPage) await writePage(request, reply, path);
     else await this.#call(request, reply, facts);
   }

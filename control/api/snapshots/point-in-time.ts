@@ -1,8 +1,12 @@
-import { snapshotById, type VolumeRecord } from "../../../brick/cluster/cluster-state.ts";
+import {
+  type Point,
+  snapshotById,
+  type VolumeRecord,
+} from "../../../brick/cluster/cluster-state.ts";
 import { type PointInTime, pointInTimeAt } from "../../state/points-in-time.ts";
 import { snapshotsOf } from "../../state/snapshot-commands.ts";
 import type { Admin } from "../admin/admin.ts";
-import { Refusal, replyOf } from "../admin/refusal.ts";
+import { Refusal, replyOf, unwrap } from "../admin/refusal.ts";
 import type { GivenTime } from "../read-time.ts";
 import { timeOf } from "../resources/fields.ts";
 import { madeBefore, uuidTaken } from "../volumes/volume-changes.ts";
@@ -23,58 +27,67 @@ interface PointChoice {
   readonly at?: GivenTime | undefined;
 }
 
-export async function cloneVolume(
-  admin: Admin,
-  request: PointChoice & { as: string; readOnly: boolean; uuid?: string | undefined },
-) {
+type CloneRequest = PointChoice & { as: string; readOnly: boolean; uuid?: string | undefined };
+
+/** A repeated call, with the same uuid and values, returns the clone that the first one made. */
+export async function cloneVolume(admin: Admin, request: CloneRequest) {
   const { as: name, readOnly, uuid = admin.newId() } = request;
-  const made = request.uuid && (await madeBefore(admin, name, uuid, { readOnly }));
-  if (made) {
-    // The source may have been deleted since the first call. Then there is nothing to compare.
-    const from = await replyOf(() => chosenPoint(admin, request));
-    if (!from.ok) return { volume: made };
-    const { source, point } = from.value;
-    const [origin] = admin.volume(name).origins;
-    const expected = source.readOnly ? source.origins[0] : point;
-    if (origin?.branch !== expected?.branch || origin?.generation !== expected?.generation) {
-      throw uuidTaken(made, "it began as something else");
-    }
-    return { volume: made, takenAt: timeOf(point.takenMs) };
+  const first = await replyOf(async () => {
+    const { source, point } = await chosenPoint(admin, request);
+    const from = { uuid: source.uuid, branch: point.branch, generation: point.generation };
+    const volume = await admin.changeVolume({ type: "cloneVolume", uuid, name, from, readOnly });
+    return { volume, takenAt: timeOf(point.takenMs) };
+  });
+  // A repeat finds the name taken, or the source deleted meanwhile.
+  if (first.ok || !["exists", "not_found"].includes(first.fault.code)) return unwrap(first);
+  const volume = await madeBefore(admin, name, uuid, { readOnly });
+  if (volume === null) return unwrap<never>(first);
+  const [origin] = admin.volume(name).origins;
+  const wanted = await namedPoint(admin, request);
+  const expected = wanted?.source.readOnly ? wanted.source.origins[0] : wanted?.point;
+  if (origin === undefined || (expected !== undefined && !isSamePoint(origin, expected))) {
+    throw uuidTaken(volume, "it began as something else");
   }
-  const { source, point } = await chosenPoint(admin, request);
-  const from = { uuid: source.uuid, branch: point.branch, generation: point.generation };
-  const volume = await admin.changeVolume({ type: "cloneVolume", uuid, name, from, readOnly });
-  return { volume, takenAt: timeOf(point.takenMs) };
+  return { volume, takenAt: wanted && timeOf(wanted.point.takenMs) };
 }
 
 /**
  * First takes a snapshot of the present, with which the rollback can be undone. That snapshot gets
- * the caller's id, so a repeated call finds it, and does not discard what was written since.
+ * the caller's id, so a repeated call finds it, and does not discard what was written since. Each
+ * rollback gives the volume a new branch, which is how a repeat knows that the first one is done.
  */
 export async function rollbackVolume(
   admin: Admin,
   request: PointChoice & { force: boolean; id?: string | undefined },
 ) {
   const { name, force, id = admin.newId() } = request;
-  const { source, point } = await chosenPoint(admin, request);
+  const source = await admin.freshVolume(name);
   const { uuid } = source;
   const earlier = snapshotById(admin.state, id);
   if (earlier !== undefined && !(earlier.name.startsWith(undoPrefix) && uuid in earlier.volumes)) {
     throw new Refusal("exists", `id ${id} is that of snapshot ${earlier.name}: choose another id`);
   }
   const oldBranch = earlier?.volumes[uuid]?.branch ?? source.branch;
-  if (oldBranch === source.branch) {
+  const isDone = oldBranch !== source.branch;
+  const { point } =
+    (isDone ? await namedPoint(admin, request) : await chosenPoint(admin, request)) ?? {};
+  if (!isDone) {
     await checkUse(admin.node, "roll back", source, force);
     // The snapshot of an interrupted attempt may be stale, so a retry takes a new one.
     const undo = earlier === undefined ? id : admin.newId();
     await takeSnapshot(admin, undo, undoName(admin, uuid), [uuid]);
-    const to = { branch: point.branch, generation: point.generation };
-    await admin.submit({ type: "rollbackVolume", uuid, to, undo });
-  } else {
-    const origin = originAfter(admin, source, oldBranch);
-    if (origin?.branch !== point.branch || origin.generation !== point.generation) {
-      throw new Refusal("exists", `id ${id} is that of another rollback: choose another id`);
+    const to = { branch: point!.branch, generation: point!.generation };
+    // A simultaneous call may have rolled the volume back since it was read above.
+    if (snapshotById(await admin.fresh(), undo)?.volumes[uuid]?.branch === oldBranch) {
+      await admin.submit({ type: "rollbackVolume", uuid, to, undo });
     }
+  }
+  const origin = originAfter(admin, await admin.freshVolume(uuid), oldBranch);
+  if (point !== undefined && !isSamePoint(point, origin)) {
+    const why = isDone
+      ? `id ${id} is that of another rollback: choose another id`
+      : `another request changed volume ${name} at the same time`;
+    throw new Refusal(isDone ? "exists" : "conflict", why);
   }
   if (!(await admin.node.volumes.units.settle(uuid, settleMsMax))) {
     const message = `volume ${name} is rolled back, but not every brick has said that it acts on it; log in to the volume again before you use it`;
@@ -84,7 +97,21 @@ export async function rollbackVolume(
   const undo = snapshotsOf(admin.state, uuid).findLast(
     ({ name, volumes }) => name.startsWith(undoPrefix) && volumes[uuid]!.branch === oldBranch,
   );
-  return { volume, takenAt: timeOf(point.takenMs), undo: undo?.name };
+  return { volume, takenAt: point && timeOf(point.takenMs), undo: undo?.name };
+}
+
+function isSamePoint(a: Point, b: Point | undefined): boolean {
+  return a.branch === b?.branch && a.generation === b.generation;
+}
+
+/**
+ * The point that a repeated call can be compared by: that of a snapshot which still exists. A time
+ * may lead to another point now, because journals thin out and snapshots are added.
+ */
+async function namedPoint(admin: Admin, choice: PointChoice) {
+  if (choice.snapshot === undefined) return undefined;
+  const found = await replyOf(() => chosenPoint(admin, choice));
+  return !found.ok && found.fault.code === "not_found" ? undefined : unwrap(found);
 }
 
 /** Where the rollback that ended `oldBranch` went. Later rollbacks may have followed it. */

@@ -43,7 +43,10 @@ const point = {
   snapshot: about(snapshotName.optional(), "the state in this snapshot"),
   at: about(timeField.optional(), "or the newest recovery point at that time or before"),
 };
-const takenAt = about(time, "the time of the snapshot or recovery point that was used");
+const takenAt = about(
+  time.optional(),
+  "the time of the snapshot or recovery point that was used; a repeat may lack it",
+);
 
 /** Whole seconds within these limits of milliseconds. */
 function secondsWithin({ min, max }: { min: number; max: number }) {
@@ -95,7 +98,7 @@ export const snapshotRoutes = {
     reply: job,
     act: async (admin, { id, ...input }) => {
       const found = await chosenSnapshot(admin, input);
-      const what = `computing the digests of snapshot ${found.name}`;
+      const what = `computing the digests of snapshot ${found.name} (${found.id})`;
       const work = async () => ({ digests: await digestsOf(admin, found) });
       return startJob(admin, { id, kind: "digest", what }, work);
     },
@@ -193,7 +196,7 @@ export const snapshotRoutes = {
       readOnly: z.boolean().default(false),
       uuid: uuidField,
     }),
-    reply: z.object({ volume, takenAt: takenAt.optional() }),
+    reply: z.object({ volume, takenAt }),
     act: cloneVolume,
   }),
   "POST /v1/volumes/{name}/rollback": route({

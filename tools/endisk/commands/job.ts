@@ -48,8 +48,8 @@ export async function waitForResult(options: AdminOptions, started: Job): Promis
   }
   stopNoting();
   const { error, result = {} } = job;
+  if (error === undefined || options.json === true) print(options, job, () => resultText(result));
   if (error !== undefined) throw new CommandError(exitOfFault(error), error.message);
-  print(options, job, () => resultText(result));
   if (result.damagedCount) process.exitCode = exitCode.unhealthy;
 }
 

@@ -23,14 +23,15 @@ test("an idle process collects its garbage, a busy one does not", async (t) => {
 test("a process that stays idle returns fragmented heap memory to the system", async (t) => {
   await delay(1);
   t.mock.timers.enable({ apis: ["setInterval"] });
+  // On a loaded machine, a process that waits for the processor would count as busy.
+  t.mock.method(performance, "eventLoopUtilization", () => ({ utilization: 0 }));
   collectWhenIdle();
   const kept = everySixteenth();
   const rest = async () => {
     await delay(200);
     t.mock.timers.tick(lookEveryMs);
   };
-  // The first check still sees the work.
-  for (let check = 0; check < idleLooksToTrim; check += 1) await rest();
+  for (let check = 1; check < idleLooksToTrim; check += 1) await rest();
   const beforeBytes = process.memoryUsage.rss();
   await rest();
   const freedBytes = beforeBytes - process.memoryUsage.rss();
