@@ -1,9 +1,9 @@
-/** Something that cannot happen has happened: the process must not go on answering. */
+/** Thrown when an invariant is violated. The process must then stop serving requests. */
 class AssertionFailure extends Error {
   override readonly name = "AssertionFailure";
 }
 
-/** Asserts what we computed ourselves. Bytes from a wire or a disk are checked instead. */
+/** For internal invariants only. Data from the network or a disk must be validated instead. */
 export function assert(condition: unknown, what = "an invariant does not hold"): asserts condition {
   if (!condition) throw new AssertionFailure(what);
 }

@@ -16,7 +16,7 @@ export const buildVersion = buildName(
 
 /** The commit of the git checkout or worktree in `root`, or "" if it cannot be read. */
 function headCommit(root: string): string {
-  // In a worktree, .git is a file that names the real folder, and branches lie in a common one.
+  // In a worktree, .git is a file that points to the real git folder, and branch refs are shared.
   const gitFolder = resolve(root, /^gitdir: (.+)/.exec(textOf(root, ".git"))?.[1] ?? ".git");
   const head = textOf(gitFolder, "HEAD");
   const branch = /^ref: (.+)/.exec(head)?.[1];

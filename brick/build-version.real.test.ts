@@ -17,7 +17,7 @@ function buildIn(cwd: string): string {
   return execFileSync(process.execPath, ["-p", code], { cwd, encoding: "utf8" }).trim();
 }
 
-/** Makes a commit, and returns the name that its build must have. */
+/** Makes a git commit, and returns the version string expected for a build of it. */
 function commit(cwd: string): string {
   git(cwd, "commit", "-q", "--allow-empty", "-m", "next");
   return `${releaseVersion}+${git(cwd, "rev-parse", "HEAD").slice(0, 7)}`;

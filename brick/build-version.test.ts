@@ -8,7 +8,7 @@ test("the release version is the one in package.json", () => {
   assert.equal(JSON.parse(text).version, releaseVersion);
 });
 
-test("a build's name has a short commit hash, and no other text that git's files hold", () => {
+test("a build's name includes a short commit hash, but never text that is not a hash", () => {
   assert.equal(buildName(`abc1234${"0".repeat(33)}`), `${releaseVersion}+abc1234`);
   for (const text of ["", "ref: refs/heads/main"]) assert.equal(buildName(text), releaseVersion);
 });

@@ -10,12 +10,13 @@ export const grainState = {
   changed: 2,
 } as const;
 
-/** A snapshot of one volume, compared with an older one of it. */
+/** The snapshot that a backup reads, with its changes since an older snapshot of the volume. */
 export interface SnapshotSource {
   readonly sizeBytes: number;
   /**
-   * Returns the `grainState` of `count` grains, all within one run of 1024 (`grainsPerShardRun`).
-   * Without an older snapshot no grain is `same`. Rejects if the snapshot is unavailable.
+   * Returns the `grainState` of `count` grains. They must lie in one aligned group of 1024 grains
+   * (`grainsPerShardRun`). No grain is `same` if there is no older snapshot to compare with.
+   * Rejects if the snapshot is unavailable.
    */
   look(firstGrain: number, count: number): Promise<Uint8Array>;
   /** The plaintext of each of these grains, 64 KiB each. */
@@ -26,7 +27,7 @@ export interface SnapshotSource {
 export interface VolumeBackup {
   readonly sizeBytes: number;
   /**
-   * The plaintext of `count` grains, checked against the backup's digest; null: a grain of zeros.
+   * Reads `count` grains and verifies them against the backup's digest. An all-zero grain is null.
    * Rejects with a StoreError while the repository cannot be read.
    */
   read(firstGrain: number, count: number): Promise<(Buffer | null)[]>;

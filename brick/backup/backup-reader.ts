@@ -5,7 +5,7 @@ import { blockHash, fanOut } from "./digest.ts";
 import { type Entries, type Entry, entryIn, isZero } from "./page.ts";
 import { DamagedBackupError, type Repository } from "./repository.ts";
 
-/** The number of leaf pages to cache: 3 MiB. */
+/** How many leaf pages of the backup's hash tree are cached (3 MiB in total). */
 const pagesMax = 256;
 
 /** Reads a volume from a backup, and verifies every block against the backup's digest. */

@@ -2,12 +2,12 @@ import { z } from "zod";
 import { digestOf, zeroHash } from "./digest.ts";
 import { type Entry, placeBytes, zeroEntry } from "./page.ts";
 
-/** JSON objects of a repository. */
+/** The schemas of the JSON objects that a backup repository stores. */
 
 const hex = (bytes: number) => z.string().regex(new RegExp(`^[0-9a-f]{${2 * bytes}}$`));
 const count = z.int().min(0);
 
-/** `repository.json`, which is never encrypted. */
+/** The schema of `repository.json`, which is never encrypted. */
 export const repositoryFile = z.object({
   version: z.literal(1),
   id: hex(16),
@@ -31,16 +31,16 @@ const backupSchema = z.object({
   snapshot: z.object({
     id: hex(16),
     name: z.string(),
-    /** Wall clock, ms since 1970. */
+    /** When the snapshot was taken, in ms since 1970. */
     takenMs: count,
     /** The number of volumes in the snapshot. Each gets its own backup. */
     volumeCount: count,
   }),
-  /** The names of the removal lists known to contain none of this backup's blocks. */
+  /** The removal lists (data due for pruning) known to include none of this backup's blocks. */
   checkedLists: z.array(z.string()),
-  /** When the run last read the removal lists, by the store's clock. Absent while unfinished. */
+  /** When the backup run last read the removal lists (store's clock). Absent until it completes. */
   lookedMs: count.optional(),
-  /** The number of leaf pages that the run has finished. Absent once the backup is complete. */
+  /** The resume point: how many leaf pages of the hash tree are done. Absent once complete. */
   doneLeaves: count.optional(),
 });
 
@@ -56,7 +56,7 @@ export interface NamedBackup {
 export const backupsFolder = "archives/";
 export const unfinishedFolder = "unfinished/";
 
-/** `unique` is random, because two volumes may have the same digest and snapshot time. */
+/** Builds a backup's object name. The random `unique` separates otherwise equal names. */
 export function backupName({ digest, snapshot }: BackupRecord, unique: Buffer): string {
   const taken = new Date(snapshot.takenMs).toISOString();
   return `${backupsFolder}${digest}/${taken}-${unique.toString("hex")}`;

@@ -71,7 +71,7 @@ test("equal volumes of different clusters have the same digest and are uploaded 
   const repository = await scene.create();
   const [firstVolume, secondVolume] = [new MemoryVolume(1), new MemoryVolume(2)];
   for (let grain = 0; grain < 40; grain += 1) firstVolume.write(grain, 1);
-  // The same content, written in reverse order over other data.
+  // Give the second volume the same final content through a different sequence of writes.
   for (let grain = 39; grain >= 0; grain -= 1) secondVolume.write(grain, 9);
   for (let grain = 39; grain >= 0; grain -= 1) secondVolume.write(grain, 1);
   const first = await backUpVolume(
@@ -81,7 +81,7 @@ test("equal volumes of different clusters have the same digest and are uploaded 
     null,
   );
   const sentBytes = scene.store.usedBytes();
-  // A cluster that has never used this repository.
+  // Back up with an empty deduplication cache, as a different cluster would.
   const second = await backUpVolume(
     scene.deps(repository),
     scene.about(secondVolume),
@@ -99,7 +99,7 @@ test("a backup uploads blocks again if they were pruned from its base backup", a
   await removeBackup(repository, last.name);
   const pages = [...scene.store.objects].filter(([name]) => name.startsWith("pages/"));
   await scene.prunes(repository, 2);
-  // The prune was killed after it had freed the blocks.
+  // Put the index pages back, as if the prune had been killed after deleting only the blocks.
   for (const [name, object] of pages) scene.store.objects.set(name, object);
 
   volume.write(5, 2);
@@ -122,7 +122,7 @@ test("a backup that stalled for days notices that its own blocks were pruned", a
   assert.equal(asked, 2);
 });
 
-test("blocks on a removal list are uploaded again, even if a newer backup uses them", async () => {
+test("blocks scheduled for pruning are uploaded again, even if a newer backup uses them", async () => {
   const { scene, repository, deps, volume, snapshot } = await beginScene();
   const backup = (known: RunDeps = deps) =>
     backUpVolume(known, scene.about(volume), snapshot.since(null), null);
@@ -131,7 +131,7 @@ test("blocks on a removal list are uploaded again, even if a newer backup uses t
   await removeBackup(repository, name);
   await scene.prunes(repository, 1);
   deps.known.forgetListed((await repository.removalLists()) as readonly NamedList[]);
-  // Another run published this backup before it had seen the removal list.
+  // Put the backup back, as if another run had published it without seeing the removal list.
   scene.store.objects.set(name, record);
   scene.wallMs += 25 * 3_600_000;
   const confirm = async () => {
@@ -142,7 +142,7 @@ test("blocks on a removal list are uploaded again, even if a newer backup uses t
   await assertHolds(repository, await backup({ ...deps, confirm }), snapshot);
 });
 
-test("the block cache forgets pruned blocks, even after their removal list has expired", async () => {
+test("the dedup cache drops pruned blocks, even after the record of the prune expired", async () => {
   const scene = new BackupScene();
   const repository = await scene.create();
   const deps = scene.deps(repository);
@@ -153,7 +153,7 @@ test("the block cache forgets pruned blocks, even after their removal list has e
   const backup = (volume: MemoryVolume) =>
     backUpVolume(deps, scene.about(volume), volume.snapshot().since(null), null);
   const old = [await backup(large), await backup(alone)];
-  // This backup keeps one block of the shared pack alive.
+  // This backup still uses one block of a pack file that the old backups share.
   await backup(small);
   for (const { name } of old) await removeBackup(repository, name);
   await scene.prunes(repository, 3);
@@ -169,7 +169,7 @@ test("the block cache forgets pruned blocks, even after their removal list has e
   await assertHolds(repository, await backup(alone), alone.snapshot());
 });
 
-test("a retry replaces a backup that was published days late", async () => {
+test("a retry replaces a backup whose run stalled for days before committing it", async () => {
   const { scene, repository, deps, volume, snapshot } = await beginScene();
   const about = scene.about(volume);
   const { name } = await backUpVolume(deps, about, snapshot.since(null), null);
@@ -192,7 +192,7 @@ test("a prune right before a backup is published frees nothing that the backup u
     return made.name;
   };
   const first = await backup(async () => {
-    // Packs that were just stored do not even go on a removal list.
+    // The pack files were just uploaded, so the prune does not even schedule them for removal.
     assert.deepEqual(await prune(deps), { freedBytes: 0, laterBytes: 0 });
     return true;
   });

@@ -33,18 +33,18 @@ import { listDamaged } from "./verify.ts";
 
 /** The checkpoint interval. After a crash, a run repeats at most this much work. */
 const saveEveryMs = 10 * 60_000;
-/** A block cache unused for this long is dropped: it may have missed removal lists. */
+/** A deduplication cache unused for this long is dropped, because it may have missed prunes. */
 const cacheMsMax = 60 * 24 * 3_600_000;
 /** Blocks read from the cluster at a time: 2 MiB. */
 const readGrainsMax = 32;
-/** Leaf pages processed between two checks for a due checkpoint: up to 128 MiB of data. */
+/** Hash tree leaves (up to 128 MiB of data) backed up before checking if a checkpoint is due. */
 const leavesAtOnce = 8;
 
 export interface RunDeps {
   readonly repository: Repository;
   readonly known: KnownBlocks;
   readonly clock: Clock;
-  /** Unpredictable bytes. */
+  /** Returns cryptographically random bytes. */
   random(bytes: number): Buffer;
   /**
    * Confirms that the snapshot still exists, so that the data read from it is valid. Called right
@@ -82,7 +82,7 @@ export function backUpVolume(
   return new BackupRun(deps, about, source, base).run();
 }
 
-/** Returns the known entry for a grain of a page, or null if the grain must be read. */
+/** Returns the hash and location of a grain that is already stored, or null to upload it. */
 type KnownEntry = (at: number) => Entry | null;
 
 class BackupRun {
@@ -97,11 +97,11 @@ class BackupRun {
   /** A bitmap of the non-empty grains, and the number of changed grains in each leaf page. */
   readonly #filled: Buffer;
   readonly #changed: Uint16Array;
-  /** Locations on removal lists, which new entries must not use. */
+  /** The repository locations that are scheduled for pruning. This backup must not use them. */
   #dead = new DeadPlaces([]);
-  /** The removal lists as last read from the repository. */
+  /** The removal lists (locations scheduled for pruning), as last read from the repository. */
   #lists: readonly NamedList[] = [];
-  /** The removal lists known to contain none of this backup's locations. */
+  /** The removal lists known not to schedule any of this backup's data for pruning. */
   readonly #checked = new Set<string>();
   #doneBytes = 0;
   #totalBytes = 0;
@@ -146,7 +146,7 @@ class BackupRun {
     await this.#scanChanges();
     const begun = await this.#resume();
     for (const list of this.#lists) {
-      // Entries inherited from the base or a checkpoint may be on lists that those never checked.
+      // This run reuses the base backup and the checkpoint, so both must have checked the list.
       const isClear = this.#base === null || isClearOf(this.#base, list);
       const isBegunClear = begun === null || begun.checkedLists.includes(list.name);
       if (isClear && isBegunClear) this.#checked.add(list.name);
@@ -157,7 +157,7 @@ class BackupRun {
       if (unchecked.length > 0) await this.#replaceDead(unchecked);
       for (const { name } of unchecked) this.#checked.add(name);
       const top = await this.#storeTree();
-      // Check the lists right before publishing: any later prune sees this backup before deleting.
+      // Reread the removal lists just before publishing. Any later prune will see this backup.
       const lookedMs = await storeNowMs(repository.objects);
       await this.#loadLists();
       if (this.#lists.some(({ name }) => !this.#checked.has(name))) continue;
@@ -182,7 +182,7 @@ class BackupRun {
       await unlessDenied(objects.remove([backup.name]));
       return null;
     }
-    // A store may forbid deletions, and locked backups cannot be deleted either.
+    // Deleting these older backups may fail harmlessly: the store or a lock may forbid it.
     for (const name of doubtful) await unlessDenied(removeBackup(repository, name));
     await unlessDenied(objects.remove([this.#unfinished]));
     this.#reportProgress();
@@ -194,7 +194,7 @@ class BackupRun {
     const found = await repository.removalLists();
     const lists = found.flatMap(({ name, list }) => (list === null ? [] : [{ name, list }]));
     if (lists.length < found.length) {
-      // A damaged list may name any unused location, so rebuild the cache from the backups.
+      // Any unused block may be on a damaged removal list, so rebuild the dedup cache from scratch.
       known.forgetAll();
       await known.learn(repository);
     }
@@ -204,8 +204,8 @@ class BackupRun {
   }
 
   /**
-   * Puts packs that vanished without a prune on a removal list, so that new backups upload their
-   * blocks again. Returns false if no pack is missing.
+   * Finds pack files that the cache knows but the repository has lost, and puts them on a removal
+   * list so that new backups upload their blocks again. Returns false if there are none.
    */
   async #listMissing(): Promise<boolean> {
     const { repository, known, random } = this.#deps;
@@ -271,7 +271,7 @@ class BackupRun {
     await this.#deps.repository.objects.put(this.#unfinished, [encodeBackup(record)]);
   }
 
-  // Leaf pages.
+  // Building the leaf pages of the hash tree.
 
   async #backupLeaves(from: number): Promise<void> {
     const { repository, clock } = this.#deps;
@@ -292,13 +292,13 @@ class BackupRun {
     }
   }
 
-  /** Builds one leaf page. `old` is the base backup's entry for it, or null if unknown. */
+  /** Builds one leaf page of the hash tree. `old` is the base backup's page, or null if unknown. */
   async #leaf(index: number, old: Entry | null): Promise<Entry> {
     const filled = this.#filledIn(index);
     if (filled.every((bits) => bits === 0)) return zeroEntry;
     if (old === null) return this.#storeLeaf(index, () => null);
     const isUnchanged = this.#changed[index] === 0;
-    // `filled` may include grains that are empty in both snapshots.
+    // An unchanged range that was all zeros still is, even if `filled` has bits set for it.
     if (isUnchanged && isZero(old)) return zeroEntry;
     const oldFilled = isZero(old) ? null : this.#deps.known.filledAt(old.place);
     if (isUnchanged && oldFilled && isWithin(oldFilled, filled)) return old;
@@ -355,8 +355,8 @@ class BackupRun {
   }
 
   /**
-   * An existing page is reused only if its block locations match as well as its hashes: the blocks
-   * named by a page of a deleted backup may have been pruned.
+   * Stores a hash tree page. An existing page is reused only if its block locations match as well
+   * as its hashes, because a deleted backup's page may point to pruned blocks.
    */
   async #storePage(page: Buffer): Promise<Entry> {
     const hash = pageHash(page);
@@ -383,7 +383,7 @@ class BackupRun {
     return level.at(0);
   }
 
-  /** Uploads again the backup's blocks and pages that appear on these removal lists. */
+  /** Uploads again those of the backup's blocks and pages that `lists` schedule for pruning. */
   async #replaceDead(lists: readonly NamedList[]): Promise<void> {
     const dead = new DeadPlaces(lists);
     const indexes = Array.from({ length: this.#leaves.count }, (_, index) => index);

@@ -73,7 +73,7 @@ test("encrypted blocks stay readable with silent corruption on half of the serve
   }
 });
 
-test("a pack on backup servers is never rewritten, and is deleted once wholly unused", async () => {
+test("a pack file on backup servers is never compacted, only deleted when fully unused", async () => {
   const scene = new ServersScene({ dataCount: 2, parityCount: 2 });
   const repository = await scene.create(await generateIdentity());
   const deps = scene.deps(repository);

@@ -11,11 +11,11 @@ import { StoreError } from "./store/backup-store.ts";
  */
 
 export const hashBytes = 32;
-/** The number of entries in a page. */
+/** The number of children of each page (node) of the Merkle tree. */
 export const fanOut = 256;
 const digestStart = Buffer.from("endisk score 1\n");
 
-/** The hash of a block or a page that is all zeros. Neither is stored. Do not write into it. */
+/** Stands for the hash of an all-zero block or page, which is never stored. Do not modify it. */
 export const zeroHash = Buffer.alloc(hashBytes);
 
 const zeroBlock = Buffer.alloc(grainBytes);
@@ -36,8 +36,8 @@ export function digestOf(sizeBytes: number, top: Buffer): Buffer {
 const backedUpBytesMax = 64 * TiB;
 
 /**
- * The number of pages on each level of the tree, from the leaves to the single root. Volumes have
- * whole blocks only. Throws a StoreError ("unsupported") if the volume is too large.
+ * Returns the number of pages on each level of a volume's Merkle tree, from the leaves to the root.
+ * Throws a StoreError ("unsupported") if the volume is too large to back up.
  */
 export function pageCounts(sizeBytes: number): number[] {
   if (sizeBytes > backedUpBytesMax) {

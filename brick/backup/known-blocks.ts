@@ -9,17 +9,17 @@ import { DeadPlaces, type NamedList } from "./removal-list.ts";
 import { DamagedBackupError, type Repository } from "./repository.ts";
 
 /**
- * The deduplication index of a repository, so that no block or page is uploaded twice. It is a
- * cache on the brick's disk. If it is lost, `learn` rebuilds it from the backups, never from
- * `pages/`, where pages of deleted backups may still name blocks that were pruned.
+ * The deduplication index of a repository, so that no block or hash tree page is uploaded twice. It
+ * is a cache on the brick's disk. If it is lost, `learn` rebuilds it from the backups. It never
+ * scans `pages/`, where pages of deleted backups may point to pruned blocks. Keys and values:
  *
- *     "b" hash[32] of a block -> place[16]
- *     "p" hash[32] of all bytes of a page, places included -> place[16]
- *     "f" place[16] of a page -> which of its entries are not zeros[32]
- *     "k" folder and ID of a pack, as "blocks/ID" -> nothing: some of the above is in it
- *     "a" name of a backup -> nothing: it is indexed
- *     "l" name of a removal list -> nothing: its places were evicted
- *     "t" -> wall clock of the last run, as text
+ *     "b" hash[32] of a block -> its location[16]
+ *     "p" hash[32] of all bytes of a page, locations included -> its location[16]
+ *     "f" location[16] of a page -> bitmap[32] of its non-zero entries
+ *     "k" name of a pack file, as "blocks/ID" -> empty: the index points into this pack
+ *     "a" name of a backup -> empty: the backup has been indexed
+ *     "l" name of a removal list -> empty: the list's locations have been evicted
+ *     "t" -> wall-clock time of the last backup run, as text
  */
 export class KnownBlocks {
   readonly #kv: Kv;
@@ -32,7 +32,7 @@ export class KnownBlocks {
     return this.#kv.get(keyOf("b", hash));
   }
 
-  /** The location of the page whose full bytes, including block locations, have this hash. */
+  /** Looks up a stored hash tree page by the hash of all its bytes, and returns its location. */
   page(hash: Buffer): Buffer | undefined {
     return this.#kv.get(keyOf("p", hash));
   }
@@ -64,7 +64,7 @@ export class KnownBlocks {
       .map((key) => ({ key, value: Buffer.alloc(0) }));
   }
 
-  /** Returns the cached packs missing from `names`, the complete listing of the repository. */
+  /** Returns the pack files that this cache knows but the repository's listing `names` lacks. */
   packsMissing(names: ReadonlySet<string>): string[] {
     const missing: string[] = [];
     this.#visit("k", (key) => {
@@ -103,13 +103,13 @@ export class KnownBlocks {
       const entries = unknown.slice(at, at + fanOut);
       const pages = await repository.readPages(entries);
       for (const page of pages) this.addBlocks(entriesOf(page));
-      // Record a page only after its blocks, so that a crash in between repeats the page.
+      // Index a page only after its blocks, so that after a crash the page is scanned again.
       this.addPages(pages.map((page, index) => storedPage(entries[index]!, page)));
     }
     this.addPages(higher);
   }
 
-  /** Evicts every location on these removal lists. Each list is processed only once. */
+  /** Evicts the locations that `lists` schedule for pruning. Each list is processed only once. */
   forgetListed(lists: readonly NamedList[]): void {
     const news = lists.filter(
       ({ name }) => this.#kv.get(keyOf("l", Buffer.from(name))) === undefined,

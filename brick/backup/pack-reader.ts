@@ -10,7 +10,7 @@ const requestBytesMax = 4 * MiB;
 const requestsInFlightMax = 4;
 const tablesMax = 1024;
 
-/** Frames of a pack that one request fetches. */
+/** A group of nearby zstd frames in one pack file, which a single range request fetches. */
 interface Fetch {
   readonly pack: string;
   readonly fromBytes: number;
@@ -18,7 +18,7 @@ interface Fetch {
   readonly wanted: { readonly index: number; readonly frame: Frame }[];
 }
 
-/** Reads blocks or pages out of packs. */
+/** Reads data blocks or hash tree pages from the repository's pack files. */
 export class PackReader {
   readonly #objects: BackupStore;
   readonly #folder: PackFolder;
@@ -34,7 +34,7 @@ export class PackReader {
     const found = await this.#read(places);
     const missing = [...found.keys()].filter((index) => found[index] === null);
     if (missing.length === 0) return found;
-    // The pack may have been rewritten since its table was read.
+    // A prune may have compacted the pack file, so drop its cached seek table and retry.
     for (const index of missing) this.#tables.delete(decodePlace(places[index]!).pack);
     const again = await this.#read(missing.map((index) => places[index]!));
     for (const [at, index] of missing.entries()) found[index] = again[at]!;
@@ -42,7 +42,7 @@ export class PackReader {
     return found;
   }
 
-  /** Retries failed reads from whole packs, which lets an erasure-coded store bypass damage. */
+  /** Retries failed reads by fetching whole pack files, so that erasure coding can repair them. */
   async #readFromWhole(places: readonly Buffer[], found: (Buffer | null)[]): Promise<void> {
     const missing = [...found.keys()]
       .filter((index) => found[index] === null)

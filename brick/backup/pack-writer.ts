@@ -2,25 +2,25 @@ import { compressed, packBytesMax, packOf, packSlotsMax } from "./pack.ts";
 import { encodePlace, packIdBytes } from "./page.ts";
 import type { BackupStore } from "./store/backup-store.ts";
 
-/** The most packs that are uploaded concurrently. */
+/** The maximum number of concurrent pack file uploads. */
 const putsInFlightMax = 4;
 
-/** What packs hold, and the folder of the repository that they are in. */
+/** The repository folder of a pack file: one for data blocks, one for hash tree pages. */
 export type PackFolder = "blocks" | "pages";
 
-/** A block, or a page. */
+/** One item to store in a pack file: a data block or a page of the hash tree. */
 export interface Packed {
   /** Identifies the block or page while it is in flight. */
   readonly hash: Buffer;
   readonly bytes: Buffer;
-  /** For a page: which of its entries are not zeros. */
+  /** Only for hash tree pages: a bitmap of the page's non-zero entries. */
   readonly filled?: Buffer;
 }
 
 export interface PackWriterDeps {
   readonly objects: BackupStore;
   readonly folder: PackFolder;
-  /** Unpredictable bytes, for the names of packs. */
+  /** Returns cryptographically random bytes, which are used to name pack files. */
   random(bytes: number): Buffer;
   /** Called once these blocks or pages are durable. */
   stored(packed: readonly Stored[]): void;
@@ -35,7 +35,7 @@ interface OpenPack {
   frameBytes: number;
 }
 
-/** Batches blocks or pages into packs, and uploads the packs. */
+/** Batches data blocks or hash tree pages into pack files, and uploads the files. */
 export class PackWriter {
   /** Compressed bytes that were handed to the store. */
   sentBytes = 0;

@@ -3,10 +3,10 @@ import { assert } from "../assert.ts";
 import { KiB, MiB } from "../sizes.ts";
 
 /**
- * Pack: the zstd frames of many blocks, or of many pages, in the order of their slots, and then a
- * seek table as in zstd's seekable format
- * (contrib/seekable_format/zstd_seekable_compression_format.md in its repository). So `zstd -d`
- * turns a pack into its blocks, one after the other.
+ * A pack file holds many blocks or many hash tree pages, each as one zstd frame. A seek table in
+ * zstd's seekable format follows (zstd:
+ * contrib/seekable_format/zstd_seekable_compression_format.md). So `zstd -d` decompresses a pack
+ * into its blocks, in order. Field sizes in bytes:
  *
  *     seek table, little-endian: magic[4] = 0x184D2A5E, length of what follows[4],
  *     for each frame: compressed bytes[4], plain bytes[4],

@@ -3,13 +3,13 @@ import { chunkKey } from "../chunk/key.ts";
 import { fanOut, hashBytes, zeroHash } from "./digest.ts";
 
 /**
- * Page, 12,288 bytes:
+ * A page is one node of a backup's Merkle tree. It has 12,288 bytes and lists 256 children:
  *
- *     hash[32] of each of 256 blocks or pages, then place[16] of each
+ *     hash[32] of each child (a block or a page), then place[16] of each
  *
- * A place is pack[12] and slot[4], big-endian: the block is the frame of that number in the object
- * `blocks/PACK`, a page in `pages/PACK`. What is all zeros has zeros for hash and place. The hash
- * of the page itself covers its hashes alone, so it does not depend on where the blocks lie.
+ * A place is the child's location: pack[12] and slot[4], big-endian. The slot is the number of a
+ * zstd frame in the object `blocks/PACK` or `pages/PACK`. An all-zero child has a zero hash and
+ * place. A page's own hash covers only the hashes, so it is independent of where blocks are stored.
  */
 
 export const packIdBytes = 12;
@@ -19,7 +19,7 @@ export const pageBytes = hashesBytes + fanOut * placeBytes;
 
 /** The location of a block or page in the repository. It never changes. */
 export interface Place {
-  /** 24 hex digits. */
+  /** The id of the pack file, as 24 hex digits. */
   readonly pack: string;
   readonly slot: number;
 }
@@ -27,7 +27,7 @@ export interface Place {
 /** A reference to a block or page: its hash and its location. */
 export interface Entry {
   readonly hash: Buffer;
-  /** All zeros if the hash is zero. */
+  /** The encoded location. All zeros for all-zero data, which is not stored. */
   readonly place: Buffer;
 }
 
@@ -49,7 +49,7 @@ export function decodePlace(place: Buffer): Place {
   return { pack: place.toString("hex", 0, packIdBytes), slot: place.readUInt32BE(packIdBytes) };
 }
 
-/** A compact array of entries. A volume of 1 TiB has 65,536 leaf pages. */
+/** An array of (hash, location) entries in compact form: 1 TiB needs 65,536 for its leaf pages. */
 export class Entries {
   readonly count: number;
   readonly #hashes: Buffer;
@@ -61,7 +61,7 @@ export class Entries {
     this.#places = Buffer.alloc(count * placeBytes);
   }
 
-  /** The entry is a view: it changes with `set`. */
+  /** The result shares memory with this array, so a later `set` changes it. */
   at(index: number): Entry {
     assert(index >= 0 && index < this.count);
     return {
@@ -84,7 +84,7 @@ export class Entries {
     return page;
   }
 
-  /** Copies a page's entries in from `index` on. Entries past `count` must be zeros. */
+  /** Copies a page's entries to `index` and onward. Any beyond the array's end must be zeros. */
   setPage(index: number, page: Buffer): void {
     const count = Math.min(fanOut, this.count - index);
     page.copy(this.#hashes, index * hashBytes, 0, count * hashBytes);

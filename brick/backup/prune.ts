@@ -33,23 +33,23 @@ import { findUsage, type UsedPlaces } from "./used-places.ts";
 
 const hour = 3_600_000;
 const waitMs = 24 * hour;
-/** Younger packs may belong to a run that has not saved its progress yet. */
+/** Pack files younger than this are kept: a running backup may not have checkpointed them yet. */
 const graceMs = 24 * hour;
 /** A backup run without a checkpoint for this long counts as abandoned. */
 const unfinishedMsMax = 30 * 24 * hour;
-/** Removal lists are kept this long, which outlasts any unused block cache (backup-run.ts). */
+/** Removal lists are kept this long, so that even an idle dedup cache sees them (backup-run.ts). */
 const listMsMax = 90 * 24 * hour;
 const folders = ["blocks", "pages"] as const;
 
 export interface PruneDeps {
   readonly repository: Repository;
-  /** Unpredictable bytes, for names. */
+  /** Returns cryptographically random bytes, which are used in object names. */
   random(bytes: number): Buffer;
 }
 
 export interface Pruned {
   readonly freedBytes: number;
-  /** Bytes newly put on a removal list, to be freed by a later prune. */
+  /** The bytes that this prune scheduled for removal. A later prune frees them. */
   readonly laterBytes: number;
 }
 
@@ -73,13 +73,13 @@ export async function prune(deps: PruneDeps): Promise<Pruned> {
   let freedBytes = 0;
   for (const list of due) freedBytes += await carryOut(repository, list, usage);
   const running = await unfinishedRuns(repository);
-  // Keep a list until every unfinished run has checked its blocks against it.
+  // Keep a removal list until every unfinished backup has checked its blocks against it.
   const isAwaited = ({ name }: NamedList) =>
     running.some((record) => !record?.checkedLists.includes(name));
   const old = lists.filter((list) => isDone(list) && ageMs(list) >= listMsMax && !isAwaited(list));
   const others = lists.filter((list) => !old.includes(list));
   const laterBytes = await listUnused(deps, usage, others, nowMs);
-  // Delete expired lists only now: the new list covers their packs that still exist.
+  // Expired removal lists can go only now that the new list has taken over their pack files.
   for (const list of old) await repository.objects.remove([list.name, freedName(list)]);
   // The new list also replaces the damaged lists.
   const damaged = found.filter(({ list }) => list === null).map(({ name }) => name);
@@ -91,7 +91,7 @@ function freedName({ name }: NamedList): string {
   return freedFolder + name.slice(removalsFolder.length);
 }
 
-/** The latest checkpoint of each unfinished run, or null where it is damaged. */
+/** Returns the latest checkpoint of each unfinished backup run. A damaged checkpoint is null. */
 async function unfinishedRuns(repository: Repository): Promise<(BackupRecord | null)[]> {
   const runs: (BackupRecord | null)[] = [];
   for (const name of await repository.namesIn(unfinishedFolder)) {
@@ -111,7 +111,7 @@ async function dropAbandoned(repository: Repository, nowMs: number): Promise<voi
 
 // Step 1: list the unused locations.
 
-/** Writes a removal list, and returns how many bytes are on it. */
+/** Writes a list of the unused locations, and returns how many bytes it schedules for removal. */
 async function listUnused(
   { repository, random }: PruneDeps,
   { used, backups }: { used: UsedPlaces; backups: readonly string[] },
@@ -135,7 +135,7 @@ async function listUnused(
       const live = used[folder].get(pack) ?? noSlots;
       if (others.some((earlier) => isCovered(earlier.list[folder][pack], live))) return;
       const isEmpty = live.equals(noSlots);
-      // An erasure-coded store frees only whole packs, so until then their blocks stay reusable.
+      // An erasure-coded store cannot compact a partly used pack, so its blocks stay reusable.
       if (!isEmpty && repository.objects.isInFragments) return;
       const frames = isEmpty ? [] : await repository[folder].frames(pack);
       // Leave a damaged pack alone: verification reports the backups that need it.
@@ -152,7 +152,7 @@ async function listUnused(
 
 const noSlots = Buffer.alloc(packSlotsMax / 8);
 
-/** Whether a removal list already covers every dead slot of a pack. */
+/** Whether an earlier removal list already includes every unused block of a pack file. */
 function isCovered(listed: string | undefined, live: Buffer): boolean {
   if (listed === undefined) return false;
   const listedLive = liveBitsOf(listed);
@@ -185,7 +185,7 @@ async function carryOut(
   return freedBytes;
 }
 
-/** Returns false if the store has locked the object. A later removal list will name it again. */
+/** Deletes an object. Returns false if it is locked, in which case a later prune retries. */
 async function isRemoved(repository: Repository, name: string): Promise<boolean> {
   try {
     await repository.objects.remove([name]);
@@ -197,8 +197,8 @@ async function isRemoved(repository: Repository, name: string): Promise<boolean>
 }
 
 /**
- * Deletes a pack that is wholly dead, and rewrites one that is more than half dead. Erasure-coded
- * stores never rewrite, because they can lose an object while replacing it.
+ * Deletes a fully unused pack file, or compacts one that is more than half unused. Packs in
+ * erasure-coded stores are never compacted, because an interrupted replacement could lose them.
  */
 async function freePack(
   repository: Repository,

@@ -27,7 +27,7 @@ const servers = {
   identity: bucket.identity,
 };
 
-test("a recovery file is parsed back, also with CRLF line ends and indentation", () => {
+test("a recovery file round-trips, even with CRLF line endings and indentation added", () => {
   for (const access of [folder, bucket, servers]) {
     const recoveryFile = recoveryFileText("offsite", access);
     assert.deepEqual(parseRecoveryFile(recoveryFile), access);

@@ -14,7 +14,7 @@ const lines = {
   secretAccessKey: "Secret access key",
   identity: "Recovery key",
 } as const satisfies Record<keyof RepositoryAccess, string>;
-/** For backup servers, one line per server replaces the secret access key. */
+/** A recovery file for backup servers has one such line per server, instead of an S3 secret key. */
 const accessTokenLine = "Access token";
 
 const fields = Object.keys(lines) as (keyof RepositoryAccess)[];
@@ -63,7 +63,7 @@ export function parseRecoveryFile(text: string): RepositoryAccess | null {
   const address = valueAfter(lines.address);
   if (address === "") return null;
   return {
-    // Older files have the former words for backup servers and their access tokens.
+    // Older recovery files use the former names, such as the scheme "rooms:" for "servers:".
     address: address.replace(/^rooms:/, "servers:"),
     endpoint: valueAfter(lines.endpoint),
     region: valueAfter(lines.region),

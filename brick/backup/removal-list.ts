@@ -11,14 +11,14 @@ import { decodePlace, hasBit } from "./page.ts";
  */
 
 export const removalsFolder = "removals/";
-/** Holds a marker, under the list's name, for each removal list that has been freed. */
+/** Once a prune has freed the data on a removal list, it stores a marker for the list here. */
 export const freedFolder = "freed/";
 
-/** For each pack with dead slots: a base64 bitmap of its live slots, or "" if none is live. */
+/** Maps each pack file with unused blocks to a base64 bitmap of its used ones ("" if none). */
 const packs = z.record(z.string(), z.string());
 const listSchema = z.object({
   version: z.literal(1),
-  /** The complete backups known to use none of the listed locations. The name is stored. */
+  /** The complete backups known to use no listed location. The stored format fixes this name. */
   archives: z.array(z.string()),
   blocks: packs,
   pages: packs,
@@ -48,7 +48,7 @@ export function liveBitsOf(text: string): Buffer {
   return bits;
 }
 
-/** The union of the locations on several removal lists. */
+/** The set of repository locations that any of several removal lists schedules for pruning. */
 export class DeadPlaces {
   readonly #live: Record<PackFolder, Map<string, Buffer[]>> = {
     blocks: new Map(),
@@ -72,7 +72,7 @@ export class DeadPlaces {
     return lists?.some((live) => !hasBit(live, slot)) ?? false;
   }
 
-  /** Whether the pack with this object name is entirely dead. */
+  /** Whether the whole pack file with this object name is scheduled for pruning. */
   hasPack(name: string): boolean {
     const [folder, pack] = name.split("/") as [PackFolder, string];
     const lists = this.#live[folder].get(pack);
@@ -80,7 +80,7 @@ export class DeadPlaces {
   }
 }
 
-/** Builds a removal list of whole packs, by object name, that are missing or damaged. */
+/** Builds a removal list that covers these missing or damaged pack files in full. */
 export function listOfPacks(names: Iterable<string>): RemovalList {
   const list: RemovalList = { version: 1, archives: [], blocks: {}, pages: {} };
   for (const name of names) {

@@ -45,14 +45,14 @@ test("an encrypted repository opens only with its key, and stores no plaintext",
   const again = await Repository.open(scene.store, identity);
   const [backup] = await listBackups(again);
   const reader = await BackupReader.open(again, backup!.record);
-  // Each 64 KiB piece of an object can be decrypted separately.
+  // Read out of order: each 64 KiB of an encrypted object can be decrypted separately.
   for (const grain of [59, 0, 17, 60]) {
     const [block] = await reader.read(grain, 1);
     assert.deepEqual(block, snapshot.grains.get(grain) ?? null);
   }
 });
 
-test("a restore writes only what the target lacks", async () => {
+test("a restore writes only the blocks that the target does not already hold", async () => {
   const scene = new BackupScene();
   const repository = await scene.create();
   const volume = filled(new MemoryVolume(1), 50);
@@ -126,7 +126,7 @@ test("retention never deletes locked backups, backups in use or the newest backu
     names.push((await backUpVolume(deps, scene.about(volume), source, null)).name);
   }
   await lockBackup(repository, names[1]!, scene.wallMs + 10 * day);
-  // A shorter lock changes nothing.
+  // Locking again with an earlier expiry does not shorten the lock.
   await lockBackup(repository, names[1]!, scene.wallMs + day);
   scene.wallMs += 2 * day;
   await assert.rejects(removeBackup(repository, names[1]!), isStoreFault("locked"));
@@ -191,7 +191,7 @@ test("the next backup uploads lost or damaged packs again", async () => {
   }
 });
 
-test("a damaged record or removal list does not affect other backups", async () => {
+test("a damaged backup record or prune list does not affect other backups", async () => {
   const scene = new BackupScene();
   const repository = await scene.create(await generateIdentity());
   const deps = scene.deps(repository);
@@ -251,7 +251,7 @@ test("a prune keeps blocks that a backup shares with a damaged unfinished backup
   const { objects } = scene.store;
   objects.set(unfinishedName(about.snapshot.id, volume.uuid), objects.get(begun.name)!);
   objects.delete(begun.name);
-  // Damage the unfinished backup's last leaf page. Both backups share the other leaves.
+  // Damage the last hash tree leaf of the unfinished backup. Its other leaves are shared.
   const pages = [...objects.keys()].filter((name) => name.startsWith("pages/"));
   objects.get(pages.at(-1)!)!.bytes[50]! ^= 1;
   for (let days = 0; days < 3; days += 1) {

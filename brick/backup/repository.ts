@@ -25,13 +25,13 @@ import { type BackupStore, DamagedObjectError, StoreError } from "./store/backup
 import { recipientOf, SealedStore } from "./store/sealed-store.ts";
 
 const repositoryFileName = "repository.json";
-/** The longest a run may take from reading the removal lists to publishing. Prunes wait a day. */
+/** A backup must be published this soon after checking for pending prunes, which wait a day. */
 const publishMsMax = 60 * 60_000;
 
 /** Something that a backup needs is damaged or gone. */
 export class DamagedBackupError extends Error {
   override readonly name = "DamagedBackupError";
-  /** The pack that holds the damaged page. Undefined if something other than a page is damaged. */
+  /** The pack file with the damaged hash tree page. Undefined if the damage is elsewhere. */
   readonly pagePack: string | undefined;
   constructor(message: string, pagePack?: string) {
     super(message);
@@ -171,8 +171,8 @@ export class Repository {
   }
 
   /**
-   * Commits a backup by writing its record. All its data must be durable and on none of `lists`,
-   * which must be all the removal lists. `unique` is random bytes for the name.
+   * Commits a backup by writing its record. Its data must be durable, and must not be scheduled for
+   * pruning by `lists` (all current removal lists). `unique` is random bytes for the name.
    */
   async publish(
     record: BackupRecord,
@@ -217,9 +217,9 @@ export class Repository {
     return found.map(({ name, value }) => ({ name, list: value }));
   }
 
-  // Pages.
+  // Reading the pages of a backup's hash tree.
 
-  /** Reads and verifies pages, or rejects with a DamagedBackupError. Zero entries have no page. */
+  /** Reads and verifies non-zero hash tree pages, or rejects with a DamagedBackupError. */
   async readPages(entries: readonly Entry[]): Promise<Buffer[]> {
     const pages = await this.pages.read(entries.map(({ place }) => place));
     return pages.map((page, index) => {
@@ -230,7 +230,7 @@ export class Repository {
     });
   }
 
-  /** Returns the entries of a backup's leaf pages. `onPage` is called for each inner page. */
+  /** Returns the leaf entries of a backup's hash tree. Calls `onPage` for each inner page. */
   async leaves(
     record: Pick<BackupRecord, "top" | "sizeBytes">,
     onPage: (entry: Entry, page: Buffer) => void = () => {},

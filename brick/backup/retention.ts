@@ -64,7 +64,7 @@ export async function lockBackup(
   const known = (await locksIn(repository)).get(name) ?? 0;
   if (untilMs > known) await putLock(repository, name, untilMs);
   try {
-    // Lock the objects even if the backup was locked before: that attempt may have been cut short.
+    // Lock the objects even if the backup already has a lock: that call may have been interrupted.
     for (const objectName of [name, ...(await packsOf(repository, backup))]) {
       await objects.lock(objectName, Math.max(untilMs, known));
     }
@@ -125,7 +125,7 @@ export async function expireBackups(
       takenMs: snapshot.takenMs,
       id: snapshot.id,
     }));
-  // Keep by snapshot id: a snapshot may have several backups, of which only one is intact.
+  // Retain by snapshot id, since a snapshot may have several backups and only one may be intact.
   const kept = new Set([
     backups[0]?.record.snapshot.id,
     ...keptBy(keep, taken).map(({ id }) => id),

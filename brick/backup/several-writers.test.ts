@@ -37,7 +37,7 @@ function beforePut(store: BackupStore, prefix: string, before: () => Promise<unk
   };
 }
 
-test("a removal list does not mark a backup as safe that was deleted during the prune", async () => {
+test("a new backup stays intact if its base backup is deleted during a prune", async () => {
   const { scene, repository, deps, volume, snapshot } = await beginScene();
   const base = await backUpVolume(deps, scene.about(volume), snapshot.since(null), null);
   scene.wallMs += 2 * day;
@@ -49,7 +49,7 @@ test("a removal list does not mark a backup as safe that was deleted during the 
   await prune(deps);
   scene.store.get = get;
 
-  // This run chose its base before the deletion, and takes more than a day.
+  // This backup run picked its base backup before that was deleted, and takes over a day.
   volume.write(0, 2);
   const source = volume.snapshot().since(snapshot);
   const { read } = source;
@@ -63,7 +63,7 @@ test("a removal list does not mark a backup as safe that was deleted during the 
   await assertWhole(repository, backup);
 });
 
-test("a damaged backup published days late does not displace its intact twin", async () => {
+test("a damaged backup that commits late does not evict an intact one of the same snapshot", async () => {
   const { scene, repository, deps, volume, snapshot } = await beginScene();
   const about = scene.about(volume);
   const first = await backUpVolume(deps, about, snapshot.since(null), null);
@@ -83,7 +83,7 @@ test("a damaged backup published days late does not displace its intact twin", a
   await assertWhole(repository, whole);
 });
 
-test("a restore's reservation does not shorten a concurrently created lock", async () => {
+test("the lock that a restore takes on a backup does not shorten a concurrent lock", async () => {
   const { scene, repository, deps, volume, snapshot } = await beginScene();
   const { name } = await backUpVolume(deps, scene.about(volume), snapshot.since(null), null);
   const untilMs = scene.wallMs + 365 * day;
@@ -92,7 +92,7 @@ test("a restore's reservation does not shorten a concurrently created lock", asy
   assert.equal((await locksIn(repository)).get(name), untilMs);
 });
 
-test("a repeated run does not delete its earlier backup if that is locked", async () => {
+test("backing up a snapshot again does not delete its earlier backup if that is locked", async () => {
   const { scene, repository, deps, volume, snapshot } = await beginScene();
   const otherVolume = new MemoryVolume(2);
   otherVolume.write(0, 7);
@@ -100,7 +100,7 @@ test("a repeated run does not delete its earlier backup if that is locked", asyn
   const old = await backUpVolume(deps, scene.about(otherVolume), source, null);
   await removeBackup(repository, old.name);
   scene.wallMs += 2 * day;
-  // The backup is published during the prune, so the removal list does not name it.
+  // The backup is published during the prune, so the prune's removal list does not know it.
   const about = scene.about(volume);
   const made: NamedBackup[] = [];
   const run = async () => {

@@ -40,7 +40,7 @@ async function leafOf(source: SnapshotSource, index: number): Promise<Entry> {
   return named(pageHash(page.page(0)));
 }
 
-/** An entry without a location, since digests depend on hashes alone. */
+/** Builds a hash tree entry with no storage location, which the digest does not depend on. */
 function named(hash: Buffer): Entry {
   return { hash, place: zeroEntry.place };
 }

@@ -11,12 +11,12 @@ import type { PackFolder } from "./pack-writer.ts";
 import { decodePlace, type Entry, entryIn, hasBit, isZero, setBit } from "./page.ts";
 import { DamagedBackupError, type Repository, unlessDamagedBackup } from "./repository.ts";
 
-/** Pages read at a time. */
+/** How many hash tree pages are read in one batch. */
 const pagesAtOnce = 64;
 
-/** The set of repository locations that backups use, with one bit per slot. */
+/** The repository locations that backups use, as one bitmap per pack file. */
 export class UsedPlaces {
-  /** The live slots of each pack. */
+  /** For each pack file, a bitmap of the blocks in it that are in use. */
   readonly blocks = new Map<string, Buffer>();
   readonly pages = new Map<string, Buffer>();
 
@@ -43,8 +43,8 @@ export class UsedPlaces {
 export interface Usage {
   readonly used: UsedPlaces;
   /**
-   * Damaged backups of snapshots that also have an intact backup. A brick that stalled for days may
-   * publish one after another brick has taken over its run.
+   * Damaged backups that can be ignored because their snapshot also has an intact backup. A brick
+   * that stalled for days may publish such a backup after another brick took over its job.
    */
   readonly spare: readonly string[];
   /** The complete backups that were scanned. */
@@ -56,15 +56,15 @@ type Visit = (blocks: readonly Entry[]) => Promise<void>;
 const visitNothing = async () => {};
 
 /**
- * Marks every location that a backup uses. Unfinished backups are scanned first: a run publishes
- * its backup before it removes its checkpoint, so no run is missed. Rejects with a
- * DamagedBackupError if a page of a complete backup is unreadable, because its blocks would look
- * unused. Damage is tolerated only in a backup that has an intact twin.
+ * The mark phase of a prune: marks every location that a backup uses. Unfinished backups are
+ * scanned first, so that one that completes meanwhile is not missed. Rejects with a
+ * DamagedBackupError if a complete backup's hash tree is unreadable, since its blocks would look
+ * unused, unless the same snapshot also has an intact backup.
  */
 export async function findUsage(repository: Repository): Promise<Usage> {
   const used = new UsedPlaces();
   for (const name of await repository.namesIn(unfinishedFolder)) {
-    // A stalled run's checkpoint may name pages that were pruned. The run will recreate them.
+    // Ignore damage: a stalled run's checkpoint may point to pruned pages, which it will recreate.
     await unlessDamagedBackup(() => walkBackup(repository, name, used));
   }
   const backups: string[] = [];

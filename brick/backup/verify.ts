@@ -9,17 +9,17 @@ import { UsedPlaces, walkBackup } from "./used-places.ts";
 const blocksAtOnce = 32;
 
 export interface Verified {
-  /** Plaintext that was read and compared with its hashes. */
+  /** The number of plaintext bytes that were read and checked against their hashes. */
   readonly readBytes: number;
   /** The names of the backups that cannot be fully restored. */
   readonly damaged: readonly string[];
 }
 
 /**
- * Checks a repository for damage. It reads every page of every backup, checks that every pack
- * exists, and verifies the hashes of the used blocks in a sample of the packs. `share` is the size
- * of the sample and `turn` selects it, both from 0 to 1. Damaged packs go on a removal list, so
- * later backups upload their blocks again.
+ * Checks a repository for damage. It reads every backup's hash tree, checks that every pack file
+ * exists, and verifies the used blocks in a sample of the packs. `share` is the fraction to sample
+ * and `turn` is where the sample starts, both from 0 to 1. Damaged packs are scheduled for removal,
+ * so later backups upload their blocks again.
  */
 export async function verifyBackups(
   repository: Repository,
@@ -67,7 +67,7 @@ export async function verifyBackups(
   return { readBytes, damaged: [...unreadable, ...damaged] };
 }
 
-/** Puts packs on a new removal list, except those that are already on one. */
+/** Schedules damaged pack files for removal, unless they are already on a removal list. */
 export async function listDamaged(
   repository: Repository,
   packs: Iterable<string>,
@@ -98,7 +98,7 @@ async function faultOf(
   }
 }
 
-/** The names of packs that backups use, and that are not there. */
+/** Returns the names of the pack files that backups need but the repository lacks. */
 async function missingPacks(repository: Repository, used: UsedPlaces): Promise<Set<string>> {
   const missing = new Set<string>();
   for (const folder of ["blocks", "pages"] as const) {
@@ -110,7 +110,7 @@ async function missingPacks(repository: Repository, used: UsedPlaces): Promise<S
   return missing;
 }
 
-/** Whether a pack is in the sample. Pack ids are random, so they serve as the hash. */
+/** Whether a pack file is in the sample to verify. Its id is random, so it needs no hashing. */
 function isChosen(pack: string, share: number, turn: number): boolean {
   const position = Number.parseInt(pack.slice(0, 8), 16) / 2 ** 32;
   return (position + turn) % 1 < share;

@@ -41,7 +41,7 @@ const mixed = [
   ],
 ] as const;
 
-/** Bytes of instructions (WebAssembly core specification, section 5.4). */
+/** A sequence of encoded instructions (WebAssembly core specification, section 5.4). */
 type Code = readonly number[];
 
 function unsigned(value: number): number[] {
@@ -60,7 +60,7 @@ function signed(value: number): number[] {
   }
 }
 
-/** Alignment (2 means four bytes) and offset. */
+/** Encodes the operand of a load or store: its alignment (2 means four bytes) and its offset. */
 const address = (offset: number): number[] => [2, ...unsigned(offset)];
 const vector = (opcode: number): Code => [0xfd, ...unsigned(opcode)];
 
@@ -124,7 +124,7 @@ const fourWords: Arithmetic = {
   xor: i32x4.xor,
   rotr: (bits, scratch) => {
     const twice = [...tee(scratch), ...get(scratch)];
-    // For eight bits shifts are quicker than a shuffle in V8.
+    // Only a 16-bit rotation uses a shuffle. For 8 bits, shifts are faster in V8.
     if (bits === 16) return [...twice, ...i32x4.swapHalves];
     const right = [...i32.const(bits), ...i32x4.shr];
     const left = [...get(scratch), ...i32.const(32 - bits), ...i32x4.shl];
@@ -140,7 +140,7 @@ function compression(
   const code: number[] = [];
   const { state, message, scratch } = locals;
   const addTo = (a: number, b: number, m: number) => {
-    // Adds `b` last, because it is the result that takes longest.
+    // Add `b` last, because its value is the last to be ready in the CPU's pipeline.
     const sum = [...get(state + a), ...get(message + m), ...words.add];
     code.push(...sum, ...get(state + b), ...words.add, ...set(state + a));
   };
@@ -155,7 +155,7 @@ function compression(
   for (let round = 0; round < roundCount; round += 1) {
     for (const [half, quarters] of mixed.entries()) {
       const at = 8 * half;
-      // Interleaves the four, so that the processor has work while one waits for a result.
+      // Interleave the four quarter-rounds, so that the CPU can execute them in parallel.
       for (const [nth, [a, b]] of quarters.entries()) addTo(a, b, order[at + 2 * nth]!);
       for (const [a, , , d] of quarters) turn(d, a, 16);
       for (const [, , c, d] of quarters) add(c, d);
@@ -189,7 +189,7 @@ function parentBody(): Code {
   return body([{ count: 32, type: valueType.i32 }], code);
 }
 
-/** Loads four words of each leaf into four locals: a local for each word, a lane for each leaf. */
+/** Loads four words of four leaves, transposed: one vector per word, one lane per leaf. */
 function loadWords(offset: number, locals: number, scratch: number): Code {
   const code: number[] = [];
   for (let leaf = 0; leaf < 4; leaf += 1) {
@@ -198,7 +198,7 @@ function loadWords(offset: number, locals: number, scratch: number): Code {
   const merge = (from: number, words: readonly number[], to: number) => {
     code.push(...get(from), ...get(from + 1), ...i32x4.shuffle(words), ...set(to));
   };
-  // Words 0 and 1 of leaves 0 and 1, the same of leaves 2 and 3, then words 2 and 3.
+  // Transpose the 4x4 words. First interleave pairs of leaves, then combine the pairs.
   merge(locals, [0, 4, 1, 5], scratch);
   merge(locals + 2, [0, 4, 1, 5], scratch + 1);
   merge(locals, [2, 6, 3, 7], scratch + 2);
@@ -270,7 +270,7 @@ function name(text: string): Code {
   return sized([...Buffer.from(text)]);
 }
 
-/** The type of both functions: three numbers in, none out. */
+/** The WebAssembly signature of both exported functions: three i32 parameters, no result. */
 const threeNumbers: Code = [0x60, 3, valueType.i32, valueType.i32, valueType.i32, 0];
 
 export interface Blake3Tree {

@@ -40,7 +40,7 @@ test("the chunk cache stays within its limit and returns the bytes that were put
   );
 });
 
-/** A sixteenth of a piece; about 240 fit into 1 MiB. */
+/** The size of a test entry. About 240 of them fit into a cache of 1 MiB. */
 const entryBytes = 4 * KiB;
 const put = (cache: ChunkCache, number: number) =>
   cache.put(keyOf(number), Buffer.alloc(entryBytes, number));
@@ -61,7 +61,7 @@ test("the chunk cache fills over 85% of its memory before it evicts", () => {
   assert.ok((fill(new ChunkCache(MiB)) - 1) * entryBytes > 0.85 * MiB);
 });
 
-test("entries that were read survive the eviction of the oldest piece", () => {
+test("entries that were read survive when the cache evicts its oldest memory block", () => {
   const cache = new ChunkCache(MiB);
   for (let number = 1; number <= 16; number += 1) put(cache, number);
   assert.ok(holds(cache, 1) && holds(cache, 9));
@@ -93,7 +93,7 @@ test("a full cache admits a chunk only on its second put, so a scan evicts nothi
   assert.ok(holds(cache, last + 60));
 });
 
-test("a full cache admits an outboard at once, and keeps a chunk's parts separate", () => {
+test("a full cache admits slice hashes at once, and keeps parts of a chunk separate", () => {
   const cache = new ChunkCache(MiB);
   const number = fill(cache) + 1;
   cache.put(keyOf(number), Buffer.alloc(512, 1), outboardPart);

@@ -2,25 +2,25 @@ import { allocateForRead } from "../memory/read-buffers.ts";
 import { KiB, MiB } from "../sizes.ts";
 import { chunkKeyBytes } from "./key.ts";
 
-/** The cache consists of pieces of memory: each a sixteenth of it, but large enough for a chunk. */
+/** The cache allocates and evicts memory in slabs ("pieces") of 1/16 its size, at least 64 KiB. */
 const pieceShare = 1 / 16;
 const pieceBytesMin = 64 * KiB;
 const pieceBytesMax = MiB;
-/** The minimum: two pieces in use, of which the older may be evicted, and a spare. */
+/** The cache needs at least three slabs: two in use, so that one can be evicted, and a spare. */
 const piecesMin = 3;
 const entriesMin = 64;
 /** Hash table buckets per entry. */
 const tableShare = 2;
-/** How many keys seen only once are remembered, per entry. */
+/** The number of slots, per cache entry, for remembering keys that were seen only once. */
 const firstVisitsShare = 4;
 
-/** Part numbers say what an entry holds: a whole chunk, its outboard, or some slices. */
+/** A part number says what an entry holds: a whole chunk, its slice hashes or some slices. */
 export const wholePart = 0;
 export const outboardPart = 1;
 /** Upper bound for the number of slices in a chunk. */
 const slicesMax = 256;
 
-/** The part number of slices [first, first + count) of a chunk. */
+/** The number that identifies the cache entry for slices [first, first + count) of a chunk. */
 export function slicesPart(first: number, count: number): number {
   return outboardPart + 1 + first * slicesMax + count;
 }
@@ -28,42 +28,40 @@ export function slicesPart(first: number, count: number): number {
 const noEntry = -1;
 
 /**
- * Caches chunks and parts of chunks by key, within `bytesMax` including its tables.
+ * Caches chunks and parts of chunks by key. It uses at most `bytesMax`, including its tables.
  *
- * Entries lie one after another in pieces of memory. When the cache is full, the oldest piece is
- * reused; entries in it that were used since they came move to the newest piece. From then on a
- * chunk is cached only on its second visit, so that a scan of a large volume does not evict
- * everything. Outboards are always cached: they are small, and each serves a whole chunk.
+ * Entries are appended to slabs of memory ("pieces"). A full cache reuses its oldest slab, after
+ * moving the entries that were read to the newest. Once full, it admits a chunk only on its second
+ * put, so that a scan does not evict everything. Outboards (a chunk's slice hashes) are always
+ * admitted, because they are small and serve every read of their chunk.
  *
- * Data is copied in and out. Thousands of separate long-lived buffers would fragment the C
- * library's heap, and dropped ones would wait for a garbage collection.
- *
- * The tables are flat arrays. A Map by string touches several uncached memory locations for each
- * look-up, and a read makes three. Keys are hashes, so their first bytes serve as the hash.
+ * Data is copied in and out: thousands of long-lived buffers would fragment the C library's heap,
+ * and evicted ones would stay until a garbage collection. The tables are flat arrays, because a Map
+ * with string keys costs several CPU cache misses per look-up, and a read makes three.
  */
 export class ChunkCache {
   readonly #bytesMax: number;
   readonly #pieceBytes: number;
-  /** Oldest first. `#usedBytes` bytes of the last one are used. */
+  /** The memory slabs, oldest first. Only the first `#usedBytes` of the last slab are in use. */
   readonly #pieces: Buffer[] = [];
   #usedBytes = 0;
-  /** The piece that was dropped last; it becomes the next new one. */
+  /** The most recently evicted slab, kept for reuse. */
   #spare: Buffer | null = null;
-  /** Number of the oldest piece; wraps around at 2^32. */
+  /** The sequence number of the oldest slab. It wraps around at 2^32. */
   #firstPiece = 0;
   /** A hash table with open addressing: each bucket holds an entry's number, or `noEntry`. */
   #table = new Int32Array(entriesMin * tableShare).fill(noEntry);
-  /** Entry numbers form a ring, in the order of the entries' data. */
+  /** The entries form a ring buffer in insertion order. This is the index of the oldest. */
   #first = 0;
   #count = 0;
-  // One element for each entry.
+  // The following arrays hold one element per cache entry, indexed by entry number.
   #keys = new Uint8Array(entriesMin * chunkKeyBytes);
   #hashes = new Uint32Array(entriesMin);
   #parts = new Uint32Array(entriesMin);
   #piecesOf = new Uint32Array(entriesMin);
   #offsets = new Uint32Array(entriesMin);
   #lengths = new Uint32Array(entriesMin);
-  /** Set when the entry is used. */
+  /** A flag per entry, set on a cache hit, which lets the entry survive an eviction. */
   #used = new Uint8Array(entriesMin);
   /** Fingerprints of keys seen only once. Null until the cache has been full. */
   #firstVisits: Uint32Array | null = null;
@@ -77,7 +75,6 @@ export class ChunkCache {
     );
   }
 
-  /** Memory in use. */
   get bytes(): number {
     if (this.#pieces.length === 0) return 0;
     return this.#keptBytes + (this.#spare?.length ?? 0);
@@ -88,7 +85,7 @@ export class ChunkCache {
     return this.#find(key, wholePart, hashOf(key, wholePart)) !== noEntry;
   }
 
-  /** A copy of the part, or of a range of it. A long copy may be released with `giveBack`. */
+  /** Returns a copy of the cached bytes, or of a range of them. `giveBack` frees a large copy. */
   get(
     key: Buffer,
     part = wholePart,
@@ -116,7 +113,7 @@ export class ChunkCache {
     if (this.#find(key, part, hash) !== noEntry) return;
     if (part !== outboardPart && !this.#isSecondVisit(key, part, hash)) return;
     this.#add(key, part, hash, bytes);
-    // A dropped piece stays allocated until it is reused.
+    // Leave room for one slab, because an evicted slab stays allocated until it is reused.
     const keptBytesMax = this.#bytesMax - this.#pieceBytes;
     while (this.#keptBytes > keptBytesMax && this.#pieces.length > 1) this.#dropOldest();
   }
@@ -129,7 +126,7 @@ export class ChunkCache {
     this.#count = 0;
   }
 
-  /** Pieces in use, and the tables. */
+  /** The memory taken by the slabs in use and by the look-up tables. */
   get #keptBytes(): number {
     const tables = this.#hashes.length * entryTableBytes + (this.#firstVisits?.byteLength ?? 0);
     return this.#pieces.length * this.#pieceBytes + tables;
@@ -205,7 +202,7 @@ export class ChunkCache {
     const mask = this.#table.length - 1;
     let gap = this.#hashes[entry]! & mask;
     while (this.#table[gap] !== entry) gap = (gap + 1) & mask;
-    // Moves later entries into the gap if a look-up would otherwise stop there.
+    // Linear probing: shift later entries into the gap, so that look-ups still find them.
     for (let at = (gap + 1) & mask; this.#table[at] !== noEntry; at = (at + 1) & mask) {
       const home = this.#hashes[this.#table[at]!]! & mask;
       if (((at - home) & mask) < ((at - gap) & mask)) continue;
@@ -232,7 +229,7 @@ export class ChunkCache {
       this.#removeFromTable(entry);
       this.#first = (entry + 1) & (this.#hashes.length - 1);
       this.#count -= 1;
-      // Moves at most half a piece: if everything is in use, copying would never end.
+      // Keep recently read entries, but at most half a slab of them, or eviction might never end.
       if (this.#used[entry] === 0 || this.#usedBytes + bytes.length > this.#pieceBytes / 2)
         continue;
       const from = entry * chunkKeyBytes;
@@ -252,7 +249,7 @@ function hashOf(key: Buffer, part: number): number {
   return (word ^ Math.imul(part, 0x9e37_79b1)) >>> 0;
 }
 
-/** A full ring that begins at `first`, copied in order into an array of twice its size. */
+/** Copies a full ring buffer, oldest element (`first`) first, into an array of twice the size. */
 function unrolled<T extends Uint8Array | Uint32Array>(
   ring: T,
   first: number,

@@ -44,7 +44,7 @@ export const getReplyBytesMax = 1 * MiB;
 export const putStatus = { stored: 0, deduplicated: 1, noSpace: 2, bad: 3, busy: 4 } as const;
 export type PutStatus = (typeof putStatus)[keyof typeof putStatus];
 
-/** `omitted`: the reply was full, ask again. */
+/** Per-chunk results of a get. `omitted` means that the reply was full: request the chunk again. */
 export const getStatus = { found: 0, absent: 1, corrupt: 2, io: 3, omitted: 4 } as const;
 export type GetStatus = (typeof getStatus)[keyof typeof getStatus];
 
@@ -57,7 +57,7 @@ export interface ChunkPut {
   gcEpoch: number;
 }
 
-/** The request's header, followed by the chunk's bytes as given. */
+/** Encodes a chunkPut request as a header followed by the chunk's buffers, which are not copied. */
 export function encodeChunkPut(
   key: Buffer,
   origin: ChunkOrigin,
@@ -83,7 +83,7 @@ export function encodeChunkPut(
   return [header, ...parts];
 }
 
-/** The header must lie in the first part. */
+/** Decodes a chunkPut request. The whole header must be in the first buffer of `parts`. */
 export function decodeChunkPut(parts: readonly Buffer[]): ChunkPut | null {
   const body = parts[0];
   if (body === undefined || body.length < putHeaderBytes || body[0] !== version) return null;
@@ -161,7 +161,7 @@ export function encodeChunkGetReply(results: readonly GetResult[]): Buffer[] {
   return parts;
 }
 
-/** The header must lie in the first part. */
+/** Decodes a chunkGet reply. The whole header must be in the first buffer of `parts`. */
 export function decodeChunkGetReply(parts: readonly Buffer[]): GetResult[] | null {
   const body = parts[0];
   if (body === undefined || body.length < keysHeaderBytes || body[0] !== version) return null;

@@ -4,13 +4,13 @@ import { decodeChunkHeal, encodeChunkHeal, healKeysMax } from "./heal-messages.t
 
 const keys = [1, 2, 3].map((byte) => Buffer.alloc(32, byte));
 
-test("a heal request encodes to its golden bytes and decodes again", () => {
+test("a request to fetch missing chunks matches its golden bytes and round-trips", () => {
   const body = Buffer.concat(encodeChunkHeal(keys.slice(0, 1)));
   assert.equal(body.toString("hex"), `0100000100000000${"01".repeat(32)}`);
   assert.deepEqual(decodeChunkHeal(Buffer.concat(encodeChunkHeal(keys))), keys);
 });
 
-test("malformed heal requests are refused", () => {
+test("malformed requests to fetch missing chunks are refused", () => {
   const body = Buffer.concat(encodeChunkHeal(keys));
   for (const at of [0, 1, 2, 3, 4, 7]) {
     const changed = Buffer.from(body);

@@ -2,9 +2,9 @@ import { assert } from "../assert.ts";
 import { chunkKeyBytes } from "./key.ts";
 
 /**
- * The primary of a shard asks a brick to fetch chunks that the map says it holds, but that it does
- * not have. Version 1, big-endian: version[1] = 1, zero[1], key count[2] (1 to 1024), zero[4]; then
- * 32 bytes a key. There is no reply.
+ * With this message, a shard's primary tells a brick to fetch chunks that the address map lists for
+ * that brick but that it lacks. There is no reply. Format, big-endian, sizes in bytes: version[1] =
+ * 1, zero[1], key count[2] (1 to 1024), zero[4]; then 32 bytes per key.
  */
 const version = 1;
 const headerBytes = 8;

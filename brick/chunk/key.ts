@@ -24,7 +24,7 @@ export function keyEquals(a: Buffer, b: Buffer): boolean {
   return a.equals(b);
 }
 
-/** Where a chunk belongs, stored with it, so that a lost map could be rebuilt from chunks. */
+/** The volume address a chunk was written to. Stored with it, so a lost map could be rebuilt. */
 export interface ChunkOrigin {
   branch: number;
   grain: number;
@@ -33,8 +33,9 @@ export interface ChunkOrigin {
 }
 
 /**
- * Why a chunk is stored, which decides how much of a brick's reserve it may use. An `overwrite`
- * replaces data of the same size. `upkeep` frees more than it takes, or replaces a damaged copy.
+ * Why a chunk is stored, which decides how much of a brick's reserved space it may use. An
+ * `overwrite` replaces data of the same size. `upkeep` is background work that frees more space
+ * than it takes, or that replaces a damaged copy.
  */
 export const putPurposes = ["new", "overwrite", "upkeep"] as const;
 export type PutPurpose = (typeof putPurposes)[number];

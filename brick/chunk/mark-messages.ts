@@ -2,17 +2,18 @@ import { assert } from "../assert.ts";
 import { chunkKeyBytes } from "./key.ts";
 
 /**
- * A shard marks the chunks that it refers to. Version 1, big-endian: version[1] = 1, source[1], key
- * count[2] (1 to 1024), garbage-collection epoch[4]; then 32 bytes a key. The receiver protects
- * those that it has, as if they had been stored in that epoch, and replies with one bit a key.
+ * With this message, a shard marks the chunks that it references as live for garbage collection
+ * (GC). The receiver treats those it holds as if stored in that GC epoch, and replies with one bit
+ * per key. Format, big-endian, sizes in bytes: version[1] = 1, source[1], key count[2] (1 to 1024),
+ * GC epoch[4]; then 32 bytes per key.
  */
 const version = 1;
 const headerBytes = 8;
 export const markKeysMax = 1024;
 
 /**
- * What references the marked chunks: current map records (`present`, one mark per grain), a `copy`
- * that is about to add a reference, or anything `other`. The index is the wire value.
+ * Why chunks are marked live: current volume data references them (`present`, once per grain), a
+ * `copy` is about to reference them, or any `other` reason. The array index is the wire value.
  */
 const markSources = ["other", "present", "copy"] as const;
 export type MarkSource = (typeof markSources)[number];

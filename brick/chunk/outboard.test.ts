@@ -6,7 +6,7 @@ import { areSlicesOf, hashSliceBytes, isOutboardOf, isSliced, outboardOf } from 
 
 const sizes = Array.from({ length: 13 }, (_, at) => (at + 4) * hashSliceBytes);
 
-test("an outboard matches its chunk's key and no other", () => {
+test("a chunk's slice hashes (outboard) match its own key and no other", () => {
   for (const size of sizes) {
     const chunk = randomBytes(size);
     const outboard = outboardOf(chunk);
@@ -21,7 +21,7 @@ test("an outboard matches its chunk's key and no other", () => {
   }
 });
 
-test("an outboard verifies a slice only at its own offset, and only if unchanged", () => {
+test("slice hashes verify a slice only at its own offset, and only if it is unchanged", () => {
   for (const size of sizes) {
     const chunk = randomBytes(size);
     const outboard = outboardOf(chunk);
@@ -39,7 +39,7 @@ test("an outboard verifies a slice only at its own offset, and only if unchanged
   }
 });
 
-test("malformed outboards and slices are refused", () => {
+test("malformed slice hashes and slices are refused", () => {
   const chunk = randomBytes(8 * hashSliceBytes);
   const outboard = outboardOf(chunk);
   const key = chunkKey(chunk);

@@ -13,10 +13,10 @@ import { chunkBytesMax, chunkKeyBytes } from "./key.ts";
 export const hashSliceBytes = 4096;
 const slicesMax = chunkBytesMax / hashSliceBytes;
 const leavesPerSlice = hashSliceBytes / leafBytes;
-/** Smaller chunks are read whole: there is little to save. */
+/** Chunks smaller than this are always read whole, because a partial read would save little. */
 export const slicedBytesMin = 4 * hashSliceBytes;
 
-/** Offsets in the module's memory: a slice, hashes of its leaves, an outboard, a result. */
+/** Offsets of the work areas in WebAssembly memory: input slice, leaf hashes, outboard, result. */
 const at = {
   slice: 0,
   leaves: hashSliceBytes,
@@ -25,7 +25,7 @@ const at = {
 };
 const tree = makeBlake3Tree(1);
 
-/** Whether a chunk of this length has an outboard, so that parts of it can be read. */
+/** Whether a chunk of this length has per-slice hashes (an outboard) and allows partial reads. */
 export function isSliced(chunkBytes: number): boolean {
   return (
     chunkBytes >= slicedBytesMin && chunkBytes <= chunkBytesMax && chunkBytes % hashSliceBytes === 0
@@ -36,7 +36,7 @@ export function outboardBytes(chunkBytes: number): number {
   return (chunkBytes / hashSliceBytes) * chainingValueBytes;
 }
 
-/** Computes the outboard of a whole chunk, whose length must be `isSliced`. */
+/** Computes the hashes of a chunk's 4 KiB slices. The chunk's length must satisfy `isSliced`. */
 export function outboardOf(chunk: Buffer | readonly Buffer[]): Buffer {
   const parts = Buffer.isBuffer(chunk) ? [chunk] : chunk;
   const lengthBytes = parts.reduce((sum, part) => sum + part.length, 0);
@@ -50,7 +50,7 @@ export function outboardOf(chunk: Buffer | readonly Buffer[]): Buffer {
   return outboard;
 }
 
-/** Whether this is the outboard of the chunk with this key. */
+/** Whether the slice hashes in `outboard` combine to the chunk key `key`. */
 export function isOutboardOf(outboard: Buffer, key: Buffer): boolean {
   const count = outboard.length / chainingValueBytes;
   if (!Number.isInteger(count) || count < 2 || count > slicesMax) return false;
@@ -59,7 +59,7 @@ export function isOutboardOf(outboard: Buffer, key: Buffer): boolean {
   return tree.memory.compare(key, 0, chunkKeyBytes, at.outboard, at.outboard + chunkKeyBytes) === 0;
 }
 
-/** Verifies `bytes` against the outboard, as consecutive slices starting at slice `first`. */
+/** Checks `bytes`, a chunk's slices from index `first` on, against their hashes in `outboard`. */
 export function areSlicesOf(outboard: Buffer, first: number, bytes: Buffer): boolean {
   const count = bytes.length / hashSliceBytes;
   const slices = outboard.length / chainingValueBytes;
@@ -87,8 +87,8 @@ function hashSlice(parts: readonly Buffer[], slice: number, to: number): void {
 }
 
 /**
- * Hashes `count` chaining values of the outboard in memory, starting at `first`, and overwrites the
- * first with the result. A BLAKE3 tree's left subtree holds the largest power of two below `count`.
+ * Combines `count` slice hashes, starting at `first`, into their subtree's hash, which overwrites
+ * the first. In BLAKE3, the left subtree's size is the largest power of two below `count`.
  */
 function hashRange(first: number, count: number, flags: number): void {
   if (count === 1) return;

@@ -34,7 +34,7 @@ test("batched puts survive encoding and decoding, and the largest batch fits a m
       return { ...same, data: [Buffer.concat(data)], gcEpoch: 2 ** 32 - 1 };
     });
     assert.deepEqual(decodeChunkPuts([body]), received);
-    // A brick's message to itself arrives in parts, and its data is not copied.
+    // A message that a brick sends to itself keeps its separate buffers, so no data is copied.
     const own = decodeChunkPuts(encodeChunkPuts(sent, 2 ** 32 - 1))!;
     for (const [at, { data }] of own.entries()) {
       assert.deepEqual(data, sent[at]!.data);
@@ -72,8 +72,8 @@ test("malformed chunkPuts requests and replies are refused", () => {
   assert.equal(decodeChunkPuts([body.subarray(0, body.length - 1)]), null);
   assert.equal(decodeChunkPuts([Buffer.concat([body, Buffer.alloc(1)])]), null);
   assert.equal(decodeChunkPuts([Buffer.alloc(0)]), null);
-  // Version; count of 0, one too few, too many; lengths too small, too large, beyond the body;
-  // an unknown purpose.
+  // Each pair is a byte offset and a bad value: for the version, the count (three cases), a length
+  // (too small, too large, past the end of the body) and the purpose.
   for (const [at, value] of [
     [0, 2],
     [1, 0],

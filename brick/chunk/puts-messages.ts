@@ -22,7 +22,7 @@ const entryBytes = 64;
 const replyHeaderBytes = 4;
 
 export const putsMax = 16;
-/** Limit for the chunks of one message together. */
+/** The limit on the total size of the chunks in one message. */
 export const putsBytesMax = 1 * MiB;
 
 export type ChunkToPut = Omit<ChunkPut, "gcEpoch">;
@@ -49,7 +49,7 @@ export function encodeChunkPuts(chunks: readonly ChunkToPut[], gcEpoch: number):
   return parts;
 }
 
-/** The header must lie in the first part. */
+/** Decodes a chunkPuts request. The whole header must be in the first buffer of `parts`. */
 export function decodeChunkPuts(parts: readonly Buffer[]): ChunkPut[] | null {
   const body = parts[0];
   if (body === undefined || body.length < headerBytes || body[0] !== version) return null;

@@ -42,7 +42,7 @@ test("malformed slice messages are refused", () => {
     copy[at] = to;
     return copy;
   };
-  // Version, count, first slice beyond the last, no slices, unknown flag, reserved byte.
+  // Corrupt each field in turn: version, count, first slice, slice count, flags, reserved byte.
   for (const [at, to] of [
     [0, 2],
     [1, 0],
@@ -54,7 +54,7 @@ test("malformed slice messages are refused", () => {
   ] as const) {
     assert.equal(decodeSliceRequest(changed(request, at, to)), null, `byte ${at} = ${to}`);
   }
-  // Version, count, unknown status, reserved byte, a length where nothing was found.
+  // Corrupt each field in turn: version, count, status, reserved byte, a missing slice's length.
   for (const [at, to] of [
     [0, 2],
     [1, 0],

@@ -30,9 +30,9 @@ export interface UserRecord {
   readonly madeMs: number;
 }
 
-/** RFC 7914, scrypt. */
+/** A password hashed with scrypt (RFC 7914). */
 export interface PasswordHash {
-  /** Hex digits. */
+  /** The salt and the hash are both in hex. */
   readonly salt: string;
   readonly hash: string;
 }

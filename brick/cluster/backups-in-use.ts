@@ -1,6 +1,6 @@
 import { type ClusterState, keptVolumes, type VolumeRecord } from "./cluster-state.ts";
 
-/** The volumes still being restored from this repository, by the backup that each needs. */
+/** Maps each backup that a restore still needs to a volume that is being restored from it. */
 export function backupsInUse(
   state: ClusterState,
   repository: string,

@@ -14,13 +14,13 @@ export interface RepositoryRecord {
   readonly endpoint: string;
   readonly region: string;
   readonly isEncrypted: boolean;
-  /** True if the repository needs no recovery key, or an operator has confirmed it by retyping. */
+  /** True once an operator has confirmed the recovery key by retyping it, or if there is no key. */
   readonly isConfirmed: boolean;
   /** The bandwidth limit for backups in bytes per second, or 0 for no limit. */
   readonly rateBytes: number;
   /** The only brick that can reach the repository, or 0 if every brick can. */
   readonly brick: BrickNumber;
-  /** The domain and check value of the data key, made for `id`, that encrypts `sealed`. */
+  /** The number of the key that encrypts `sealed`, and a check value that ties the key to `id`. */
   readonly keyDomain: number;
   readonly keyCheck: string;
   /** The encrypted credentials and recovery key (brick/crypt/repository-box.ts). */
@@ -32,33 +32,33 @@ export interface RepositoryRecord {
 }
 
 export interface BackupScheduleRecord {
-  /** The volumes that are backed up together, from one snapshot. Some may be deleted. */
+  /** The volumes that are backed up together, from one snapshot. May include deleted volumes. */
   readonly uuids: readonly string[];
   /** The repository's id. */
   readonly repository: string;
   readonly everyMs: number;
-  /** The retention rule for their backups. */
+  /** The retention rule for the backups that this schedule makes. */
   readonly keep: KeepRule;
   readonly setMs: number;
-  /** When the last run of all these volumes began, or 0 if there has been none. */
+  /** When the last backup of all these volumes began, or 0 if there has been none. */
   readonly begunMs: number;
 }
 
 /**
- * An unfinished backup run, which backs up volumes as of one point in time. First the leader takes
- * the snapshot, then the repository's worker brick reads it.
+ * A backup in progress, of one or more volumes at the same point in time. The leader first takes a
+ * snapshot. Then the brick that runs the repository's jobs uploads it.
  */
 export interface BackupRunRecord {
   readonly id: string;
   /** The repository's id. */
   readonly repository: string;
-  /** The id of its snapshot, which may still have to be taken. */
+  /** The id of the snapshot to back up. The snapshot may not have been taken yet. */
   readonly snapshot: string;
   readonly uuids: readonly string[];
   /** True if a schedule started the run. */
   readonly scheduled: boolean;
   readonly begunMs: number;
-  /** Why the run is blocked, and what would help. Empty if nothing is wrong. */
+  /** A message that says why the backup is blocked and how to fix that. Empty if it is not. */
   readonly fault: string;
   readonly faultSinceMs: number;
 }
@@ -70,7 +70,7 @@ export interface BackedUpRecord {
   readonly repository: string;
   /** The base snapshot for the next incremental backup, unless it has been deleted. */
   readonly snapshot: string;
-  /** 64 hex digits. */
+  /** The hash of the backup's whole content, as 64 hex digits. */
   readonly digest: string;
   /** When the snapshot was taken. */
   readonly takenMs: number;

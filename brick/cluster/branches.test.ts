@@ -5,7 +5,7 @@ import { Branches, liveGeneration } from "./branches.ts";
 import type { ClusterState, Point, VolumeRecord } from "./cluster-state.ts";
 import { encodeRecoveryPoints } from "./recovery-points.ts";
 
-/** Volumes by branch: the copies, the newest generation and the origins. */
+/** Describes the test's volumes, keyed by branch number. The tuple labels name the values. */
 type Volumes = { [branch: string]: [copies: number, generation: number, ...origins: Point[]] };
 
 function stateOf(volumes: Volumes, snapshots: readonly Point[] = [], deleted: Volumes = {}) {
@@ -24,7 +24,7 @@ function stateOf(volumes: Volumes, snapshots: readonly Point[] = [], deleted: Vo
   const snapshotOf = (point: Point, at: number) => {
     return { id: `snapshot${at}`, volumes: { uuid: { ...point, origins: [] } } };
   };
-  // A volume that has moved on to another branch since its snapshots.
+  // The volume that owns the snapshots. It now writes to another branch, as after a rollback.
   const past = { uuid: "uuid", branch: 9, copies: 3, generation: 9, origins: [] };
   return {
     volumes: { ...recordsOf(volumes), ...(snapshots.length > 0 && { past }) },
@@ -36,7 +36,7 @@ function stateOf(volumes: Volumes, snapshots: readonly Point[] = [], deleted: Vo
   } as unknown as ClusterState;
 }
 
-test("a branch lives as long as a volume, a deleted volume or a snapshot reads it", () => {
+test("a history branch is kept while a volume, deleted volume or snapshot reads it", () => {
   const branches = new Branches();
   assert.equal(branches.copiesOf(stateOf({ 1: [2, 1] }), 1), 2);
   assert.equal(branches.copiesOf(stateOf({}, [], { 1: [2, 1] }), 1), 2);
@@ -45,7 +45,7 @@ test("a branch lives as long as a volume, a deleted volume or a snapshot reads i
   assert.equal(branches.copiesOf(stateOf({}), 1), null);
 });
 
-test("a clone keeps its origins alive, with the clone's number of copies", () => {
+test("a clone keeps its source data alive, at the clone's number of copies", () => {
   const branches = new Branches();
   const state = stateOf({ 5: [4, 1, { branch: 3, generation: 7 }, { branch: 1, generation: 2 }] });
   assert.equal(branches.copiesOf(state, 1), 4);
@@ -58,7 +58,7 @@ test("a clone keeps its origins alive, with the clone's number of copies", () =>
   assert.equal(branches.isReadBetween(state, 3, 7, liveGeneration), false);
 });
 
-test("a pending snapshot and every recovery point of a journal count as readers", () => {
+test("data is kept for a pending snapshot and for every recovery point of a journal", () => {
   const branches = new Branches();
   const volume = { uuid: "a", branch: 3, copies: 2, generation: 9, origins: [] };
   const origins = [{ branch: 1, generation: 4 }];
@@ -83,7 +83,7 @@ test("a pending snapshot and every recovery point of a journal count as readers"
   assert.deepEqual([isRead(1, 4), branches.copiesOf(state, 1)], [true, 2], "the origins of both");
 });
 
-test("branches and generations newer than the cluster state count as read", () => {
+test("data that is too new to appear in the cluster state is treated as in use", () => {
   const branches = new Branches();
   const state = stateOf({ 1: [2, 4] });
   assert.equal(branches.isReadBetween(state, 1, 1, 4), false);
@@ -96,7 +96,7 @@ test("branches and generations newer than the cluster state count as read", () =
   assert.equal(branches.originsOf(state, 3), null, "its volume was rolled back, or destroyed");
 });
 
-test("clones of a branch are distinguished from its direct readers", () => {
+test("reads through a clone are distinguished from reads by a volume or its snapshots", () => {
   const branches = new Branches();
   const origin = { branch: 3, generation: 7 };
   const state = stateOf({ 3: [2, 9], 5: [4, 1, origin] }, [{ branch: 3, generation: 9 }]);

@@ -11,11 +11,11 @@ import { lineSummary } from "./recovery-points.ts";
 import { backedUpGeneration, type GrainRange, unrestoredGrains } from "./restore.ts";
 
 /**
- * Finds the volumes, snapshots and clones that read each branch of the address map. Branch numbers
- * are never reused, so a branch without readers is garbage for good.
+ * Finds the volumes, snapshots and clones that read each branch (one line of a volume's history) in
+ * the address map. Branch numbers are never reused, so an unread branch is garbage for good.
  */
 
-/** The pseudo-generation of a branch's live state, which is higher than every real one. */
+/** Stands for a volume's live data where a generation (snapshot counter) is expected. */
 export const liveGeneration = 2 ** 32 - 1;
 
 /** A full copy of a volume and its snapshots on one brick (pins.ts). */
@@ -24,29 +24,30 @@ export interface PinnedCopy {
   readonly brick: BrickNumber;
 }
 
-/** Anything that reads map records: a volume, a snapshot, or a line of a journal. */
+/** A user of address map data: a volume, a snapshot, or a series of recovery points. */
 export interface Reader {
   readonly copies: number;
   /** Absent if the volume has no pinned copy. */
   readonly pin?: PinnedCopy;
-  /** The look-up order for a grain: the reader's own branch first, then each origin. */
+  /** Where to look for a grain, in order: the reader's own history, then that of each ancestor. */
   readonly points: readonly Point[];
   /**
-   * For a journal line, the generations of its recovery points, ascending. `points` has only the
-   * first, because whatever shadows an origin there also shadows it for the later ones.
+   * Only for a series of recovery points: their generations (snapshot counters), ascending.
+   * `points` has just the oldest, since ancestor data that is overwritten there is also overwritten
+   * later.
    */
   readonly recoveryPoints?: Uint32Array;
 }
 
 interface BranchReaders {
   readonly readers: readonly Reader[];
-  /** Ascending lists of the generations that its volume, snapshots and recovery points read. */
+  /** The versions (generations) that the volume, snapshots and recovery points read. Sorted. */
   readonly direct: readonly ArrayLike<number>[];
-  /** The generations at which clones use the branch as an origin, ascending. */
+  /** The versions (generations) of this branch that clones are based on, ascending. */
   readonly asOrigin: readonly number[];
   /** The highest number of copies that any reader needs. */
   readonly copies: number;
-  /** The generations that belong to each pinned copy; each list ascends. */
+  /** For each pinned copy, the versions (generations) that it must hold, in ascending lists. */
   readonly pins: readonly {
     readonly pin: PinnedCopy;
     readonly generations: readonly ArrayLike<number>[];
@@ -58,19 +59,20 @@ type WrittenBranch = Pick<VolumeRecord, "uuid" | "generation" | "origins" | "res
 
 type ReadersByBranch = ReadonlyMap<number, BranchReaders>;
 
-/** More copies than any volume has. Assumed for a branch that the state does not know yet. */
+/** A copy count above any real one, assumed for data too new to appear in the cluster state. */
 const copiesUnknown = 255;
 
 export class Branches {
   #state: ClusterState | null = null;
-  /** One index of readers for each table of the state that has any. */
+  /** One index from branch to readers for each kind of reader in the cluster state. */
   #tables: readonly ReadersByBranch[] = [];
-  /** Volumes by the branch that they write, and the branches that backups are restored to. */
+  /** The branches that receive writes, from a volume or from a restore, by branch number. */
   #written: ReadonlyMap<number, WrittenBranch> = new Map();
 
   /**
-   * The highest number of copies that any reader of the branch needs. Returns null if it has no
-   * readers, and `unknown` if it is newer than the state. Accepts past and handoff branch numbers.
+   * How many copies the data of a branch (one line of a volume's history) needs: the most that any
+   * reader asks for. Null if nothing reads it; `unknown` if it is too new to appear in `state`.
+   * `mapBranch` may carry the flags of branch-numbers.ts.
    */
   copiesOf(state: ClusterState, mapBranch: number, unknown = copiesUnknown): number | null {
     const branch = ownBranch(mapBranch);
@@ -79,7 +81,7 @@ export class Branches {
     return isUnknown(state, branch) ? unknown : null;
   }
 
-  /** The pinned copies that include the branch at some generation in (`after`, `upTo`]. */
+  /** The pinned copies that need any version (generation) of the branch in (`after`, `upTo`]. */
   pinsBetween(state: ClusterState, branch: number, after: number, upTo: number): PinnedCopy[] {
     const found = new Map<string, PinnedCopy>();
     for (const { pins } of this.#find(state, branch)) {
@@ -91,41 +93,37 @@ export class Branches {
     return [...found.values()];
   }
 
-  /**
-   * Whether a volume or a restore in progress writes the branch, or the branch is too new to tell.
-   */
+  /** Whether a volume or restore writes the branch. Also true if it is too new for `state`. */
   isWritten(state: ClusterState, branch: number): boolean {
     this.#follow(state);
     return this.#written.has(branch) || isUnknown(state, branch);
   }
 
   /**
-   * The origins that supply the data never written in this branch. Null if no volume has the branch
-   * in this state: it may be new, or its volume was rolled back or destroyed.
+   * The ancestors that supply the data never written in this branch, as for a clone. Null if no
+   * volume has the branch: it is too new for `state`, or its volume was rolled back or destroyed.
    */
   originsOf(state: ClusterState, branch: number): readonly Point[] | null {
     this.#follow(state);
     return this.#written.get(branch)?.origins ?? null;
   }
 
-  /**
-   * The volume's grains that may not be restored from its backup yet. A stale state overestimates.
-   */
+  /** The grains that a restore from backup has yet to write. A stale `state` overestimates them. */
   unrestoredIn(state: ClusterState, branch: number): GrainRange {
     this.#follow(state);
     return unrestoredGrains(this.#written.get(branch)?.restore);
   }
 
   /**
-   * Whether anything reads the branch at a generation in (`after`, `upTo`]. The state may lag
-   * behind the shard, so generations that it does not know yet count as read.
+   * Whether anything reads a version (generation) of the branch in (`after`, `upTo`]. `state` may
+   * be stale, so versions too new to appear in it count as read.
    */
   isReadBetween(state: ClusterState, branch: number, after: number, upTo: number): boolean {
     if (this.isReadDirectlyBetween(state, branch, after, upTo)) return true;
     return this.#find(state, branch).some(({ asOrigin }) => hasBetween(asOrigin, after, upTo));
   }
 
-  /** Like `isReadBetween`, but ignores clones that use the branch as an origin. */
+  /** Like `isReadBetween`, but ignores reads by clones. */
   isReadDirectlyBetween(state: ClusterState, branch: number, after: number, upTo: number): boolean {
     if (isUnknown(state, branch)) return true;
     const found = this.#find(state, branch);
@@ -134,7 +132,7 @@ export class Branches {
     return found.some(({ direct }) => direct.some((list) => hasBetween(list, after, upTo)));
   }
 
-  /** The clones, and snapshots of clones, that read the branch in (`after`, `upTo`]. */
+  /** The clones and their snapshots that read a version of the branch in (`after`, `upTo`]. */
   clonesBetween(state: ClusterState, branch: number, after: number, upTo: number): Reader[] {
     return this.readersOf(state, branch).filter(({ points }) =>
       points.some((point, at) => {
@@ -145,8 +143,9 @@ export class Branches {
   }
 
   /**
-   * The sole reader of the branch in (`after`, `upTo`]: one snapshot's generation, or
-   * "recoveryPoints" for any number of those. Null if there is no reader, several, or a clone.
+   * Finds the only reader of the branch's versions (generations) in (`after`, `upTo`]. Returns a
+   * snapshot's generation, or "recoveryPoints" if only recovery points read them. Returns null if
+   * there is no reader, more than one, or a clone.
    */
   onlyReaderBetween(
     state: ClusterState,
@@ -182,7 +181,7 @@ export class Branches {
     return this.#written.get(branch)?.uuid;
   }
 
-  /** The branch's newest generation in this state, or 0 if no volume writes the branch. */
+  /** The branch's current generation (snapshot counter), or 0 if no volume writes to it. */
   generationOf(state: ClusterState, branch: number): number {
     this.#follow(state);
     return this.#written.get(branch)?.generation ?? 0;
@@ -262,15 +261,16 @@ function journalReaders(state: ClusterState): Reader[] {
 }
 
 /**
- * Snapshots inherit their volume's copies and pin. Changing those replaces the snapshot records.
+ * Indexes volumes by uuid, because snapshots inherit their volume's copy count and pinned brick. A
+ * change to either replaces the snapshot records, which invalidates the caches below.
  */
 function keptByUuid(state: ClusterState): ReadonlyMap<string, VolumeRecord> {
   return new Map(keptVolumes(state).map((volume) => [volume.uuid, volume]));
 }
 
 /**
- * Caches readers by state table, which is immutable. Adding a recovery point therefore costs the
- * same however many snapshots there are.
+ * Caches the reader index of each (immutable) table of the cluster state. So adding a recovery
+ * point does not reindex the snapshots.
  */
 const derived = new WeakMap<object, ReadersByBranch>();
 
@@ -312,7 +312,7 @@ function byBranch(
 /** Caches readers by snapshot record, which is immutable. */
 const readersOfSnapshot = new WeakMap<SnapshotRecord, readonly Reader[]>();
 
-/** The readers among the snapshots, computed incrementally from the previous list `last`. */
+/** Indexes the snapshots by the branches they read, by updating the index of the list `last`. */
 function snapshotsFrom(state: ClusterState, last: readonly SnapshotRecord[]): ReadersByBranch {
   const { snapshots } = state;
   const known = derived.get(snapshots);
@@ -401,7 +401,7 @@ function ascending(numbers: ReadonlySet<number>): number[] {
   return [...numbers].sort((a, b) => a - b);
 }
 
-/** Whether this state is older than the branch. */
+/** Whether the branch was created after this version of the cluster state. */
 function isUnknown({ branchNext }: ClusterState, branch: number): boolean {
   return branch >= branchNext;
 }

@@ -35,15 +35,15 @@ export interface ClusterState {
   readonly brickNumberNext: BrickNumber;
   /** The shards of the address map, by number. How many there are is fixed at init. */
   readonly shards: readonly ShardRecord[];
-  /** How many consecutive shards a volume and its clones use. Fixed at init. */
+  /** How many consecutive shards hold the map of one volume and its clones. Fixed at init. */
   readonly shardSpan: number;
   /** Volumes by name. */
   readonly volumes: { readonly [name: string]: VolumeRecord };
   /** Deleted volumes that can still be restored, by uuid. */
   readonly deleted: { readonly [uuid: string]: DeletedVolume };
   /**
-   * Oldest first. A snapshot lasts only while its volume is in use or can be undeleted. This is a
-   * list because there may be thousands, and a list is faster to copy than a table.
+   * All snapshots, oldest first. They are removed when their volume is destroyed for good. This is
+   * an array because there may be thousands, and an array is faster to copy than an object.
    */
   readonly snapshots: readonly SnapshotRecord[];
   /** Pending snapshots, by id. They cannot be read yet, and may still fail. */
@@ -52,7 +52,7 @@ export interface ClusterState {
   readonly schedules: readonly ScheduleRecord[];
   /** The journals of recovery points for point-in-time recovery, by volume uuid. */
   readonly journals: { readonly [uuid: string]: JournalRecord };
-  /** Where snapshots are backed up outside the cluster, by name. */
+  /** The backup repositories, by name. */
   readonly repositories: { readonly [name: string]: RepositoryRecord };
   /** Backup schedules, which the leader runs. A volume has at most one per repository. */
   readonly backupSchedules: readonly BackupScheduleRecord[];
@@ -64,31 +64,30 @@ export interface ClusterState {
   readonly backupsGivenUp?: readonly GivenUpRecord[];
   /** The results of audits for lost data. Absent if no loss was ever suspected. */
   readonly audit?: AuditRecord;
-  /** Sessions whose volume was deleted or renamed under them, the oldest first. */
+  /** iSCSI sessions whose volume was deleted or renamed while they used it, oldest first. */
   readonly orphans: readonly OrphanedSession[];
   readonly branchNext: number;
   /** Attachments by volume uuid. */
   readonly attachments: { readonly [uuid: string]: AttachmentRecord };
   readonly attachmentEpochNext: number;
-  /** SCSI state by volume uuid. A volume that is not listed has the state of `newUnit`. */
+  /** Each volume's SCSI state, such as reservations, by uuid. The default is `newUnit`. */
   readonly units: { readonly [uuid: string]: UnitRecord };
   /** Known initiators, by iSCSI name in lower case. */
   readonly initiators: { readonly [name: string]: InitiatorRecord };
   /** The CHAP credentials for discovery sessions. If null, each initiator uses its own. */
   readonly discoveryChap: ChapRecord | null;
-  /** The number of the next key domain. No number is used twice (crypt/key-domains.ts). */
+  /** The number that the next encryption key gets. Numbers are never reused (key-domains.ts). */
   readonly keyDomainNext: number;
-  /** Keys that bricks keep for volumes that do not exist yet, by key domain. */
+  /** Encryption keys made for volumes that are still being created, by key number (domain). */
   readonly pendingKeys: { readonly [domain: string]: PendingKey };
-  /** The current epoch of garbage collection. Every new chunk is stored under it. */
+  /** The current garbage collection epoch. Every new chunk is tagged with it. */
   readonly gcEpoch: number;
-  /** The progress of garbage collection. */
   readonly gc: GcRecord;
   /** The last time a deleted volume was destroyed early to free space. Absent if never. */
   readonly spaceFreed?: SpaceFreedRecord;
   /** The last time journals were shortened to free space. Absent if never. */
   readonly journalSpaceFreed?: SpaceFreedRecord;
-  /** When chunks are moved to growing bricks. */
+  /** When data is rebalanced onto newly added bricks. */
   readonly rebalance: RebalanceMode;
   /** Who may administer the cluster by its HTTP API. */
   readonly accounts: Accounts;
@@ -96,7 +95,7 @@ export interface ClusterState {
   readonly certificate: CertificateRecord | null;
   /** One-time join tokens by id: the token's SHA-256 hash and its expiry in cluster time. */
   readonly joinTokens: {
-    /** `usedBy` is the uuid of the brick that joined with it, and may retry. */
+    /** `usedBy` is the uuid of the brick that used the token. Only that brick may use it again. */
     readonly [id: string]: {
       readonly hash: string;
       readonly endsMs: number;
@@ -116,31 +115,31 @@ export type BrickStatus = "joining" | "up" | "down" | "draining" | "failed" | "r
 
 export interface BrickRecord {
   readonly number: BrickNumber;
-  /** 32 hex digits, random, from the superblock. */
+  /** The brick's random id from its superblock, as 32 hex digits. */
   readonly uuid: string;
   readonly status: BrickStatus;
   /** Whether the leader receives the brick's keepalives. Always true while it is `up`. */
   readonly reachable: boolean;
-  /** Its newest boot number. Messages and leases of older boots are void. */
+  /** Increases each time the brick starts. Messages and leases from earlier boots are invalid. */
   readonly boot: number;
   /** Random for each start, to detect two running copies of one brick. Empty at first. */
   readonly incarnation: string;
-  /** The listeners' addresses, each as HOST:PORT. */
+  /** The addresses that the brick listens on, each as HOST:PORT. */
   readonly peerAddress: string;
   readonly portalAddress: string;
   readonly apiAddress: string;
   /** The failure domain named by the operator, such as a rack. If empty, it is the machine. */
   readonly domain: string;
-  /** Absent until reported. Until then the brick counts as a machine of its own. */
+  /** The machine the brick runs on. Until it is reported, the brick counts as alone on one. */
   readonly machine?: MachineRecord;
   readonly capacityBytes: number;
-  /** Data that can be read, without garbage. Updated in steps of 1/64 of the capacity. */
+  /** The bytes of live data, excluding garbage. Updated in steps of 1/64 of the capacity. */
   readonly usedBytes: number;
   /** The usage threshold, in percent, that the last space warning was for. Absent if none. */
   readonly warnedPercent?: number;
   /** A full brick accepts no new data, only overwrites. */
   readonly full: boolean;
-  /** Absent until its first report. */
+  /** The brick's last report on free space and garbage. Absent until its first report. */
   readonly pressure?: SpacePressure;
   /** A Raft voter; the other bricks are learners. */
   readonly voter: boolean;
@@ -158,16 +157,16 @@ export interface BrickRecord {
   /** The cluster time when the brick went `down`, or 0 if it is not down. */
   readonly downSinceMs: number;
   /**
-   * How often the brick has gone `down`. A gateway refuses commands that the brick's portal
-   * forwarded before its last outage, however long the network has delayed them.
+   * How often the brick has gone `down`. This fences delayed messages: a gateway refuses SCSI
+   * commands that the brick forwarded before its last outage.
    */
   readonly absences: number;
   /**
-   * The brick has started, and no brick that was already running has been heard from since. The
-   * whole cluster may have lost power.
+   * True if this brick has restarted and no brick that stayed up has been heard from since, which
+   * means that the whole cluster may have lost power.
    */
   readonly unwitnessed: boolean;
-  /** The brick's last start from an older copy of its folder. It may lack chunks until refilled. */
+  /** Set if the brick started from an old copy of its folder. It may lack chunks until refilled. */
   readonly setBack?: { readonly boot: number; readonly isRefilled: boolean };
 }
 
@@ -177,11 +176,11 @@ export interface SpacePressure {
   readonly reserveBytes: number;
   /** The size of all its chunks with their headers, garbage included. */
   readonly storedBytes: number;
-  /** Overwritten or unmapped in its map replicas, and not swept yet. */
+  /** Bytes overwritten or unmapped in this brick's map replicas, and not yet garbage-collected. */
   readonly releasedBytes: number;
-  /** Overwritten parts of chunks, in all copies, as counted in the shards that it leads. */
+  /** Overwritten bytes inside live chunks (all copies), in the shards this brick leads. */
   readonly hiddenBytes: number;
-  /** The bytes that its last sweep freed. */
+  /** The bytes that the brick's last garbage collection sweep freed. */
   readonly lastSweptBytes: number;
   /** The brick is short of space, and may have to throttle writes at any moment. */
   readonly short: boolean;
@@ -202,7 +201,7 @@ export type RebalanceMode = (typeof rebalanceModes)[number];
 export interface BrickHealth {
   /** The number of damaged chunks found since the brick started. */
   readonly corruptChunks: number;
-  /** The number of shards led by the brick whose repair is not finished. */
+  /** How many shards with this brick as their primary are still being repaired. */
   readonly repairPending: number;
   /** The number of encrypted volumes whose keys the brick lacks. */
   readonly keysLacking: number;
@@ -214,11 +213,11 @@ export interface BrickHealth {
 
 /** The progress of garbage collection (docs/internals/garbage.md). */
 export interface GcRecord {
-  /** The newest epoch in which every shard has marked its chunks. */
+  /** The newest GC epoch in which every shard has finished marking its live chunks. */
   readonly marked: number;
   /** The cluster time when the current epoch began. */
   readonly begunMs: number;
-  /** Bricks that have been up without a break since the epoch `since` began. */
+  /** For each continuously running brick, the GC epoch (`since`) from which it has been up. */
   readonly steady: { readonly [number: string]: SteadyBrick };
 }
 
@@ -226,11 +225,11 @@ export interface GcRecord {
 export interface SpaceFreedRecord {
   /** The cluster time of the destruction. */
   readonly atMs: number;
-  /** Once this GC epoch is marked, bricks can sweep the released data. */
+  /** Once the mark phase of this GC epoch is complete, bricks can free the data. */
   readonly epoch: number;
-  /** The cluster time when that epoch was marked, or 0 if it has not been yet. */
+  /** The cluster time when the mark phase of `epoch` completed, or 0 if it has not yet. */
   readonly markedMs: number;
-  /** How many deleted volumes were destroyed in this shortage. */
+  /** How many deleted volumes were destroyed early during the current space shortage. */
   readonly count?: number;
 }
 
@@ -247,11 +246,11 @@ export interface SteadyBrick {
 export interface ShardView {
   readonly view: number;
   readonly primary: BrickNumber;
-  /** If the primary restarts, it no longer leads this view. */
+  /** The primary's boot number. If the primary restarts, it no longer leads this view. */
   readonly primaryBoot: number;
-  /** Includes the primary. Sorted. */
+  /** The bricks with complete replicas, including the primary. Sorted. */
   readonly members: readonly BrickNumber[];
-  /** Sorted; disjoint from members. */
+  /** The bricks whose replicas are still catching up. Sorted, and disjoint from `members`. */
   readonly candidates: readonly BrickNumber[];
 }
 
@@ -261,18 +260,18 @@ export function replicasOf(view: Pick<ShardView, "members" | "candidates">): Bri
 }
 
 export interface ShardRecord extends ShardView {
-  /** Whether the primary now sends older records to the candidates. */
+  /** Whether the primary is copying existing records to the replicas that are catching up. */
   readonly transfer: boolean;
   /**
-   * The earlier views that a recovery needs, oldest first, back to the last healthy one (all wanted
-   * members, no candidates). Empty while the current view is healthy.
+   * The earlier views that a failover must consult, oldest first, starting with the last one that
+   * was fully replicated. Empty while the current view is fully replicated.
    */
   readonly chain: readonly ShardView[];
-  /** The cluster time since which too few members have been up, or 0 if enough are up. */
+  /** The cluster time when the shard became under-replicated, or 0 if enough replicas are up. */
   readonly shortSinceMs: number;
   /**
-   * Bricks of the current view that may have lost entries that they acknowledged. They neither lead
-   * nor count as complete until a newer view has them as candidates.
+   * Replicas that may have lost log entries that they acknowledged. They cannot become primary or
+   * count as complete until a newer view rebuilds them.
    */
   readonly damaged: readonly BrickNumber[];
   /**
@@ -281,26 +280,26 @@ export interface ShardRecord extends ShardView {
    */
   readonly interrupted: boolean;
   /**
-   * Bricks with pinned copies that have been down so long that the chain no longer has them. They
-   * keep their records, and on return get only the changes. Absent if there are none.
+   * Bricks that hold pinned copies and have been down for longer than `chain` reaches back. They
+   * keep their map records, and get only the changes when they return. Absent if none.
    */
   readonly awaited?: readonly AwaitedReplica[];
-  /** The view in which the shard restarted empty after it was lost. Older replicas are void. */
+  /** The view in which the shard was reset to empty after a loss. Older replicas are invalid. */
   readonly restartedIn?: number;
 }
 
 export interface AwaitedReplica {
   readonly brick: BrickNumber;
-  /** If the brick has accepted this view or a later one, tombstones cover all unmaps it missed. */
+  /** The brick can catch up from tombstones only if it has accepted at least this view. */
   readonly view: number;
 }
 
-/** Whether a brick that is down may return with its old records, so that unmaps need tombstones. */
+/** Whether unmaps must leave tombstones, because a down brick may return with stale records. */
 export function isReturnAwaited({ chain, awaited = [] }: ShardRecord): boolean {
   return chain.length + awaited.length > 0;
 }
 
-/** The oldest view since which tombstones cover every unmap that the brick has missed. */
+/** The view from which the shard has kept tombstones for the unmaps that this brick missed. */
 export function tombstonesSince(
   { view, chain, awaited = [] }: ShardRecord,
   brick: BrickNumber,
@@ -312,14 +311,14 @@ export interface VolumeRecord {
   readonly name: string;
   /** The volume's name before its last rename. Absent if it was never renamed. */
   readonly formerName?: string;
-  /** 32 hex digits, which the caller may choose. */
+  /** The volume's id, as 32 hex digits. The client that creates the volume may choose it. */
   readonly uuid: string;
   /** 32 hex digits; the volume's identity towards initiators (wwn.ts). */
   readonly wwn: string;
   readonly sizeBytes: number;
   /** The number of bricks that should each hold a copy of the volume's data. */
   readonly copies: number;
-  /** While `copies` is being raised, how many all data already has. Otherwise absent. */
+  /** Set only while `copies` is being raised: the number of copies that all data has so far. */
   readonly copiesMade?: number;
   /** The brick that holds the volume's pinned copy (pins.ts), if it has one. */
   readonly pin?: BrickNumber;
@@ -327,12 +326,12 @@ export interface VolumeRecord {
   readonly degradedWrites: boolean;
   /** The branch of the volume's history that receives its writes. */
   readonly branch: number;
-  /** The root branch of the family. Clones have the same one, and so use the same shards. */
+  /** The first branch of the original volume. Its clones share this, and so share its shards. */
   readonly family: number;
   /** Starts at 1 and increases with each snapshot. */
   readonly generation: number;
   /**
-   * The points that supply data never written in this branch, the nearest first. Empty unless the
+   * The ancestors that supply data never written to this volume, nearest first. Empty unless the
    * volume is a clone, was rolled back or was restored from a backup.
    */
   readonly origins: readonly Point[];
@@ -340,24 +339,25 @@ export interface VolumeRecord {
   readonly restore?: RestoreRecord;
   /** No initiator may write to it. */
   readonly readOnly: boolean;
-  /** The domain of the volume's encryption key, 1 to 65535. Absent if it is not encrypted. */
+  /** The number of the volume's encryption key, 1 to 65535. Absent if it is not encrypted. */
   readonly keyDomain?: number;
-  /** 32 hex digits that identify that key, together with `keyUuid`. */
+  /** A check value (32 hex digits) that identifies the encryption key, together with `keyUuid`. */
   readonly keyCheck?: string;
   /** The volume that the key was made for. Its clones have the same key. */
   readonly keyUuid?: string;
-  /** The initiators that may use it, by name. `open` and `loopback` let others in as well. */
+  /** The initiators allowed to use the volume, by name. `open` and `loopback` admit others too. */
   readonly access: { readonly [initiator: string]: AccessRecord };
-  /** The operator lets any initiator use it, without credentials. */
+  /** If true, any initiator may use the volume without credentials. */
   readonly open: boolean;
   /**
-   * Portals on loopback let any initiator use it, without credentials. True for a new volume, and
-   * false once an initiator was named, until the operator allows it again.
+   * If true, any initiator may use the volume without credentials through a loopback portal. True
+   * for a new volume. Granting access to a named initiator clears it; the operator can set it
+   * again.
    */
   readonly loopback: boolean;
 }
 
-/** An immutable point in history: a branch just before it entered `generation`. */
+/** A frozen version of a volume: the data written to `branch` before `generation` began. */
 export interface Point {
   readonly branch: number;
   readonly generation: number;
@@ -369,7 +369,7 @@ export interface SnapshotRecord {
   readonly id: string;
   /** No two snapshots of a volume have the same name. */
   readonly name: string;
-  /** A schedule took it, and may delete it. */
+  /** True if a schedule took the snapshot, so that its retention rule may delete it. */
   readonly scheduled: boolean;
   /** The leader's wall clock when the snapshot became readable. No later write is in it. */
   readonly takenMs: number;
@@ -379,7 +379,7 @@ export interface SnapshotRecord {
   readonly volumes: { readonly [uuid: string]: SnapshotVolume };
 }
 
-/** What a snapshot keeps of a volume. The rest is the same as in the volume's own record. */
+/** One volume's entry in a snapshot. All other properties come from the volume's own record. */
 export interface SnapshotVolume extends Point {
   readonly origins: readonly Point[];
   readonly sizeBytes: number;
@@ -392,7 +392,7 @@ export interface SnapshotVolume extends Point {
 export const snapshotKinds = ["named", "scheduled", "recoveryPoint", "backup"] as const;
 export type SnapshotKind = (typeof snapshotKinds)[number];
 
-/** A pending snapshot: its volumes' shards are still being switched to the new generation. */
+/** A snapshot in progress: not all shards of its volumes have frozen their data yet. */
 export interface PendingSnapshot extends Pick<SnapshotRecord, "id" | "name" | "volumes"> {
   readonly kind: SnapshotKind;
   /** The brick that is taking the snapshot. If that brick restarts, the snapshot fails. */
@@ -402,10 +402,10 @@ export interface PendingSnapshot extends Pick<SnapshotRecord, "id" | "name" | "v
 }
 
 export interface ScheduleRecord {
-  /** The volumes that are snapshotted together. Some may currently be deleted. */
+  /** The volumes that are snapshotted together. May include deleted volumes. */
   readonly uuids: readonly string[];
   readonly keep: KeepRule;
-  /** The leader's wall clock when it was set. */
+  /** When the schedule was set, by the leader's wall clock. */
   readonly setMs: number;
   /** The `takenMs` of the schedule's newest snapshot, or 0 if there has been none. */
   readonly takenMs: number;
@@ -417,7 +417,7 @@ export interface JournalRecord {
   readonly windowMs: number;
   /** The least time between two recovery points. */
   readonly everyMs: number;
-  /** Oldest first. */
+  /** The recovery points, oldest first, grouped by branch and volume size. */
   readonly lines: readonly JournalLine[];
 }
 
@@ -426,7 +426,7 @@ export interface JournalLine {
   readonly branch: number;
   readonly origins: readonly Point[];
   readonly sizeBytes: number;
-  /** At least one, oldest first, encoded as in recovery-points.ts. */
+  /** One or more recovery points, oldest first, encoded as in recovery-points.ts. */
   readonly recoveryPoints: string;
 }
 
@@ -435,7 +435,7 @@ export interface JournalLine {
  * kept like those of any other volume until it is destroyed.
  */
 export interface DeletedVolume extends VolumeRecord {
-  /** Cluster times. After `endsMs` the leader destroys the volume. */
+  /** When the volume was deleted, and when the leader will destroy it. Both in cluster time. */
   readonly deletedMs: number;
   readonly endsMs: number;
   /** The volume's attachment when it was deleted, or null if it had none. */
@@ -444,10 +444,10 @@ export interface DeletedVolume extends VolumeRecord {
 
 /** A key that was made for a volume that does not exist yet. */
 export interface PendingKey {
-  /** The future volume. */
+  /** The uuid of the volume that will use the key. */
   readonly uuid: string;
   readonly check: string;
-  /** If there is no such volume at this cluster time, the key is retired. */
+  /** The cluster time at which the key is destroyed if its volume has not been created by then. */
   readonly endsMs: number;
 }
 
@@ -463,31 +463,32 @@ export interface AccessRecord {
 export interface AttachmentRecord {
   readonly brick: BrickNumber;
   readonly boot: number;
-  /** Unique over all attachments of the cluster; larger is newer. */
+  /** A fencing number, unique across the cluster. A newer attachment has a larger one. */
   readonly epoch: number;
 }
 
-/** Runs of this many neighbouring grains (64 MiB) are in the same shard. */
+/** The map is striped over shards in "runs" of this many consecutive grains (64 MiB). */
 export const grainsPerShardRun = 1024;
 
-/** The number of the run that has the grain. */
+/** The index of the 64 MiB run (the unit of striping over shards) that contains the grain. */
 export function runOf(grain: number): number {
   return Math.floor(grain / grainsPerShardRun);
 }
 
-/** The shard that holds a grain of a family of branches. */
+/** The shard that maps a grain. `family` identifies a volume together with its clones. */
 export function shardOf(state: ClusterState, family: number, grain: number): number {
   return shardOfRun(state, family, runOf(grain));
 }
 
-/** Every shard that may hold grains of the family. */
+/** Every shard that may map grains of a volume family (a volume and its clones). */
 export function shardsOfFamily(state: ClusterState, family: number): number[] {
   const span = Math.min(state.shardSpan, state.shards.length);
   return Array.from({ length: span }, (_, run) => shardOfRun(state, family, run));
 }
 
 /**
- * Consecutive runs go round-robin to the family's span of shards. The next family's span follows.
+ * Stripes the 64 MiB runs of a volume and its clones round-robin over `shardSpan` consecutive
+ * shards. Each further `family` number starts `shardSpan` shards later.
  */
 function shardOfRun({ shards, shardSpan }: ClusterState, family: number, run: number): number {
   return ((family % shards.length) * shardSpan + (run % shardSpan)) % shards.length;
@@ -501,10 +502,10 @@ export function keptVolumes({
   return [...Object.values(volumes), ...Object.values(deleted)];
 }
 
-/** Cached by the state's table of volumes, which is immutable. */
+/** Caches the result of `widenedVolumes` for each immutable table of volumes. */
 const widened = new WeakMap<ClusterState["volumes"], readonly VolumeRecord[]>();
 
-/** Volumes that were given more copies, and do not have all of them yet. */
+/** The volumes whose copy count was raised and whose extra copies are not complete yet. */
 export function widenedVolumes({ volumes }: ClusterState): readonly VolumeRecord[] {
   let known = widened.get(volumes);
   if (known === undefined) {
@@ -526,7 +527,7 @@ export function volumeNamed(state: ClusterState, name: string): VolumeRecord | u
   return Object.hasOwn(state.volumes, name) ? state.volumes[name] : undefined;
 }
 
-/** States are never changed in place, so the index of a table of volumes stays valid. */
+/** Caches a uuid index for each table of volumes. The tables are immutable, so it stays valid. */
 const indexes = new WeakMap<ClusterState["volumes"], ReadonlyMap<string, VolumeRecord>>();
 
 export function volumeByUuid({ volumes }: ClusterState, uuid: string): VolumeRecord | undefined {
@@ -543,7 +544,7 @@ export function volumeCalled(state: ClusterState, given: string): VolumeRecord |
   return volumeNamed(state, given) ?? volumeByUuid(state, given);
 }
 
-/** The volume in use, or the deleted one that can still be restored. */
+/** Finds a volume by uuid, including a deleted one that can still be restored. */
 export function keptVolume(state: ClusterState, uuid: string): VolumeRecord | undefined {
   return volumeByUuid(state, uuid) ?? state.deleted[uuid];
 }
@@ -562,7 +563,7 @@ export function isRemoved(state: ClusterState, number: BrickNumber): boolean {
   return brick === undefined ? number < state.brickNumberNext : brick.status === "removed";
 }
 
-/** Whether the brick that holds an attachment, or takes a snapshot, is still up in that boot. */
+/** Whether the brick that holds an attachment or takes a snapshot is up and has not restarted. */
 export function isHeld(
   state: ClusterState,
   { brick, boot }: Pick<AttachmentRecord, "brick" | "boot">,

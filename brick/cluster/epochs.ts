@@ -4,8 +4,8 @@ import { brickOf, type ClusterState, isReachable } from "./cluster-state.ts";
 /** The rules of garbage-collection epochs. docs/internals/garbage.md explains why they are safe. */
 
 /**
- * Whether the brick has been up without a break, so that it may sweep by the marks of the present
- * epoch. Any other brick keeps all its chunks, and needs no marks.
+ * Whether the brick has been up continuously, and so has received all GC marks of this epoch. Any
+ * other brick does not sweep: it keeps all its chunks, and needs no marks.
  */
 export function isSteady(state: ClusterState, number: BrickNumber): boolean {
   const steady = state.gc.steady[number];
@@ -15,8 +15,8 @@ export function isSteady(state: ClusterState, number: BrickNumber): boolean {
 }
 
 /**
- * Returns the epoch before which the brick may drop unprotected chunks. Returns null if it may drop
- * nothing, because it was down or restarted during the last two marked epochs.
+ * The brick may garbage-collect chunks last stored or marked before the returned GC epoch. Null if
+ * it must keep all, because it was down or restarted during the last two completed epochs.
  */
 export function sweepBefore(state: ClusterState, self: BrickNumber, boot: number): number | null {
   const { marked, steady } = state.gc;
@@ -26,8 +26,8 @@ export function sweepBefore(state: ClusterState, self: BrickNumber, boot: number
 }
 
 /**
- * Whether a chunk stored or protected in the epoch `protectedIn` may have been swept since. A shard
- * refuses new references to such a chunk.
+ * Whether a chunk last stored or marked live in GC epoch `protectedIn` may have been collected
+ * since. A shard refuses new references to such a chunk.
  */
 export function isTooOld(protectedIn: number, present: number): boolean {
   return protectedIn < present - 1;

@@ -2,20 +2,20 @@ import type { BrickNumber } from "../sizes.ts";
 import type { BrickRecord, ClusterState } from "./cluster-state.ts";
 
 /**
- * Bricks fail together by rack (any domain that the operator names), and by machine. Copies are
- * kept apart at the widest level that divides the bricks: in different racks, or if there is only
- * one, on different machines, or if there is only one, on different bricks.
+ * Bricks fail together by rack (any domain that the operator names) and by machine. Copies go to
+ * different racks. With only one rack they go to different machines, and with only one machine to
+ * different bricks.
  */
 
 /** Maps a brick to the name of its failure domain. */
 export type DomainOf = (brick: BrickNumber) => string;
 
 interface Domains {
-  /** Racks, machines and bricks. A machine without a rack counts as a rack of its own. */
+  /** Map a brick to its rack, its machine and itself. A machine without a rack is its own rack. */
   readonly levels: readonly [DomainOf, DomainOf, DomainOf];
-  /** The level at which copies are kept apart. */
+  /** Maps a brick to its failure domain, at the level that is used to separate copies. */
   readonly of: DomainOf;
-  /** The number of domains at that level whose bricks hold data and are expected to stay. */
+  /** The number of failure domains with a brick that holds data and is not leaving the cluster. */
   readonly count: number;
   /** Whether some domain has several bricks. If not, counting bricks is enough. */
   readonly isShared: boolean;
@@ -58,7 +58,7 @@ function findDomains(bricks: readonly BrickRecord[]): Domains {
   return { levels, of, count: countOf(lasting, of), isShared };
 }
 
-/** Whether the brick holds data and is expected to stay. */
+/** Whether the brick is a long-term data holder: up or temporarily down, and not a spare. */
 export function isLasting({ status, spare }: BrickRecord): boolean {
   return (status === "up" || status === "down") && !spare;
 }
@@ -69,8 +69,8 @@ export function failureDomain(number: BrickNumber, domain: string): string {
 }
 
 /**
- * Stably reorders the items so that one from each failure domain comes first. Domains that `kept`
- * already covers get no such priority.
+ * Moves one item from each failure domain to the front, and otherwise keeps the order. Domains that
+ * already have an item in `kept` are not moved up.
  */
 export function distinctDomainsFirst<T>(
   order: readonly T[],
@@ -102,7 +102,7 @@ export function domainCount(state: ClusterState, bricks: readonly BrickNumber[])
   return new Set(bricks.map(domainsOf(state).of)).size;
 }
 
-/** Whether the holders span fewer failure domains than this many copies could. */
+/** Whether the bricks that hold the copies span fewer failure domains than they could. */
 export function areTogether(
   state: ClusterState,
   holders: readonly BrickNumber[],
@@ -112,7 +112,7 @@ export function areTogether(
   return isShared && domainCount(state, holders) < Math.min(copies, count);
 }
 
-/** The bricks whose failure domain contains none of the holders. */
+/** The bricks in failure domains that do not hold a copy yet. */
 export function inOtherDomains(
   state: ClusterState,
   holders: readonly BrickNumber[],

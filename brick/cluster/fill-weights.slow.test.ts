@@ -7,7 +7,7 @@ import type { BrickRecord, ClusterState } from "./cluster-state.ts";
 import { writableBytes } from "./fill-weights.ts";
 import { localCopyPlacement, writePlacement } from "./placement.ts";
 
-test("writable bytes leave space for every copy on a different brick", () => {
+test("the writable capacity allows for each copy being on a different brick", () => {
   const free = fc.array(fc.nat(50), { maxLength: 6 });
   fc.assert(
     fc.property(free, fc.integer({ min: 1, max: 4 }), (free, copies) => {
@@ -19,25 +19,25 @@ test("writable bytes leave space for every copy on a different brick", () => {
   );
 });
 
-/** Chunks that fit on a brick of size 1. */
+/** How many chunks fit on a brick of relative size 1. */
 const unitChunks = 1_000;
-/** The cluster state learns what a brick uses in steps of this share of its capacity. */
+/** A brick reports its used space in steps of this fraction of its capacity. */
 const reportedShare = 1 / 64;
 
 interface Filling {
-  /** Relative to each other. */
+  /** The bricks' capacities, relative to each other. */
   readonly sizes: readonly number[];
   readonly copies: number;
-  /** The brick of the gateway that writes; null: it keeps no copies of its own. */
+  /** The writing gateway's brick, which keeps a local copy. Null for no local copies. */
   readonly gateway?: BrickNumber | null;
   readonly domains?: readonly string[];
-  /** The share of its space that a brick has used already. */
+  /** The fraction of each brick that is already used at the start. */
   readonly usedShares?: readonly number[];
 }
 
 /**
- * Writes chunks until one cannot have all its copies. Returns how much was written as a share of
- * what was possible, and the share of chunks of which two copies are in one failure domain.
+ * Writes chunks until one cannot get all its copies. Returns the fraction of the theoretical
+ * capacity that was filled, and the fraction of chunks with two copies in one failure domain.
  */
 function fill({ sizes, copies, gateway = null, domains, usedShares }: Filling): {
   filled: number;

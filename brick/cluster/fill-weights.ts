@@ -6,7 +6,7 @@ import { domainsOf } from "./failure-domain.ts";
 export interface Space {
   readonly number: BrickNumber;
   readonly bytes: number;
-  /** Equal for bricks that fail together. */
+  /** The brick's failure domain. */
   readonly domain: string;
 }
 
@@ -16,14 +16,13 @@ const weightMax = 32;
 const weightMin = 1 / 2 ** 20;
 
 /**
- * The most that can be written when each byte needs space on `copies` different bricks: the largest
- * x for which the free space of the bricks, counted as at most x each, adds up to copies * x. Any
- * space beyond x on a large brick has no partner for the other copies.
+ * How much data can still be written if each byte needs `copies` different bricks. This is the
+ * largest x with sum(min(free, x)) >= copies * x, since no brick can hold more than one copy.
  */
 export function writableBytes(freeBytes: readonly number[], copies: number): number {
   const free = [...freeBytes].sort((a, b) => b - a);
   let rest = free.reduce((sum, bytes) => sum + bytes, 0);
-  // The `taken` largest bricks count as x each, the others wholly: x = rest / (copies - taken).
+  // Try capping the `taken` largest bricks at x each. Then x = rest / (copies - taken).
   for (let taken = 0; taken < copies && taken < free.length; taken += 1) {
     const bytes = Math.floor(rest / (copies - taken));
     if (free[taken]! <= bytes) return bytes;
@@ -77,7 +76,7 @@ export function fillWeights(spaces: readonly Space[], copies: number): Map<Brick
     const alone = spaces.map((space) => ({ ...space, domain: `${space.number}` }));
     return fillWeights(alone, copies);
   }
-  // With as many copies as domains, each holds everything, and only the order is left to decide.
+  // Assume fewer copies than domains, or else every domain would get the maximum weight.
   const copiesApart = Math.max(1, Math.min(copies, domains.size - 1));
   const possibleBytes = Math.max(1, writableBytes([...domains.values()], copiesApart));
   return new Map(

@@ -35,9 +35,9 @@ export function leavingForSpace(
 /** Whether the bricks of a view can log further writes. */
 export type SpaceInView =
   | "space"
-  /** A brick that is out of space is about to leave the view: try again. */
+  /** A replica's file system is full, and it is about to be removed from the view. Retry later. */
   | "soon"
-  /** A brick is out of space, and no other brick can replace it. */
+  /** A replica's file system is full, and no other brick can replace it. */
   | "none";
 
 export function spaceInView(
@@ -71,7 +71,7 @@ export function isSpaceExhausted(state: ClusterState, copies: number): boolean {
  */
 export function areBricksFull(state: ClusterState, copies: number): boolean {
   const lasting = Object.values(state.bricks).filter(isLasting);
-  // A brick that is out of space may be left out only once those that are down have returned.
+  // Count down bricks as able to replace those with a full file system, since they will return.
   const leaving = leavingForSpace(state, [], () => true);
   const counted = lasting.filter(({ number }) => !leaving.has(number));
   const hopeful = counted.filter((brick) => {
@@ -80,15 +80,15 @@ export function areBricksFull(state: ClusterState, copies: number): boolean {
   return hopeful.length < Math.min(copies, counted.length);
 }
 
-/** The fill level at which a shard's replica stops receiving inline chunks. */
+/** A replica this full stops getting small chunks embedded in its map log entries. */
 const crowdedReplica: Crowd = { least: 5 / 8, above: 1 / 8, aboveFree: 1 / 8 };
 
 /** Cached by the state's immutable `bricks` table, because every small write needs it. */
 const avoided = new WeakMap<ClusterState["bricks"], ReadonlySet<BrickNumber>>();
 
 /**
- * Whether a shard with these replicas takes small chunks inline in its entries. If not, they are
- * stored like large chunks, which a brick can throttle and which favour emptier bricks.
+ * Whether small chunks may be embedded in the map log entries sent to these replicas. If not, they
+ * are stored like large chunks, which can be throttled and placed on emptier bricks.
  */
 export function takeInlineChunks(state: ClusterState, replicas: readonly BrickNumber[]): boolean {
   let bricks = avoided.get(state.bricks);

@@ -9,7 +9,7 @@ export interface InitiatorRecord {
 }
 
 export interface ChapRecord {
-  /** The initiator's CHAP_N. An iSCSI name matches in any case, other names byte for byte. */
+  /** The CHAP user name (CHAP_N). Compared exactly, except that iSCSI names ignore case. */
   readonly user: string;
   readonly secret: SealedSecret;
   /** The weakest algorithm that is accepted. */
@@ -22,7 +22,7 @@ export interface ChapRecord {
 export interface SealedSecret {
   /** Hex digits, encrypted with a key derived from the cluster secret. */
   readonly sealed: string;
-  /** 32 hex digits that are equal for equal secrets, so that reuse can be refused. */
+  /** A fingerprint (32 hex digits) that detects when the same secret is used twice. */
   readonly fingerprint: string;
 }
 

@@ -27,7 +27,7 @@ export function keptBy<Taken extends { readonly takenMs: number }>(
   });
 }
 
-/** The number of the hour, day, week (from Monday), month or year. */
+/** A running number for the hour, day, week (from Monday), month or year that contains `wallMs`. */
 export function slotOf(period: SchedulePeriod, wallMs: number): number {
   switch (period) {
     case "hourly":
@@ -35,7 +35,7 @@ export function slotOf(period: SchedulePeriod, wallMs: number): number {
     case "daily":
       return Math.floor(wallMs / day);
     case "weekly":
-      // The first of January 1970 was a Thursday.
+      // Add 3 days so that weeks start on Monday: 1 January 1970 was a Thursday.
       return Math.floor((wallMs / day + 3) / 7);
     case "monthly":
       return monthOf(wallMs);
@@ -44,7 +44,7 @@ export function slotOf(period: SchedulePeriod, wallMs: number): number {
   }
 }
 
-/** Counted from January 1970. */
+/** The number of whole months between January 1970 and `wallMs`. */
 function monthOf(wallMs: number): number {
   let month = Math.floor(wallMs / (31 * day));
   while (Date.UTC(1970, month + 1) <= wallMs) month += 1;

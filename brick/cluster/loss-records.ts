@@ -5,7 +5,7 @@
 export interface AuditRecord {
   /** Incremented whenever data may have been lost, which starts an audit of every shard. */
   readonly round: number;
-  /** By shard: the last round in which it was audited, and its losses, if any. */
+  /** For each shard, the last audit round that it completed and any data loss that was found. */
   readonly shards: {
     readonly [shard: string]: { readonly round: number; readonly loss?: ShardLoss };
   };
@@ -15,14 +15,14 @@ export interface AuditRecord {
 export interface FoundLoss {
   /** The number of lost chunks that a volume, snapshot or journal reads. */
   readonly chunks: number;
-  /** The losses by reader's branch. Empty if only unread records reference the lost chunks. */
+  /** The losses per branch (volume history). Empty if nothing reads the lost chunks. */
   readonly branches: readonly BranchLoss[];
   /** True if a size limit was reached, so that more is lost than is listed. */
   readonly isPartial: boolean;
 }
 
 export interface ShardLoss extends FoundLoss {
-  /** The leader's wall clock when it was first found. */
+  /** When the loss was first found, by the leader's wall clock. */
   readonly sinceMs: number;
 }
 
@@ -30,9 +30,9 @@ export interface BranchLoss {
   readonly branch: number;
   /** The bytes lost from the live volume. */
   readonly present: LostBytes;
-  /** The bytes lost from any of its snapshots and recovery points. */
+  /** The bytes lost from any of the volume's snapshots and recovery points. */
   readonly past: LostBytes;
-  /** The generations of the affected snapshots, ascending. */
+  /** Identifies the affected snapshots by their generation numbers, ascending. */
   readonly generations: readonly number[];
   readonly isInJournal: boolean;
 }
@@ -46,7 +46,7 @@ export interface LostBytes {
   readonly ranges: readonly ByteRange[];
 }
 
-/** Bounds of one shard's record, which must fit a command. */
+/** Size limits for one shard's loss report, so that it fits into a single Raft command. */
 export const lostBranchesMax = 32;
 export const lostGenerationsMax = 256;
 export const lostRangesMax = 16;

@@ -58,9 +58,9 @@ export function volumesIn(state: ClusterState, shards: readonly number[]): Volum
 }
 
 /**
- * A lower bound on the copies of the volume's data. It is unknown which volumes had copies on a
- * lost brick, so that brick counts against every volume until the rebuild is done. But a volume
- * that an audit has found complete has at least one copy.
+ * A lower bound on how many copies the volume's data has. It is unknown which volumes had data on a
+ * lost brick, so each such brick counts as a lost copy of every volume until it is rebuilt. The
+ * result is at least 1 if an audit has found all of the volume's data.
  */
 export function copiesLeft(state: ClusterState, volume: VolumeRecord): number {
   const isLost = (brick: BrickRecord) => brick.moving && !mayHoldChunks(brick);

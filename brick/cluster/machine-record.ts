@@ -7,6 +7,6 @@ export interface MachineFacts {
 }
 
 export interface MachineRecord extends MachineFacts {
-  /** A stable id shared by the machine's bricks: the boot id under which it was first seen. */
+  /** A stable id for the machine: the kernel boot id that it had when the cluster first saw it. */
   readonly id: string;
 }

@@ -2,12 +2,12 @@ import type { BrickRecord, ClusterState } from "./cluster-state.ts";
 import type { MachineFacts, MachineRecord } from "./machine-record.ts";
 
 /**
- * Which bricks run on one machine. No name tells that: cloned virtual machines share their host
- * name and /etc/machine-id, and containers on one machine each have their own. But all processes of
- * a machine see the same random boot id of its kernel, and no other machine has that.
+ * Detects which bricks run on the same machine. Names are unreliable: cloned VMs share their host
+ * name and /etc/machine-id, and containers on one machine each have their own. But the kernel's
+ * random boot id is the same for all processes of a machine, and unique to it.
  *
- * The boot id changes when the machine restarts. So the cluster gives a machine an id of its own,
- * which lasts while its bricks come back one by one.
+ * The boot id changes on reboot, so the cluster also gives each machine a stable id, which survives
+ * while its bricks restart one by one.
  */
 
 /** Identifies the machine of a starting brick. `before` is its machine at its previous start. */
@@ -17,8 +17,8 @@ export function machineAtStart(
   { name, kernel }: MachineFacts,
 ): MachineRecord {
   const neighbour = others.find(({ machine }) => machine?.kernel === kernel)?.machine;
-  // If both name and kernel are new, assume that the disk was moved. If the machine was instead
-  // renamed and rebooted, its other bricks adopt the new id when they start.
+  // If both host name and kernel boot id changed, assume that the disk moved to another machine. If
+  // the machine was really renamed and rebooted, its other bricks adopt the new id as they start.
   const isSame = before !== undefined && (before.kernel === kernel || before.name === name);
   return { id: neighbour?.id ?? (isSame ? before.id : kernel), name, kernel };
 }
@@ -36,7 +36,7 @@ export function machineName(
   return isAmbiguous ? `${machine.name}/${host}` : machine.name;
 }
 
-/** "brick 2" and "bricks 1, 3" in a sentence. */
+/** Matches mentions of bricks in a message, such as "brick 2" or "bricks 1, 3". */
 const bricksInText = /\b([Bb]rick )(\d+)\b|\b([Bb]ricks )(\d+(?:(?:, | and )\d+)*)\b/g;
 
 /**
@@ -58,7 +58,7 @@ export function withMachineNames(state: ClusterState, text: string): string {
     let at = -1;
     const withName = (each: string) => {
       at += 1;
-      // Neighbours on one machine share its name: "bricks 1, 2 on a, 3 on b".
+      // Print a machine's name once for consecutive bricks on it: "bricks 1, 2 on a, 3 on b".
       return names[at] === "" || names[at] === names[at + 1] ? each : `${each} on ${names[at]}`;
     };
     return (singular ?? plural) + (number ?? list).replace(/\d+/g, withName);

@@ -66,8 +66,8 @@ export function pinsWithSpace(state: ClusterState, shard: number): BrickNumber[]
 }
 
 /**
- * How many replicas a shard needs so that each pinned brick has one, and the replicas still span
- * `usual` failure domains, as they would without pins.
+ * How many replicas a shard needs in order to have one on each brick with a pinned copy, and still
+ * span `usual` failure domains.
  */
 export function replicasWithPins(state: ClusterState, shard: number, usual: number): number {
   const pins = pinsWithSpace(state, shard);

@@ -15,7 +15,7 @@ function bricksOf(list: number[], domain = (_index: number) => "") {
   return list.map((weight, index) => ({ number: index + 1, weight, domain: domain(index) }));
 }
 
-test("bricks come first in proportion to their weight", () => {
+test("a brick is the first choice for a share of keys proportional to its weight", () => {
   fc.assert(
     fc.property(weights, fc.nat(), (list, seed) => {
       const placement = new Placement(bricksOf(list));
@@ -37,7 +37,7 @@ test("bricks come first in proportion to their weight", () => {
   );
 });
 
-test("bricks marked as last sort after all others, whatever their failure domain", () => {
+test("fallback bricks sort after all others, whatever their failure domain", () => {
   const domains = ["a", "a", "b", "c", "c", "d"];
   const bricks = bricksOf([3, 1, 2, 5, 1, 4], (index) => domains[index]!);
   const all = new Placement(bricks.map((brick) => ({ ...brick, last: brick.number > 3 })));
@@ -66,7 +66,7 @@ test("adding or removing a brick does not change the order of the others", () =>
   );
 });
 
-test("the order has every brick once and begins with distinct failure domains", () => {
+test("a key's placement order lists each brick once, distinct failure domains first", () => {
   fc.assert(
     fc.property(weights, fc.integer({ min: 1, max: 4 }), fc.nat(), (list, domainCount, seed) => {
       const domainOf = (index: number) => `rack ${index % domainCount}`;

@@ -14,8 +14,8 @@ import { freeBytesOf, writableBytesOf } from "./space-pressure.ts";
 export { isLasting };
 
 /**
- * A brick is crowded when its utilisation exceeds `least`, and exceeds the cluster's by `above`.
- * Below `least`, an imbalance does no harm.
+ * Thresholds for avoiding a brick that is fuller than the rest. Its utilisation must exceed
+ * `least`, below which imbalance does no harm, and exceed the cluster's utilisation by `above`.
  */
 export interface Crowd {
   readonly least: number;
@@ -23,7 +23,7 @@ export interface Crowd {
   /** Caps `above` at this fraction of the cluster's free share. */
   readonly aboveFree?: number;
 }
-/** The limits for a brick that takes a copy of everything that its gateway writes. */
+/** A brick this full stops taking a local copy of everything that its own gateway writes. */
 const crowdedGateway: Crowd = { least: 1 / 2, above: 1 / 8, aboveFree: 1 / 8 };
 
 /** The number of copies assumed when a chunk's volume is unknown. */
@@ -32,7 +32,7 @@ const copiesUsual = 2;
 interface Candidate {
   readonly number: BrickNumber;
   readonly weight: number;
-  /** Equal for bricks that fail together. */
+  /** The brick's failure domain. */
   readonly domain: string;
   /** The brick sorts after all others, whatever the key. */
   readonly last: boolean;
@@ -98,8 +98,8 @@ export class Placement {
 }
 
 /**
- * Where repair may put new copies: on bricks that are up and neither full, draining nor spare.
- * `first` comes before all others if it is one of them.
+ * The placement for copies made by repair: bricks that are up and not full, draining or spare. The
+ * brick `first` is preferred if it qualifies.
  */
 export function repairPlacement(
   state: ClusterState,
@@ -161,7 +161,7 @@ export function localCopyPlacement(
   });
 }
 
-/** Placement for a chunk that may use the space reserve. Full bricks are included, last. */
+/** The placement for a chunk that may use reserved space. Full bricks are the last choice. */
 export function reservePlacement(state: ClusterState, copies: number): Placement {
   return cached(state, `reserve ${copies}`, () =>
     placementOf(state, {
@@ -174,8 +174,8 @@ export function reservePlacement(state: ClusterState, copies: number): Placement
 }
 
 /**
- * The bricks for data that replaces a chunk, best first: the `pins`, then bricks with space (so
- * that full ones regain some), then full bricks that hold the old chunk, then other full bricks.
+ * The brick order for data that replaces a chunk: bricks with pinned copies, then bricks with space
+ * (which relieves full ones), then full bricks with the old chunk, then other full bricks.
  */
 export function replacingOrder(
   state: ClusterState,
@@ -198,7 +198,7 @@ export function lastingPlacement(state: ClusterState, copies: number): Placement
   );
 }
 
-/** The used share of the capacity of all lasting bricks, 0 to 1. */
+/** The utilisation, 0 to 1, of all bricks that hold data and are not leaving the cluster. */
 export function clusterUsedShare(state: ClusterState): number {
   return usedShareOf(Object.values(state.bricks).filter(isLasting));
 }
@@ -208,7 +208,7 @@ export function isCrowded(
   clusterShare: number,
   { least, above, aboveFree = 1 }: Crowd,
 ): boolean {
-  // The fuller the cluster, the less space is left for differences.
+  // Tolerate less imbalance as the cluster fills up.
   const marginShare = Math.min(above, (1 - clusterShare) * aboveFree);
   const isAbove = usedShareOf([brick]) > Math.max(least, clusterShare + marginShare);
   return isAbove || brick.pressure?.outOfSpace === true;
@@ -224,7 +224,7 @@ export function readPlacement(state: ClusterState): Placement {
   );
 }
 
-/** Whether the brick must be asked before a chunk may be called lost. */
+/** Whether the brick may still hold chunks, and so must be checked before declaring one lost. */
 export function mayHoldChunks(brick: BrickRecord): boolean {
   return brick.status !== "failed" && brick.status !== "removed";
 }

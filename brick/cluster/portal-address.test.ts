@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { TestCluster } from "../../control/state/testing/test-cluster.ts";
 import { portalAddressOf } from "./portal-address.ts";
 
-test("a wildcard portal address is replaced by the peer host, except on the same machine", () => {
+test("a wildcard portal address is advertised as the brick's IP, except on its own machine", () => {
   const { bricks } = new TestCluster(2).state;
   const on = (peerAddress: string, portalAddress: string) => {
     return { ...bricks[1]!, peerAddress, portalAddress };

@@ -6,9 +6,9 @@ import type { JournalLine, JournalRecord } from "./cluster-state.ts";
  * cluster state has a few characters for each recovery point instead of a record.
  */
 
-/** A volume's state at one point in time. The journal line gives its branch. */
+/** A volume's state at one point in time. Its branch is stored in the enclosing `JournalLine`. */
 export interface RecoveryPoint {
-  /** The point of the branch, as in `Point`. */
+  /** The value of the volume's snapshot counter that identifies this state (see `Point`). */
   readonly generation: number;
   /** Cluster time, in whole seconds. */
   readonly clusterS: number;
@@ -17,10 +17,10 @@ export interface RecoveryPoint {
 }
 
 const digits = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
-/** By the digit's character code. */
+/** Maps the character code of each digit to its value. */
 const digitValues = new Uint8Array(128);
 for (const [value, digit] of [...digits].entries()) digitValues[digit.charCodeAt(0)] = value;
-/** A digit has five bits of a number. Its sixth bit says that more digits follow. */
+/** A varint in text: each digit holds five bits, and a sixth bit says that more digits follow. */
 const base = 32;
 
 /**
@@ -77,15 +77,15 @@ function encoded(value: number): string {
   return text + digits[rest];
 }
 
-/** Frequently needed values of a journal line, cached to avoid decoding it. */
+/** Cached values of a series of recovery points (`JournalLine`), to avoid decoding it often. */
 interface LineSummary {
-  /** Ascending. */
+  /** The generation (snapshot counter) of each recovery point, ascending. */
   readonly generations: Uint32Array;
   readonly oldest: RecoveryPoint;
   readonly newest: RecoveryPoint;
 }
 
-/** Lines are never changed in place, so a summary stays valid. */
+/** Journal lines are immutable, so a cached summary never goes stale. */
 const summaries = new WeakMap<JournalLine, LineSummary>();
 
 export function lineSummary(line: JournalLine): LineSummary {
@@ -99,7 +99,7 @@ export function lineSummary(line: JournalLine): LineSummary {
   return summary;
 }
 
-/** The line with one more recovery point, which is newer than the others. */
+/** Returns a copy of `line` with the recovery point appended. It must be the newest. */
 export function withRecoveryPoint(line: JournalLine, recoveryPoint: RecoveryPoint): JournalLine {
   const { generations, oldest, newest } = lineSummary(line);
   const longer = {

@@ -3,14 +3,14 @@ import { grainBytes } from "../sizes.ts";
 /**
  * A volume restored from a backup can be used at once, while its data is still arriving.
  *
- * The restore writes to a separate branch that is the volume's origin, as if the volume were a
- * clone. So restored data never overwrites a host's writes, which shadow it. And a snapshot taken
- * during the restore is complete once the restore finishes.
+ * The restore writes to a separate branch (line of history), on which the volume is based like a
+ * clone. So restored data never overwrites what a host has written since. A snapshot taken during
+ * the restore becomes complete when the restore finishes.
  */
 export interface RestoreRecord {
   /** The repository's id. */
   readonly repository: string;
-  /** 64 hex digits, which prove the backup's whole content. */
+  /** The hash of the backup's whole content, as 64 hex digits. */
   readonly digest: string;
   /** The backup's identifier within the repository. */
   readonly backup: string;
@@ -20,14 +20,14 @@ export interface RestoreRecord {
   readonly sizeBytes: number;
   /** Everything below this offset has been restored. */
   readonly doneBytes: number;
-  /** Why the restore is blocked, and what would help. Empty if it is making progress. */
+  /** A message that says why the restore is blocked and how to fix that. Empty if it is not. */
   readonly fault: string;
 }
 
-/** The generation of a restore's branch. It never changes: that branch is never snapshotted. */
+/** The generation (snapshot counter) of restored data. Its branch is never snapshotted. */
 export const backedUpGeneration = 1;
 
-/** The origin point at which a restored volume, its snapshots and clones read the restored data. */
+/** The version of `branch` through which a volume, its snapshots and clones read restored data. */
 export function backedUpPoint(branch: number): { branch: number; generation: number } {
   return { branch, generation: backedUpGeneration + 1 };
 }

@@ -8,12 +8,12 @@ import { garbageShares, unnamedShareOf } from "./space-pressure.ts";
  * chunks that the map references.
  */
 
-/** Chunks are split on bricks with less slack than this. */
+/** Below this much slack (free share), partly overwritten chunks are split to reclaim space. */
 export const splitSlackMax = 1 / 5;
-/** Grains are packed only if every brick has more slack than this. */
+/** A grain's small chunks are merged only if every brick's slack (free share) exceeds this. */
 export const packSlackMin = 1 / 4;
 
-/** The lowest slack among the given bricks (default: all) that are up, or 1 if none is. */
+/** The lowest slack (free share after GC) among these bricks, by default all. 1 if none is up. */
 export function slackOf(state: ClusterState, numbers?: readonly BrickNumber[]): number {
   const { released } = garbageShares(state);
   const bricks = numbers?.map((number) => brickOf(state, number)) ?? Object.values(state.bricks);

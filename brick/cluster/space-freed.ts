@@ -1,22 +1,22 @@
 import type { ClusterState, SpaceFreedRecord } from "./cluster-state.ts";
 
 /**
- * Data that END deletes to make space is only freed by garbage collection. Until then END deletes
- * nothing more, and refuses no write.
+ * When space runs out, END destroys deleted volumes or old recovery points, but only garbage
+ * collection frees their space. Until it has, END destroys nothing more and refuses no write.
  */
 
-/** Bricks get at least this long to free space once garbage collection has marked its epochs. */
+/** After the GC mark phase, bricks get at least this long to sweep before more is destroyed. */
 const sweepMsMin = 30_000;
-/** The shorter limit while writes are blocked. Bricks then sweep at once and report when done. */
+/** The same minimum while writes are blocked, when bricks sweep at once and report completion. */
 const urgentSweepMsMin = 2000;
-/** Longest pause between two volumes destroyed for space, also if garbage collection is stuck. */
+/** The longest wait for space before the next deleted volume is destroyed, even if GC is stuck. */
 const spaceFreedWaitMsMax = 3_600_000;
 /** A shortage has ended if nothing more is destroyed for this long after space has come free. */
 const shortageGapMs = 120_000;
 
 /**
- * Whether the last deletion made for space may still free some. Garbage collection must first mark
- * the epochs after it. The sweep then visits the same data, so it is allowed as much time.
+ * Whether space from the last early deletion may still be freed. That is so until GC has finished
+ * marking, and then for as long again, since the sweep visits the same data.
  */
 export function isSpaceComing(
   spaceFreed: SpaceFreedRecord | undefined,

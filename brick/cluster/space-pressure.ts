@@ -31,8 +31,9 @@ export const noPressure: SpacePressure = {
 };
 
 /**
- * The fractions of the cluster's stored bytes that are released and hidden, together at most 1.
- * `own` overrides the report of brick `self`, which reaches the state with a delay.
+ * The fractions of the cluster's stored bytes that are garbage: in unreferenced chunks (`released`)
+ * and in overwritten parts of live chunks (`hidden`). Their sum is at most 1. `own` holds current
+ * values for brick `self`, whose report in the cluster state lags.
  */
 export function garbageShares(
   { bricks }: ClusterState,
@@ -85,19 +86,20 @@ export function writableBytesOf(brick: BrickRecord): number {
 }
 
 /**
- * At most this many times the last sweep's yield counts as garbage: yields vary, and garbage waits
- * for two or three sweeps.
+ * Caps a brick's estimated garbage at this multiple of what its last GC sweep freed. The margin is
+ * needed because yields vary, and garbage survives two or three sweeps.
  */
 const sweepsAheadMax = 6;
 
 /**
- * The brick's slack: the fraction of its capacity that is neither reserved nor used by referenced
- * chunks. Negative if hidden bytes reach into the reserve. `releasedShare` is from `garbageShares`.
+ * The fraction of the brick's capacity that would be free after GC, excluding the reserve (its
+ * "slack"). Negative if partly overwritten chunks fill part of the reserve. `releasedShare` is from
+ * `garbageShares`.
  */
 export function unnamedShareOf(brick: BrickRecord, releasedShare: number): number {
   const { reserveBytes, storedBytes, throttled, lastSweptBytes } = brick.pressure ?? noPressure;
-  // A released chunk may still be referenced elsewhere. So while writes are throttled, count only
-  // as much garbage as sweeps really free. Otherwise splitting would never start.
+  // The estimate may be too high, since deduplicated chunks may still be in use. While writes are
+  // throttled, trust only what GC really frees, or chunks would never be split to reclaim space.
   const provenBytes = throttled ? sweepsAheadMax * lastSweptBytes : storedBytes;
   const namedBytes = storedBytes - Math.min(releasedShare * storedBytes, provenBytes);
   return 1 - (reserveBytes + namedBytes) / Math.max(1, brick.capacityBytes);

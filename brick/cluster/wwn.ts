@@ -1,6 +1,6 @@
 import { chunkKey } from "../chunk/key.ts";
 
-/** NAA 6, "registered extended", and a company id that IEEE has not assigned: END has none. */
+/** NAA type 6 ("registered extended"), then an unassigned IEEE company id, since END has none. */
 const prefix = "602454e";
 
 /**

@@ -8,7 +8,7 @@ import { assert } from "../assert.ts";
 const polynomial = 0x11d;
 const order = 255;
 
-/** The powers of 2, twice over, so that the sum of two logarithms needs no modulo. */
+/** The table of powers of 2 is stored twice, so that a sum of two logarithms needs no modulo. */
 const powers = new Uint8Array(2 * order);
 const logarithms = new Uint8Array(256);
 for (let power = 0, value = 1; power < order; power += 1) {

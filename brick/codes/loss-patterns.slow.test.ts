@@ -41,7 +41,7 @@ test("the availability of an 8+8 code matches the formula over ten million trial
   const code = new ReedSolomon(8, 8);
   const data = Array.from({ length: 8 }, (_, index) => Buffer.from([index + 1]));
   const members = [...data, ...code.parity(data)];
-  // Each pattern is decoded once. Fewer than 8 fragments cannot be enough.
+  // Cache the result for each loss pattern. Patterns with fewer than 8 fragments always fail.
   const restores = new Uint8Array(2 ** 16);
   const prng = new Prng(5);
   let successes = 0;

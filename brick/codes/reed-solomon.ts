@@ -69,7 +69,7 @@ export class ReedSolomon {
   }
 }
 
-/** For each group of four rows and each column: what each byte value adds to the four sums. */
+/** Multiplication tables, one per column and group of four matrix rows (see `tableOf`). */
 type Tables = readonly (readonly Uint32Array[])[];
 
 function tablesOf(rows: Matrix): Tables {

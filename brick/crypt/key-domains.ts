@@ -21,8 +21,8 @@ export interface WantedKey {
 }
 
 /**
- * The keys of repositories, and of volumes that are in use or can be restored. Clones share a key.
- * Snapshots need not be listed, because they are deleted with their volume.
+ * The encryption keys still needed: those of repositories and of live or restorable volumes. Clones
+ * share a key. Snapshots need no entry, because they are deleted with their volume.
  */
 export function liveKeys(state: ClusterState): WantedKey[] {
   const live = new Map<number, WantedKey>();
@@ -38,14 +38,14 @@ export function liveKeys(state: ClusterState): WantedKey[] {
   return [...live.values()];
 }
 
-/** The domain's key record while it is pending or live; null once it is retired. */
+/** The record of the key with number `domain`, or null if that key has been retired. */
 export function wantedKey(state: ClusterState, domain: number): WantedKey | null {
   const pending = state.pendingKeys[domain];
   if (pending !== undefined) return { domain, uuid: pending.uuid, check: pending.check };
   return liveKeys(state).find((key) => key.domain === domain) ?? null;
 }
 
-/** Whether the domain's key must be destroyed. False for numbers newer than this state. */
+/** Whether key number `domain` must be destroyed. False if it is too new to be in `state`. */
 export function isRetired(state: ClusterState, domain: number): boolean {
   return domain < state.keyDomainNext && wantedKey(state, domain) === null;
 }
@@ -58,8 +58,8 @@ export function keepers(state: ClusterState): BrickRecord[] {
 }
 
 /**
- * How many keepers must have a new key durably before it is used: a majority, and at least as many
- * as the volume has copies. With fewer than three keepers, all of them.
+ * How many bricks must durably store a new key before it is used: a majority, and at least as many
+ * as the volume has copies. With fewer than three bricks, all of them.
  */
 export function keepersNeeded(keeperCount: number, copies: number): number {
   if (keeperCount < 3) return keeperCount;

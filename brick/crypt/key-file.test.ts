@@ -52,7 +52,7 @@ test("a modified key file is reported as damaged, even with a matching checksum"
   assert.equal(decodeKeyFile(masterKey, owner, longer).ok, false);
 });
 
-test("a key file opens only with its own master key, domain and cluster", () => {
+test("a key file decrypts only with the right master key, key number and cluster id", () => {
   const wrongMaster = decodeKeyFile(Buffer.alloc(32, 2), owner, golden);
   assert.deepEqual(wrongMaster, { ok: false, fault: "other_master" });
   const moved = Buffer.from(golden);
@@ -64,7 +64,7 @@ test("a key file opens only with its own master key, domain and cluster", () => 
   assert.deepEqual(decodeKeyFile(masterKey, stranger, golden), { ok: false, fault: "damaged" });
 });
 
-test("key file names map to domain numbers, and other names are rejected", () => {
+test("a key file's name gives its key number, and other file names are rejected", () => {
   assert.equal(keyFileName(7), "00007.key");
   assert.equal(domainOfName("65535.key"), 65_535);
   for (const name of ["00000.key", "65536.key", "7.key", "00007.key.new", "x"]) {
@@ -72,7 +72,7 @@ test("key file names map to domain numbers, and other names are rejected", () =>
   }
 });
 
-test("a key in a message is sealed, and opens only for its receiver", () => {
+test("a key sent in a message is encrypted, and only its receiver can decrypt it", () => {
   const secret = Buffer.alloc(32, 7);
   const address = { ...owner, to: 3 };
   const body = Buffer.concat(encodeKey(secret, address, key, nonce));

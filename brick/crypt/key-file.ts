@@ -32,7 +32,7 @@ export function keyFileName(domain: number): string {
   return `${String(domain).padStart(5, "0")}.key`;
 }
 
-/** The domain number in a key file's name, or null for any other name. */
+/** Parses the key number (domain) from a key file's name. Null for any other file. */
 export function domainOfName(name: string): number | null {
   const digits = /^(\d{5})\.key$/.exec(name)?.[1];
   const domain = Number(digits);
@@ -66,7 +66,7 @@ export function encodeKeyFile(
 
 export type KeyFileRead =
   | { readonly ok: true; readonly key: Buffer }
-  /** Intact, but sealed under another master key. */
+  /** The file is intact, but was encrypted with another master key. */
   | { readonly ok: false; readonly fault: "other_master" }
   /** The contents have changed since they were written. */
   | { readonly ok: false; readonly fault: "damaged" };

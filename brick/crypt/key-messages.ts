@@ -16,7 +16,7 @@ const version = 1;
 const headBytes = 4;
 const keyBytes = headBytes + nonceBytes + dataKeyBytes + tagBytes;
 
-/** The owner of a key, and the brick that it is sealed for. */
+/** Binds an encrypted key in a message to its cluster, its key number and the receiving brick. */
 export interface KeyAddress {
   readonly clusterId: string;
   readonly domain: number;
@@ -33,7 +33,7 @@ export function encodeKey(
   return [...encodeDomain(address.domain), nonce, sealed];
 }
 
-/** Returns null if the body holds no key, or one sealed for another address. */
+/** Decrypts the key in a message. Null if there is none, or it is meant for another `address`. */
 export function decodeKey(clusterSecret: Buffer, address: KeyAddress, body: Buffer): Buffer | null {
   if (body.length !== keyBytes || domainIn(body) !== address.domain) return null;
   const nonce = body.subarray(headBytes, headBytes + nonceBytes);
@@ -49,7 +49,7 @@ export function encodeDomain(domain: number): Buffer[] {
   return [out];
 }
 
-/** The domain that a keyPut, keyGet or keyGone message names, or null if it is malformed. */
+/** The key number (domain) in a keyPut, keyGet or keyGone message, or null if it is malformed. */
 export function domainIn(body: Buffer): number | null {
   if (body.length < headBytes || body[0] !== version || body[1] !== 0) return null;
   return body.readUInt16BE(2);

@@ -7,7 +7,7 @@ import {
   type VolumeRecord,
 } from "../cluster/cluster-state.ts";
 import { areTogether } from "../cluster/failure-domain.ts";
-import { isNoSpace, type Host } from "../host/host.ts";
+import { type Host, isNoSpace } from "../host/host.ts";
 import { pauseFor } from "../host/pause.ts";
 import type { Calls } from "../rpc/calls.ts";
 import { messageType } from "../rpc/message-types.ts";
@@ -46,7 +46,7 @@ export interface KeyServiceDeps {
   readonly calls: Calls;
   readonly self: BrickNumber;
   readonly keyring: Keyring;
-  /** Seals keys on their way between bricks. */
+  /** The secret that encrypts keys in transit between bricks. */
   readonly clusterSecret: Buffer;
   random(bytes: number): Buffer;
   state(): ClusterState;
@@ -65,7 +65,7 @@ const retryMs = 100;
 const reconcileRetryMs = 500;
 /** A key is reported missing only after this long: a restarted brick needs time to fetch it. */
 const reportLackingAfterMs = 5000;
-/** How long to try to store a new key on all reachable bricks, before a quorum is enough. */
+/** How long to try to store a new key on all reachable bricks before settling for a quorum. */
 const distributeMsMax = 5000;
 
 /**
@@ -118,7 +118,7 @@ export class KeyService implements CipherSource {
     return liveKeys(state()).filter(({ domain }) => keyring.keyOf(domain) === null);
   }
 
-  /** The number of volumes whose keys are missing, or 0 during the first seconds. */
+  /** How many volumes lack their keys here. Reports 0 until keys have been missing for a while. */
   get lackingLong(): number {
     const sinceMs = this.#lackingSinceMs;
     if (sinceMs === null) return 0;
@@ -134,7 +134,7 @@ export class KeyService implements CipherSource {
     return this.#deps.keyring;
   }
 
-  // CipherSource.
+  // The `CipherSource` interface.
 
   isReady(volume: VolumeRecord): boolean {
     if (volume.keyDomain === undefined) return true;
@@ -161,7 +161,7 @@ export class KeyService implements CipherSource {
     return done.ok;
   }
 
-  /** Whether no brick of the cluster has a key of the retired domain any more. */
+  /** Whether every brick has destroyed its copy of the retired key number `domain`. */
   async isGone(domain: number): Promise<boolean> {
     return this.#isGoneAt(
       domain,
@@ -187,7 +187,7 @@ export class KeyService implements CipherSource {
     }
   }
 
-  /** Creates a key domain for a volume, and stores its new key durably on enough bricks. */
+  /** Creates a new numbered key for a volume, and stores it durably on enough bricks. */
   async make(uuid: string, copies: number): Promise<NewKey> {
     const { submit, state } = this.#deps;
     const all = keepers(state());
@@ -209,7 +209,7 @@ export class KeyService implements CipherSource {
     return { ok: false, reason: `its key cannot be stored on enough bricks: ${shortage}` };
   }
 
-  // The state.
+  // Reacting to changes of the cluster state.
 
   onState(_state: ClusterState): void {
     this.#reconcile();
@@ -253,7 +253,7 @@ export class KeyService implements CipherSource {
       this.#deps.host.clock.after(reconcileRetryMs, () => this.#reconcile());
   }
 
-  /** The domain is retired, or this brick has left the cluster for good. */
+  /** Whether this brick must destroy the key: it is retired, or the brick has left the cluster. */
   #mustGo(domain: number): boolean {
     return isRetired(this.#deps.state(), domain) || this.#hasLeft;
   }
@@ -281,7 +281,7 @@ export class KeyService implements CipherSource {
 
   // Changes of the keyring.
 
-  /** Stores the key if it is the one that the cluster state names; true when it is durable. */
+  /** Stores the key if it matches the cluster state's check value. True once it is durable. */
   #keep(domain: number, key: Buffer): Promise<boolean> {
     return this.#inTurn(async () => {
       const { keyring, state } = this.#deps;
@@ -292,7 +292,7 @@ export class KeyService implements CipherSource {
         await keyring.put(domain, Buffer.from(key));
         this.#deps.changed();
       }
-      // If the domain was retired meanwhile, the key must be destroyed again.
+      // If the key was retired while it was being stored, destroy the new file.
       if (this.#mustGo(domain)) this.#reconcile();
       return true;
     });
@@ -327,7 +327,7 @@ export class KeyService implements CipherSource {
     return turn;
   }
 
-  // The other bricks.
+  // Exchanging keys with other bricks.
 
   /** Sends a new key to all reachable bricks. Returns null on success, else the reason. */
   async #distribute(wanted: WantedKey, key: Buffer, copies: number): Promise<string | null> {
@@ -348,7 +348,7 @@ export class KeyService implements CipherSource {
       const storedCount = all.filter((number) => stored.has(number)).length;
       const needed = keepersNeeded(all.length, copies);
       const allStored = asked.every((number) => stored.has(number));
-      // Most bricks may be on one machine, and the key must survive its loss.
+      // A majority could be on a single machine, so also require two failure domains.
       const isApart = !areTogether(state(), [...stored], 2);
       const isLate = clock.nowMs() >= untilMs;
       if (storedCount >= needed && (allStored || (isLate && isApart))) return null;
@@ -388,7 +388,7 @@ export class KeyService implements CipherSource {
   async #receiveKey(body: Buffer): Promise<boolean> {
     const { self, state, clusterSecret } = this.#deps;
     const domain = domainIn(body);
-    // This brick does not know the domain yet. The sender will try again.
+    // This brick's cluster state does not have the key's number yet. The sender will retry.
     if (domain === null || domain >= state().keyDomainNext) return false;
     const address = { clusterId: state().clusterId, domain, to: self };
     const key = decodeKey(clusterSecret, address, body);

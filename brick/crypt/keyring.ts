@@ -11,10 +11,10 @@ import {
 import { nonceBytes } from "./master-key.ts";
 import { Xts } from "./xts.ts";
 
-/** The key files are intact but sealed under another master key. Starting would overwrite them. */
+/** The key files were encrypted with another master key. The brick must not overwrite them. */
 export class WrongMasterKeyError extends Error {
   override readonly name = "WrongMasterKeyError";
-  /** Relative to the brick's store. */
+  /** The key file's path, relative to the brick's store. */
   readonly path: string;
   constructor(path: string) {
     super(`${path} is sealed under another master key`);
@@ -26,26 +26,27 @@ export interface KeyringDeps {
   readonly disk: Disk;
   readonly clusterId: string;
   readonly masterKey: Buffer;
-  /** Unpredictable bytes. */
+  /** Returns cryptographically random bytes. */
   random(bytes: number): Buffer;
 }
 
 const newSuffix = ".new";
 
 /**
- * The data keys of one brick, one file per domain (key-file.ts). Changes are durable when their
- * methods resolve. The caller makes one change at a time.
+ * The encryption keys that one brick stores, one file per key (key-file.ts). A change is durable
+ * when its method resolves. The caller must make only one change at a time.
  */
 export class Keyring {
   readonly #deps: KeyringDeps;
   readonly #keys = new Map<number, { readonly bytes: Buffer; readonly xts: Xts }>();
-  /** Domains that have a file, readable or not. */
+  /** The numbers of the keys that have a file, even an unreadable one. */
   readonly #files = new Set<number>();
-  /** Damaged files found since the start. */
+  /** The number of damaged key files found since the brick started. */
   damagedFiles = 0;
 
   /**
-   * Throws WrongMasterKeyError. A damaged file counts as missing: its key is fetched from a peer.
+   * Loads the key files, or throws WrongMasterKeyError. A damaged file counts as a missing key,
+   * which is later fetched from another brick.
    */
   static async open(deps: KeyringDeps): Promise<Keyring> {
     const keyring = new Keyring(deps);
@@ -133,7 +134,7 @@ export class Keyring {
     this.#files.add(domain);
     const file = await disk.open(path);
     try {
-      // One byte more, to notice a file that is too long.
+      // Read one extra byte, to detect a file that is too long.
       const bytes = await file.read(0, keyFileBytes + 1);
       const found = decodeKeyFile(masterKey, { clusterId, domain }, bytes);
       if (found.ok) this.#keys.set(domain, { bytes: found.key, xts: new Xts(found.key) });

@@ -2,9 +2,9 @@ import { createCipheriv, createDecipheriv, createHmac, hkdfSync } from "node:cry
 import { assert } from "../assert.ts";
 
 /**
- * Keys are sealed with AES-256-GCM: on a brick's disk under its master key, between bricks under
- * the cluster's secret. The owner of a key is authenticated with it, so it opens for no other
- * owner.
+ * Data keys are wrapped ("sealed") with AES-256-GCM: under the brick's master key on disk, and
+ * under the cluster secret in transit. The associated data names the key's owner, so a wrapped key
+ * cannot be reused for another owner.
  */
 
 export const masterKeyBytes = 32;
@@ -21,7 +21,7 @@ export function masterIdOf(masterKey: Buffer): Buffer {
 
 type SealingPurpose = "key file" | "key wire" | "repository";
 
-/** Derives the key that seals others, a different one for each purpose of a secret. */
+/** Derives a key-wrapping key from a secret. Each purpose gets a different key. */
 export function sealingKey(secret: Buffer, purpose: SealingPurpose): Buffer {
   return Buffer.from(hkdfSync("sha256", secret, "", `endisk ${purpose} 1`, 32));
 }

@@ -9,7 +9,7 @@ const nonce = Buffer.alloc(nonceBytes, 1);
 const owner = { clusterId: "a".repeat(32), id: "b".repeat(32) };
 const secrets = { accessKeyId: "me", secretAccessKey: "pässword", identity: "AGE-SECRET-KEY-1X" };
 
-test("a repository's secrets open only with its own key, id and cluster", () => {
+test("a repository's secrets decrypt only with the right key, repository id and cluster", () => {
   const box = sealRepository(key, owner, secrets, nonce);
   assert.deepEqual(openRepository(key, owner, box), secrets);
   assert.equal(openRepository(Buffer.alloc(dataKeyBytes, 8), owner, box), null);
@@ -17,7 +17,7 @@ test("a repository's secrets open only with its own key, id and cluster", () => 
   assert.equal(openRepository(key, { ...owner, clusterId: "c".repeat(32) }, box), null);
 });
 
-test("sealed secrets contain no plaintext, and do not open once altered", () => {
+test("encrypted secrets contain no plaintext, and fail to decrypt once altered", () => {
   const box = sealRepository(key, owner, secrets, nonce);
   const bytes = Buffer.from(box, "base64");
   assert.ok(!bytes.includes("AGE-SECRET") && !bytes.includes("word"));

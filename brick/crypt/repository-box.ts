@@ -12,14 +12,14 @@ export type RepositorySecrets = Pick<
   "accessKeyId" | "secretAccessKey" | "identity"
 >;
 
-/** Authenticated with the secrets, so that they open for no other repository. */
+/** The associated data of the encryption, which binds the secrets to one repository. */
 export interface RepositoryOwner {
   readonly clusterId: string;
   /** The repository's id. */
   readonly id: string;
 }
 
-/** `nonce`: unpredictable bytes, new each time. */
+/** Encrypts a repository's secrets. `nonce` must be fresh random bytes. */
 export function sealRepository(
   dataKey: Buffer,
   owner: RepositoryOwner,
@@ -32,7 +32,7 @@ export function sealRepository(
   return Buffer.concat([nonce, sealed]).toString("base64");
 }
 
-/** Returns null if the box was sealed with another key, or for another repository. */
+/** Decrypts a repository's secrets. Null if the key is wrong or they belong to another one. */
 export function openRepository(
   dataKey: Buffer,
   owner: RepositoryOwner,

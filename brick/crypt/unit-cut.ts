@@ -1,6 +1,6 @@
 import { unitSectors } from "./xts.ts";
 
-/** Part of a grain, and where it lies in the chunk that it was written with. */
+/** A range of sectors in a grain, and its position within the chunk that stores it. */
 interface Written {
   readonly firstSector: number;
   readonly sectorCount: number;
@@ -9,9 +9,9 @@ interface Written {
 }
 
 /**
- * Whether the extent's ciphertext would be the same in another chunk of its grain that covers
- * `range`. A sector is encrypted as part of its aligned 4 KiB unit when the whole unit lies in the
- * chunk, else alone (xts.ts). Turning one form into the other takes the key.
+ * Whether the extent's ciphertext can be copied, without the key, into a new chunk that covers
+ * `range`. An aligned 4 KiB block is encrypted as one XTS unit if it lies wholly within its chunk,
+ * and otherwise sector by sector (xts.ts). So each block must be treated alike in both chunks.
  */
 export function keepsUnits(
   extent: Written,

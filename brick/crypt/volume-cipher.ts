@@ -6,10 +6,7 @@ import { wholeUnits, type Xts } from "./xts.ts";
 
 /** Provides volume ciphers to gateways, and replaces keys for SCSI SANITIZE. */
 export interface CipherSource {
-  /**
-   * Whether this brick may begin to serve the volume: it has the key, and no retired key is left
-   * here.
-   */
+  /** Whether this brick may start serving the volume: it has its key and holds no retired keys. */
   isReady(volume: VolumeRecord): boolean;
   /** Whether this brick may go on serving the volume. Keys retired meanwhile do not matter. */
   hasKey(volume: VolumeRecord): boolean;
@@ -28,7 +25,7 @@ export const noKeys: CipherSource = {
   isGone: async () => false,
 };
 
-/** The wanted part of an extent's chunk, in sectors of the grain. */
+/** The sectors to read from an extent's chunk, numbered from the start of the grain. */
 export interface Wanted {
   readonly firstSector: number;
   readonly endSector: number;
@@ -48,7 +45,7 @@ export class VolumeCipher {
     this.#xts = xts;
   }
 
-  /** Encrypts the pieces of a write. Pieces without data are zeros, which have no chunk. */
+  /** Encrypts the per-grain pieces of a write. A piece without data means zeros, and stays so. */
   seal(pieces: readonly Piece[]): Piece[] {
     return pieces.map((piece) => this.#sealPiece(piece));
   }

@@ -24,7 +24,7 @@ test("Xts matches the IEEE 1619 test vectors 10 to 12", () => {
   }
 });
 
-/** Encrypts with node's own XTS, one object per unit. */
+/** The reference implementation: Node's own XTS, with a new cipher object for each data unit. */
 function reference(key: Buffer, firstSector: number, data: Buffer): Buffer {
   const parts: Buffer[] = [];
   const endSector = firstSector + data.length / sectorBytes;
@@ -56,7 +56,7 @@ test("Xts matches Node's aes-256-xts at any address, however the input is split"
   }
 });
 
-test("part of an encrypted range decrypts on its own once widened to whole units", () => {
+test("part of an encrypted range can be decrypted alone if it covers whole XTS units", () => {
   const prng = new Prng(7);
   const key = prng.fill(Buffer.alloc(dataKeyBytes));
   const xts = new Xts(key);

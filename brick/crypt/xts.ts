@@ -68,7 +68,7 @@ export class Xts {
     return made;
   }
 
-  /** Computes the tweak of every block: that of its unit, doubled once for each block before it. */
+  /** Computes each AES block's tweak: its XTS unit's tweak, doubled for each earlier block. */
   #makeMask(firstSector: number, sectors: number): void {
     const endSector = firstSector + sectors;
     let units = 0;
@@ -97,7 +97,7 @@ export function isDataKey(key: Buffer): boolean {
   return key.length === dataKeyBytes && !key.subarray(0, half).equals(key.subarray(half));
 }
 
-/** Sectors of the unit that begins at `sector`, in a range that ends before `endSector`. */
+/** The length in sectors of the XTS unit at `sector`: 8 if an aligned 4 KiB block fits, else 1. */
 function sectorsOfUnit(sector: number, endSector: number): number {
   return sector % unitSectors === 0 && sector + unitSectors <= endSector ? unitSectors : 1;
 }
@@ -131,7 +131,7 @@ function aligned(bytes: Buffer): Buffer {
   return bytes.byteOffset % 4 === 0 ? bytes : Buffer.from(new Uint8Array(bytes).buffer);
 }
 
-/** Widens [firstSector, endSector) to whole units of the range [startSector, stopSector). */
+/** Widens [firstSector, endSector) to the boundaries of the XTS units of the encrypted `range`. */
 export function wholeUnits(
   range: { readonly startSector: number; readonly stopSector: number },
   firstSector: number,

@@ -5,8 +5,8 @@ export interface Codec<T> {
 }
 
 /**
- * A message that has not been encoded yet. It is encoded only for another brick; a brick that sends
- * to itself receives the value as it is, so neither side may change it after sending.
+ * A message that is encoded only if it goes to another brick. A brick that sends to itself gets the
+ * same object, so neither sender nor receiver may modify it.
  */
 export class LocalMessage<T = unknown> {
   readonly codec: Codec<T>;

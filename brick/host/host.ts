@@ -13,9 +13,9 @@ export interface Host {
   readonly clock: Clock;
   readonly disk: Disk;
   readonly network: Network;
-  /** Seeded; never for secrets. */
+  /** A seeded pseudo-random generator. Never use it for secrets. */
   readonly prng: Prng;
-  /** One line of text for the operator. Never a secret, never user data. */
+  /** Logs one line for the operator. It must not contain secrets or user data. */
   log(line: string): void;
   /**
    * Stops this brick at once, as a crash would, after a failed assertion or a failed flush. In the
@@ -27,13 +27,13 @@ export interface Host {
 export interface Clock {
   /** Milliseconds since an arbitrary moment, with a fraction; never goes backwards. */
   nowMs(): number;
-  /** Wall-clock milliseconds since 1970; may jump. For display and origins, never for leases. */
+  /** Wall-clock ms since 1970. It may jump, so use it for timestamps, never for leases. */
   wallMs(): number;
   /** Runs `action` once, not before `delayMs` has passed. The handle cancels it. */
   after(delayMs: number, action: () => void): TimerHandle;
   /**
-   * Runs `action` in the next turn of the event loop, after everything that is ready now. Batches
-   * are sent and commits begin there.
+   * Runs `action` in the next turn of the event loop, after everything that is ready now. This lets
+   * callers batch the messages and log records of one turn.
    */
   soon(action: () => void): void;
 }
@@ -62,9 +62,9 @@ export function isNoSpace(error: unknown): boolean {
 /** One brick's data directory. Paths are relative to it, with "/" between parts. */
 export interface Disk {
   /**
-   * Opens a file for reading and writing. `create` makes it, and its folders, if absent.
-   * `uncached` bypasses the page cache where possible; no other handle may be in use then.
-   * `synced: false` makes writes quicker, and durable only after `sync`.
+   * Opens a file for reading and writing. `create` makes it, and its folders, if absent. `uncached`
+   * uses direct I/O where possible; the file must then not be in use through another handle.
+   * `synced: false` makes writes faster, but durable only after `sync`.
    */
   open(path: string, options?: OpenOptions): Promise<DiskFile>;
   /** Names in a folder, sorted; empty when the folder does not exist. */
@@ -94,7 +94,7 @@ export interface DiskFile {
   read(offsetBytes: number, lengthBytes: number, isCold?: boolean): Promise<Buffer>;
   /** Reads synchronously if that will not block for long. On null, use `read`. */
   readNow?(offsetBytes: number, lengthBytes: number): Buffer | null;
-  /** One gathered write. The buffers belong to the call until it resolves. */
+  /** Writes the buffers in one vectored write. They must not change until it resolves. */
   write(offsetBytes: number, buffers: readonly Buffer[]): Promise<void>;
   /** fdatasync: everything written before is on the medium when it resolves. */
   sync(): Promise<void>;
@@ -136,12 +136,11 @@ export interface Kv {
   scan(range: KvRange): Promise<EncodedBatch>;
   /** True after a write or background job found no space. Writes then fail until `reopen`. */
   hasFailed(): boolean;
-  /** Roughly how many bytes are only in memtables and the store's own log. A reopen writes them. */
+  /** Estimates the bytes that are only in memtables and the WAL, which a reopen has to flush. */
   unflushedBytes(): number;
   /**
-   * Closes and reopens the store in place. Blocks the thread meanwhile, so that no read meets a
-   * closed store. A batch that had failed is then there as a whole or not at all. If this throws,
-   * the store stays closed.
+   * Closes and reopens the store, blocking the thread so that no read sees it closed. A write batch
+   * that had failed is then either fully applied or absent. If this throws, the store stays closed.
    */
   reopen(): void;
   close(): Promise<void>;
@@ -159,7 +158,7 @@ export type EncodedBatch = readonly Uint8Array[];
 
 export interface KvChange {
   key: Buffer;
-  /** null removes the key. */
+  /** The new value, or null to delete the key. */
   value: Buffer | null;
 }
 
@@ -170,20 +169,19 @@ export interface KvChange {
  */
 export interface Network {
   /**
-   * Queues a message. All messages of one event-loop turn to a peer leave in one write. The network
-   * owns the message from now on, and its buffers must never change: nothing tells when they have
-   * been sent.
+   * Queues a message. All messages to a peer from one event-loop turn are sent in one write. The
+   * caller must never modify the buffers again, because it is not told when they have been sent.
    */
   send(to: BrickNumber, message: Message): void;
   /** Sets the receiver of all messages. Call once, before the first message can arrive. */
   onMessage(receiver: (from: BrickNumber, message: Message) => void): void;
-  /** Current addresses. A brick without one can be sent to only after it has connected to us. */
+  /** Sets the peers' addresses. A brick without one is reachable only after it connects. */
   setPeers(peers: ReadonlyMap<BrickNumber, string>): void;
 }
 
 /**
- * Asks another brick one question, on a separate connection. The network identifies a brick only by
- * its number, so a clone of a brick that used it would take over the original's connections.
+ * Sends a single request to another brick over a separate connection. `Network` identifies bricks
+ * only by number, so through it a cloned brick would take over the original's connections.
  */
 export interface Inquiries {
   /** Resolves to the brick's answer, or to null if none arrives within `timeoutMs`. */
@@ -209,8 +207,8 @@ export interface Message {
   /** The body, in parts to save copies. Messages from other bricks arrive as one part. */
   body: readonly Buffer[];
   /**
-   * How many of the body's parts the frame's checksum covers; all if absent. The others are chunks,
-   * which the receiver checks by their keys.
+   * How many leading buffers of `body` the frame's checksum covers; all if absent. The remaining
+   * buffers are chunks, which the receiver verifies by their content hashes.
    */
   sealedParts?: number;
   /** The unencoded body of a brick's message to itself; `body` is then empty. */

@@ -4,9 +4,9 @@ import type { EncodedBatch, KvChange } from "./host.ts";
 import { keyAfter } from "./kv-key.ts";
 
 /**
- * A batch of changes in pieces of memory that can move to another thread without a copy. Each
- * change lies within one piece: key length[4] and value length + 1[4], little-endian, then key and
- * value. A length field of 0 removes the key.
+ * Encodes key-value changes into buffers that can be transferred to another thread without a copy.
+ * A change never spans buffers. Its format is key length[4], value length + 1[4] (little-endian),
+ * key, value. A 0 in the second field deletes the key.
  */
 
 const headBytes = 8;
@@ -74,7 +74,7 @@ export function* decodeBatch(batch: EncodedBatch): IterableIterator<KvChange> {
   }
 }
 
-/** A pair within a piece: the key is [keyAt, valueAt), the value [valueAt, endAt). */
+/** Receives one pair as offsets in `bytes`: key [keyAt, valueAt), value [valueAt, endAt). */
 export type PairVisitor = (bytes: Buffer, keyAt: number, valueAt: number, endAt: number) => void;
 
 /**

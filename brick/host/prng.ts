@@ -46,7 +46,7 @@ export class Prng {
     return bytes;
   }
 
-  /** An independent generator, so that one part's draws do not shift another's. */
+  /** Derives an independent generator, so that its use does not change this one's sequence. */
   fork(): Prng {
     return new Prng(this.uint32() * 2 ** 20 + (this.uint32() & 0xfffff));
   }

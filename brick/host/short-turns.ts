@@ -1,9 +1,9 @@
 import { KiB } from "../sizes.ts";
 import type { Clock } from "./host.ts";
 
-/** The cost of a chunk besides its bytes (look-ups, the record of a copy), expressed in bytes. */
+/** The fixed CPU cost per chunk (look-ups, bookkeeping), expressed as an equivalent in bytes. */
 const chunkCostBytes = 12 * KiB;
-/** About 0.2 ms. A command passes several bricks and may have to wait for such a turn on each. */
+/** Work per event-loop turn: about 0.2 ms. A SCSI command may wait that long on each brick. */
 const turnBytes = 256 * KiB;
 
 /**

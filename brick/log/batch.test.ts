@@ -87,7 +87,7 @@ function recordOf(body: Uint8Array) {
 
 const bodies = fc.array(fc.uint8Array({ maxLength: 3000 }), { minLength: 1, maxLength: 8 });
 
-test("a batch consists of whole pages, and its records decode", () => {
+test("an encoded log batch is padded to whole 4 KiB pages, and its records decode", () => {
   fc.assert(
     fc.property(bodies, (list) => {
       const batch = encodeBatch(location, list.map(recordOf), salt);

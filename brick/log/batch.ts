@@ -18,7 +18,7 @@ import {
 /** Limit for a batch of several records; a single record may exceed it. */
 export const batchBytesMax = 4 * 1024 * 1024;
 export const batchRecordsMax = 1024;
-/** Shorter bodies are copied: cheaper than another buffer in the gathered write. */
+/** Record bodies up to this size are copied, which is cheaper than an extra write vector entry. */
 const copyBytesMax = 1024;
 
 const zeros = Buffer.alloc(batchAlignBytes);
@@ -35,7 +35,7 @@ export interface BatchRecord {
 export type BatchLocation = Omit<BatchHeader, "recordCount" | "lengthBytes" | "recordsChecksum">;
 
 export interface EncodedBatch {
-  /** Header, records and padding: whole pages. */
+  /** The batch's header, records and padding. Their total length is a multiple of 4 KiB. */
   buffers: Buffer[];
   paddedBytes: number;
   checksum: number;
@@ -93,7 +93,7 @@ export function encodeBatch(
   return { buffers, paddedBytes, checksum, bodyOffsets };
 }
 
-/** The size of everything that is copied into the slab: headers, short bodies and padding. */
+/** The size of the buffer that a batch's headers, short bodies and padding are copied into. */
 function slabBytes(records: readonly BatchRecord[]): number {
   let bytes = batchHeaderBytes;
   for (const { bodyBytes } of records) {

@@ -19,23 +19,23 @@ export interface RecordLocation {
 /** A record to be appended. */
 export interface LogRecord extends BatchRecord {
   readonly claim: Claim;
-  /** Records with the same number are never reordered, for instance those of one shard. */
+  /** Records of the same stream, such as those of one shard, are never reordered. */
   readonly stream: number;
   /** True if no host waits for the record, as with a copy made by repair. */
   readonly isBackground?: boolean;
   /**
-   * Runs once: with the location when the record is durable, or with null if it was refused.
-   * Records complete in append order, except that control records may overtake waiting records of
-   * other streams.
+   * Called once, with the record's location when it is durable, or with null if it was refused.
+   * Records complete in append order, except that control records (needed for failover) may
+   * overtake other streams' records that are waiting for space.
    */
   readonly done: (location: RecordLocation | null) => void;
 }
 
 /** A boundary between two batches. */
 export interface LogBoundary {
-  /** Position of the next batch. */
+  /** The sequence number of the next batch in the log. */
   position: number;
-  /** Where the last batch ended; segment 0 before the first batch. */
+  /** The segment and offset at which the last batch ended. The segment is 0 in an empty log. */
   segment: number;
   offsetBytes: number;
   /** Checksum of the last batch header; 0 before the first. */
@@ -77,7 +77,7 @@ export class Log {
   queuedBytes = 0;
   /** The part of `queuedBytes` that is in background records. */
   backgroundBytes = 0;
-  /** Called after the records' callbacks of each commit, in the same turn. */
+  /** Called after each commit, right after the `done` callbacks of its records. */
   onCommitted: () => void = () => {};
   readonly #host: Host;
   readonly #identity: LogIdentity;
@@ -85,7 +85,7 @@ export class Log {
   readonly #files: SegmentFiles;
   #queue: LogRecord[] = [];
   #queueAt = 0;
-  /** When the oldest queued record was appended, if it is sampled. */
+  /** When the oldest queued record was appended, if its latency is being sampled. */
   #queuedSinceMs = 0;
   #isBeginDue = false;
   #isCommitting = false;
@@ -113,9 +113,7 @@ export class Log {
     segments.onChange = () => this.#wake();
   }
 
-  /**
-   * The boundary after the last record whose callback has run; null while callbacks are running.
-   */
+  /** The log position up to which all `done` callbacks have run. Null while some are running. */
   get answered(): LogBoundary | null {
     return this.#isInCallbacks ? null : this.#answeredEnd;
   }
@@ -211,8 +209,8 @@ export class Log {
   }
 
   /**
-   * Takes a batch while a mandatory record waits for space. Ordinary records are refused. Control
-   * records overtake, unless an earlier record of their own stream is waiting.
+   * Forms a batch while a record that cannot be refused is waiting for space. Ordinary records are
+   * refused. Control records (needed for failover) go ahead, unless one of their stream is waiting.
    */
   #takeBatchPastWaiting(records: LogRecord[], written: LogRecord[]): void {
     const held = new Set<number>();
@@ -259,7 +257,7 @@ export class Log {
     this.#answeredEnd = this.#end;
     this.#isCommitting = false;
     this.#wake();
-    // After `#wake`, so that a checkpoint is prepared during the next commit's flush.
+    // Call this after `#wake`, so that checkpoint work overlaps with the next commit's flush.
     this.onCommitted();
     if (this.#queue.length > 0) return;
     for (const resolve of this.#idleWaiters.splice(0)) resolve();

@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { MiB } from "../sizes.ts";
 import { burstBytesMax, judgedBytesMin, PageCachePolicy } from "./page-cache-policy.ts";
 
-test("log writes are cached until 4 MiB arrive that will not be read", () => {
+test("log writes bypass the page cache after 4 MiB of data that is unlikely to be read", () => {
   const policy = new PageCachePolicy();
   assert.equal(policy.shouldCache(0), true);
   policy.add(judgedBytesMin - 1, false);
@@ -13,7 +13,7 @@ test("log writes are cached until 4 MiB arrive that will not be read", () => {
   assert.equal(policy.shouldCache(0), false);
 });
 
-test("log writes are cached again once an eighth of recent data will be read", () => {
+test("log writes use the page cache again once 1/8 of recent data is likely to be read", () => {
   const policy = new PageCachePolicy();
   policy.add(100 * MiB, false);
   assert.equal(policy.shouldCache(0), false);

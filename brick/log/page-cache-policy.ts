@@ -1,8 +1,8 @@
 import { MiB } from "../sizes.ts";
 
-/** The policy decides again after this many bytes. */
+/** The choice between page cache and direct I/O is reconsidered after this many logged bytes. */
 export const judgedBytesMin = 4 * MiB;
-/** Writes are cached if at least this share of recent bytes will be read on this brick. */
+/** Log writes use the page cache if at least this share of them is likely to be read here. */
 const readShareMin = 1 / 8;
 
 /** A log that takes longer than this to grow by `judgedBytesMin` is nearly idle, and is cached. */
@@ -10,7 +10,7 @@ const judgedWithinMs = 5000;
 
 /** A burst of large chunks is cached up to this size. */
 export const burstBytesMax = 288 * MiB;
-/** Longer bursts above this rate are streams, which the cache would evict before any read. */
+/** Sustained writes above this rate count as a stream, which would be evicted before any read. */
 const burstBytesPerMs = MiB / 1000;
 
 /**
@@ -21,7 +21,7 @@ const burstBytesPerMs = MiB / 1000;
 export class PageCachePolicy {
   #readBytes = 0;
   #allBytes = 0;
-  /** Recent large data; decreases over time. */
+  /** The bytes of large chunks written recently. The count decays over time. */
   #burstBytes = 0;
   #isRead = true;
   #judgedMs = 0;
@@ -37,7 +37,7 @@ export class PageCachePolicy {
     this.add(bytes, isBurst);
   }
 
-  /** Decides from the data added since the last decision, or repeats it if there is too little. */
+  /** Whether to use the page cache. Repeats the last answer until enough new data is logged. */
   shouldCache(nowMs: number): boolean {
     const isLittle = this.#allBytes < judgedBytesMin;
     const sinceMs = nowMs - this.#judgedMs;

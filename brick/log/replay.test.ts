@@ -10,7 +10,7 @@ import { SegmentReader } from "./segment-reader.ts";
 const salt = logSalt("ab".repeat(16));
 const segmentBytes = 8 * 4096;
 
-/** Segments written by hand, each with its epoch and bytes. */
+/** A log for tests, built batch by batch in in-memory segment files. */
 class Segments {
   readonly files = new Map<number, { epoch: number; bytes: Buffer; unreadableAt: number }>();
 
@@ -86,7 +86,7 @@ test("batches are replayed in order, across segments, to a clean end in zeros", 
   assert.deepEqual(end, { position: 4, segment: 2, offsetBytes: 4096, previousChecksum: third });
 });
 
-test("a batch that a later boot has replaced is ignored", async () => {
+test("a batch is ignored if a later boot wrote another one at the same log position", async () => {
   const { segments, first } = twoBatches();
   const second = segments.batch(2, 0, "TWO", { position: 2, previousChecksum: first, boot: 2 });
   segments.batch(2, 4096, "THREE", { position: 3, previousChecksum: second, boot: 2 });
@@ -95,7 +95,7 @@ test("a batch that a later boot has replaced is ignored", async () => {
   assert.deepEqual(damage, []);
 });
 
-test("no records are salvaged from a torn batch that a later boot has replaced", async () => {
+test("no records are salvaged from a torn batch whose log position was later reused", async () => {
   const { segments, first } = twoBatches();
   const second = segments.batch(2, 0, "TWO", { position: 2, previousChecksum: first, boot: 2 });
   segments.batch(2, 4096, "THREE", { position: 3, previousChecksum: second, boot: 2 });
@@ -106,7 +106,7 @@ test("no records are salvaged from a torn batch that a later boot has replaced",
   assert.deepEqual(damage.length, 2);
 });
 
-test("a batch that names a different predecessor is not replayed", async () => {
+test("a batch is not replayed if its checksum of the previous batch does not match", async () => {
   const { segments, second } = twoBatches();
   segments.batch(2, 0, "three?", { position: 3, previousChecksum: (second ^ 1) >>> 0 });
   const { records, clean } = await segments.replay();
@@ -129,7 +129,7 @@ test("stale batches, copied batches and other bricks' batches are ignored", asyn
   assert.equal(clean, false);
 });
 
-test("a leftover batch with an old position is not mistaken for damage before it", async () => {
+test("a stale batch with an old log position is not taken as a sign of missing batches", async () => {
   const { segments, second } = twoBatches();
   segments.batch(1, 8192, "old", { position: 2, previousChecksum: 77 });
   const { records, damage, clean } = await segments.replay();
@@ -150,7 +150,7 @@ test("the replay continues after an unreadable page", async () => {
   ]);
 });
 
-test("a seal from the previous boot proves a clean end, even if garbage follows it", async () => {
+test("a shutdown record from the last boot proves the log complete, despite garbage after it", async () => {
   const { segments, second } = twoBatches();
   const file = segments.segment(1);
   file.bytes.fill(0xee, 12288);
@@ -159,7 +159,7 @@ test("a seal from the previous boot proves a clean end, even if garbage follows 
   const seal = encodeBatch({ ...location, previousChecksum: second }, [record], salt);
   Buffer.concat(seal.buffers).copy(file.bytes, 8192);
   assert.equal((await segments.replay(9)).clean, true);
-  // Another boot has been in between, and could have written records that are missing now.
+  // Here a boot lies in between, whose records could be missing, so the log is not clean.
   assert.equal((await segments.replay(10)).clean, false);
 });
 

@@ -41,7 +41,7 @@ export interface DamagedRange {
   segment: number;
   fromBytes: number;
   toBytes: number;
-  /** Positions of the damaged or missing batches. */
+  /** The log positions of the first and last batch that are damaged or missing. */
   firstPosition: number;
   lastPosition: number;
 }
@@ -49,9 +49,9 @@ export interface DamagedRange {
 export type RecordSink = (header: RecordHeader, body: Buffer, location: RecordLocation) => void;
 
 export interface ReplaySinks {
-  /** Whole records, in order. */
+  /** Receives each intact record, in log order. */
   record: RecordSink;
-  /** A record with a whole header and a damaged body. */
+  /** Receives each record whose header is intact but whose body is damaged. */
   damagedRecord: RecordSink;
 }
 
@@ -59,7 +59,7 @@ export interface ReplayResult {
   end: LogBoundary;
   /** Whether it is certain that no acknowledged batch is missing at the end. */
   clean: boolean;
-  /** A torn last batch with a whole header, which must be destroyed. */
+  /** The location of a torn last batch with an intact header. The caller must erase it. */
   torn: { segment: number; offsetBytes: number } | null;
   damage: DamagedRange[];
   /** Position and end of the last batch read in each segment. */
@@ -81,11 +81,11 @@ export class LogReplay {
   readonly #heads = new Map<number, FoundBatch | null>();
   readonly #damage: DamagedRange[] = [];
   readonly #reached = new Map<number, { lastPosition: number; endBytes: number }>();
-  /** Segments already read; the chain cannot continue at their start. */
+  /** The segments already read. The log cannot continue at the start of any of them. */
   readonly #visited = new Set<number>();
   #cursor: LogBoundary;
   #boot = 0;
-  /** Boot number of the last record if it was a seal, else -1. */
+  /** If the last record was a seal (written at a clean shutdown), its boot number. Otherwise -1. */
   #sealedBoot = -1;
 
   constructor(
@@ -130,7 +130,7 @@ export class LogReplay {
     }
   }
 
-  /** The next batch of the chain: in the same segment, or at the start of another one. */
+  /** Finds the next batch, either right after the last one or at the start of another segment. */
   async #findNext(): Promise<FoundBatch | null> {
     const { segment, offsetBytes, position, previousChecksum } = this.#cursor;
     const candidates: (FoundBatch | null)[] = [];
@@ -147,7 +147,7 @@ export class LogReplay {
     return best;
   }
 
-  /** The first surviving batch after the expected one; null at the end of the log. */
+  /** Finds the first intact batch after a missing one. Returns null at the end of the log. */
   async #findLater(): Promise<FoundBatch | null> {
     const { segment, offsetBytes } = this.#cursor;
     const here = this.#segments.get(segment);
@@ -176,7 +176,7 @@ export class LogReplay {
   async #skipTo(later: FoundBatch): Promise<void> {
     const { segment, offsetBytes, position } = this.#cursor;
     const lastPosition = later.header.position - 1;
-    // Only records of the same boot: an older boot's torn tail may lie here as well.
+    // Salvage only records from the later batch's boot: an older boot's torn tail may be here too.
     const wanted = (header: RecordHeader) =>
       header.boot === later.header.boot &&
       header.position >= position &&
@@ -253,10 +253,10 @@ export class LogReplay {
   }
 
   /**
-   * A seal from the previous boot proves that nothing was written after it. Without a seal, there
-   * must be zeros wherever the next batch could have begun. Space is preallocated ahead of the log,
-   * so a file that ends at the last batch, and is not full, has been truncated. On a full disk this
-   * can be a false alarm, which costs the brick only a needless catch-up.
+   * Whether the log's end is provably complete. A seal (clean shutdown record) from the previous
+   * boot proves it. Otherwise there must be zeros wherever the next batch could have begun. Space
+   * is preallocated, so a partly filled file that ends right at the last batch was truncated. On a
+   * full disk this can be a false alarm, which costs only a needless catch-up.
    */
   async #isClean(): Promise<boolean> {
     if (this.#sealedBoot === this.#identity.boot - 1) return true;
@@ -335,7 +335,7 @@ export class LogReplay {
 
 const zeroStepBytes = 256 * 1024;
 
-/** Whether the damaged batch certainly belongs to the chain of the later one. */
+/** Whether the damaged batch provably precedes `later` in the log, and is not a stale leftover. */
 function isChained(damaged: FoundBatch, later: FoundBatch): boolean {
   if (later.header.position === damaged.header.position + 1) {
     return later.header.previousChecksum === damaged.checksum;

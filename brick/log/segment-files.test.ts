@@ -15,7 +15,7 @@ function watchedDisk(): { disk: Disk; seen: string[] } {
       return Buffer.alloc(0);
     };
     const close = async () => void seen.push(`close ${handle}`);
-    // Uncached reads always wait for the disk.
+    // A file opened for direct I/O has no synchronous read, since every read waits for the disk.
     const readNow = uncached ? undefined : () => Buffer.alloc(0);
     return { read, readNow, close } as unknown as DiskFile;
   };
@@ -39,7 +39,7 @@ test("a file in use is never open both cached and uncached", async () => {
   assert.equal(await files.with(1, async (file) => file), first);
 });
 
-test("large reads of an uncached segment bypass the cache until its size has been read", async () => {
+test("large reads of a direct-I/O segment stay direct until they add up to its size", async () => {
   const { disk, seen } = watchedDisk();
   const files = new SegmentFiles(disk);
   const long = 64 * KiB;
@@ -89,7 +89,7 @@ test("a recycled segment switches to direct I/O only after its cached readers fi
   assert.equal(seen.at(-1), "read 1 past the cache");
 });
 
-test("a segment being written uncached is not read through the cache", async () => {
+test("a segment being written with direct I/O is not read through the page cache", async () => {
   const { disk } = watchedDisk();
   const files = new SegmentFiles(disk);
   await files.with(1, async () => {});

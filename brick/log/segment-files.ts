@@ -5,7 +5,7 @@ import { KiB } from "../sizes.ts";
 export const logFolder = "log";
 /** The number of segment files kept open. */
 const openFilesMax = 256;
-/** Shorter chunks are read through the cache, because their neighbours are often read next. */
+/** Chunks below this size are read through the page cache, as adjacent ones are often read next. */
 const passingBytesMin = 32 * KiB;
 
 export function segmentPath(segment: number): string {
@@ -27,13 +27,13 @@ interface OpenFile {
   /** The opened file, or null while it is being opened. */
   opened: DiskFile | null;
   users: number;
-  /** The time of the last use, counted in uses of all files. */
+  /** A logical timestamp of the file's last use, for LRU eviction. */
   usedAt: number;
 }
 
 interface UseOptions {
   readonly create?: boolean;
-  /** The data will probably not be read again soon. */
+  /** Hints that the data will probably not be read again soon, so it need not be cached. */
   readonly passing?: boolean;
 }
 
@@ -62,7 +62,7 @@ export class SegmentFiles {
     return this.#readCount;
   }
 
-  /** Sets how the segment is written from now on. */
+  /** Sets whether the segment is written with direct I/O from now on. */
   setUncached(segment: number, uncached: boolean): void {
     this.#readableUncached.delete(segment);
     if (uncached) this.#uncached.add(segment);
@@ -89,7 +89,7 @@ export class SegmentFiles {
     }
   }
 
-  /** Whether such a read bypasses the cache, and therefore has to wait for the disk. */
+  /** Whether a read of this length from this segment uses direct I/O, and so waits for the disk. */
   bypassesCache(segment: number, lengthBytes: number): boolean {
     return lengthBytes >= passingBytesMin && this.#readableUncached.has(segment);
   }
@@ -98,7 +98,7 @@ export class SegmentFiles {
     this.#readCount += 1;
     const passing = this.bypassesCache(segment, lengthBytes);
     if (passing) {
-      // After as many bytes as the segment holds, chunks are probably being read again.
+      // Once reads add up to the segment's size, they are probably repeats, so start caching them.
       const leftBytes = this.#readableUncached.get(segment)! - lengthBytes;
       if (leftBytes > 0) this.#readableUncached.set(segment, leftBytes);
       else this.#readableUncached.delete(segment);
@@ -151,7 +151,7 @@ export class SegmentFiles {
     return this.#readableUncached.has(segment) ? passing : this.#uncached.has(segment);
   }
 
-  /** The open file to use, if any. While the segment is being written, any file in use counts. */
+  /** Picks an open handle for the segment. While it is being written, a handle in use is reused. */
   #findOpen(segment: number, passing: boolean): OpenFile | undefined {
     const through = this.#open.get(handleOf(segment, false));
     const past = this.#open.get(handleOf(segment, true));
@@ -175,7 +175,7 @@ export class SegmentFiles {
 
   #close({ segment, uncached, file }: OpenFile): void {
     this.#open.delete(handleOf(segment, uncached));
-    // Everything that matters has been synced.
+    // Ignore errors on close, because all data that matters has already been synced.
     file.then((opened) => opened.close()).catch(() => {});
   }
 

@@ -10,29 +10,29 @@ import { ZeroFill } from "./zero-fill.ts";
 
 /** Space is reserved in steps of this size. */
 const reserveStepBytes = 64 * MiB;
-/** The space prepared ahead of a log that has barely been written. */
+/** The minimum space preallocated ahead of the log, used while little has been written. */
 const aheadBytesMin = 4 * MiB;
-/** Limits on the space prepared ahead of a busy log: in segments, and as a share of capacity. */
+/** Limits on the space preallocated for a busy log: in segments, and as a share of capacity. */
 const aheadSegmentsMax = 8;
 const aheadCapacityShare = 1 / 8;
-/** While the log is busy, preparation waits until fewer than this many segments are left. */
+/** While the log is busy, preallocation is deferred until fewer segments than this are ready. */
 const aheadSegmentsUrgent = 1;
-/** Once this many segments are prepared, preparation pauses after each step. */
+/** Once this many segments are ready, preallocation pauses after each step. */
 const aheadSegmentsAtOnce = 2;
-/** After this long without a write the log is not busy. */
+/** A gap of this length between writes counts as a pause, in which preallocation may run. */
 const quietMs = 20;
 /** After this long without a write the log is idle. */
 const idleMs = 5000;
 /** How often a full disk is checked again. */
 const retryMs = 1000;
-/** A full disk counts as full until its free space exceeds the floor by this share of the floor. */
+/** Hysteresis: a full disk must regain this share more than the minimum free space to recover. */
 export const spaceAboveFloorShare = 1 / 4;
 
-/** Control records may use a little of the space below the floor. */
+/** Records needed for failover may use a little of the disk's minimum free space. */
 const belowFloor = { floorBytes: 0, stepBytes: zeroBlockBytes };
 
 export interface PreparationEvents {
-  /** Called when space was prepared, or preparation found no space. */
+  /** Called when space was preallocated, or when preallocation failed for lack of space. */
   changed(): void;
   /** The disk is no longer full. */
   diskHasSpace(): void;
@@ -52,7 +52,7 @@ export class SegmentPreparation {
   readonly #events: PreparationEvents;
   readonly #zeroFill: ZeroFill;
   #writtenThisBootBytes = 0;
-  /** `#writtenThisBootBytes` when the quiet timer was started last. */
+  /** The value of `#writtenThisBootBytes` when the timer that detects a write pause was started. */
   #writtenAtQuietTimerBytes = 0;
   #hasQuietTimer = false;
   /** `#writtenThisBootBytes` when the log was last found idle. */
@@ -89,7 +89,7 @@ export class SegmentPreparation {
     return this.#isDiskFull;
   }
 
-  /** The end of the part of the segment that may be written now. */
+  /** The offset up to which the segment may be written now. */
   writableBytes(segment: Segment): number {
     return this.#zeroFill.writableBytes(segment);
   }
@@ -123,12 +123,12 @@ export class SegmentPreparation {
     this.#watchForIdle();
     this.#zeroFill.startIfNeeded();
     if (this.#segmentToPrepare() === null || this.#isWaitingForQuiet()) return;
-    // A separate flag, because the work may end before the promise is assigned.
+    // Use a flag of its own, because `#prepareAll` may finish before `#preparing` is assigned.
     this.#isPreparing = true;
     this.#preparing = this.#prepareAll();
   }
 
-  /** Preparation slows commits down, so it waits for a pause unless space is short. */
+  /** Preallocation slows down commits, so it waits for a pause in writes unless it is urgent. */
   #isWaitingForQuiet(): boolean {
     const aheadBytes = this.table.preparedAheadBytes();
     const urgentBytes = Math.max(aheadBytesMin, this.table.segmentBytes * aheadSegmentsUrgent);
@@ -180,7 +180,7 @@ export class SegmentPreparation {
       this.#noteDiskFull((error as DiskError).message);
     } finally {
       this.#isPreparing = false;
-      // A recycled segment is ready without any work, so `changed` may not have been called.
+      // Always report a change: a recycled segment becomes ready without any event of its own.
       this.#events.changed();
       this.#zeroFill.startIfNeeded();
     }
@@ -205,7 +205,7 @@ export class SegmentPreparation {
     });
   }
 
-  /** On a full disk the log can still use segments that have space from an earlier use. */
+  /** On a full disk, takes recycled segments into use, since their space is already allocated. */
   #takePrepared(): void {
     const table = this.table;
     while (this.#mayTakeMore()) {
@@ -239,7 +239,7 @@ export class SegmentPreparation {
     }
   }
 
-  /** Only control records may use space below the floor, and only as much as they need. */
+  /** Preallocates just enough for failover (control) records, even below the minimum free space. */
   async #prepareForControl(): Promise<void> {
     if (this.#isStopped || this.table.preparedAheadBytes() >= controlBytes(this.table)) return;
     const segment = this.#segmentToPrepare();
@@ -250,7 +250,7 @@ export class SegmentPreparation {
   #segmentToPrepare(): Segment | null {
     const { current, ready, segmentBytes } = this.table;
     const [next] = ready;
-    // After a full disk several segments may be incomplete. They are completed in order of use.
+    // A full disk may leave several segments partly allocated. Extend them in order of use.
     if (next !== undefined && this.#endsSoon(current)) return current;
     if (next !== undefined && this.#endsSoon(next)) return next;
     if (this.table.preparedAheadBytes() >= this.#wantedAheadBytes()) return null;
@@ -265,19 +265,19 @@ export class SegmentPreparation {
     return isIncomplete(segment) ? segment : null;
   }
 
-  /** Beyond the capacity only one segment is prepared at a time (space-claims.ts). */
+  /** Whether another segment may be preallocated. Over capacity, only one may be ready. */
   #mayTakeMore(): boolean {
     return this.table.ready.length < Math.max(1, this.table.leftCount);
   }
 
-  /** Whether the segment's prepared space is incomplete and so short that a batch may not fit. */
+  /** Whether the segment is only partly preallocated, with too little left for a large batch. */
   #endsSoon({ preparedBytes, writtenBytes, wipe }: Segment): boolean {
     const { segmentBytes } = this.table;
     const enoughBytes = Math.min(aheadBytesMin, segmentBytes - writtenBytes);
     return !wipe && preparedBytes < segmentBytes && preparedBytes - writtenBytes < enoughBytes;
   }
 
-  /** How much to prepare ahead: little at first, then as much as this boot wrote, within limits. */
+  /** How much to preallocate: as much as was written since startup, within limits. */
   #wantedAheadBytes(): number {
     const { segmentBytes } = this.table;
     const written = this.#writtenThisBootBytes;
@@ -320,7 +320,7 @@ export class SegmentPreparation {
   }
 }
 
-/** Reserves space at the end of the file, all or nothing. false: zeros must be written instead. */
+/** Extends the file with fallocate, all or nothing. If false, the caller writes zeros instead. */
 async function reserve(file: DiskFile, from: number, lengthBytes: number): Promise<boolean> {
   try {
     return (await file.allocate?.(from, lengthBytes)) ?? false;

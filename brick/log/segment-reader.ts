@@ -2,15 +2,15 @@ import { DiskError, type DiskFile } from "../host/host.ts";
 import { giveBack, isWhole } from "../memory/lent-memory.ts";
 import { batchAlignBytes } from "./batch-format.ts";
 
-/** Size of a single read. */
+/** How much of the segment file is read at a time. */
 const windowBytes = 1024 * 1024;
 const nothing = Buffer.alloc(0);
-/** Replaces an unreadable page. It is neither zeros nor a valid header. */
+/** Filler for an unreadable page, chosen so that it looks like neither zeros nor a valid header. */
 const unreadable = Buffer.alloc(batchAlignBytes, 0xff);
 
 /**
- * Reads a segment's file in large windows. Unreadable pages are replaced by garbage. With `reuses`,
- * each new window takes over the previous one's memory, and slices of that become empty.
+ * Reads a segment file in 1 MiB blocks, and substitutes garbage for unreadable pages. If `reuses`
+ * is set, each block reuses the previous block's memory, which empties buffers returned earlier.
  */
 export class SegmentReader {
   readonly sizeBytes: number;

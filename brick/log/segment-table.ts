@@ -1,7 +1,7 @@
 import { assert } from "../assert.ts";
 import { newSegment, type Segment } from "./segment.ts";
 
-/** The minimum: one reserved segment, the current one, and one more. */
+/** A log needs at least three segments: the current one, one in reserve, and one more. */
 const segmentCountMin = 3;
 
 /** The segments of one brick's log and what each is used for. Plain state, without any I/O. */
@@ -9,9 +9,9 @@ export class SegmentTable {
   readonly byNumber = new Map<number, Segment>();
   readonly segmentBytes: number;
   readonly countMax: number;
-  /** Segments with prepared space, in the order in which the log will use them. */
+  /** The preallocated segments, in the order in which the log will use them. */
   readonly ready: Segment[] = [];
-  /** Highest number first, so that the lowest is taken first. */
+  /** The free segments in descending order, so that `pop` takes the lowest number. */
   readonly #free: Segment[] = [];
   #current: Segment | null = null;
   #numberNext = 1;
@@ -30,7 +30,7 @@ export class SegmentTable {
     return this.#current;
   }
 
-  /** Segments that may still be taken into use within the capacity; negative beyond it. */
+  /** How many more segments fit within the brick's capacity. Negative if it is exceeded. */
   get leftCount(): number {
     return this.countMax - this.#usedCount;
   }
@@ -39,13 +39,13 @@ export class SegmentTable {
     return this.#closedBytes + (this.#current?.writtenBytes ?? 0);
   }
 
-  /** Prepared space ahead of the log. */
+  /** The preallocated bytes that the log has not written yet. */
   preparedAheadBytes(): number {
     const inCurrent = this.current.preparedBytes - this.current.writtenBytes;
     return this.ready.reduce((sum, segment) => sum + segment.preparedBytes, inCurrent);
   }
 
-  /** Space in free segments that is prepared from an earlier use. */
+  /** The bytes in recycled segments that are still allocated from their earlier use. */
   get preparedFreeBytes(): number {
     return this.#preparedFreeBytes;
   }
@@ -72,7 +72,7 @@ export class SegmentTable {
     this.#usedCount += 1;
   }
 
-  /** A free segment with space from an earlier use, which needs nothing from the file system. */
+  /** Takes a recycled segment whose space is still allocated, so it works even on a full disk. */
   takePrepared(): Segment | null {
     const at = this.#free.findLastIndex(({ preparedBytes, wipe }) => preparedBytes > 0 && !wipe);
     if (at < 0) return null;
@@ -120,8 +120,8 @@ export class SegmentTable {
   }
 
   /**
-   * Closed segments without live chunks, whose records a durable checkpoint covers. Their rows must
-   * be checkpointed too, so that the checkpoint does not point into them either.
+   * The closed segments that have no live chunks and that a durable checkpoint covers. Their own
+   * metadata must be checkpointed too, so that the checkpoint no longer points into them.
    */
   recyclable(coveredPosition: number): Segment[] {
     const found: Segment[] = [];
@@ -132,7 +132,7 @@ export class SegmentTable {
     return found;
   }
 
-  /** Frees a recycled segment. Its new epoch must be durable. */
+  /** Frees a recycled segment. Its new epoch (reuse counter) must already be durable. */
   release(segment: Segment): void {
     assert(segment.state === "closed" && segment.liveBytes === 0);
     assert(segment.writtenBytes === 0, "a recycled segment must be empty");

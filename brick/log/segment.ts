@@ -10,9 +10,7 @@ export interface Segment {
   /** Increments when the file is recycled, which invalidates all pointers to the old contents. */
   epoch: number;
   state: SegmentState;
-  /**
-   * Preallocated bytes; only these may be written. Unknown if the segment was closed at startup.
-   */
+  /** The preallocated length; only this much may be written. Unknown if closed before this boot. */
   preparedBytes: number;
   /** Bytes taken by batches, including the commit in progress. */
   writtenBytes: number;
@@ -20,11 +18,11 @@ export interface Segment {
   flushedBytes: number;
   /** Log position of the last batch; 0 before the first. */
   lastPosition: number;
-  /** Bytes of indexed chunks and of their record headers. */
+  /** The bytes of the chunks that the index still points to, including their record headers. */
   liveBytes: number;
   /** The file must be emptied before use. */
   wipe: boolean;
-  /** The row in the key-value store is outdated. */
+  /** True if the segment's metadata in the key-value store is out of date. */
   dirty: boolean;
 }
 
@@ -43,7 +41,7 @@ export function newSegment(number: number): Segment {
   };
 }
 
-/** Starts a new epoch, discarding the contents. It must be durable before the next write. */
+/** Discards the contents by advancing the epoch, which must be durable before the next write. */
 export function startNewEpoch(segment: Segment): void {
   segment.epoch += 1;
   segment.lastPosition = 0;

@@ -37,7 +37,7 @@ async function settled(): Promise<void> {
   for (let turn = 0; turn < 50; turn += 1) await new Promise((resolve) => setImmediate(resolve));
 }
 
-test("space reserved with fallocate is not also zeroed for large commits", async () => {
+test("space reserved with fallocate is not zero-filled when commits are large", async () => {
   const { host, segments } = started(64 * segmentBytes, { allocates: true });
   await settled();
   for (let position = 1; position <= 12; position += 1) {
@@ -49,7 +49,7 @@ test("space reserved with fallocate is not also zeroed for large commits", async
   await segments.stop();
 });
 
-test("the log prepares as much space as it has written, up to an eighth of its capacity", async () => {
+test("the log preallocates as much as it has written, up to an eighth of its capacity", async () => {
   const { host, segments } = started(64 * segmentBytes);
   await settled();
   for (let position = 1; position <= 12; position += 1) {

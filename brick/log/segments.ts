@@ -32,7 +32,7 @@ export interface SegmentLimits {
   diskFloorBytes: number;
 }
 
-/** Gives the log space to write to, segment after segment. */
+/** Allocates space for the log's batches, and moves on to a new segment when one is full. */
 export class Segments {
   readonly table: SegmentTable;
   /** Called when waiting records should try again. */
@@ -76,7 +76,7 @@ export class Segments {
     return this.#isWaitingForSpace;
   }
 
-  /** Bytes that records with this claim may still take; negative if others have taken more. */
+  /** The bytes still available to records of this priority class (`claim`). May be negative. */
   claimableBytes(claim: Claim): number {
     return claimableBytes(this.#preparation, claim);
   }
@@ -94,8 +94,8 @@ export class Segments {
   }
 
   /**
-   * Finds space for a batch of `bytes` (whole pages), in the next segment if necessary. Mandatory
-   * records are never refused while the brick serves: they wait, unacknowledged, for space.
+   * Finds space for a batch of `bytes` (whole pages), in the next segment if necessary. Until
+   * shutdown, records that cannot be refused get "later" instead of "never", and wait for space.
    */
   findSpace(bytes: number, claim: Claim): "now" | "later" | "never" {
     const target = findBatchTarget(this.#preparation, bytes, claim);
@@ -103,7 +103,7 @@ export class Segments {
     const found = target === "current" || target === "next" ? "now" : target;
     if (claim === "ordinary" || claim === "cleaning") return found;
     const waits = found === "never" && this.#mayWait;
-    // A control record that finds space does not clear the flag: other records may still wait.
+    // Small control records can fit while others still wait, so they do not clear the flag.
     if (claim === "reserve" || waits) this.#isWaitingForSpace = waits;
     return waits ? "later" : found;
   }
@@ -125,7 +125,7 @@ export class Segments {
     this.#preparation.prepare();
   }
 
-  /** Frees a recycled segment. Its new epoch must be durable. */
+  /** Frees a recycled segment. Its new epoch (reuse counter) must already be durable. */
   release(segment: Segment): void {
     this.table.release(segment);
     this.#isWaitingForSpace = false;

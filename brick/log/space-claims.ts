@@ -17,28 +17,28 @@ import type { SegmentTable } from "./segment-table.ts";
  */
 export type Claim = "ordinary" | "cleaning" | "reserve" | "control";
 
-/** Logs with fewer segments keep only one free. */
+/** A log with at least this many segments keeps two in reserve. A smaller log keeps one. */
 const twoKeptSegmentsMin = 16;
 /**
- * On a full disk, the part of the prepared space that only reserve records may use. It covers a
- * second or two of full load, until all bricks know that this one is full, and a long time after.
+ * On a full disk, this much preallocated space is kept for address map entries. It absorbs a second
+ * or two of full load, until all bricks know that this one is full, and lasts long after that.
  */
 const reserveBytesMax = 32 * MiB;
 const reserveSegmentShare = 1 / 2;
-/** The part of the reserve for control records only: enough for a few failovers of a shard. */
+/** The part of the reserved space kept for control records: enough for a few shard failovers. */
 const controlBytesMax = 1 * MiB;
 const controlSegmentShare = 1 / 8;
 
 /** The state that decides whether a record finds space. */
 export interface LogSpace {
   readonly table: SegmentTable;
-  /** The file system is full: only space that is prepared already can be used. */
+  /** True if the file system is full, so that only preallocated space can be used. */
   readonly isDiskFull: boolean;
-  /** The end of the part of a segment that may be written now. */
+  /** The offset up to which a segment may be written now. */
   writableBytes(segment: Segment): number;
 }
 
-/** "next": in the next segment, after switching to it. "later": once more space is prepared. */
+/** Where a batch fits: in the current or next segment, after more preallocation, or nowhere. */
 export type BatchTarget = "current" | "next" | "later" | "never";
 
 /** Where a batch of `bytes` (whole pages) can go. */
@@ -71,7 +71,7 @@ export function unwrittenBytes({ table, isDiskFull }: LogSpace): number {
   return Math.min(inCapacity, table.preparedAheadBytes() + table.preparedFreeBytes);
 }
 
-/** Bytes that records with this claim may still take. */
+/** The bytes still available to records of this priority class (`claim`). */
 export function claimableBytes(space: LogSpace, claim: Claim): number {
   const { table, isDiskFull } = space;
   if (claim === "ordinary") {

@@ -6,7 +6,7 @@ import type { Segment } from "./segment.ts";
 import type { SegmentFiles } from "./segment-files.ts";
 import { ZeroFillPace } from "./zero-fill-pace.ts";
 
-/** Ahead of commits larger than this, zeroing pays off only while the disk is idle. */
+/** If commits are larger than this, pre-zeroing their space pays off only on an idle disk. */
 const smallBytesMax = 16 * KiB;
 /**
  * Bytes zeroed in one write; a commit may have to wait for it. A smaller write would block the
@@ -14,20 +14,20 @@ const smallBytesMax = 16 * KiB;
  */
 const fillBytes = 320 * KiB;
 assert(fillBytes <= zeros.length);
-/** With fewer zeros than this ahead of small commits, zeroing does not wait for a pause. */
+/** If commits are small and less zeroed space than this is left, zero it even under load. */
 const urgentBytes = 1 * MiB;
-/** The average commit size covers about this many commits. */
+/** The moving average of the commit size spans about this many commits. */
 const judgedCommits = 64;
 /** After this long without a write the log is idle. */
 const quietMs = 20;
 
 /**
- * Writes zeros ahead of the log, where space is only reserved so far. A commit into such space also
- * changes the file system's metadata: that costs 0.05 ms on a quick disk, and another flush on a
- * file system with a journal. Zeros are written while the log is idle; but ahead of small commits,
- * which gain most, also while it is busy.
+ * Writes zeros into the fallocated space ahead of the log. A commit into unwritten space also
+ * changes file system metadata, which costs 0.05 ms on a fast disk, and an extra flush on a
+ * journaling file system. Zeroing runs while the log is idle. Small commits gain the most, so for
+ * them it also runs under load.
  *
- * The log must not write into the slice that is being zeroed: see `writableBytes`.
+ * The log must not write into the range that is being zeroed: see `writableBytes`.
  */
 export class ZeroFill {
   readonly #host: Host;
@@ -36,14 +36,14 @@ export class ZeroFill {
   readonly #ahead: () => readonly Segment[];
   /** How many bytes should be zeroed ahead of the log. */
   readonly #wantedBytes: () => number;
-  /** Called when a slice is done and the log may write there. */
+  /** Called when a range has been zeroed, so that the log may write there. */
   readonly #onFilled: () => void;
-  /** For segments with reserved space: the end of what has been written or zeroed. */
+  /** For each segment with fallocated space, the offset up to which it is written or zeroed. */
   readonly #filledBytes = new Map<Segment, number>();
   readonly #rest = new ZeroFillPace();
   #meanBytes = 0;
   #writtenBytes = 0;
-  /** `readCount` at the last slice. */
+  /** The log's `readCount` at the last zeroing write, to detect reads since then. */
   #readsAtSlice = 0;
   #timer: TimerHandle | null = null;
   #filling: Segment | null = null;
@@ -64,7 +64,7 @@ export class ZeroFill {
     this.#onFilled = onFilled;
   }
 
-  /** The end of the part of the segment that may be written now. */
+  /** The offset up to which the log may write: it must stay out of a range being zeroed. */
   writableBytes(segment: Segment): number {
     return segment === this.#filling ? this.#filledBytes.get(segment)! : segment.preparedBytes;
   }
@@ -72,7 +72,7 @@ export class ZeroFill {
   /** Call when more space was reserved in the segment, after `preparedBytes`. */
   noteReserved(segment: Segment): void {
     const filledBytes = this.#filledBytes.get(segment) ?? Number.POSITIVE_INFINITY;
-    // The minimum, because the file may have been emptied since.
+    // Take the minimum, because the file may have been truncated since it was zeroed.
     this.#filledBytes.set(segment, Math.min(filledBytes, segment.preparedBytes));
   }
 
@@ -96,7 +96,7 @@ export class ZeroFill {
     else this.#wait(quietMs);
   }
 
-  /** How long to rest after a slice that began at `begunMs`. */
+  /** How long to pause after a zeroing write that began at `begunMs`. */
   restMsAfter(begunMs: number): number {
     const { readCount } = this.#files;
     const isRead = readCount !== this.#readsAtSlice;
@@ -144,7 +144,7 @@ export class ZeroFill {
 
   #begin(segment: Segment): void {
     this.#filling = segment;
-    // `#filling` is a separate flag, because the work may end before this promise is assigned.
+    // `#fill` may finish before this assignment, so `#filling` tracks whether it is running.
     this.#inFlight = this.#fill(segment);
   }
 

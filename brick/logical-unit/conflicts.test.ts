@@ -13,7 +13,7 @@ function stopped(unit: TestUnit, nexus: typeof holder): ReservationKind[] {
   return kinds.filter((kind) => conflicts(unit.record, nexus, kind));
 }
 
-/** SPC-4 tables 66 and 68: what each type stops, for a registered nexus and for any other. */
+/** What each reservation type blocks for registrants, and for others (SPC-4 tables 66, 68). */
 const rows: readonly [ReservationType, ReservationKind[], ReservationKind[]][] = [
   [1, ["write"], ["write"]],
   [3, ["read", "write"], ["read", "write"]],
@@ -33,7 +33,7 @@ for (const [type, ofRegistrant, ofStranger] of rows) {
   });
 }
 
-test("the holder's initiator conflicts through another target port or with another ISID", () => {
+test("a reservation blocks its own initiator on another target port or with another ISID", () => {
   const unit = new TestUnit().register(holder);
   unit.out(holder, "reserve", { key: key(1), reservation: 1 });
   assert.ok(conflicts(unit.record, { ...holder, targetPort: 2 }, "write"));
@@ -46,7 +46,7 @@ test("registrations alone cause no conflict", () => {
   assert.deepEqual(stopped(unit, stranger), []);
 });
 
-test("RESERVE(6) blocks other nexuses, and PERSISTENT RESERVE even from its holder", () => {
+test("RESERVE(6) blocks other nexuses, and blocks PERSISTENT RESERVE even for its holder", () => {
   const unit = new TestUnit();
   assert.equal(unit.change({ type: "reserve6", nexus: holder }), "done");
   assert.deepEqual(stopped(unit, stranger), ["status", "read", "write", "persistentReserve"]);

@@ -14,13 +14,13 @@ import {
 export type ReservationKind =
   /** Never in conflict: INQUIRY, REPORT LUNS, REQUEST SENSE, LOG SENSE, RELEASE(6). */
   | "always"
-  /** Only RESERVE(6) stops it: TEST UNIT READY, READ CAPACITY, REPORT TARGET PORT GROUPS. */
+  /** Blocked only by RESERVE(6): TEST UNIT READY, READ CAPACITY, REPORT TARGET PORT GROUPS. */
   | "status"
-  /** Reads the medium or parameters, which the write-exclusive types allow every nexus. */
+  /** Commands that read data or parameters. Write-exclusive reservations allow them. */
   | "read"
-  /** Changes the medium, or how other nexuses see the unit. */
+  /** Commands that change the data, or settings that other nexuses can see. */
   | "write"
-  /** PERSISTENT RESERVE IN and OUT, which a RESERVE(6) stops even for its holder. */
+  /** PERSISTENT RESERVE IN and OUT. A RESERVE(6) blocks them even for its holder. */
   | "persistentReserve";
 
 interface TypeRules {
@@ -32,7 +32,7 @@ interface TypeRules {
   readonly allRegistrants: boolean;
 }
 
-/** SPC-4 §5.13.4.2, table 68. */
+/** The access rules of each persistent reservation type (SPC-4 §5.13.4.2, table 68). */
 export const typeRules = {
   1: { othersRead: true, fullAccess: "holder", allRegistrants: false },
   3: { othersRead: false, fullAccess: "holder", allRegistrants: false },

@@ -10,7 +10,7 @@ for (const [name, canonical] of [
   ["eui.02004567A425678D", "eui.02004567a425678d"],
   ["naa.52004567BA64678D", "naa.52004567ba64678d"],
   ["naa.62004567BA64678D0123456789ABCDEF", "naa.62004567ba64678d0123456789abcdef"],
-  // NFKC: the ligature and the full-width letter are what they look like.
+  // NFKC normalisation turns the ligature and the full-width letter into plain ASCII.
   ["iqn.2001-04.com.example:\ufb01\uff21", "iqn.2001-04.com.example:fia"],
   ["iqn.2001-04.com.example:m\u00dcller", "iqn.2001-04.com.example:m\u00fcller"],
   [`iqn.2001-04.com.example:${"x".repeat(199)}`, `iqn.2001-04.com.example:${"x".repeat(199)}`],

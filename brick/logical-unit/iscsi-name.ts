@@ -2,7 +2,7 @@
 
 export const iscsiNameBytesMax = 223;
 
-/** One pattern per type: iqn, with the month when its authority owned the domain; eui-64; naa. */
+/** The three formats of an iSCSI name: iqn (with a year and month), eui and naa. */
 const types: readonly RegExp[] = [
   /^iqn\.\d{4}-(?:0[1-9]|1[0-2])\.[^.:]+(?:\.[^.:]+)*(?::.+)?$/u,
   /^eui\.[0-9a-f]{16}$/,

@@ -9,12 +9,12 @@ import {
 
 export type NewNotice = Omit<UnitNotice, "sequence">;
 
-// The newest notice always fits: it names at most all registrants.
+// A single notice (a unit attention to deliver) must be able to address every registrant.
 assert(registrationsMax <= noticedNexusesMax);
 
 /**
- * Appends a notice, and drops the oldest ones beyond the limits. An initiator that missed a notice
- * gets a reset unit attention instead.
+ * Appends a notice (a unit attention to deliver), and drops the oldest ones beyond the limits. An
+ * initiator that missed a notice gets a reset unit attention instead.
  */
 export function withNotice(record: UnitRecord, notice: NewNotice): UnitRecord {
   const numbered = { sequence: record.noticeNext, ...notice };

@@ -40,12 +40,12 @@ export function registered(
   const at = all.findIndex((registration) => sameNexus(registration.nexus, nexusSet));
   const registration = { nexus: nexusSet, key };
   if (at < 0) return [...unregistered(all, nexusSet, targetPorts), registration];
-  // Keep its position: READ KEYS lists keys in order of registration.
+  // Update the registration in place, because READ KEYS lists keys in order of registration.
   const others = unregistered([...all.slice(0, at), ...all.slice(at + 1)], nexusSet, targetPorts);
   return [...others.slice(0, at), registration, ...others.slice(at)];
 }
 
-/** Unregisters `nexusSet`, and removes any registration left with none of the `targetPorts`. */
+/** Unregisters `nexusSet`, and drops registrations that no longer cover any of `targetPorts`. */
 export function unregistered(
   all: Registrations,
   nexusSet: NexusSet,

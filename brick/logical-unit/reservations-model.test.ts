@@ -153,7 +153,7 @@ const reserveOut = fc.record<ReserveOut>({
 /** Most steps use the right key, because few would succeed otherwise. */
 const step = fc.tuple(reserveOut, fc.integer({ min: 0, max: 4 }).map(Boolean));
 
-test("registrations, holders, access and notices match the model for any commands", () => {
+test("reservations and unit attentions match a reference model for random commands", () => {
   fc.assert(
     fc.property(fc.array(step, { maxLength: 30 }), (steps) => {
       const unit = new TestUnit();

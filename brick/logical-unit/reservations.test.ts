@@ -11,7 +11,7 @@ const c = nexusOf("c", 2);
 const allTypes: readonly ReservationType[] = [1, 3, 5, 6, 7, 8];
 const registrantsTypes: readonly ReservationType[] = [5, 6, 7, 8];
 
-/** a, b and c are registered under keys 1, 2 and 3, and a has reserved. */
+/** A unit with nexuses `a`, `b` and `c` registered under keys 1, 2 and 3, and reserved by `a`. */
 function reservedByA(reservation: ReservationType): TestUnit {
   const unit = new TestUnit().register(a, b, c);
   assert.equal(unit.out(a, "reserve", { key: key(1), reservation }), "done");
@@ -69,7 +69,7 @@ test("SPEC_I_PT is refused to a registered nexus, and outside REGISTER", () => {
   assert.equal(unit.record, record);
 });
 
-test("ALL_TG_PT registers on every target port, and unregisters there", () => {
+test("ALL_TG_PT registers and unregisters an initiator on every target port at once", () => {
   const unit = new TestUnit().register(b);
   const { registrations: before } = unit.record.reservations;
   assert.equal(unit.out(a, "register", { actionKey: key(5), allTargetPorts: true }), "done");
@@ -86,7 +86,7 @@ test("ALL_TG_PT registers on every target port, and unregisters there", () => {
   assert.equal(differing, "reservation_conflict", "port 2 has another key");
   assert.equal(unit.out(a, "registerAndIgnore", { allTargetPorts: true }), "done");
   assert.deepEqual(unit.record.reservations.registrations, before);
-  // Unregistering through each port in turn leaves nothing either.
+  // Unregistering through each port in turn also removes the whole registration.
   unit.out(a, "register", { actionKey: key(5), allTargetPorts: true });
   for (const targetPort of testPorts) {
     assert.equal(unit.out({ ...a, targetPort }, "register", { key: key(5) }), "done");
@@ -132,7 +132,7 @@ test("a second RESERVE succeeds only from a holder and with the same type (§5.1
     const otherType = type === 1 ? 3 : 1;
     const changed = unit.out(a, "reserve", { key: key(1), reservation: otherType });
     assert.equal(changed, "reservation_conflict");
-    // With the all-registrants types every registered nexus holds it.
+    // With the all-registrants types (7 and 8), every registered nexus is a holder.
     const byOther = unit.out(b, "reserve", { key: key(2), reservation: type });
     assert.equal(byOther, type >= 7 ? "done" : "reservation_conflict", `type ${type}`);
     assert.equal(unit.record, record);
@@ -197,7 +197,7 @@ test("an all-registrants reservation ends with its last registration", () => {
   assert.deepEqual(unit.fresh, []);
 });
 
-test("PREEMPT by the holder's key takes the reservation over (§5.13.11.4.3)", () => {
+test("PREEMPT that names the holder's key takes over the reservation (§5.13.11.4.3)", () => {
   for (const type of [1, 3, 5, 6] as const) {
     const unit = reservedByA(type);
     const fields = { key: key(2), actionKey: key(1), reservation: type };
@@ -321,7 +321,7 @@ test("REGISTER AND MOVE to a registered nexus changes its key", () => {
   assert.deepEqual(unit.keys(), [key(1), key(8), key(3)]);
 });
 
-test("REGISTER AND MOVE needs a reservation, its holder, and another initiator", () => {
+test("REGISTER AND MOVE must come from the reservation holder and name another initiator", () => {
   const move = { to: nexusOf("d", 1), unregister: false };
   const idle = new TestUnit().register(a);
   const fields = { key: key(1), actionKey: key(4), move };

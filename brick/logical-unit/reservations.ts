@@ -84,7 +84,7 @@ function register(
     if (!first) return refused(before, "invalid_field");
   }
   if (actionKey === noKey) {
-    // Nothing is registered: GOOD, and nothing changes.
+    // Unregistering a nexus that is not registered returns GOOD and changes nothing.
     if (overlapping(before.registrations, nexusSet).length === 0) return unchanged(before);
     const registrations = unregistered(before.registrations, nexusSet, targetPorts);
     return unregister({ ...before, aptpl }, { nexusSet, cause: nexus, registrations });
@@ -126,7 +126,7 @@ function unregister(
   return done(after, rules.fullAccess === "registered" ? releasedNotice(registrations, cause) : []);
 }
 
-/** SPC-4 §5.13.9. */
+/** The RESERVE service action (SPC-4 §5.13.9). */
 function reserve(before: ReservationRecord, { nexus, reservation }: ReserveOut): Reserved {
   assert(reservation !== null, "reserving needs a type");
   const { held } = before;
@@ -135,7 +135,7 @@ function reserve(before: ReservationRecord, { nexus, reservation }: ReserveOut):
   return same ? unchanged(before) : refused(before, "reservation_conflict");
 }
 
-/** SPC-4 §5.13.11.2. */
+/** The RELEASE service action (SPC-4 §5.13.11.2). */
 function release(before: ReservationRecord, { nexus, reservation }: ReserveOut): Reserved {
   const { held } = before;
   // No reservation, or another nexus holds it: GOOD, and nothing changes.
@@ -145,7 +145,7 @@ function release(before: ReservationRecord, { nexus, reservation }: ReserveOut):
   return done({ ...before, held: null }, told ? releasedNotice(before.registrations, nexus) : []);
 }
 
-/** SPC-4 §5.13.11.6. */
+/** The CLEAR service action (SPC-4 §5.13.11.6). */
 function clear(before: ReservationRecord, { nexus }: ReserveOut): Reserved {
   const generation = nextGeneration(before);
   const notices = noticeTo(before.registrations, "reservationsPreempted", nexus, false);
@@ -190,7 +190,7 @@ function preempt(before: ReservationRecord, out: ReserveOut): Reserved {
   return done(after, [...told, ...changed]);
 }
 
-/** SPC-4 §5.13.8. */
+/** The REGISTER AND MOVE service action (SPC-4 §5.13.8). */
 function registerAndMove(
   before: ReservationRecord,
   out: ReserveOut,
@@ -224,7 +224,7 @@ function releasedNotice(to: readonly Registration[], cause: NexusId): NewNotice[
   return noticeTo(to, "reservationsReleased", cause, false);
 }
 
-/** Builds a notice for the nexuses of these registrations, except the one that caused it. */
+/** Builds a unit attention for the registered nexuses, except the one that caused it. */
 function noticeTo(
   registrations: readonly Registration[],
   condition: NewNotice["condition"],

@@ -43,7 +43,7 @@ test("RESERVE(6) and RELEASE(6) conflict while registrations exist (SPC-2 §5.5.
   assert.equal(unit.record, record);
 });
 
-test("RESERVE(6) is a successful no-op for a nexus with access by persistent reservation", () => {
+test("RESERVE(6) succeeds as a no-op if a persistent reservation gives the nexus access", () => {
   const letsIn: readonly [ReservationType, boolean][] = [
     [1, false],
     [3, false],

@@ -18,7 +18,7 @@ export function reserve6(before: ReservationRecord, nexus: NexusId): Reserved6 {
   return { outcome, reservations: before };
 }
 
-/** SPC-2 §7.24: a release by a nexus that holds nothing is no error. */
+/** RELEASE(6). It also succeeds if the nexus holds no reservation (SPC-2 §7.24). */
 export function release6(before: ReservationRecord, nexus: NexusId): Reserved6 {
   const persistent = besidePersistent(before, nexus);
   if (persistent !== null) return { outcome: persistent, reservations: before };

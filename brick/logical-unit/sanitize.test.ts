@@ -54,7 +54,7 @@ test("EXIT FAILURE MODE clears a sanitize that failed in unrestricted mode", () 
   assert.equal(exitFailure(unit), "done", "without a failure there is nothing to leave");
 });
 
-test("a nexus that a reservation stops from writing cannot sanitize", () => {
+test("SANITIZE is refused if a reservation forbids the nexus to write", () => {
   const unit = new TestUnit().register(holder);
   unit.out(holder, "reserve", { key: key(1), reservation: 5 });
   assert.equal(start(unit, false), "reservation_conflict");

@@ -7,7 +7,7 @@ const a = nexusOf("a", 1);
 const b = nexusOf("b", 2);
 const mode = { descriptorSense: true, writeProtected: false, taskAborted: false };
 
-test("only a real change of mode parameters raises 2A/01 for the other nexuses", () => {
+test("MODE PARAMETERS CHANGED is raised for other nexuses only if a value changed", () => {
   const unit = new TestUnit();
   assert.equal(unit.change({ type: "setMode", nexus: a, mode }), "done");
   assert.deepEqual(unit.record.mode, mode);
@@ -19,14 +19,14 @@ test("only a real change of mode parameters raises 2A/01 for the other nexuses",
   assert.equal(unit.record, record);
 });
 
-test("a nexus that a reservation stops from writing cannot change mode parameters", () => {
+test("changing mode parameters is refused if a reservation forbids the nexus to write", () => {
   const unit = new TestUnit().register(b);
   unit.out(b, "reserve", { key: key(1), reservation: 1 });
   assert.equal(unit.change({ type: "setMode", nexus: a, mode }), "reservation_conflict");
   assert.deepEqual(unit.record.mode, newUnit.mode);
 });
 
-test("a reset notifies all, aborts commands, resets the mode and keeps reservations", () => {
+test("a reset notifies all nexuses, aborts commands, resets modes, keeps reservations", () => {
   const unit = new TestUnit().register(a);
   unit.out(a, "reserve", { key: key(1), reservation: 3 });
   unit.change({ type: "setMode", nexus: a, mode });
@@ -51,7 +51,7 @@ test("CLEAR TASK SET aborts all commands and notifies the other nexuses", () => 
   assert.ok(unit.fresh.every(({ endsTasks }) => endsTasks));
 });
 
-test("a notice names the nexus that caused it only if it aborts commands under TAS 1", () => {
+test("an abort records the nexus that caused it only if the TAS mode bit is set", () => {
   const unit = new TestUnit().register(a, b);
   const aborting = () => unit.fresh.map(({ endsTasks, abortedBy }) => endsTasks && abortedBy);
   unit.change({ type: "clearTaskSet", nexus: a });
@@ -73,7 +73,7 @@ test("a notice names the nexus that caused it only if it aborts commands under T
   assert.deepEqual(aborting(), [undefined], "a reset restores the mode");
 });
 
-test("notices are numbered without a gap, and the oldest are dropped", () => {
+test("queued unit attentions are numbered consecutively, and the oldest are dropped", () => {
   const unit = new TestUnit();
   for (let index = 0; index < noticesMax + 10; index += 1) {
     unit.change({ type: "reset", nexus: a });
@@ -86,7 +86,7 @@ test("notices are numbered without a gap, and the oldest are dropped", () => {
   assert.equal(unit.record.noticeNext, noticesMax + 11);
 });
 
-test("the oldest notices are dropped when all notices together list too many nexuses", () => {
+test("the oldest unit attentions are dropped when the queue lists too many nexuses", () => {
   const unit = new TestUnit();
   const many = Array.from({ length: registrationsMax }, (_, index) => nexusOf(`i${index}`, 1));
   for (let round = 0; round < 6; round += 1) {

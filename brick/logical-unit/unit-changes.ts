@@ -48,7 +48,7 @@ export type UnitChange =
 export type UnitEvent =
   /** A cryptographic erase has given the volume a new key. */
   | { readonly type: "rekeyed"; readonly retiredKey: number }
-  /** A portal's brick is gone, and its sessions with it. */
+  /** A portal's brick went down, which ends all sessions on that target port. */
   | { readonly type: "portLost"; readonly targetPort: number }
   /** Every brick was without power at once. */
   | { readonly type: "powerLost" }
@@ -58,7 +58,7 @@ export type UnitEvent =
   | { readonly type: "rolledBack" };
 
 export interface UnitChanged {
-  /** The same object when nothing changed. */
+  /** The unit's new state. It is the same object as before if nothing changed. */
   readonly record: UnitRecord;
   readonly outcome: UnitOutcome;
 }
@@ -139,7 +139,7 @@ function setMode(record: UnitRecord, nexus: NexusId, mode: ModeRecord): UnitChan
 function reset(record: UnitRecord, nexus: NexusId): UnitRecord {
   const reservations = { ...record.reservations, reserve6: null };
   const after = { ...record, mode: newUnit.mode, reservations };
-  // The TAS bit from before the reset decides whether the aborted commands are answered.
+  // Use the TAS bit from before the reset to decide if aborted commands get TASK ABORTED.
   return withNotice(after, withAbortedBy(record, nexus, toAllBut(null, "resetOccurred", true)));
 }
 
@@ -155,7 +155,7 @@ function clearTaskSet(record: UnitRecord, nexus: NexusId): UnitRecord {
   return withNotice(others, own);
 }
 
-/** Releases a lost port's RESERVE(6), with a notice in case the session outlived a partition. */
+/** Releases a RESERVE(6) held through a lost port. Reports a reset in case its session survived. */
 function portLost(record: UnitRecord, targetPort: number): UnitRecord {
   const nexus = record.reservations.reserve6;
   if (nexus?.targetPort !== targetPort) return record;
@@ -165,9 +165,9 @@ function portLost(record: UnitRecord, targetPort: number): UnitRecord {
 }
 
 /**
- * SPC-4 §5.13.5: registrations and reservations survive only if the last registration set APTPL.
- * PRGENERATION restarts in any case (§6.15.2). The notice is for sessions that outlived a network
- * partition; new sessions get a unit attention anyway.
+ * Applies a power loss. Registrations and reservations survive only with APTPL (SPC-4 §5.13.5), and
+ * PRGENERATION always restarts (§6.15.2). The unit attention is for sessions that survived because
+ * the outage was only a network partition; new sessions get one anyway.
  */
 function powerLost(record: UnitRecord): UnitRecord {
   const { reservations, mode } = record;
@@ -202,7 +202,7 @@ function toAllBut(
   return { condition, nexuses: null, except, endsTasks };
 }
 
-/** SPC-4 §7.5.8: with TAS 1, a notice that aborts commands names the nexus that caused it. */
+/** With TAS 1, records which nexus caused an abort, so others get TASK ABORTED (SPC-4 §7.5.8). */
 function withAbortedBy({ mode }: UnitRecord, nexus: NexusId, notice: NewNotice): NewNotice {
   return mode.taskAborted && notice.endsTasks ? { ...notice, abortedBy: nexus } : notice;
 }

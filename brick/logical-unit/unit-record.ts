@@ -11,9 +11,9 @@ export interface UnitRecord {
   readonly mode: ModeRecord;
   /** Null if no sanitize was started, or the last one succeeded. */
   readonly sanitize: SanitizeRecord | null;
-  /** Newest last. The oldest are dropped (noticesMax, noticedNexusesMax). */
+  /** Recent unit attentions and aborts, oldest first. The oldest are dropped beyond the limits. */
   readonly notices: readonly UnitNotice[];
-  /** The sequence of the next notice; the first is 1. */
+  /** The sequence number of the next entry in `notices`, starting at 1. */
   readonly noticeNext: number;
 }
 
@@ -25,7 +25,7 @@ export interface NexusId {
   readonly targetPort: number;
 }
 
-/** A single nexus or, with target port 0, those of an initiator port on all target ports. */
+/** One I_T nexus or, if `targetPort` is 0, an initiator port's nexuses to all target ports. */
 export interface NexusSet extends NexusId {
   /** With target port 0, the target ports that are excluded, if any. */
   readonly exceptPorts?: readonly number[];
@@ -54,23 +54,23 @@ export interface ReservationRecord {
     /** The nexus that reserved; with the all-registrants types every registered one holds it. */
     readonly holder: NexusId;
   } | null;
-  /** RESERVE(6) of SPC-2: the whole unit, until its nexus is lost or the unit is reset. */
+  /** The holder of a RESERVE(6) (SPC-2). Cleared by its release, nexus loss or a reset. */
   readonly reserve6: NexusId | null;
 }
 
 export interface Registration {
   /** Covers all target ports when made with ALL_TG_PT. No two registrations share a nexus. */
   readonly nexus: NexusSet;
-  /** 16 hex digits; never all zero. */
+  /** The reservation key, as 16 hex digits. Never all zeros. */
   readonly key: string;
 }
 
 export interface ModeRecord {
   /** Control mode page, D_SENSE: descriptor-format sense data. */
   readonly descriptorSense: boolean;
-  /** Control mode page, SWP. */
+  /** Control mode page, SWP: software write protect. */
   readonly writeProtected: boolean;
-  /** Control mode page, TAS: commands that another nexus aborts are answered. */
+  /** Control mode page, TAS: commands aborted by another nexus complete with TASK ABORTED. */
   readonly taskAborted: boolean;
 }
 
@@ -79,12 +79,12 @@ export type SanitizeMethod = "block" | "crypto";
 
 export interface SanitizeRecord {
   readonly state: "running" | "failed";
-  /** Out of 65536, as REQUEST SENSE shows it. */
+  /** The sanitize's progress in 65536ths, as REQUEST SENSE reports it. */
   readonly progress: number;
   /** AUSE: a failed sanitize may be cleared with EXIT FAILURE MODE. */
   readonly allowUnrestrictedExit: boolean;
   readonly method: SanitizeMethod;
-  /** The domain of the old key, once a cryptographic erase has given the volume a new one. */
+  /** The number of the old encryption key, once a cryptographic erase has replaced it. */
   readonly retiredKey?: number;
 }
 
@@ -95,7 +95,7 @@ export interface UnitNotice {
   /** The nexuses affected. Null means every nexus but `except`. */
   readonly nexuses: readonly NexusSet[] | null;
   readonly except: NexusId | null;
-  /** Aborts the commands that those nexuses began before the notice. */
+  /** If true, the affected nexuses' commands that began before this event are aborted. */
   readonly endsTasks: boolean;
   /**
    * With TAS 1, the nexus that caused the notice: other nexuses' aborted commands are answered with
@@ -105,25 +105,25 @@ export interface UnitNotice {
 }
 
 export type UnitCondition =
-  /** 2A/03 */
+  /** ASC/ASCQ 2A/03. */
   | "reservationsPreempted"
-  /** 2A/04 */
+  /** ASC/ASCQ 2A/04. */
   | "reservationsReleased"
-  /** 2A/05 */
+  /** ASC/ASCQ 2A/05. */
   | "registrationsPreempted"
-  /** 2A/01 */
+  /** ASC/ASCQ 2A/01. */
   | "modeParametersChanged"
-  /** 28/00: the volume was rolled back. */
+  /** ASC/ASCQ 28/00: the volume was rolled back. */
   | "mediumChanged"
-  /** 29/03: LOGICAL UNIT RESET, TARGET RESET */
+  /** ASC/ASCQ 29/03: after a LOGICAL UNIT RESET or a target reset. */
   | "resetOccurred"
-  /** 2F/00: CLEAR TASK SET by another initiator */
+  /** ASC/ASCQ 2F/00: another initiator sent CLEAR TASK SET. */
   | "commandsCleared"
   /** Aborts tasks without raising a unit attention. */
   | "tasksEnded";
 
 export const noticesMax = 256;
-/** The most nexuses that all of a unit's notices may list in total. */
+/** The limit on the total number of nexuses listed in a unit's queued unit attentions. */
 export const noticedNexusesMax = 1024;
 export const registrationsMax = 256;
 
@@ -153,23 +153,23 @@ export function concernsNexus(notice: UnitNotice, nexus: NexusId): boolean {
   return notice.nexuses === null || notice.nexuses.some((named) => namesNexus(named, nexus));
 }
 
-/** What the device server answers. */
+/** The result of a command that changes the unit. Errors show their sense key/ASC/ASCQ. */
 export type UnitOutcome =
   | "done"
   | "reservation_conflict"
-  /** 05/26/04 */
+  /** Sense code 05/26/04. */
   | "invalid_release"
-  /** 05/55/04 */
+  /** Sense code 05/55/04. */
   | "insufficient_registration_resources"
-  /** 05/26/00 */
+  /** Sense code 05/26/00. */
   | "invalid_parameter"
-  /** 05/24/00 */
+  /** Sense code 05/24/00. */
   | "invalid_field"
-  /** 07/27/00: snapshots or clones read the data that a sanitize is to erase. */
+  /** Sense code 07/27/00: SANITIZE is refused because snapshots or clones share the data. */
   | "data_shared"
-  /** 02/04/1B */
+  /** Sense code 02/04/1B. */
   | "sanitizing"
-  /** 03/31/03: the last sanitize has failed. */
+  /** Sense code 03/31/03: the last sanitize failed. */
   | "sanitize_failed";
 
 /** PERSISTENT RESERVE OUT (SPC-4 §6.16). The decoder has checked the form of its fields. */
@@ -185,7 +185,7 @@ export interface ReserveOut {
     | "preempt"
     | "preemptAndAbort"
     | "registerAndMove";
-  /** For reserve, release and the preempt actions; else null. */
+  /** The reservation type for RESERVE, RELEASE and the PREEMPT actions. Otherwise null. */
   readonly reservation: ReservationType | null;
   /** RESERVATION KEY, 16 hex digits. */
   readonly key: string;

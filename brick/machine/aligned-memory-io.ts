@@ -2,14 +2,14 @@ import fs from "node:fs";
 
 /** O_DIRECT needs offsets, lengths and memory addresses that are multiples of this. */
 export const directAlignBytes = 4096;
-/** A chunk of 64 KiB touches at most this many pages, wherever it begins. */
+/** The size of one lent buffer: 17 pages, the most that an unaligned 64 KiB chunk can span. */
 const blockBytes = 17 * directAlignBytes;
 /** The blocks in one slab (about 1 MiB). The alignment is found once per slab. */
 const slabBlocks = 15;
 const slabBytes = slabBlocks * blockBytes + directAlignBytes;
-/** The C library aligns memory to this. */
+/** malloc aligns memory to this many bytes, so page alignment is searched in such steps. */
 const stepBytes = 16;
-/** The most completely unused slabs that are kept for reuse. */
+/** At most this many unused slabs are kept for reuse. */
 const idleSlabsMax = 5;
 
 /**
@@ -18,7 +18,7 @@ const idleSlabsMax = 5;
  */
 export class AlignedMemory {
   readonly #probe: number;
-  /** The blocks of each slab that are not lent. */
+  /** The free blocks of each slab. */
   readonly #slabs = new Map<ArrayBufferLike, Buffer[]>();
 
   private constructor(probe: number) {
@@ -36,20 +36,20 @@ export class AlignedMemory {
       const memory = new AlignedMemory(probe);
       if (memory.#addSlab()) return memory;
     } catch {
-      // Whatever the reason, reads and writes can use the page cache.
+      // Any failure only disables direct I/O: reads and writes then use the page cache.
     }
     if (probe >= 0) fs.closeSync(probe);
     return null;
   }
 
-  /** All memory held, lent or not. */
+  /** The total size of all slabs, in use or free. */
   get memoryBytes(): number {
     return this.#slabs.size * slabBytes;
   }
 
   /**
-   * Enough blocks of equal length for `lengthBytes`, or null if there is no memory. Blocks come
-   * from the oldest slabs first, so that newer slabs become idle and can be freed.
+   * Lends enough equal-sized aligned blocks to hold `lengthBytes`, or returns null if it cannot.
+   * Blocks come from the oldest slabs first, so that newer slabs become idle and can be freed.
    */
   lend(lengthBytes: number): Buffer[] | null {
     const count = Math.ceil(lengthBytes / blockBytes);

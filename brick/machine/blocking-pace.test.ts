@@ -39,13 +39,13 @@ test("calls to a slow disk block for at most a fiftieth of the time", () => {
   }
 });
 
-test("a higher share of lost time keeps more slow calls on the main thread", () => {
+test("a larger budget for blocking time keeps more slow calls on the main thread", () => {
   const stalls = (call: number) => (call % 50 === 49 ? 5 : 0.2);
   assert.ok(run(new BlockingPace(options), stalls, 60_000).share < 0.5);
   assert.equal(run(new BlockingPace({ ...options, lostShareMax: 1 / 8 }), stalls, 60_000).share, 1);
 });
 
-test("even after a very long stall, calls may block again ten seconds later", () => {
+test("after a very long disk stall, calls return to the main thread within ten seconds", () => {
   const pace = new BlockingPace(options);
   assert.ok(pace.mayBlock(0));
   pace.recordCall(100_000);

@@ -5,7 +5,7 @@
  * stall now and then; calls to a disk that is usually slow go to a thread.
  */
 export interface BlockingPaceOptions {
-  /** The cost of using a thread. Calls that are faster than this count as losing no time. */
+  /** The overhead of using a thread. A blocking call faster than this does not count as slow. */
   readonly quickMs: number;
   /**
    * Whether there may have been device I/O since the previous call of this function. A slow call
@@ -17,15 +17,15 @@ export interface BlockingPaceOptions {
 }
 
 const lostShareMaxDefault = 1 / 50;
-/** The most blocking time that can be saved up: enough for one stall of the disk. */
+/** The cap on the unused budget for slow blocking calls: enough for one stall of the disk. */
 const allowanceMsMax = 10;
-/** Even after a very slow call, others may block again after this long. */
+/** Even after a very slow call, disk calls may run on the main thread again after this long. */
 const debtForMsMax = 10_000;
 
 export class BlockingPace {
   readonly #options: BlockingPaceOptions;
   readonly #lostShareMax: number;
-  /** Time that slow calls may still take. Below zero nothing blocks. */
+  /** The time budget left for slow blocking calls. While it is negative, calls use a thread. */
   #allowanceMs = allowanceMsMax;
   #atMs = 0;
 

@@ -8,7 +8,7 @@ import { KiB } from "../sizes.ts";
  * that another library lacks, except for the lock.
  */
 
-// The calls take only numbers and our own buffers, so they need hardly any memory of their own.
+// Keep koffi's (FFI) memory blocks small: these calls pass only numbers and existing buffers.
 const blockBytes = 64 * KiB;
 koffi.config({
   sync_stack_size: blockBytes,
@@ -56,7 +56,7 @@ export function lockFile(fd: number, kind: keyof typeof lockOperation): boolean 
   if (flock === null) throw new DiskError("ENOSYS", "this system has no flock()");
   if (flock(fd, lockOperation[kind]) === 0) return true;
   const code = getSystemErrorName(-koffi.errno());
-  // EWOULDBLOCK is the same number.
+  // This also covers EWOULDBLOCK, which has the same errno value as EAGAIN.
   if (code === "EAGAIN") return false;
   throw new DiskError(code, `flock: ${code}`);
 }
@@ -64,7 +64,7 @@ export function lockFile(fd: number, kind: keyof typeof lockOperation): boolean 
 /** A `struct pollfd`: the descriptor, then the events asked for and those found, 16 bits each. */
 const polled = new Int32Array(2);
 const pollEvents = new Int16Array(polled.buffer, 4);
-/** POLLRDHUP of Linux. A reset is reported without being asked for. */
+/** Linux's POLLRDHUP. A connection reset needs no flag, because poll always reports it. */
 const peerHasClosed = 0x2000;
 
 /** Whether the peer has closed or reset a TCP socket, even if unread data is still queued. */
@@ -74,7 +74,7 @@ export function isSocketClosedByPeer(fd: number): boolean {
   return poll?.(polled, 1, 0) === 1;
 }
 
-/** Returns free memory between allocations to the system; the C library would keep it. */
+/** Returns unused heap memory to the operating system, which malloc would otherwise keep. */
 export function trimHeap(): void {
   mallocTrim?.(0);
 }

@@ -35,9 +35,9 @@ const probeName = "probe";
 /** Larger reads and writes always run on a worker thread. */
 const blockingReadBytesMax = 64 * KiB;
 const blockingWriteBytesMax = 256 * KiB;
-/** Up to this size a commit holds one or two commands, so the brick has little else to do. */
+/** A commit this small holds only one or two commands, so blocking on it delays little else. */
 const loneWriteBytesMax = 16 * KiB;
-/** Such small writes stay on the main thread even if one commit in a hundred stalls. */
+/** Small commits may block for this share of the time, enough for one stall in a hundred. */
 const loneLostShareMax = 1 / 8;
 
 export interface RealHostOptions {
@@ -58,7 +58,7 @@ export async function openRealHost(options: RealHostOptions): Promise<Host> {
     prng: new Prng(randomBytes(6).readUIntBE(0, 6)),
     log,
     crash: (reason): never => {
-      // Written directly: nothing asynchronous runs any more.
+      // Write synchronously, because the process exits before any asynchronous write would run.
       try {
         fs.writeSync(2, `brick stops: ${crashText(reason, dataFolder)}\n`);
       } finally {
@@ -87,7 +87,7 @@ export const realClock: Clock = {
   },
 };
 
-/** Opens only the data directory, for what must be read before there is a network. */
+/** Opens only the data directory, for files that are needed before the network can be set up. */
 export async function openRealDisk(
   dataFolder: string,
   options: { memory?: KvMemory } = {},
@@ -106,7 +106,7 @@ export async function openRealDisk(
     write: new BlockingPace({ quickMs: 0.15 }),
     loneWrite: new BlockingPace({ quickMs: 0.5, lostShareMax: loneLostShareMax }),
   };
-  // Tested when first needed; null: direct I/O is not available.
+  // Memory for direct I/O. Undefined until first needed, and null if direct I/O is unavailable.
   let aligned: AlignedMemory | null | undefined;
   return {
     open: async (relative, { create = false, uncached = false, synced = true } = {}) => {
@@ -157,8 +157,8 @@ export async function openRealDisk(
 }
 
 /**
- * Returns a function that tells whether this process has read from a device since its last call. If
- * no writes are counted either, the system keeps no such statistics, and the answer is yes.
+ * Returns a function that reports whether this process has read from a device since the previous
+ * call. It reports true if the system seems to keep no I/O statistics (no writes are counted).
  */
 function deviceReads(): () => boolean {
   let before = 0;
@@ -183,8 +183,8 @@ class RealFile implements DiskFile {
   readonly #synced: boolean;
   #open = true;
   /**
-   * Writes of this handle are usually synced at once. But a process that crashed may have left
-   * unsynced bytes in the page cache, and a changed length needs a sync as well.
+   * Whether `sync` has work to do. Initially true even with O_DSYNC, because a crashed process may
+   * have left dirty pages. A change of the file's length also needs a sync.
    */
   #unsynced = true;
 

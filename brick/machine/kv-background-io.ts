@@ -14,7 +14,7 @@ import { startThread } from "./threads-io.ts";
 
 /** After this long without work the thread ends, which frees its 10 MiB. */
 const idleMsDefault = 15_000;
-/** Batches lie outside the thread's heap, which holds only slices of them. */
+/** A small heap is enough for the thread, because the batches' buffers lie outside it. */
 const heapLimits = { maxYoungGenerationSizeMb: 4, maxOldGenerationSizeMb: 32 };
 
 type Done = (failure: Error | null) => void;
@@ -107,7 +107,7 @@ export class KvThread implements KvBackground {
   }
 
   scan({ start, end, limit }: KvRange): Promise<EncodedBatch> {
-    // Copied, because posting a slice would send its whole memory.
+    // Copy the keys, because posting a slice to a thread would copy its whole backing buffer.
     return this.#read({
       range: { start: Uint8Array.from(start), end: Uint8Array.from(end), limit },
     });

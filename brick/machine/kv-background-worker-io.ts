@@ -56,6 +56,6 @@ function answer(task: KvTask): KvAnswer {
 parentPort!.on("message", (task: KvTask) => {
   const answered = answer(task);
   parentPort!.postMessage(answered, "pairs" in answered ? memoryOf(answered.pairs) : []);
-  // Freed by hand: this thread's heap hardly grows, so it is rarely collected.
+  // Free the buffers explicitly: this thread's heap barely grows, so its GC rarely runs.
   for (const buffer of memoryOfTask(task)) buffer.transfer(0);
 });

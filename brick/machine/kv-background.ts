@@ -7,11 +7,11 @@ export interface KvThreadData {
   readonly bindingPath: string;
   /** The native store, used by both threads. */
   readonly handle: bigint;
-  /** One word: see `holdLock`. */
+  /** A one-word mutex in shared memory (see `holdLock`). */
   readonly lock: Int32Array;
 }
 
-/** A `KvRange` as it arrives: posting turns buffers into plain byte arrays. */
+/** A `KvRange` after postMessage, which turns Buffers into plain Uint8Arrays. */
 export interface SentRange {
   readonly start: Uint8Array;
   readonly end: Uint8Array;

@@ -30,12 +30,12 @@ export type KvMemory = Pick<MemoryParts, "kvCacheBytes" | "kvMemtableBytes" | "k
 const kvBloomBitsPerKey = 10;
 const kvBlockBytes = 8 * KiB;
 const kvBackgroundThreads = 2;
-/** Reopening replays RocksDB's log, which is no longer than what it keeps in memory. */
+/** The timeout for a reopen, which replays a WAL no larger than the memtables. */
 const kvReopenMsMax = 30_000;
 
 /**
- * The part of the native binding that is used. Its JavaScript class keeps a list of every iterator
- * and batch and offers promises, which the synchronous calls do not need.
+ * The part of RocksDB's native binding that END calls directly. The package's wrapper class tracks
+ * every iterator and batch and adds promises, which synchronous calls do not need.
  */
 interface RocksBinding extends RocksBatches, RocksReads {
   db_init(location: string): RocksStore;
@@ -63,8 +63,8 @@ export async function openRealKv(
   const options = {
     createIfMissing: true,
     cacheSize: kvCacheBytes,
-    // Filters and block indexes stay in memory, outside the cache. Inside it they evict each other
-    // above about 230 GiB of data: at 1 TiB a look-up then read 30 KiB instead of 5.
+    // Keep Bloom filters and indexes outside the block cache. Inside it they thrash above about 230
+    // GiB of data: at 1 TiB a look-up read 30 KiB instead of 5.
     cacheIndexAndFilterBlocks: false,
     filterPolicy: `bloomfilter:${kvBloomBitsPerKey}`,
     blockSize: kvBlockBytes,
@@ -143,7 +143,7 @@ export async function openRealKv(
       try {
         await promised((done) => rocks.db_close(store, done));
       } catch (error) {
-        // The store has closed anyway; the error only repeats the earlier lack of space.
+        // Ignore a no-space error on close: the store is closed anyway, and the error is not new.
         if (!isNoSpace(error)) throw error;
       }
     },

@@ -1,4 +1,4 @@
-/** What the thread that reopens the key-value store receives; it reports through `state`. */
+/** The input of the thread that reopens the key-value store. It reports its result in `state`. */
 export interface KvReopening {
   readonly bindingPath: string;
   /** The native store. Both threads may use it, but never at the same time. */

@@ -35,7 +35,7 @@ const noOptions = {};
 const readOptions = { valueEncoding: "buffer" };
 const noKey = Buffer.alloc(0);
 
-/** Blocks until the changes are written. `batch` is empty before and after. */
+/** Writes the changes synchronously. `batch` is a reusable native batch, left empty afterwards. */
 export function writeBatch(
   rocks: RocksBatches,
   store: RocksStore,
@@ -87,7 +87,7 @@ export function packValues(rocks: RocksReads, store: RocksStore, keys: EncodedBa
 /** Limits of one iterator call; longer ranges take several. */
 const rangeStepPairs = 1000;
 const rangeStepBytes = 1 * MiB;
-/** Size of the pieces in which results are packed: about a thousand entries of the chunk index. */
+/** Read results are encoded in buffers of this size: about 1000 chunk index entries each. */
 export const readPieceBytes = 64 * KiB;
 
 /** Calls `take` for at most `limit` pairs with start <= key < end, in order. */

@@ -31,7 +31,7 @@ export class UncachedFile implements DiskFile {
     if (blocks === null) return this.#cached.read(offsetBytes, lengthBytes);
     try {
       let filled = 0;
-      // A read may also stop short before an unreadable page; the next read then fails.
+      // Loop, because a read can stop short before an unreadable page. The next read then fails.
       for (let count = -1; filled < to - from && count !== 0; filled += count) {
         const left = slicesOf(blocks, filled, to - from - filled);
         count = await this.#direct.readInto(from + filled, left);
@@ -90,7 +90,7 @@ export class UncachedFile implements DiskFile {
   }
 }
 
-/** The file system refuses direct I/O for this call, and has done nothing. */
+/** Whether the file system rejected direct I/O for a call, in which case it had no effect. */
 function isRefused(error: unknown): boolean {
   return error instanceof DiskError && error.code === "EINVAL";
 }

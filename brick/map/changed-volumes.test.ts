@@ -6,7 +6,7 @@ import { begin, writeAll } from "./testing/map-cluster-writes.ts";
 
 const epoch = 5;
 
-/** Takes a recovery point of the only volume, whose uuid is its name. */
+/** Takes a recovery point of the test cluster's only volume. */
 async function takeRecoveryPoint(cluster: MapCluster, generation: number): Promise<void> {
   assert.equal((await cluster.fence(epoch, generation)).status, "ok");
   const recoveryPoints = encodeRecoveryPoints([

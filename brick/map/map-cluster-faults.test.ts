@@ -7,7 +7,7 @@ import { begin, replaceSecond, verify, writeAll } from "./testing/map-cluster-wr
 
 /** Regression tests for bugs that the fuzzer found, each reduced to the steps that trigger it. */
 
-/** Longer than any timer of a quiet shard. */
+/** A wait that outlasts every timer of an idle shard. */
 const quietMs = 2000;
 /** Long enough for the log to flush. */
 const healAfterMs = 50;
@@ -34,8 +34,8 @@ test("a restarted brick keeps its replicas if the first cluster state it gets is
   await verify(cluster, expected);
 });
 
-test("a checkpoint leaves out entries that have not been flushed", async () => {
-  // The seed decides how much of the log a power cut leaves.
+test("a checkpoint omits map entries that are not yet flushed to the log", async () => {
+  // The seed decides how much unflushed log data survives the power cut.
   for (const seed of [22, 23, 24]) {
     const { cluster } = await begin(seed);
     const { world } = cluster;
@@ -51,7 +51,7 @@ test("a checkpoint leaves out entries that have not been flushed", async () => {
         assert.equal(replica.undurable.first?.op, replica.facts.commitOp + 1);
         store.checkpoint();
         const before = stored();
-        // The checkpoint is on its way already; the flush of the log is still to come.
+        // Slow down syncs: the checkpoint has already started, but the log is not flushed yet.
         disk.dials.syncMs = [1000, 1000];
         const poll = () => {
           if (stored() === before) world.after(0.1, poll);
@@ -72,7 +72,7 @@ test("a checkpoint leaves out entries that have not been flushed", async () => {
   }
 });
 
-test("a candidate ignores records that overtake the message that resets its table", async () => {
+test("a rebuilding replica ignores records that arrive before the order to reset its table", async () => {
   const { cluster, expected } = await begin(25);
   const { network } = cluster.world;
   const late: Message[] = [];
@@ -83,7 +83,7 @@ test("a candidate ignores records that overtake the message that resets its tabl
   };
   replaceSecond(cluster);
   await cluster.world.runUntil(() => late.length > 0);
-  // The records overtake it.
+  // Hold back the reset message, so that the records sent after it arrive first.
   await cluster.world.runFor(50);
   network.filter = null;
   for (const message of late) cluster.nodes.get(1)!.host.network.send(3, message);

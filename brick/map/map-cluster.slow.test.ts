@@ -14,7 +14,7 @@ test("a primary serves nothing once its lease expires, and resumes when it is re
   assert.equal((await cluster.fence(6)).status, "ok");
   await verify(cluster, expected);
   await cluster.world.runFor(2000);
-  // Another primary may have taken other writes meanwhile.
+  // Even reads must fail, because a new primary may have accepted writes meanwhile.
   await assert.rejects(cluster.lookup(0, 20), /no look-up succeeded/);
   await assert.rejects(cluster.write(1, 0, 8, 77), /no answer that counts/);
   await assert.rejects(cluster.fence(7), /no answer that counts/);
@@ -24,7 +24,7 @@ test("a primary serves nothing once its lease expires, and resumes when it is re
 });
 
 for (const seed of [1, 2, 3]) {
-  test(`seed ${seed}: a write is stored on both members and can be read back`, async () => {
+  test(`seed ${seed}: a write is stored on both replicas and can be read back`, async () => {
     const { cluster, expected } = await begin(seed);
     await verify(cluster, expected);
     for (const brick of [1, 2]) {
@@ -33,7 +33,7 @@ for (const seed of [1, 2, 3]) {
     }
   });
 
-  test(`seed ${seed}: a retried write commits once, and a cancelled one never`, async () => {
+  test(`seed ${seed}: a retried write commits once, and a cancelled write never commits`, async () => {
     const { cluster } = await begin(seed, 2);
     const first = Buffer.alloc(512, 1);
     const second = Buffer.alloc(512, 2);
@@ -59,7 +59,7 @@ for (const seed of [1, 2, 3]) {
     assert.equal((await cluster.write(1, 0, 1, 5)).status, "fenced");
   });
 
-  test(`seed ${seed}: a candidate logs new writes, and becomes complete by a transfer`, async () => {
+  test(`seed ${seed}: a new replica logs new writes while it receives the older records`, async () => {
     const { cluster, expected } = await begin(seed);
     cluster.crash(2);
     cluster.view({ primary: 1, members: [1], candidates: [3], chain: [cluster.shard] });
@@ -72,7 +72,7 @@ for (const seed of [1, 2, 3]) {
     cluster.shard = { ...cluster.shard, transfer: true };
     cluster.tell();
     await cluster.complete(3);
-    // The transfer was durable: the new member leads alone, after a power cut.
+    // Check that the copied records are durable: after a power cut, the new replica serves alone.
     cluster.crash(1);
     cluster.crash(3);
     await cluster.start(3);
@@ -80,7 +80,7 @@ for (const seed of [1, 2, 3]) {
     await verify(cluster, expected);
   });
 
-  test(`seed ${seed}: a rehint during a transfer reaches the candidate`, async () => {
+  test(`seed ${seed}: a change of a chunk's locations reaches a replica being rebuilt`, async () => {
     const { cluster, expected } = await begin(seed);
     const key = Buffer.from(expected.get(3)!, "hex");
     cluster.crash(2);
@@ -89,19 +89,19 @@ for (const seed of [1, 2, 3]) {
     assert.equal((await cluster.rehint(3, key, [1, 3])).status, "ok");
     await cluster.complete(3);
     assert.equal((await cluster.rehint(3, key, [1, 4])).status, "ok");
-    // The other replica says the same.
+    // Fail over to the rebuilt replica, and check that it has the new locations too.
     cluster.view({ primary: 3, members: [1, 3], chain: [] });
     const { grains } = await cluster.lookup(3, 1);
     assert.deepEqual(grains.get(3)![0]!.holders, [1, 4]);
   });
 
-  test(`seed ${seed}: a returning member gets a missed rehint from a candidate`, async () => {
+  test(`seed ${seed}: a returning replica learns chunk locations from its replacement`, async () => {
     const { cluster, expected } = await begin(seed);
     const key = Buffer.from(expected.get(3)!, "hex");
     cluster.crash(2);
     cluster.view({ primary: 1, members: [1], candidates: [3], chain: [cluster.shard] });
     assert.equal((await cluster.rehint(3, key, [1, 3])).status, "ok");
-    // The next writes carry the rehint's commit to the candidate.
+    // Further writes tell the new replica that the location change has committed.
     await writeAll(cluster, expected, 10, 12, 3000);
     cluster.crash(1);
     await cluster.start(2);
@@ -111,11 +111,11 @@ for (const seed of [1, 2, 3]) {
     await verify(cluster, expected);
   });
 
-  test(`seed ${seed}: a write inherited by a new view lists that view's bricks`, async () => {
+  test(`seed ${seed}: a write that spans a view change lists the new view's bricks`, async () => {
     const { cluster } = await begin(seed, 2);
     const holders = async (grain: number) =>
       (await cluster.lookup(grain, 1)).grains.get(grain)?.map((extent) => [...extent.holders]);
-    // Brick 2 is dead when the write comes; a third one takes its place.
+    // Brick 2 is down when the write arrives, and brick 3 replaces it while the write waits.
     cluster.crash(2);
     const whole = cluster.shard;
     cluster.world.after(300, () => {
@@ -131,7 +131,7 @@ for (const seed of [1, 2, 3]) {
     assert.deepEqual([await holders(60), await holders(50)], [[[1]], [[1, 3]]]);
   });
 
-  test(`seed ${seed}: a member that was down catches up on writes and unmaps`, async () => {
+  test(`seed ${seed}: a replica that was down catches up on writes and unmaps`, async () => {
     const { cluster, expected } = await begin(seed, 200);
     cluster.crash(2);
     const whole = cluster.shard;
@@ -154,7 +154,7 @@ for (const seed of [1, 2, 3]) {
     assert.deepEqual(new Set(await cluster.sectors(150)), new Set([null]));
   });
 
-  test(`seed ${seed}: writes survive repeated power cuts of all members`, async () => {
+  test(`seed ${seed}: writes survive repeated power cuts of all replicas`, async () => {
     const { cluster, expected } = await begin(seed);
     for (let round = 0; round < 3; round += 1) {
       for (const brick of [1, 2]) cluster.crash(brick);
@@ -167,13 +167,13 @@ for (const seed of [1, 2, 3]) {
     await verify(cluster, expected);
   });
 
-  test(`seed ${seed}: a shard with no complete member recovers by merging logs`, async () => {
+  test(`seed ${seed}: a shard with no complete replica recovers by merging logs`, async () => {
     const { cluster, expected } = await begin(seed);
     const whole = cluster.shard;
     cluster.crash(2);
     cluster.view({ primary: 1, members: [1], candidates: [3], chain: [whole] });
     await writeAll(cluster, expected, 5, 30, 5000);
-    // The only complete member is lost; the old one and the candidate have everything together.
+    // Lose the only complete replica. The stale one and the new one together have all entries.
     cluster.crash(1);
     await cluster.start(2);
     const leader = await cluster.recover([2, 3], false);
@@ -198,7 +198,7 @@ for (const seed of [1, 2, 3]) {
   });
 }
 
-test("the commit point rides on the next write, and is sent alone after the last", async () => {
+test("a commit is piggybacked on the next write, or sent separately if none follows", async () => {
   const { cluster, expected } = await begin(11);
   const { network, clock } = cluster.world;
   let toldAlone = 0;
@@ -216,7 +216,7 @@ test("the commit point rides on the next write, and is sent alone after the last
   assert.equal(replicaOf(cluster, 2).facts.commitOp, replicaOf(cluster, 1).facts.commitOp);
 });
 
-test("a candidate that restarts in an idle view becomes complete again", async () => {
+test("a rebuilding replica that restarts on an idle shard still completes its rebuild", async () => {
   const { cluster } = await begin(10);
   replaceSecond(cluster);
   await cluster.complete(3);
@@ -233,9 +233,9 @@ function part(grain: number, isHandoff: boolean, key: Buffer | null = groupKey):
   return { ...where, chunkSector: 0, chunkSectors: 8, key, holders, isHandoff };
 }
 
-test("handoff grains are stored separately, listed group by group, and survive failover", async () => {
+test("grains in transit to another shard are kept apart, listed, and survive failover", async () => {
   const { cluster, expected } = await begin(9);
-  // Two groups, so far apart that they are answered one after the other.
+  // Two atomic writes, so far apart in the volume that they are listed in separate replies.
   assert.equal((await cluster.group([part(3, false), part(4, true), part(6, true)])).status, "ok");
   assert.equal((await cluster.group([part(3000, true), part(3005, true)])).status, "ok");
   expected.set(3, groupKey.toString("hex"));
@@ -249,14 +249,14 @@ test("handoff grains are stored separately, listed group by group, and survive f
   assert.deepEqual(await owedFrom(5), [6]);
   assert.deepEqual(await owedFrom(7), [3000, 3005]);
   assert.deepEqual(await owedFrom(3006), []);
-  // After a power cut another brick leads, and then a third one that received the table.
+  // After a power cut, fail over to brick 2, and later to brick 3, which is rebuilt from it.
   for (const brick of [1, 2]) cluster.crash(brick);
   for (const brick of [1, 2]) await cluster.start(brick);
   const chain = [{ view: 1, primary: 1, primaryBoot: 1, members: [1, 2], candidates: [] }];
   cluster.view({ primary: 2, members: [2], candidates: [3], transfer: true, chain });
   assert.equal((await cluster.fence(6)).status, "ok");
   assert.deepEqual(await owedFrom(0), [4, 6]);
-  // While a brick is down, tombstones stay, but they must not be handed off.
+  // Removed grains leave tombstones while a brick is down. These must not be listed for handoff.
   assert.equal((await cluster.group([part(4, true, null), part(6, true, null)])).status, "ok");
   assert.deepEqual(await owedFrom(0), [3000, 3005]);
   await cluster.complete(3);
@@ -265,7 +265,7 @@ test("handoff grains are stored separately, listed group by group, and survive f
   await verify(cluster, expected);
 });
 
-test("a shard may have more replicas than a record can list as holders", async () => {
+test("a shard may have more replicas than a map record can list as chunk locations", async () => {
   const { cluster } = await begin(1, 2);
   const bricks = Array.from({ length: holdersMax + 1 }, (_, at) => at + 1);
   for (const brick of bricks.slice(3)) await cluster.start(brick);
@@ -280,12 +280,12 @@ test("a shard may have more replicas than a record can list as holders", async (
   }
 });
 
-test("a returning member gets missed unmaps from the candidate that replaced it", async () => {
+test("a returning replica gets the unmaps it missed from the replica that replaced it", async () => {
   const { cluster, expected } = await begin(1);
   cluster.crash(2);
   cluster.view({ primary: 1, members: [1], candidates: [3], chain: [cluster.shard] });
   assert.equal((await cluster.unmapRun(3, 2)).status, "ok");
-  // The next writes carry the unmap's commit to the candidate.
+  // Further writes tell the new replica that the unmap has committed.
   await writeAll(cluster, expected, 10, 12, 3000);
   cluster.crash(1);
   await cluster.start(2);

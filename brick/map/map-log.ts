@@ -11,15 +11,15 @@ import { emptyMetadata } from "./replica/replica-metadata.ts";
 import type { Replica, ReplicaEffects } from "./replica/replica-state.ts";
 import { MapTable } from "./table/map-table.ts";
 
-/** How many records of dropped tables one sweep step removes, and how often a step runs. */
+/** Background cleanup of discarded replica tables: records deleted per step, and the interval. */
 const sweepStepRecords = 1024;
 const sweepEveryMs = 1000;
-/** The name of the note in the map table which records that this brick has lost map records. */
+/** The key of a persistent flag which says that this brick has lost map records. */
 const lossNote = "lost-records";
-/** The table number after an unreadable checkpoint: higher than any the replica may have used. */
+/** After an unreadable checkpoint, a replica's table gets this number, higher than any before. */
 const brokenIncarnation = 2 ** 31;
 
-/** The effects that need the store. The others come from the map service. */
+/** The replica callbacks that need the brick's store. The map service supplies the rest. */
 type StoreEffects = Pick<
   ReplicaEffects,
   | "stages"
@@ -47,9 +47,9 @@ export class MapLog implements StoreParticipant {
   /** Callbacks that wait for the next checkpoint, and for the checkpoint in progress. */
   #onCollected: (() => void)[] = [];
   #collecting: (() => void)[] = [];
-  /** A log record was so damaged that its shard is unknown. */
+  /** True if a log record was too damaged to tell which shard it belongs to. */
   #isUnreadable = false;
-  /** The brick has lost log records, possibly every record of a shard that it has now forgotten. */
+  /** True if the brick has lost log records. It may even have lost all trace of some shards. */
   #hasLostRecords = false;
   /** True while records that are queued for log space are being abandoned. */
   #isAbandoning = false;
@@ -123,7 +123,7 @@ export class MapLog implements StoreParticipant {
     for (const done of waiting) this.#host.clock.soon(done);
   }
 
-  /** The log has only its last reserve left, because the file system is full. */
+  /** True if the file system is full and the log is down to its last reserved space. */
   get isOutOfSpace(): boolean {
     return this.#store!.gauge.isOutOfSpace();
   }
@@ -132,7 +132,7 @@ export class MapLog implements StoreParticipant {
     return this.table.dirtyBytes;
   }
 
-  /** Call once the store is open. Reloads the inline chunks of pending entries. */
+  /** Call once the store is open. Reloads the small chunks embedded in pending log entries. */
   async attach(store: Store): Promise<void> {
     this.#store = store;
     for (const replica of this.#replicas.values()) {
@@ -173,7 +173,7 @@ export class MapLog implements StoreParticipant {
     return new Promise((resolve) => this.effects.checkpoint(resolve));
   }
 
-  /** Stores the inline chunk of an entry from another brick. False if the chunk is not stored. */
+  /** Stores the small chunk embedded in another brick's log entry. Resolves false on failure. */
   storeChunk(entry: Entry): Promise<boolean> {
     if (entry.inline === null) {
       const isHere =
@@ -183,7 +183,7 @@ export class MapLog implements StoreParticipant {
     this.effects.counters.settleBytes += entry.inline.length;
     return new Promise((resolve) => {
       const done = ({ ok }: PutResult) => resolve(ok);
-      // A shard must be able to recover on a full brick, too.
+      // Allow the use of reserved space, because a shard must be able to recover on a full brick.
       const as = { purpose: "upkeep" } as const;
       this.#store!.chunks.put(entry.key!, entry.inline!, originOf(entry), done, as);
     });
@@ -243,7 +243,7 @@ export class MapLog implements StoreParticipant {
       if (ok || this.#isAbandoning) done(ok);
     };
     const claim = control ? "control" : "reserve";
-    // Gateways read small chunks from the primary, which is usually on their own brick.
+    // Only the primary's copy is worth caching, since gateways read small chunks from there.
     const isRead = this.#replicas.get(shard)?.role.is !== "backup";
     const stream = streamOf(shard);
     this.#store!.mapRecords.append(parts, chunk, logged, { claim, stream, isRead, isBackground });
@@ -261,7 +261,7 @@ export class MapLog implements StoreParticipant {
   }
 }
 
-/** The log keeps the records of one stream in order. */
+/** Each shard has its own log stream, so that the log never reorders the shard's records. */
 function streamOf(shard: number): number {
   return shard + 1;
 }

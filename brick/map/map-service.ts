@@ -46,7 +46,7 @@ export class MapService {
     inlineDedupBytes: 0,
     releasedBytes: 0,
   };
-  /** The GC epoch in which the shard was last marked, if this brick is its primary in `view`. */
+  /** The last GC epoch whose mark phase this brick finished as the shard's primary in `view`. */
   markedIn: (shard: number, view: number) => number | undefined = () => undefined;
   /** Called for every commit of every replica. */
   readonly onCommit: ((replica: Replica, entry: Entry) => void)[] = [];
@@ -85,7 +85,7 @@ export class MapService {
     return this.log.replicas();
   }
 
-  /** The replicas that lead their shards. */
+  /** The replicas on this brick that are their shards' primaries. */
   led(): Replica[] {
     return [...this.replicas()].filter(leads);
   }
@@ -103,7 +103,7 @@ export class MapService {
     return total;
   }
 
-  /** The uuids of volumes written since their newest recovery point, in shards led here. */
+  /** The uuids of volumes written since their last recovery point, in shards this brick leads. */
   changedVolumes(): string[] {
     const state = this.#state;
     if (state === null) return [];
@@ -147,7 +147,7 @@ export class MapService {
     this.#logMerges.noteViewBegun(shard, record.view);
     const replica = known ?? this.log.getOrMake(shard);
     if (replica.facts.promised > record.view || replica.isMergingLogs) {
-      // A newer view is being prepared. What this replica reported for it must not change.
+      // A view change is under way, and the state this replica reported for it must not change.
       leaveView(replica);
       return;
     }
@@ -170,7 +170,7 @@ export class MapService {
     const { facts } = replica;
     const inChain = record.chain.some((view) => replicasOf(view).includes(this.#self));
     const isAwaited = record.awaited?.some(({ brick }) => brick === this.#self) === true;
-    // After a restart, the first cluster state received may predate views this brick was in.
+    // Keep the data if the cluster state is stale, as it can be just after a restart.
     const isNews = record.view >= facts.promised;
     if (isNews && !inChain && !isAwaited && (facts.lastOp > 0 || facts.baseOp > 0)) {
       startAfresh(replica);
@@ -258,13 +258,13 @@ export class MapService {
       (entry) => this.log.storeChunk(entry),
       () => this.log.checkpoint(),
     );
-    // A view may have begun meanwhile.
+    // The shard's new view may have started during the log merge. If so, join it now.
     const record = this.#state?.shards[shard];
     if (replica.view === null && record !== undefined) this.#followView(shard, record);
     return isMerged;
   }
 
-  // The effects that replicas need from this brick and its cluster state.
+  // The callbacks through which replicas use this brick and its cluster state.
 
   #brickEffects(): ConstructorParameters<typeof MapLog>[3] {
     const { clock } = this.#host;
@@ -281,7 +281,7 @@ export class MapService {
       isReadBetween: (branch, after, upTo) =>
         this.#state === null || this.#branches.isReadBetween(this.#state, branch, after, upTo),
       originsOf: (branch) => this.#state && this.#branches.originsOf(this.#state, branch),
-      // The state is not null here: without it `originsOf` is null, and every change is refused.
+      // `#state` is set here: without it `originsOf` returns null, and writes are refused earlier.
       unrestoredIn: (branch) => this.#branches.unrestoredIn(this.#state!, branch),
       spaceIn: (bricks) => {
         const out = this.log.isOutOfSpace ? [this.#self] : [];

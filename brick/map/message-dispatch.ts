@@ -36,7 +36,7 @@ const nothingFound = { view: 0, generation: 0, coveredCount: 0, grains: new Map(
 export class MessageDispatch {
   readonly #calls: Calls;
   readonly #log: MapLog;
-  /** By shard: a `start` message that arrived before this brick learned of its view. */
+  /** Each shard's buffered `start` message, if it arrived before this brick knew the new view. */
   readonly #earlyStarts = new Map<number, { from: BrickNumber; view: number; body: Buffer }>();
 
   constructor(calls: Calls, log: MapLog) {

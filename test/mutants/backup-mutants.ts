@@ -57,7 +57,7 @@ export const backupMutants: readonly Mutant[] = [
       file: "brick/backup/repository.ts",
       text: "if (isClear && (await this.isInTime(backup)))",
       instead: "if (isClear || (await this.isInTime(backup)) || true)",
-      scenario: "a retry replaces a backup that was published days late",
+      scenario: "a retry replaces a backup whose run stalled for days before committing it",
     },
     {
       name: "what comes from the last backup is trusted",
@@ -71,7 +71,7 @@ export const backupMutants: readonly Mutant[] = [
       file: "brick/backup/backup-run.ts",
       text: '    if (known !== undefined && !this.#dead.has("blocks", known)) return { hash, place: known };',
       instead: "    if (known !== undefined) return { hash, place: known };",
-      scenario: "blocks on a removal list are uploaded again, even if a newer backup uses them",
+      scenario: "blocks scheduled for pruning are uploaded again, even if a newer backup uses them",
     },
     {
       name: "a backup counts however late it was published",
@@ -85,14 +85,14 @@ export const backupMutants: readonly Mutant[] = [
       file: "brick/backup/known-blocks.ts",
       text: '    this.#removeWhere("b", (_key, place) => dead.has("blocks", place));\n',
       instead: "",
-      scenario: "the block cache forgets pruned blocks, even after their removal list has expired",
+      scenario: "the dedup cache drops pruned blocks, even after the record of the prune expired",
     },
     {
       name: "removal lists are forgotten as soon as they are carried out",
       file: "brick/backup/prune.ts",
       text: "const listMsMax = 90 * 24 * hour;",
       instead: "const listMsMax = 0;",
-      scenario: "the block cache forgets pruned blocks, even after their removal list has expired",
+      scenario: "the dedup cache drops pruned blocks, even after the record of the prune expired",
     },
   ]),
   ...inFile("brick/backup/several-writers.test.ts", [
@@ -101,28 +101,29 @@ export const backupMutants: readonly Mutant[] = [
       file: "brick/backup/retention.ts",
       text: "lock.untilMs = Math.max(lock.untilMs, ",
       instead: "lock.untilMs ||= Math.max(0, ",
-      scenario: "a restore's reservation does not shorten a concurrently created lock",
+      scenario: "the lock that a restore takes on a backup does not shorten a concurrent lock",
     },
     {
       name: "a removal list vouches for backups that it has not seen",
       file: "brick/backup/used-places.ts",
       text: "if (await walkBackup(repository, name, used)) backups.push(name);",
       instead: "if ((await walkBackup(repository, name, used)) || true) backups.push(name);",
-      scenario: "a removal list does not mark a backup as safe that was deleted during the prune",
+      scenario: "a new backup stays intact if its base backup is deleted during a prune",
     },
     {
       name: "a schedule may delete the only whole backup of a snapshot",
       file: "brick/backup/retention.ts",
       text: "!kept.has(id) &&",
       instead: "(!kept.has(id) || name !== backups[0]?.name) &&",
-      scenario: "a damaged backup published days late does not displace its intact twin",
+      scenario:
+        "a damaged backup that commits late does not evict an intact one of the same snapshot",
     },
     {
       name: "a repeated run deletes a backup that is being restored",
       file: "brick/backup/backup-run.ts",
       text: "for (const name of doubtful) await unlessDenied(removeBackup(repository, name));",
       instead: "await unlessDenied(objects.remove(doubtful));",
-      scenario: "a repeated run does not delete its earlier backup if that is locked",
+      scenario: "backing up a snapshot again does not delete its earlier backup if that is locked",
     },
   ]),
   ...inFile("brick/backup/store/s3-store.test.ts", [
@@ -131,7 +132,7 @@ export const backupMutants: readonly Mutant[] = [
       file: "brick/backup/store/s3-store.ts",
       text: 'const isList = xml.includes("</ListBucketResult>");',
       instead: 'const isList = xml !== "";',
-      scenario: "a truncated or foreign reply is not mistaken for a complete listing",
+      scenario: "a truncated or non-S3 reply is not mistaken for a complete listing",
     },
   ]),
   ...inFile("brick/backup/repository.slow.test.ts", [

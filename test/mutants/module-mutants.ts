@@ -448,14 +448,15 @@ export const moduleMutants: readonly Mutant[] = [
       file: "brick/map/replica/replay.ts",
       text: "for (const { op } of undurable) lastOp = Math.min(lastOp, op - 1);",
       instead: "for (const { op } of undurable) lastOp = Math.max(lastOp, op - 1);",
-      scenario: "a checkpoint leaves out entries that have not been flushed",
+      scenario: "a checkpoint omits map entries that are not yet flushed to the log",
     },
     {
       name: "a candidate accepts records before its table was emptied",
       file: "brick/map/replica/backup-replica.ts",
       text: "if (!role.accepting) return;\n  receiveRecords",
       instead: "if (!role.greeted) return;\n  receiveRecords",
-      scenario: "a candidate ignores records that overtake the message that resets its table",
+      scenario:
+        "a rebuilding replica ignores records that arrive before the order to reset its table",
     },
     {
       name: "a proposal is sent once",
@@ -503,7 +504,7 @@ export const moduleMutants: readonly Mutant[] = [
       file: "brick/log/segment-files.ts",
       text: "if (leftBytes > 0) this.#readableUncached.set(segment, leftBytes);",
       instead: "if (leftBytes > -lengthBytes * 64) this.#readableUncached.set(segment, leftBytes);",
-      scenario: "large reads of an uncached segment bypass the cache until its size has been read",
+      scenario: "large reads of a direct-I/O segment stay direct until they add up to its size",
     },
   ]),
   ...inFile("brick/machine/uncached-file.real.test.ts", [

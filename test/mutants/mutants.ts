@@ -176,7 +176,7 @@ export const mutants: readonly Mutant[] = [
     text: 'kind === "overlay" ? "zeros" : "gap"',
     instead: '"gap"',
     caughtBy: ["brick/map/map-cluster.slow.test.ts"],
-    scenario: "a returning member gets missed unmaps from the candidate that replaced it",
+    scenario: "a returning replica gets the unmaps it missed from the replica that replaced it",
   },
   {
     name: "a replica forgets that a chunk moved whose records it lacks",

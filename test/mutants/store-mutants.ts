@@ -3,7 +3,7 @@ import { inFile, type Mutant } from "./mutant.ts";
 const folder = "brick/backup/store/folder-store-io.ts";
 const servers = "brick/backup/store/servers-store.ts";
 const order = "a put syncs the file, renames it, and then syncs its folders";
-const missed = "upkeep brings a server that was down up to date with puts and deletions";
+const missed = "daily maintenance applies the puts and deletions that a server missed while down";
 
 /** Each mutant loses objects of a repository, or lets somebody else have them. */
 export const storeMutants: readonly Mutant[] = [
@@ -43,14 +43,14 @@ export const storeMutants: readonly Mutant[] = [
       file: "brick/backup/store/server-placement.ts",
       text: "Math.ceil((3 * serverCount) / 4)",
       instead: "Math.ceil(serverCount / 2)",
-      scenario: "a put needs 12 servers, and a listing fails rather than omit objects",
+      scenario: "a put needs 12 of 16 servers, and a listing fails rather than omit objects",
     },
     {
       name: "the object that seems newest counts, however few backup servers have it",
       file: servers,
       text: "      puts.find(({ count }) => count >= this.#readQuorum) ??\n",
       instead: "",
-      scenario: "with 1+3, a backup server that missed a change does not bring back the old object",
+      scenario: "with a 1+3 code, a server that missed a change does not resurrect the old object",
     },
     {
       name: "what a few backup servers still have is not deleted",
@@ -71,7 +71,7 @@ export const storeMutants: readonly Mutant[] = [
       file: servers,
       text: 'if ("header" in member && member.header.index === index) return member.bytes;',
       instead: 'if ("header" in member) return member.bytes;',
-      scenario: "reads bypass damaged fragments, and upkeep's sample finds and rebuilds them",
+      scenario: "reads bypass damaged fragments, and the daily scrub finds and rebuilds them",
     },
     {
       name: "a range is read without asking whether the object was replaced",
@@ -85,7 +85,7 @@ export const storeMutants: readonly Mutant[] = [
       file: "brick/backup/store/fragment.ts",
       text: "return isWhole && crc32(member) === header.memberChecksum ? member : null;",
       instead: "return isWhole ? member : null;",
-      scenario: "reads bypass damaged fragments, and upkeep's sample finds and rebuilds them",
+      scenario: "reads bypass damaged fragments, and the daily scrub finds and rebuilds them",
     },
   ]),
   ...inFile("brick/backup/server/signature.test.ts", [

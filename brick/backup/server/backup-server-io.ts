@@ -9,17 +9,17 @@ import { createServer as createHttps } from "node:https";
 import { type BackupServer, refusal, type ServerReply } from "./backup-server.ts";
 import { type Credentials, signatureFault } from "./signature.ts";
 
-/** Serves a backup server over HTTPS, to the client that holds its credentials. */
+/** The HTTPS front end of a backup server. It accepts only requests signed with its credentials. */
 
 const bodyBytesMax = 64 * 1024 ** 2;
-/** The limit for the bodies of all requests in flight. */
+/** The limit on the total body size of all requests in flight. */
 const bodiesBytesMax = 4 * bodyBytesMax;
 const connectionsMax = 256;
 
 export interface HttpsServerOptions {
   readonly backupServer: BackupServer;
   readonly credentials: Credentials;
-  /** PEM text; null: plain HTTP, for tests. */
+  /** The TLS certificate and key in PEM format. Tests pass null to use plain HTTP. */
   readonly certificate: { readonly cert: string; readonly key: string } | null;
   readonly nowMs?: () => number;
   log(line: string): void;

@@ -210,7 +210,7 @@ export class BackupServer {
     return xmlReply("ListBucketResult", element("IsTruncated", "false"), ...objects);
   }
 
-  /** The first bytes of an object in base64, as many as were asked for. */
+  /** Returns the object's first `x-endisk-head-bytes` bytes, in base64. */
   async #headOf(name: string, query: URLSearchParams): Promise<string> {
     const lengthBytes = boundedNumber(query.get("x-endisk-head-bytes"), 0, headBytesMax);
     if (lengthBytes === 0) return "";

@@ -12,7 +12,7 @@ export interface AccessToken {
   readonly accessKeyId: string;
   readonly secretAccessKey: string;
   readonly sizeBytes: number;
-  /** 64 hex digits. */
+  /** The SHA-256 of the server's TLS certificate, as 64 hex digits. */
   readonly fingerprint: string;
 }
 
@@ -23,7 +23,7 @@ export interface ServerGroup {
   readonly code: CodeName | null;
 }
 
-/** Recovery files and the cluster state may hold tokens with the former scheme, `room`. */
+/** Also accepts the former scheme `room://`, which stored tokens may still have. */
 const accessTokenPattern =
   /^(?:endisk-backup|room):\/\/(\w+):(\w+)@([^\s/@]+:\d{1,5})\/([a-z0-9][a-z0-9.-]*)\?size=(\d{1,15})#([0-9a-f]{64})$/;
 

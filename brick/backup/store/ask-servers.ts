@@ -12,8 +12,8 @@ export interface ServerAnswer<T> {
 const slowMs = 1000;
 
 /**
- * Queries as many servers, in the given order, as `countLacking` says answers are missing, and
- * further servers in place of failed or slow ones. Resolves when no answer is missing or all
+ * Sends hedged requests to the servers in `order`. `countLacking` returns how many more answers are
+ * needed; each failed or slow server causes a request to the next one. Resolves when enough or all
  * servers have answered. Late answers are still appended to the returned list.
  */
 export function askServers<T>(

@@ -39,7 +39,7 @@ export interface BackupStore {
   readonly links?: readonly StoreLink[];
 }
 
-/** One machine of a store that has several. */
+/** One of the backup servers over which a store is spread. */
 export interface StoreLink {
   readonly name: string;
   /** Probes the machine, and rejects with a StoreError if it does not answer. */
@@ -77,7 +77,7 @@ export type StoreFault =
   /** The address is wrong, or the data found there is not what was expected. */
   | "wrong";
 
-/** Every failure of a store rejects with this. */
+/** The error that every failed store operation rejects with. */
 export class StoreError extends Error {
   override readonly name: string = "StoreError";
   readonly fault: StoreFault;

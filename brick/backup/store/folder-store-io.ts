@@ -34,7 +34,7 @@ const newMark = "~new-";
 const createAttemptsMax = 5;
 /** A temporary file unmodified for this long was left by a crash. */
 const leftoverMs = 24 * 3_600_000;
-/** Backups may hold whole disks in plain text. */
+/** Only the owner gets access, because backups may hold whole disks unencrypted. */
 const fileMode = 0o600;
 const folderMode = 0o700;
 
@@ -62,7 +62,7 @@ export class FolderStore implements BackupStore {
       await this.#requireMarker(name);
       await this.#requireUnlocked(name);
       await this.#write(name, parts);
-      // Check again: if the file system was unmounted meanwhile, the object went elsewhere.
+      // Recheck the mount: if the file system was unmounted meanwhile, the write hit another disk.
       await this.#requireMarker(name);
     });
   }
@@ -95,7 +95,7 @@ export class FolderStore implements BackupStore {
   /** Lists only names that sort after `after`. */
   async *list(prefix: string, after = ""): AsyncIterable<StoredObject> {
     const folder = prefix.slice(0, prefix.lastIndexOf("/") + 1);
-    // Such a prefix could lead out of the repository.
+    // Reject prefixes such as "../", which could escape the repository's folder.
     if (folder !== "" && !isObjectName(folder.slice(0, -1))) return;
     await this.#orFault(folder, () => this.#requireMarker(`${folder}any/object`));
     yield* this.#listFolder(folder, prefix, after);
@@ -137,7 +137,7 @@ export class FolderStore implements BackupStore {
     return join(this.address, name);
   }
 
-  /** Fails if the marker is missing, except for top-level files, which may precede it. */
+  /** Checks the mount by its marker file. Top-level files are exempt, as they may come first. */
   async #requireMarker(name: string): Promise<void> {
     if ((await orNull(stat(this.address))) === null) {
       const text = `${this.address} does not exist: create the folder, or mount its file system`;
@@ -222,11 +222,11 @@ export class FolderStore implements BackupStore {
     }
   }
 
-  /** `folder` is "" or ends with "/". */
+  /** Lists a folder recursively. `folder` is "" for the root, or else ends with "/". */
   async *#listFolder(folder: string, prefix: string, after: string): AsyncIterable<StoredObject> {
     const path = this.#pathOf(folder);
     const entries = await this.#orFault(folder, () => orNull(readdir(path, typed)));
-    // "a/b" comes after "a-b", so folders are sorted as their objects are.
+    // Append "/" to folder names so that they sort like their objects: "a/b" follows "a-b".
     const names = (entries ?? []).map((entry) =>
       entry.isDirectory() ? `${folder}${entry.name}/` : `${folder}${entry.name}`,
     );

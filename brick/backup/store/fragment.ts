@@ -3,14 +3,14 @@ import { ReedSolomon } from "../../codes/reed-solomon.ts";
 import { crc32 } from "../../crc32.ts";
 
 /**
- * The format of an object on backup servers. The object is split into k data members of equal
- * length, the last one padded with zeros, plus m parity members. Each goes to a different server as
- * a fragment: a big-endian header of 64 bytes, version 1, followed by the member.
+ * The format of an object on backup servers. The object is split into k equal data blocks, the last
+ * one zero-padded, plus m parity blocks. Each block (a "member") is stored on a different server as
+ * a fragment: this big-endian header of 64 bytes, followed by the member.
  *
  *   magic[4]="ENDf" version[1]=1 dataCount[1] parityCount[1] index[1] sizeBytes[8] storedMs[8]
  *   putId[16] zero[16] memberChecksum[4] checksum[4]
  *
- * Both checksums are CRC-32. `putId` is random, and only members with the same one fit together.
+ * Both checksums are CRC-32. `putId` is a random id of the write; different writes never mix.
  */
 
 export const fragmentHeaderBytes = 64;
@@ -20,7 +20,7 @@ export const putIdBytes = 16;
 /** The limit for data and parity fragments together. */
 export const fragmentsMax = 16;
 
-/** The header fields that all fragments of one put share. */
+/** The header fields shared by all fragments from one write (put) of an object. */
 export interface PutHeader extends CodeName {
   /** The size of the whole object. */
   readonly sizeBytes: number;
@@ -34,7 +34,7 @@ export interface FragmentHeader extends PutHeader {
   readonly memberChecksum: number;
 }
 
-/** The length of each member. */
+/** The length of each fragment's payload, without its header. */
 export function memberBytesOf({ sizeBytes, dataCount }: PutHeader): number {
   return Math.ceil(sizeBytes / dataCount);
 }
@@ -84,8 +84,8 @@ export function memberOf(header: FragmentHeader, bytes: Buffer): Buffer | null {
 export const isSamePut = (a: PutHeader, b: PutHeader): boolean => a.putId.equals(b.putId);
 
 /**
- * Groups fragment headers by put, newest first, and counts each put's distinct fragments. Two
- * servers may hold the same fragment while an object is being moved.
+ * Groups fragment headers by the write (put) that made them, newest first, and counts the distinct
+ * fragments of each. Two servers may hold the same fragment while an object is being moved.
  */
 export function countPuts(
   headers: readonly FragmentHeader[],
@@ -101,7 +101,7 @@ export function countPuts(
     .sort((a, b) => b.put.storedMs - a.put.storedMs);
 }
 
-/** Erasure-codes an object into its data and parity members. */
+/** Erasure-codes an object into the payloads of its data and parity fragments. */
 export function cutObject(code: ReedSolomon, parts: readonly Buffer[]): Buffer[] {
   const sizeBytes = parts.reduce((sum, part) => sum + part.length, 0);
   const memberBytes = Math.ceil(sizeBytes / code.dataCount);

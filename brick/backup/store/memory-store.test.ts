@@ -28,7 +28,7 @@ examineStore("memory", { locks: "refuses" }, async () => {
 describe("the faults of the store in memory", () => {
   const some = [Buffer.from("some")];
 
-  test("a failed call either had no effect or lost only its answer", async () => {
+  test("an injected failure either prevents the change or drops only its reply", async () => {
     const { store } = makeScene();
     store.faults.failChance = 1;
     await rejectsWith("unreachable", () => store.put("a", some));
@@ -53,7 +53,7 @@ describe("the faults of the store in memory", () => {
     await store.put("c", some);
   });
 
-  test("a delayed call takes the delay, and fails if the store goes down meanwhile", async () => {
+  test("a call waits for the injected delay, and fails if the store goes down meanwhile", async () => {
     const { time, store } = makeScene();
     store.faults.delayMs = 500;
     const fromMs = time.nowMs;

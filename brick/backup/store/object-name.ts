@@ -15,7 +15,7 @@ export function requireObjectName(name: string): void {
   throw new StoreError("wrong", `${JSON.stringify(name)} cannot be the name of an object`);
 }
 
-/** The order in which stores list names. JavaScript's own order is that of the bytes for ASCII. */
+/** Compares names in byte order, as stores list them. For ASCII, JavaScript's order is the same. */
 export function compareNames(a: string, b: string): number {
   if (a === b) return 0;
   return a < b ? -1 : 1;

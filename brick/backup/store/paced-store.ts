@@ -2,7 +2,7 @@ import type { Clock } from "../../host/host.ts";
 import { pauseFor } from "../../host/pause.ts";
 import type { BackupStore, FoundObject, ObjectRange, StoredObject } from "./backup-store.ts";
 
-/** Throttles uploads to a rate in bytes per second, averaged over objects. Reads are free. */
+/** Throttles uploads to an average rate in bytes per second. Reads are not throttled. */
 export class PacedStore implements BackupStore {
   readonly #store: BackupStore;
   readonly #rateBytes: number;

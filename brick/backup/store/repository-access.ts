@@ -5,9 +5,9 @@ export interface RepositoryAccess {
   /** For S3: "https://s3.example.org", or "" for Amazon S3. */
   readonly endpoint: string;
   readonly region: string;
-  /** For S3; "" for a folder. */
+  /** The S3 access key id. Empty if the repository is a folder. */
   readonly accessKeyId: string;
-  /** For backup servers: their access tokens, one a line, as `parseServerGroup` reads them. */
+  /** The S3 secret key or, for backup servers, their access tokens (see `parseServerGroup`). */
   readonly secretAccessKey: string;
   /** The decryption key, "AGE-SECRET-KEY-1...". Empty if the repository is not encrypted. */
   readonly identity: string;

@@ -91,7 +91,7 @@ export class S3Client {
 
   async #send({ method, key, query, headers, body = [] }: S3Request): Promise<S3Reply> {
     const { origin, region, bucket, prefix } = this.place;
-    // Encoded here, because some stores sign the path as it was sent.
+    // Percent-encode the path before signing, because some stores verify it exactly as sent.
     const path = key === "" ? [bucket] : [bucket, ...`${prefix}${key}`.split("/")];
     const url = new URL(`${origin}/${path.map(encodeURIComponent).join("/")}`);
     for (const [name, value] of Object.entries(query ?? {})) url.searchParams.set(name, value);

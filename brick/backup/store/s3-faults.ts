@@ -9,7 +9,7 @@ export interface S3Reply {
   readonly body: Buffer;
 }
 
-/** Where the request went, for messages. */
+/** The destination of a request, for use in error messages. */
 export interface S3Target {
   readonly origin: string;
   readonly region: string;
@@ -32,7 +32,7 @@ const clockSkew: Row = [
 const full: Row = ["full", ({ bucket }) => `the bucket ${bucket} is full: raise its quota`];
 const lacksThat: Row = ["unsupported", ({ origin }) => `${origin} cannot do this`];
 
-/** The codes of S3, and those that other stores have added. */
+/** Maps the error codes of Amazon S3 and of compatible stores to a fault and advice. */
 const codes: Readonly<Record<string, Row>> = {
   InvalidAccessKeyId: ["denied", () => "the store does not know the access key: correct its id"],
   NoSuchAccessKey: ["denied", () => "the store does not know the access key: correct its id"],

@@ -16,7 +16,7 @@ import { examineStore, namesIn, rejectsWith } from "./testing/store-suite.ts";
 
 const some = [Buffer.from("some")];
 
-/** Short pages, so that every list has several. */
+/** Opens a store with a small listing page size, so that the tests exercise pagination. */
 function storeIn(origin: string, credentials: S3Credentials, address = "s3://lab2/end"): S3Store {
   const place = s3Place({ address, endpoint: origin, region: "" });
   return new S3Store(new S3Client(place, credentials, { attemptsMax: 1 }), 3);
@@ -42,7 +42,7 @@ async function withServer(body: (rig: ServerRig) => Promise<void>, sizeBytes?: n
 }
 
 describe("an S3-compatible store", () => {
-  test("a truncated or foreign reply is not mistaken for a complete listing", async () => {
+  test("a truncated or non-S3 reply is not mistaken for a complete listing", async () => {
     let answer = "";
     const server = createServer((request, response) => {
       request.resume();
@@ -61,7 +61,7 @@ describe("an S3-compatible store", () => {
     }
   });
 
-  test("errors explain a wrong key, bucket, clock or host", async () => {
+  test("a wrong key, bucket, clock or host name each gives an error that names the cause", async () => {
     await withServer(async (rig) => {
       const { origin, credentials } = rig;
       const fails = async (store: S3Store, fault: StoreFault, text: RegExp) => {
@@ -118,7 +118,7 @@ describe("an S3-compatible store", () => {
       let listed = 0;
       for await (const { head } of store.listHeads("", 64)) listed += head.length === 64 ? 1 : 0;
       assert.equal(listed, objects);
-      // The only traffic is the daily listing, plus a sample of a few KiB.
+      // The only traffic is the daily listing, plus a scrub that samples a few KiB.
       const packs = TiB / (16 * MiB);
       const bytesPerSecond = ((rig.trafficBytes() - before) / objects) * (packs / 86_400);
       assert.ok(bytesPerSecond > 0 && bytesPerSecond < 2000, `${bytesPerSecond} bytes a second`);

@@ -18,12 +18,12 @@ import { element, elementsOf, escapeXml, textOf } from "./xml-text.ts";
  * only hides it, so `remove` deletes all its versions.
  */
 
-/** The most keys in one batch deletion. */
+/** The maximum number of keys in one batch deletion. */
 const batchNamesMax = 1000;
 /** Stores may round retention times to whole seconds. */
 const retentionStepMs = 1000;
 
-/** An extension of S3 on backup servers: lists and range reads also return objects' first bytes. */
+/** Backup servers extend S3: listings and range reads can also return each object's first bytes. */
 const headParameter = "x-endisk-head-bytes";
 const headHeader = "x-endisk-head";
 
@@ -82,7 +82,7 @@ export class S3Store implements ServerAccess {
     if (reply.status === 206 && !asksForNothing(range)) {
       return { bytes: reply.body, sizeBytes, head };
     }
-    // The store sent more than was asked for.
+    // The store sent more than the requested range, so cut the range out here.
     const { from, to } = rangeWithin(reply.body.length, range);
     return { bytes: reply.body.subarray(from, to), sizeBytes, head };
   }
@@ -103,8 +103,8 @@ export class S3Store implements ServerAccess {
       const { objects, next } = await this.#page(prefix, query, "");
       yield* objects;
       if (next === "") return;
-      // SeaweedFS 4.09 leaves out objects on further pages when the prefix ends within a name. So
-      // the whole folder is listed.
+      // SeaweedFS 4.09 omits objects from later pages if the prefix ends in the middle of a name.
+      // As a workaround, list the whole folder.
       for (const { name } of objects) listed.add(name);
     }
     let token = "";
@@ -135,7 +135,7 @@ export class S3Store implements ServerAccess {
     });
     const xml = reply.body.toString("utf8");
     const next = textOf(xml, "IsTruncated") === "true" ? textOf(xml, "NextContinuationToken") : "";
-    // Mistaking such a reply for a complete list would let a prune free data that backups use.
+    // Reject malformed listings: with an incomplete one, a prune could free data that is in use.
     const isList = xml.includes("</ListBucketResult>");
     if (!isList || (next === "" && textOf(xml, "IsTruncated") === "true")) {
       throw new StoreError("unreachable", `${this.address}: the store did not send a whole list`);
@@ -217,7 +217,7 @@ export class S3Store implements ServerAccess {
       query: { versioning: "" },
       expected: ["AccessDenied", "NotImplemented", "MethodNotAllowed"],
     });
-    // A suspended bucket still has older versions.
+    // A bucket with suspended versioning still has old versions, so any status counts.
     return reply.status < 400 && textOf(reply.body.toString("utf8"), "Status") !== "";
   }
 
@@ -278,14 +278,14 @@ export class S3Store implements ServerAccess {
 const asksForNothing = (range: ObjectRange | undefined): boolean =>
   range !== undefined && ("lastBytes" in range ? range.lastBytes : range.lengthBytes) === 0;
 
-/** RFC 9110 §14.1.2. A range cannot be empty, so one byte is asked for instead. */
+/** Builds a Range header (RFC 9110 §14.1.2). HTTP has no empty range, so the minimum is 1 byte. */
 function rangeText(range: ObjectRange): string {
   if ("lastBytes" in range) return `bytes=-${Math.max(1, range.lastBytes)}`;
   const { fromBytes, lengthBytes } = range;
   return `bytes=${fromBytes}-${fromBytes + Math.max(1, lengthBytes) - 1}`;
 }
 
-/** RFC 9110 §14.4: "bytes 5-9/100". */
+/** Gets the object's full size, e.g. 100 from Content-Range "bytes 5-9/100" (RFC 9110 §14.4). */
 function wholeSizeOf({ status, headers, body }: S3Reply): number {
   if (status !== 206) return body.length;
   const sizeBytes = Number(/\/(\d+)$/.exec(String(headers["content-range"]))?.[1]);

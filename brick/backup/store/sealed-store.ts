@@ -18,14 +18,14 @@ const pieceBytes = 64 * KiB;
 const tagBytes = 16;
 const sealedPieceBytes = pieceBytes + tagBytes;
 const nonceBytes = 16;
-/** A header for one recipient has about 200 bytes. */
+/** Enough to hold the header of an age file, which has about 200 bytes for one recipient. */
 const headBytesMax = 1024;
 /** The number of headers to cache, because reading one costs a request. */
 const headsMax = 4096;
 
 interface Head {
   readonly key: Buffer;
-  /** Where the first piece begins. */
+  /** The offset in the object at which the encrypted payload begins. */
   readonly bodyAt: number;
   /** The size of the whole object. */
   readonly sizeBytes: number;
@@ -41,7 +41,7 @@ export class SealedStore implements BackupStore {
   readonly #decrypter = new Decrypter();
   readonly #heads = new Map<string, Head>();
 
-  /** `identity`: "AGE-SECRET-KEY-1...". */
+  /** `identity` is the age secret key: "AGE-SECRET-KEY-1...". */
   static async open(store: BackupStore, identity: string): Promise<SealedStore> {
     return new SealedStore(store, identity, await recipientOf(identity));
   }
@@ -165,12 +165,12 @@ function plainBytesOf({ bodyAt, sizeBytes }: Head): number {
   return bodyBytes - Math.ceil(bodyBytes / sealedPieceBytes) * tagBytes;
 }
 
-/** Decrypts whole pieces, starting with number `first`. Null if authentication fails. */
+/** Decrypts the 64 KiB pieces of an age file from index `first`. Null if authentication fails. */
 function openPieces(head: Head, first: number, sealed: Buffer): Buffer | null {
   const lastPiece = Math.ceil((head.sizeBytes - head.bodyAt) / sealedPieceBytes) - 1;
   const plain: Buffer[] = [];
   for (let at = 0, piece = first; at < sealed.length; at += sealedPieceBytes, piece += 1) {
-    // The nonce is the piece's number, and says whether it is the last one.
+    // In the age format, the nonce is the 64 KiB piece's index plus a flag for the last piece.
     const nonce = Buffer.alloc(12);
     nonce.writeUIntBE(piece, 5, 6);
     nonce[11] = piece === lastPiece ? 1 : 0;

@@ -21,7 +21,7 @@ export interface FoundHead extends FoundObject {
 export interface ServerAccess extends BackupStore {
   /** Like `list`, with the first bytes of each object. */
   listHeads(prefix: string, headBytes: number): AsyncIterable<StoredHead>;
-  /** Like `get`, with the first bytes of the same object. */
+  /** Like `get`, but also returns the object's first `headBytes` bytes. */
   getWithHead(name: string, range: ObjectRange, headBytes: number): Promise<FoundHead | null>;
 }
 
@@ -34,7 +34,7 @@ const latestShare = 0.2;
 /** The client's link to one backup server. It tracks the server's availability and latency. */
 export class ServerLink {
   readonly name: string;
-  /** Determines which objects are placed on this server, so it must never change. */
+  /** The server's numeric id. Object placement depends on it, so it must never change. */
   readonly number: number;
   readonly sizeBytes: number;
   readonly #server: ServerAccess;
@@ -66,7 +66,7 @@ export class ServerLink {
     return Number(a.isResting()) - Number(b.isResting()) || a.#meanMs - b.#meanMs;
   }
 
-  /** Lists the server's objects with their first bytes. Advance the iterator through `call`. */
+  /** Lists the server's objects with their first bytes. Wrap each `next()` in `this.call`. */
   objects(prefix: string, headBytes: number): AsyncIterator<StoredHead> {
     return this.#server.listHeads(prefix, headBytes)[Symbol.asyncIterator]();
   }

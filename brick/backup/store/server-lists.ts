@@ -6,11 +6,11 @@ import type { ServerLink, StoredHead } from "./server-link.ts";
 export interface Fragment {
   readonly link: ServerLink;
   readonly header: FragmentHeader;
-  /** By the backup server's own clock. */
+  /** When the fragment was stored, by the backup server's own clock. */
   readonly storedMs: number;
 }
 
-/** An object's fragments, in all backup servers that answer. */
+/** The fragments of one object that were found on the reachable backup servers. */
 export interface ListedFragments {
   readonly name: string;
   readonly fragments: readonly Fragment[];
@@ -55,8 +55,7 @@ export async function* listServers(
       const header = decodeFragmentHeader(next!.head);
       return header === null ? [] : [{ link, header, storedMs: next!.storedMs }];
     });
-    // Yield before advancing, so that a server that fails next does not count as down for this
-    // name.
+    // Yield first: a server that fails on its next entry must not count as down for this object.
     yield { name, fragments };
     await Promise.all(found.map(advance));
   }

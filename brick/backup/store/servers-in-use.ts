@@ -2,17 +2,17 @@ import { StoreError } from "./backup-store.ts";
 import type { ServerLink } from "./server-link.ts";
 
 /**
- * Clusters that share a repository must use the same backup servers. A cluster that lacks some
- * cannot see the backups stored there, and would prune data that they need. So every server records
- * which servers the last upkeep used, and a cluster with only a subset is refused.
+ * Clusters that share a repository must use the same backup servers. A cluster that knows only some
+ * of them misses backups, and would prune data that those need. So each server stores the server
+ * set of the last daily maintenance, and a cluster with only a subset of it is refused.
  */
 
-/** Holds `{"version":1,"rooms":[NUMBER,...],"atMs":MS}`. Every server has a full copy. */
+/** Each server's copy of the server set: `{"version":1,"rooms":[NUMBER,...],"atMs":MS}`. */
 const objectName = "rooms/in-use";
 /** The record expires after this long, so that servers can be removed on purpose. */
 const staleMs = 3 * 24 * 3_600_000;
 
-/** Rejects with a StoreError ("wrong") if another cluster uses these backup servers and more. */
+/** Rejects with a StoreError ("wrong") if another cluster uses a superset of these servers. */
 export async function agreeOnServers(links: readonly ServerLink[], nowMs: number): Promise<void> {
   const own = new Set(links.map(({ number }) => number));
   const found = await Promise.all(links.map(readServers));

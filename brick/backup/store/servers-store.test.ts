@@ -22,7 +22,7 @@ for (const code of [wide, { dataCount: 1, parityCount: 3 }, { dataCount: 1, pari
 }
 
 describe("a repository in 16 backup servers", () => {
-  test("reads succeed with any 8 servers down, and fail as unreachable with 9", async () => {
+  test("reads succeed with any 8 of 16 servers down, and fail as unreachable with 9 down", async () => {
     const servers = new MemoryServers(wide);
     const object = randomObject();
     await servers.store.put("a", [object]);
@@ -42,7 +42,7 @@ describe("a repository in 16 backup servers", () => {
     }
   });
 
-  test("a put needs 12 servers, and a listing fails rather than omit objects", async () => {
+  test("a put needs 12 of 16 servers, and a listing fails rather than omit objects", async () => {
     const servers = new MemoryServers(wide);
     await servers.setAway(servers.servers.slice(0, 4));
     await servers.store.put("a", [randomObject()]);
@@ -55,7 +55,7 @@ describe("a repository in 16 backup servers", () => {
     assert.deepEqual(await namesIn(servers.store, ""), ["a"]);
   });
 
-  test("upkeep brings a server that was down up to date with puts and deletions", async () => {
+  test("daily maintenance applies the puts and deletions that a server missed while down", async () => {
     const servers = new MemoryServers(wide);
     const object = randomObject();
     await servers.store.put("deleted", [randomObject()]);
@@ -79,7 +79,7 @@ describe("a repository in 16 backup servers", () => {
     assert.ok((await servers.time.until(servers.store.get("new")))?.bytes.equals(object));
   });
 
-  test("upkeep repairs an object when two servers hold the same fragment", async () => {
+  test("daily maintenance repairs an object if two servers hold the same fragment", async () => {
     const servers = new MemoryServers({ dataCount: 2, parityCount: 2 });
     const object = randomObject();
     await servers.store.put("a", [object]);
@@ -90,7 +90,7 @@ describe("a repository in 16 backup servers", () => {
     assert.ok((await servers.time.until(servers.store.get("a")))?.bytes.equals(object));
   });
 
-  test("reads bypass damaged fragments, and upkeep's sample finds and rebuilds them", async () => {
+  test("reads bypass damaged fragments, and the daily scrub finds and rebuilds them", async () => {
     const servers = new MemoryServers(wide);
     const object = prng.fill(Buffer.alloc(9000));
     await servers.store.put("a", [object]);
@@ -147,7 +147,7 @@ describe("a repository in 16 backup servers", () => {
       .map((link) => servers.servers[servers.store.links.indexOf(link)]!);
     await servers.setAway(order.slice(0, 4));
     await servers.store.put("a", [randomObject()]);
-    // The replacement reaches 6 of the 12 backup servers that have it.
+    // The overwrite reaches only 6 of the 12 backup servers that hold the old object.
     await servers.setAway([...order.slice(0, 4), ...order.slice(10)]);
     await assert.rejects(servers.store.put("a", [randomObject()]));
     for (const away of [[], order.slice(0, 3)]) {
@@ -159,7 +159,7 @@ describe("a repository in 16 backup servers", () => {
     assert.ok((await servers.time.until(servers.store.get("a")))?.bytes.equals(object));
   });
 
-  test("with 1+3, a backup server that missed a change does not bring back the old object", async () => {
+  test("with a 1+3 code, a server that missed a change does not resurrect the old object", async () => {
     const servers = new MemoryServers({ dataCount: 1, parityCount: 3 });
     await servers.store.put("a", [Buffer.from("old")]);
     await servers.setAway(servers.servers.slice(0, 1));
@@ -199,7 +199,7 @@ describe("backup servers that are added", () => {
   const names = Array.from({ length: 20 }, (_, index) => `backups/${index}`);
   const object = Buffer.from("moves later");
 
-  /** 8 backup servers, of which the first 4 have all objects. */
+  /** Sets up 8 backup servers, with all objects still on the first 4, as after adding servers. */
   async function addServers(): Promise<MemoryServers> {
     const servers = new MemoryServers(code, 8);
     const before = servers.open(4);
@@ -225,7 +225,7 @@ describe("backup servers that are added", () => {
     }
   });
 
-  test("one fragment is enough to list an unmoved object while other servers are down", async () => {
+  test("an object not yet rebalanced is listed even if only one fragment is reachable", async () => {
     const servers = new MemoryServers(code, 8);
     await servers.setAway(servers.servers.slice(3, 4));
     const before = servers.open(4);
@@ -234,7 +234,7 @@ describe("backup servers that are added", () => {
     assert.deepEqual(await namesIn(servers.store, ""), names.toSorted());
   });
 
-  test("a cluster that lacks some servers may not run upkeep until their record expires", async () => {
+  test("a cluster with only some of the servers is refused until the stored server set expires", async () => {
     const servers = await addServers();
     const before = servers.open(4);
     await before.tend();
@@ -248,7 +248,7 @@ describe("backup servers that are added", () => {
     assert.deepEqual(await namesIn(servers.store, "rooms/"), []);
   });
 
-  test("upkeep moves existing objects to newly added servers", async () => {
+  test("daily maintenance rebalances existing objects onto newly added servers", async () => {
     const servers = await addServers();
     await servers.sleep(2 * dayMs);
     await servers.store.tend();
@@ -269,7 +269,7 @@ describe("backup servers that are added", () => {
     await rejectsWith("unreachable", () => servers.store.remove(names));
   });
 
-  test("a listing fails while the servers that are down could hold all of an object", async () => {
+  test("a listing fails if an object could be stored entirely on unreachable servers", async () => {
     const servers = new MemoryServers({ dataCount: 1, parityCount: 1 }, 8);
     await servers.store.put("backups/1", [object]);
     const holders = servers.servers.filter(({ objects }) => objects.size > 0);
@@ -302,7 +302,7 @@ describe("backup servers and codes", () => {
     await assert.rejects(() => other.store.get("a"), /add the line `code 2\+2`/);
   });
 
-  test("access tokens parse back, and errors name a bad line without its secret", () => {
+  test("access tokens round-trip, and errors identify a bad line without showing its secret", () => {
     const server = {
       name: "lab2",
       address: "lab2.example.org:3290",

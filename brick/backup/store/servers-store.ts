@@ -60,7 +60,7 @@ interface Shape {
   readonly answers: readonly ServerAnswer<Member>[];
 }
 
-/** The number of fragment layouts to cache: a restore reads many ranges of a few objects. */
+/** How many objects' fragment locations are cached. A restore reads many ranges per object. */
 const shapesMax = 1000;
 const headRange = { fromBytes: 0, lengthBytes: fragmentHeaderBytes };
 
@@ -127,11 +127,11 @@ export class ServersStore implements BackupStore, TendedServers {
     if (names.length === 0) return;
     for (const name of names) requireObjectName(name);
     for (const name of names) this.#shapes.delete(name);
-    // All backup servers are asked, since an object may not have moved yet.
+    // Delete on all backup servers, since the object may still be at its old placement.
     const calls = new Map(
       this.links.map((link) => [link, link.call((server) => server.remove(names))]),
     );
-    // With this many deletions, the remaining servers hold too few fragments to revive an object.
+    // Once this many servers have deleted it, too few fragments remain to resurrect the object.
     const needed = this.links.length - this.#readQuorum + 1;
     await Promise.all([
       this.#awaitQuorum([...calls.values()], needed),
@@ -153,7 +153,7 @@ export class ServersStore implements BackupStore, TendedServers {
     await tendServers(this, this.#clock.wallMs(), this.#random);
   }
 
-  /** Reads the fragments of the newest put that these servers can restore. Null if none. */
+  /** Reads the fragments of the newest version that these servers can decode. Null if none. */
   async readMembers(name: string, links: readonly ServerLink[]): Promise<PutMembers | null> {
     const found = this.#membersOf(name, await this.#ask(name, links));
     const put = this.#currentPut(headersOf(found), 0);
@@ -176,7 +176,7 @@ export class ServersStore implements BackupStore, TendedServers {
     return link.call((server) => server.put(name, parts));
   }
 
-  /** The newest put with enough fragments left. Null if the object is deleted or never existed. */
+  /** The object's newest version with enough fragments left. Null if it does not exist. */
   existing(
     name: string,
     fragments: readonly Fragment[],
@@ -189,9 +189,9 @@ export class ServersStore implements BackupStore, TendedServers {
   }
 
   /**
-   * Counts the unreachable servers that may hold a fragment. Usually only the object's own servers
-   * count. All count if the object may not have moved yet, which is possible if a foreign server
-   * holds a fragment, or if holders and unreachable servers together make a write quorum.
+   * Counts the unreachable servers that may hold a fragment. Normally only the servers assigned to
+   * the object count. All count if the object may still await rebalancing: if an unassigned server
+   * has a fragment, or if the servers with fragments plus the unreachable ones make a write quorum.
    */
   #countUnknown(
     name: string,
@@ -206,8 +206,8 @@ export class ServersStore implements BackupStore, TendedServers {
   }
 
   /**
-   * Chooses the current put. Writers' clocks may differ, so a put found on only a quarter of the
-   * servers loses, however new its timestamp. Returns null if no put has enough fragments left.
+   * Chooses the object's current version. Writers' clocks may differ, so a version on only a
+   * quarter of the servers loses even if it looks newer. Null if no version has enough fragments.
    */
   #currentPut(headers: readonly FragmentHeader[], unknown: number): PutHeader | null {
     const puts = countPuts(headers);
@@ -217,12 +217,12 @@ export class ServersStore implements BackupStore, TendedServers {
     return current?.put ?? null;
   }
 
-  /** The read quorum: enough fragments of one put to restore it and to prove it current. */
+  /** The read quorum: enough fragments of one version to decode it and prove it current. */
   get #readQuorum(): number {
     return Math.max(this.#code.dataCount, this.#serverCount - writeQuorum(this.#serverCount) + 1);
   }
 
-  /** Whether the object is deleted, given `present` holders and `unknown` unreachable servers. */
+  /** Whether an object counts as deleted, if `present` servers have it and `unknown` are down. */
   #isGone(present: number, unknown: number): boolean {
     return present + unknown <= this.#serverCount - writeQuorum(this.#serverCount);
   }
@@ -292,7 +292,7 @@ export class ServersStore implements BackupStore, TendedServers {
     });
   }
 
-  /** Finds the current put and its servers. Null if the object is deleted or never existed. */
+  /** Finds the object's current version and its servers. Null if the object does not exist. */
   async #find(name: string, range?: ObjectRange): Promise<Shape | null> {
     const own = this.serversOf(name);
     const answers = await this.#ask(name, own, range);
@@ -323,8 +323,8 @@ export class ServersStore implements BackupStore, TendedServers {
     const failure = answers.find(({ value }) => value instanceof StoreError)?.value as StoreError;
     const reason = failure === undefined ? "" : `: ${failure.message}`;
     const message = `${this.address}: ${text}, and ${needed}${reason}`;
-    // Two puts mean an interrupted replacement, and replaced objects can be recreated. So report
-    // damage instead of waiting for unreachable servers, unless they may hold a third put.
+    // Two versions mean an interrupted overwrite, and only recreatable objects are overwritten. So
+    // report damage without waiting for the down servers, unless they may hold a third version.
     const wasReplaced = countPuts(headersOf(found)).length > 1 && this.#isGone(0, unknown);
     const isLost = mostOf(answers) + unknown < this.#code.dataCount;
     if (isLost || wasReplaced) throw new DamagedObjectError(message);
@@ -354,7 +354,7 @@ export class ServersStore implements BackupStore, TendedServers {
     } catch (error) {
       if (!isKnown || !(error instanceof StoreError)) throw error;
     }
-    // The cached layout may be stale: the object may have been replaced, or servers may be back.
+    // Drop the cached fragment locations and retry: the object or its servers may have changed.
     this.#shapes.delete(name);
     return this.#readRange(name, range);
   }
@@ -398,7 +398,7 @@ export class ServersStore implements BackupStore, TendedServers {
       link.read(async (server) => {
         const found = await server.getWithHead(name, range, fragmentHeaderBytes);
         const header = found && decodeFragmentHeader(found.head);
-        // The object may have been replaced since its layout was cached.
+        // The object may have been overwritten since its fragment locations were cached.
         const isSame = header !== null && isSamePut(header, put);
         if (isSame && found!.bytes.length === place.lengthBytes) {
           return { header, bytes: found!.bytes };
@@ -449,19 +449,19 @@ function headersOf(found: readonly { readonly header: FragmentHeader }[]): Fragm
   return found.map(({ header }) => header);
 }
 
-/** The largest number of fragments found of any single put. */
+/** The number of fragments found for the object version that has the most. */
 function mostOf(answers: readonly ServerAnswer<Member>[]): number {
   return Math.max(0, ...countPuts(headersOf(membersOf(answers))).map(({ count }) => count));
 }
 
-/** The put's median timestamp, which a few wrong clocks or rebuilt fragments barely affect. */
+/** The median timestamp of a version's fragments, so that a few wrong clocks barely matter. */
 function timeOf(put: PutHeader, fragments: readonly Fragment[]): number {
   const same = fragments.filter(({ header }) => isSamePut(header, put));
   const times = same.map(({ storedMs }) => storedMs).sort((a, b) => a - b);
   return times[Math.floor(times.length / 2)]!;
 }
 
-/** The members of one put, by their indexes. */
+/** Orders the payloads of one version's fragments by index, with null for missing ones. */
 function arrange(put: PutHeader, found: readonly NonNullable<Member>[]): (Buffer | null)[] {
   const same = found.filter(({ header }) => isSamePut(header, put));
   return Array.from(

@@ -19,7 +19,7 @@ import { type Fragment, listServers } from "./server-lists.ts";
 
 export interface PutMembers {
   readonly put: PutHeader;
-  /** By fragment index. Null where the fragment was not read. */
+  /** The fragments' payloads, by fragment index. Null where a fragment was not read. */
   readonly members: readonly (Buffer | null)[];
 }
 
@@ -84,8 +84,8 @@ async function removeFragments(name: string, fragments: readonly Fragment[]): Pr
 }
 
 /**
- * Rebuilds the fragments that the object's own servers lack, then deletes those on other servers.
- * Returns true if there was nothing to do.
+ * Rebuilds the fragments missing from the servers assigned to the object, then deletes its
+ * fragments from all other servers. Returns true if there was nothing to do.
  */
 async function bringUpToDate(
   servers: TendedServers,

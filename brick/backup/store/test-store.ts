@@ -7,7 +7,7 @@ import { type BackupStore, StoreError, type StoreFault } from "./backup-store.ts
 export interface StoreCheck {
   what: string;
   ok: boolean;
-  /** The time it took, or the error with advice. */
+  /** The check's duration if it passed, or else the error message with advice. */
   result: string;
 }
 
@@ -18,7 +18,7 @@ class WrongStoreError extends Error {
 
 const objectBytes = 4 * MiB;
 const lockMs = 5000;
-/** Some stores count whole seconds. */
+/** Extra wait for a lock to expire, because some stores round times to whole seconds. */
 const lockMarginMs = 1500;
 
 /**

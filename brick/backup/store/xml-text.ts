@@ -35,7 +35,7 @@ export function escapeXml(text: string): string {
   return text.replace(/[&<>"]/g, (character) => `&#${character.charCodeAt(0)};`);
 }
 
-/** An element with text or other elements in it; the text must be escaped already. */
+/** Builds an XML element. The caller must already have escaped any text in `content`. */
 export function element(name: string, ...content: readonly (string | number)[]): string {
   return `<${name}>${content.join("")}</${name}>`;
 }

@@ -28,13 +28,13 @@ export class MemoryVolume {
     return this.sizeBytes / grainBytes;
   }
 
-  /** Text that compresses to about a fifth, different for each `content`. */
+  /** Fills a grain with text that compresses to about a fifth and differs for each `content`. */
   write(grain: number, content: number): void {
     const line = `grain ${grain} holds content ${content} of some volume, as a file system would;\n`;
     this.#grains.set(grain, Buffer.alloc(grainBytes, line));
   }
 
-  /** Data that cannot be compressed. */
+  /** Fills a grain with incompressible data. */
   writeRandom(grain: number): void {
     this.#grains.set(grain, this.prng.fill(Buffer.alloc(grainBytes)));
   }
@@ -91,7 +91,6 @@ export class MemorySnapshot {
     };
   }
 
-  /** The whole content. */
   bytes(): Buffer {
     const bytes = Buffer.alloc(this.sizeBytes);
     for (const [grain, block] of this.grains) block.copy(bytes, grain * grainBytes);
@@ -102,7 +101,7 @@ export class MemorySnapshot {
 const clusterId = "c".repeat(32);
 
 export class BackupScene {
-  /** The wall clock, also that of the store. */
+  /** The simulated wall-clock time, which the store uses too. */
   wallMs = Date.UTC(2027, 0, 1);
   readonly clock: Clock = {
     nowMs: () => this.wallMs,

@@ -16,9 +16,9 @@ import type { StoreCheck } from "../store/test-store.ts";
  */
 export interface BackupWorker {
   /**
-   * Creates a repository, or opens the existing one, which needs its key if it is encrypted.
-   * Returns the access data to use from now on, with a new key if `encrypt` is set. An empty
-   * repository may be recreated, since its key is lost if the brick died before showing it.
+   * Creates a repository, or opens an existing one. Returns the credentials to use from now on,
+   * which include a new key if `encrypt` is set. An existing encrypted repository needs its key,
+   * but an empty one may be recreated, since the brick may have died before showing the key.
    */
   make(access: RepositoryAccess, encrypt: boolean): Promise<RepositoryAccess>;
   /** Checks that the store behaves correctly. */
@@ -31,7 +31,7 @@ export interface BackupWorker {
   lock(access: RepositoryAccess, backup: string, untilMs: number): Promise<void>;
   /** Applies the retention rule. A volume's newest backup, and locked or used ones, are kept. */
   expire(access: RepositoryAccess, kept: KeptBackups): Promise<void>;
-  /** Frees what no backup uses any more. */
+  /** Frees the data that no backup uses any more. */
   prune(access: RepositoryAccess): Promise<{ freedBytes: number; laterBytes: number }>;
   /** Verifies a share of the data, from 0 to 1, and returns the damaged backups. */
   verify(
@@ -74,9 +74,9 @@ export interface FoundBackup {
   /** The volume's name at the time of the backup. */
   volume: string;
   sizeBytes: number;
-  /** Wall clock of the snapshot, milliseconds since 1970. */
+  /** When the snapshot was taken, in ms since 1970. */
   takenMs: number;
-  /** The cluster that it came from: 32 hex digits. */
+  /** The id of the cluster that made the backup, as 32 hex digits. */
   clusterId: string;
   /** The wall-clock time at which the backup's lock expires, or 0 if it has none. */
   lockedUntilMs: number;
@@ -97,9 +97,9 @@ export interface KeptBackups {
 
 export interface BackupRun {
   readonly clusterId: string;
-  /** An interrupted run of the same snapshot resumes from its checkpoint, on any brick. */
+  /** The snapshot to back up. An interrupted backup of it resumes from its checkpoint. */
   readonly snapshot: {
-    /** 32 hex digits. */
+    /** The snapshot's id, as 32 hex digits. */
     readonly id: string;
     readonly name: string;
     readonly takenMs: number;
@@ -111,7 +111,7 @@ export interface BackupRun {
   /** The upload limit in bytes per second, or 0 for no limit. */
   readonly rateBytes: number;
   readonly volumes: readonly VolumeToBackUp[];
-  /** Reports progress, at least once a second while there is any. */
+  /** Called with the run's progress, at least once a second while the run advances. */
   report(report: BackupReport): void;
   /**
    * Confirms that the snapshot still exists, so that the data read from it is valid. Called right
@@ -134,7 +134,7 @@ export interface BackupReport {
   /** The volume that is being read. */
   readonly uuid: string;
   readonly progress: Progress;
-  /** Sent by this run, all volumes together. */
+  /** The bytes that this run has uploaded, summed over all volumes. */
   readonly sentBytes: number;
 }
 

@@ -41,7 +41,7 @@ import type {
 
 export interface LocalWorkerDeps {
   readonly clock: Clock;
-  /** Unpredictable bytes. */
+  /** Returns cryptographically random bytes. */
   random(bytes: number): Buffer;
   openStore(access: RepositoryAccess): BackupStore;
   /** Opens the block cache for the repository with this id. */
@@ -54,7 +54,7 @@ export interface LocalWorkerDeps {
 const speedMs = 10_000;
 const readersMax = 16;
 const reserveEveryMs = 12 * 3_600_000;
-/** How long an empty repository may be recreated, in case its key was never shown. */
+/** For this long, a new and empty repository may be recreated, since its key may have been lost. */
 const anewMsMax = 3_600_000;
 
 /** The `BackupWorker` that runs repository operations in the current process. */
@@ -62,7 +62,7 @@ export class LocalWorker implements BackupWorker {
   readonly #deps: LocalWorkerDeps;
   /** An LRU cache of readers of the backups that are being restored, most recent last. */
   readonly #readers = new Map<string, Promise<BackupReader>>();
-  /** When each of these backups was last locked for its restore. */
+  /** When each backup being restored was last locked against deletion. */
   readonly #reservedMs = new Map<string, number>();
 
   constructor(deps: LocalWorkerDeps) {
@@ -219,7 +219,7 @@ export class LocalWorker implements BackupWorker {
     try {
       await this.#with(access, (repository) => reserveBackup(repository, backup));
     } catch {
-      // The store may be read-only. Any real problem will surface in the restore itself.
+      // Ignore a failure to lock: the store may be read-only, and real faults fail the restore.
     }
   }
 
@@ -255,7 +255,7 @@ async function isNew(store: BackupStore, wallMs: number): Promise<boolean> {
   if (found === null) return true;
   const file = parsed(repositoryFile, found.bytes);
   if (file === null || wallMs - file.madeMs > anewMsMax) return false;
-  // The brick that created it may have died before showing its key.
+  // An empty repository may be recreated: its creator may have died before showing the key.
   for await (const _ of store.list("blocks/")) return false;
   for await (const _ of store.list("archives/")) return false;
   await store.remove(["repository.json"]);
@@ -268,7 +268,7 @@ function foundBackup(
 ): FoundBackup {
   const lockedUntilMs = locks.get(name) ?? 0;
   if (record === null) {
-    // The record is damaged, so only its name is left to go by.
+    // The backup's record is damaged, so take the digest and time from its object name.
     const about = { digest: digestInName(name), takenMs: takenMsInName(name) };
     const unknown = { volume: "(damaged)", uuid: "", sizeBytes: 0, clusterId: "" };
     return { backup: name, ...about, ...unknown, lockedUntilMs };

@@ -22,7 +22,7 @@ export interface RunOrder extends Omit<BackupRun, "volumes" | "report" | "confir
   readonly volumes: readonly (Omit<VolumeToBackUp, "source"> & { readonly sizeBytes: number })[];
 }
 
-/** What the brick calls in the worker process. */
+/** The RPC methods that the backup worker process offers to the brick. */
 export interface WorkerCalls {
   invoke(method: PlainMethod, args: unknown[]): Promise<unknown>;
   run(access: RepositoryAccess, run: number, order: RunOrder): Promise<BackupRunDone>;
@@ -33,7 +33,7 @@ export interface WorkerCalls {
 }
 type Grains = (Buffer | null)[];
 
-/** What the worker process calls in the brick. */
+/** The RPC methods that the brick offers to the backup worker process. */
 export interface BrickCalls {
   look(run: number, uuid: string, first: number, count: number): Promise<Uint8Array>;
   read(run: number, uuid: string, grains: readonly number[]): Promise<Buffer[]>;
@@ -49,9 +49,9 @@ export function connect<Remote extends object, Local extends object>(
   return createBirpc<Remote, Local>(functions, {
     post: (message) => channel.send!(message),
     on: (receive) => void channel.on("message", receive),
-    // A backup may take hours.
+    // No RPC timeout, because a backup may take hours.
     timeout: -1,
-    // birpc sends an error in the field `e`. Serialization would drop a StoreError's fault.
+    // Encode errors (birpc's field `e`) by hand, or serialization would drop `StoreError.fault`.
     serialize: (message) => (message.e ? { ...message, e: encodeError(message.e) } : message),
     deserialize: (message) => (message.e ? { ...message, e: decodeError(message.e) } : message),
     // A result that cannot be serialized fails its call, and must not crash this process.

@@ -27,7 +27,7 @@ process.on("disconnect", () => process.exit());
 // Ignore signals to the process group: only the brick stops this process.
 for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) process.on(signal, () => {});
 
-/** A sequential scan prefetches the states of this many grains per call: 4 GiB of a volume. */
+/** A sequential scan prefetches the change status of this many grains (4 GiB) in one call. */
 const lookAheadGrains = 64 * grainsPerShardRun;
 
 /** Returns a snapshot whose reads are forwarded to the brick. */

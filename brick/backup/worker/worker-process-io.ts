@@ -161,7 +161,7 @@ export class WorkerProcess implements BackupWorker {
   }
 }
 
-/** Splits the child's request for many grain states into parallel map lookups. */
+/** Gets the change status of many grains, by splitting the range into parallel map lookups. */
 async function lookFar(source: SnapshotSource, first: number, count: number): Promise<Uint8Array> {
   const states = new Uint8Array(count);
   const runs = Array.from({ length: Math.ceil(count / grainsPerShardRun) }, (_, run) => run);

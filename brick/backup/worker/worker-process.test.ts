@@ -52,7 +52,7 @@ test("a backup made through the worker process reads back as Buffers", async (t)
   assert.deepEqual(await opened.read(0, 1), [grain]);
 });
 
-test("a StoreError keeps its fault on the way to the worker process and back", async (t) => {
+test("a StoreError keeps its fault code when it crosses the process boundary", async (t) => {
   const { worker } = setUp(t);
   const read = () => Promise.reject(new StoreError("denied", "no entry"));
   await assert.rejects(worker.digest({ ...source, read }), (error) => {

@@ -14,10 +14,10 @@ import {
 /** Target ports of the unit. */
 export const testPorts = [1, 2, 3];
 
-/** A unit under test, and the notices of its last change. */
+/** A SCSI logical unit under test, which records the unit attentions of its last change. */
 export class TestUnit {
   record: UnitRecord = newUnit;
-  /** Notices of the last change. */
+  /** The unit attentions and aborts that the last change raised. */
   fresh: UnitNotice[] = [];
 
   change(change: UnitChange | UnitEvent): UnitOutcome {

@@ -3,7 +3,7 @@
  * - `reference` maps sectors to part of a chunk that the map already references.
  * - `group` applies writes, references and unmaps to several grains atomically.
  * - `rehint` updates the list of bricks that hold a chunk.
- * - `retire` removes the dedup window of a branch that is no longer written.
+ * - `retire` drops the state that detects retried writes, once a branch is no longer written.
  * - `preserve` only copies records for snapshots, ahead of an entry that changes many grains.
  * - `drop` removes records that no volume, snapshot or clone reads any more.
  * - `rewrite` points a grain's records at other chunks with the same content.

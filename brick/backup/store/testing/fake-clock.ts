@@ -1,7 +1,7 @@
 import type { Clock } from "../../../host/host.ts";
 import type { FakeTime } from "../../../volume/testing/fake-time.ts";
 
-/** Simulated time as a host's clock. */
+/** Adapts simulated time to the `Clock` interface. */
 export function clockOf(time: FakeTime): { -readonly [Member in keyof Clock]: Clock[Member] } {
   return {
     nowMs: () => time.nowMs,

@@ -21,14 +21,14 @@ interface MemoryObject {
 export interface MemoryStoreFaults {
   /** The duration of each call. A change takes effect at a random point within it. */
   delayMs: number;
-  /** Every call fails. */
+  /** If true, the store is down and every call fails. */
   isAway: boolean;
   /** The probability that a call fails without any effect. */
   failChance: number;
   /** The probability that a change takes effect but its answer is lost. */
   lostAnswerChance: number;
   capacityBytes: number;
-  /** Many stores ignore locks. */
+  /** False simulates one of the many stores that do not support object locks. */
   canLock: boolean;
 }
 
@@ -61,7 +61,7 @@ export class MemoryStore implements BackupStore {
 
   async put(name: string, parts: readonly Buffer[]): Promise<void> {
     requireObjectName(name);
-    // Copied at once: the caller may use its buffers again once a put has failed.
+    // Copy the data now, because the caller may reuse its buffers after a failed put.
     const bytes = Buffer.concat(parts);
     await this.#change(() => {
       this.#requireUnlocked(name);

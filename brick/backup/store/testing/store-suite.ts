@@ -7,13 +7,13 @@ import { type BackupStore, StoreError, type StoreFault } from "../backup-store.t
 
 export interface StoreRig {
   readonly store: BackupStore;
-  /** The time by which the store judges locks. */
+  /** The current time on the clock that the store uses to expire locks. */
   nowMs(): number;
   sleep(forMs: number): Promise<void>;
   close(): Promise<void>;
 }
 
-/** How time passes for stores that use the machine's clock. */
+/** The real clock and sleep, for testing stores that do not run in simulated time. */
 export const realTime: Pick<StoreRig, "nowMs" | "sleep"> = {
   nowMs: Date.now,
   sleep: (forMs) => new Promise((resolve) => setTimeout(resolve, forMs)),
@@ -95,7 +95,7 @@ export function examineStore(
     });
 
     examine("objects are listed in the order of their names", async (store, rig) => {
-      // The order of the bytes: "/", digits, ":", capitals, "_", small letters.
+      // These names are in byte order: "/", digits, ":", upper case, "_", lower case.
       const parts = ["a/B", "a/b/c", "a/b:c", "a0", "a:b", "aB", "a_b", "ab"];
       const names = parts.map((part) => `${folder}/list/${part}`);
       const fromMs = rig.nowMs();
@@ -171,7 +171,7 @@ export function examineStore(
       // The second, shorter lock would have expired by now.
       await rig.sleep(Math.max(0, untilMs - 1500 - rig.nowMs()));
       await rejectsWith("locked", () => store.remove([name]));
-      // Some stores count whole seconds.
+      // Wait an extra second, because some stores round the lock's expiry to whole seconds.
       await rig.sleep(untilMs + 1100 - rig.nowMs());
       await store.remove([name]);
       assert.equal(await store.get(name), null);

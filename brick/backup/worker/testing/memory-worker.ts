@@ -16,7 +16,7 @@ import type {
   VolumeToBackUp,
 } from "../backup-worker.ts";
 
-/** Backed up grains that are not zeros, by their number. */
+/** The content of a simulated backup: the data of each non-zero grain, by grain number. */
 type Content = ReadonlyMap<number, Buffer>;
 type StoredBackup = FoundBackup & { readonly content: Content };
 
@@ -42,7 +42,7 @@ export class MemoryRepositories {
 
 export const memoryIdentity = `AGE-SECRET-KEY-1${"M".repeat(58)}`;
 
-/** A worker for simulated bricks. `pause` takes time between two steps of a run or a restore. */
+/** A backup worker for simulated bricks. It calls `pause` between steps to let time pass. */
 export class MemoryWorker implements BackupWorker {
   readonly #repositories: MemoryRepositories;
   readonly #pause: () => Promise<void>;
