@@ -176,7 +176,7 @@ test("the leader destroys deleted volumes once their retention has expired", asy
   for (const [at, name] of ["kept", "deleted"].entries()) {
     await submit({ type: "createVolume", name, uuid: uuid(at + 1), ...sizes });
   }
-  // No other timer needs the cluster time by then: all bricks are up and join tokens have expired.
+  // Keep the volume so long that its retention is the only timer left to advance cluster time.
   const keepMs = 200_000;
   assert.equal((await submit(deletion(uuid(2), keepMs))).ok, true);
   await cluster.world.runFor(keepMs / 2);
@@ -185,7 +185,7 @@ test("the leader destroys deleted volumes once their retention has expired", asy
   assert.deepEqual(Object.keys(cluster.state().volumes), ["kept"]);
 });
 
-test("full bricks destroy one deleted volume at a time, even across a leader change", async () => {
+test("when space runs out, deleted volumes are purged one by one, even across failover", async () => {
   const cluster = new ControlCluster(11);
   await cluster.three();
   const submit = (command: Command) =>

@@ -62,11 +62,11 @@ interface ControlOptions {
   /** The feature levels that this brick supports; by default those of its build. */
   readonly levels?: FeatureLevels;
   space(): Pick<Keepalive, "capacityBytes" | "usedBytes" | "full" | "pressure">;
-  /** See `garbage` of Keepalive. */
+  /** Reports the garbage that awaits collection, for the keepalive. */
   garbage?(): GarbageReport | undefined;
   /** This brick's view of its own health. */
   health(): BrickHealth;
-  /** See `changed` of Keepalive. */
+  /** The uuids of the volumes written since their last recovery point, for the keepalive. */
   changedVolumes?(): readonly string[];
   /** Absent if this brick cannot take snapshots. */
   readonly takeSnapshot?: TakeSnapshot;
@@ -83,7 +83,7 @@ interface ControlOptions {
 /** How a new cluster shards its address map. This cannot be changed later. */
 export interface Bootstrap {
   readonly shardCount: number;
-  /** The number of shards that one family of branches uses. */
+  /** The number of map shards that one volume uses, together with its snapshots and clones. */
   readonly shardSpan: number;
 }
 
@@ -116,19 +116,19 @@ export class Control {
   #machine = emptyMachine;
   /** The cached result of `loggedState`, which every HTTP request calls. */
   #logged: { key: string; state: ClusterState } | null = null;
-  /** Size of the last snapshot made or restored. */
+  /** The size of the last Raft snapshot that was made or restored. */
   #stateBytes = 0;
   #raft!: RaftPort;
   #leadership: Leadership | null = null;
   #ledTerm = 0;
   #peers = new Map<BrickNumber, PeerAddress>();
   #peersWrite: Promise<void> = Promise.resolve();
-  /** Removed bricks, and until when they stay peers. */
+  /** For each removed brick, the time until which it stays a network peer. */
   readonly #removedUntilMs = new Map<BrickNumber, number>();
   #discarded = false;
-  /** The last refusal logged, so that each is logged once. */
+  /** The leader's last logged refusal of a keepalive, so that a repeat is not logged again. */
   #refusal = "";
-  /** From the newest lease: when its keepalive was sent, and the leader's state version. */
+  /** When the newest lease was requested, and the leader's state version when it granted it. */
   #granted = { sentMs: Number.NEGATIVE_INFINITY, stateVersion: 0 };
   /** Signalled by each lease, and by each change of the state. */
   readonly #changes: ChangeWaits;
@@ -142,7 +142,7 @@ export class Control {
 
   private constructor(options: ControlOptions) {
     const { host, calls, superblock, map } = options;
-    // Copied, because an older copy of a brick rewrites its superblock before it restarts.
+    // Copy the superblock: a brick started from an old copy of its folder rewrites the original.
     this.#options = { ...options, superblock: { ...superblock } };
     this.#openedMs = host.clock.nowMs();
     this.#changes = new ChangeWaits(host.clock);
@@ -240,7 +240,7 @@ export class Control {
       const applied = applyEntry(machine, payload);
       if (applied.ok) machine = applied.machine;
     }
-    // A hole in the log may be repaired at any time.
+    // Do not cache the result while the log has a hole, since that may be repaired at any time.
     this.#logged = isWhole ? { key, state: machine.cluster } : null;
     return machine.cluster;
   }
@@ -283,7 +283,7 @@ export class Control {
     this.#notePeer(number, { address, boot });
   }
 
-  /** Sends a keepalive soon, because the map has something to report. */
+  /** Sends a keepalive early, because a map shard has something to report to the leader. */
   nudge(): void {
     this.#sender.nudge();
   }
@@ -354,13 +354,13 @@ export class Control {
     this.#sender.start();
   }
 
-  /** The state may be restored before Raft is open. */
+  /** The bricks expelled by a forced quorum. Empty while Raft is still opening. */
   #expelled(): readonly BrickNumber[] {
     return this.#raft?.members().expelled ?? [];
   }
 
   #changeRole(leads: boolean, term: number): void {
-    // Raft may call this before it is open; #start calls it again.
+    // Raft may report a role while it is still opening. Ignore that: #start calls this again.
     if (this.#raft === undefined || this.#closed) return;
     if (leads && this.#leadership !== null && this.#ledTerm === term) return;
     this.#leadership?.end();
@@ -427,7 +427,7 @@ export class Control {
 
   #stateChanged(): void {
     const state = this.#machine.cluster;
-    // A brick that was started with an older build must not run on a state of a newer level.
+    // Refuse to run if the cluster's feature level is newer than this build supports.
     const { newest } = this.#levels;
     const level = levelRefusal(state.level, { oldest: 1, newest });
     if (level !== null) this.#options.host.crash(new Error(`this brick cannot go on: ${level}`));
@@ -463,8 +463,9 @@ export class Control {
   }
 
   /**
-   * A removed brick stays a peer for a while, so that it learns of its removal if it is running. An
-   * expelled brick may return at any time, so it stays until another brick takes its address.
+   * A removed brick stays a peer for a while, so that it learns of its removal if it is running.
+   * One expelled by a forced quorum may return at any time, so it stays until its address is
+   * reused.
    */
   #staysPeer(
     number: BrickNumber,
@@ -530,7 +531,7 @@ export class Control {
     }
     if (answer.boot !== this.#options.superblock.boot) return;
     this.#refusal = "";
-    // The brick is a member again. If it is declared lost again, it has new replicas to discard.
+    // This brick is a member again. If it is declared lost again, it must discard replicas anew.
     this.#discarded = false;
     const isLonger = takeGrant(this.#lease, answer, this.state().version);
     if (isLonger) this.#options.onLease(this.#lease.untilMs);

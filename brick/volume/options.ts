@@ -1,21 +1,21 @@
 import { KiB, MiB } from "../sizes.ts";
 
 export interface VolumeOptions {
-  /** Pieces shorter than this travel inside the map update. 0 disables inlining. */
+  /** Data shorter than this is sent inside the map update. 0 disables this inlining. */
   readonly inlineMaxBytes: number;
   /** A command that takes longer than this fails with `unavailable`. */
   readonly operationDeadlineMs: number;
-  /** The window of map operations per shard, from the oldest unsettled to the newest sent. */
+  /** The most map operations in flight per shard, from the oldest unfinished to the newest. */
   readonly shardWindowMax: number;
-  /** Pieces of one command in flight at a time. */
+  /** The most map operations that one command keeps in flight. */
   readonly piecesInFlightMax: number;
-  /** A map request without an answer is sent again after this. */
+  /** How long to wait for the answer to a map request before resending it. */
   readonly mapTimeoutMs: number;
   /** The timeout for a chunk request. */
   readonly chunkTimeoutMs: number;
   /** The initial delay before a chunk request is hedged, until a brick's latency is known. */
   readonly hedgeMs: number;
-  /** Grains fetched ahead of a sequential read in one look-up. */
+  /** How many grains' map records one look-up prefetches for a sequential read. */
   readonly lookupAheadGrains: number;
   readonly mapCacheGrainsMax: number;
   readonly mapCacheCellsMax: number;

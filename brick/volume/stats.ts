@@ -1,14 +1,14 @@
 import type { StageTimes } from "../metrics/stage-times.ts";
 
-/** What a command counts as: COMPARE AND WRITE, for instance, is a write. */
+/** The categories of commands in the statistics. COMPARE AND WRITE, for instance, is a write. */
 export type CommandKind = "read" | "write" | "unmap" | "copy";
 
-/** A command that has waited for so long is stalled. */
+/** A command that has waited this long is reported as stalled. */
 export const stalledAfterMs = 5000;
 /** A stall stays reported for this long, because the host's retry starts a new wait. */
 const stalledToldMs = 2 * stalledAfterMs;
 
-/** Plain counters of one brick's volume I/O; they only grow. */
+/** Counters of one brick's volume I/O. They only increase. */
 export class VolumeStats {
   readonly stages: StageTimes;
   reads = 0;
@@ -21,28 +21,28 @@ export class VolumeStats {
   copyBytes = 0;
   /** Commands that ended with a fault. */
   faults = 0;
-  /** Pieces committed with fewer copies than the volume asks for. */
+  /** Counts map operations that committed with fewer copies than the volume requires. */
   degradedWrites = 0;
-  /** Pieces whose bytes travelled inside the map update, and those stored first. */
+  /** Counts grain writes whose data travelled inside the map update, and those stored before it. */
   piecesInline = 0;
   piecesStored = 0;
   piecesZero = 0;
-  /** Pieces of copies, which refer to chunks that are there. */
+  /** Counts grain writes of copy commands that only referenced an existing chunk. */
   piecesReferenced = 0;
-  /** Grains of atomic writes of several grains. */
+  /** Counts the grains written by atomic writes that span several grains. */
   piecesGrouped = 0;
-  /** Chunk copies that were there already. */
+  /** Counts chunk copies that needed no space because the target brick already had the chunk. */
   deduplicatedCopies = 0;
   deduplicatedBytes = 0;
   readHedges = 0;
   writeHedges = 0;
-  /** A brick named in an extent did not have the chunk, or had it damaged. */
+  /** Counts reads that found a chunk missing or damaged on a brick that the map lists for it. */
   missingCopyReads = 0;
   damagedCopyReads = 0;
   mapResends = 0;
   lookups = 0;
   forwarded = 0;
-  /** Bytes requested ahead of reads, and what became of them: used by a read, or dropped. */
+  /** Prefetched bytes: the total requested, those that a read used, and those dropped unused. */
   aheadBytes = 0;
   aheadUsedBytes = 0;
   aheadDroppedBytes = 0;
@@ -85,7 +85,7 @@ export class VolumeStats {
 
 /** Observers of volume I/O. They must be cheap and must not throw. */
 export interface VolumeHooks {
-  /** A command on a volume has ended after this long; `doneBytes` is 0 after a fault. */
+  /** Called when a command completes, with its latency. `doneBytes` is 0 if it failed. */
   answered(kind: CommandKind, elapsedMs: number, volume: string, doneBytes: number): void;
   /** A read has failed because no brick has this chunk. */
   chunkLost?(key: Buffer): void;

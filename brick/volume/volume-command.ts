@@ -23,8 +23,8 @@ export type VolumeChange =
   | CopyCommand;
 
 /**
- * One command of a volume as a value. It is the same at the portal where it comes in, on its way to
- * the brick that serves the volume, and at the gateway there.
+ * A volume command as plain data. The same type is used at the portal that receives it, during
+ * forwarding, and at the gateway that executes it.
  */
 export type VolumeCommand =
   | { readonly type: "read"; readonly offsetBytes: number; readonly lengthBytes: number }
@@ -36,7 +36,7 @@ export type VolumeCommand =
     }
   | VolumeChange;
 
-/** A `VolumeRead` for a read, a `VolumeAllocation` for an allocation, else a `VolumeDone`. */
+/** A command's result. Only reads and GET LBA STATUS return more than a `VolumeDone`. */
 export type VolumeResult = VolumeDone | VolumeRead | VolumeAllocation;
 
 /** Convenience methods that build each command. `Caller` identifies who issued it. */
@@ -92,7 +92,7 @@ export abstract class VolumeCommands<Caller> {
   }
 }
 
-/** How long the command's range is. */
+/** The length of the command's range, in bytes. */
 export function commandBytes(command: VolumeCommand): number {
   return "data" in command ? lengthOf(command.data) : command.lengthBytes;
 }

@@ -45,7 +45,7 @@ export interface Volume {
     lengthBytes: number,
     task?: VolumeTask,
   ): Promise<VolumeDone>;
-  /** Which parts of the range are written: alternating runs from its start, at most `runsMax`. */
+  /** GET LBA STATUS: returns up to `runsMax` alternating mapped and unmapped ranges. */
   allocation(
     offsetBytes: number,
     lengthBytes: number,
@@ -63,8 +63,8 @@ export interface Volume {
   /** Like `unit()`, but includes every change committed before this call. */
   freshUnit(): Promise<{ ok: true; unit: UnitRecord } | { ok: false; fault: VolumeFault }>;
   /**
-   * Calls the watcher with each newer record, before any command is checked against it. The
-   * watcher's promise must resolve once its portal's commands that the record aborts have drained.
+   * Calls the watcher with each new SCSI state, before any command is checked against it. The
+   * watcher's promise must resolve once the portal has drained the commands that the change aborts.
    */
   watchUnit(watcher: UnitWatcher): { stop(): void };
   /**
@@ -84,12 +84,12 @@ export type UnitChanged = { ok: true; outcome: UnitOutcome } | { ok: false; faul
 
 export interface VolumePort {
   readonly targetPort: number;
-  /** `optimized`: its gateway serves the volume; `nonOptimized`: it forwards to that one. */
+  /** The ALUA state. The port of the brick that serves the volume is optimized; others forward. */
   readonly state: "optimized" | "nonOptimized" | "unavailable";
 }
 
 export interface VolumeSpace {
-  /** Bytes of the volume that are mapped, as far as known here. */
+  /** The volume's mapped bytes, according to the latest reports that this brick has. */
   readonly usedBytes: number;
   /** Bytes that can still be written, given free space and each copy on a different brick. */
   readonly freeBytes: number;
@@ -109,7 +109,7 @@ export interface VolumeInfo {
   readonly keyDomain?: number;
   /** True if hosts may not write to the volume. */
   readonly readOnly?: boolean;
-  /** May change while the volume is attached: read `info` anew. */
+  /** The size may change while the volume is attached, so do not cache it. */
   readonly sizeBytes: number;
 }
 
@@ -135,16 +135,16 @@ export class VolumeTask {
   /** The initiator's nexus, for reservations. Null for the cluster's own commands. */
   readonly nexus: NexusId | null;
   /**
-   * The unit's `noticeNext` when the command began. Any later notice that aborts the tasks of this
-   * nexus also aborts this command, wherever it is in flight.
+   * The volume's counter of SCSI task events when the command began. Any later event that aborts
+   * the tasks of this nexus also aborts this command, wherever it is in flight.
    */
   readonly noticeNext: number;
   cancelled = false;
   /** The pooled memory of a plain write's data. The volume releases it once it is done with it. */
   memory: LentMemory | null = null;
   /**
-   * The operation in flight for the task. It is an object because V8 keeps everything that a
-   * closure refers to for some time after each full collection, even when the closure is never
+   * The operation to cancel if the task is aborted. It is an object, not a callback, because V8
+   * keeps everything that a closure refers to alive for a while, even if the closure is never
    * called.
    */
   inFlight: Cancellable | null = null;
@@ -177,7 +177,7 @@ export class VolumeTask {
 }
 
 export type VolumeFault =
-  /** A chunk holder, a shard or the quorum is unreachable. No data is lost, so retry. */
+  /** A brick with the chunk, a shard or the quorum is unreachable. No data is lost, so retry. */
   | { code: "unavailable"; reason: string }
   /** The bricks are full: SCSI 27/07. The write did not commit. */
   | { code: "no_space" }
@@ -197,7 +197,7 @@ export type VolumeFault =
   | { code: "sanitizing" };
 
 export type VolumeRead =
-  /** `release` may be called once, when the buffers are needed no more, so that they are reused. */
+  /** The caller may call `release` once, when done with the buffers, so that they are reused. */
   { ok: true; buffers: Buffer[]; release?: () => void } | { ok: false; fault: VolumeFault };
 export type VolumeDone = { ok: true } | { ok: false; fault: VolumeFault };
 export interface AllocationRun {
@@ -216,8 +216,8 @@ export interface VolumeDirectory {
   /** The volume by name; undefined when there is none. Opening is cheap and may be repeated. */
   open(name: string): Volume | undefined;
   /**
-   * Every portal of the cluster: address "HOST:PORT", and its portal group tag (brick number). A
-   * wildcard stands for the address at which the initiator that asks has reached this machine.
+   * Lists every portal of the cluster with its "HOST:PORT" and portal group tag (the brick number).
+   * A wildcard host stands for the address through which the initiator reached this machine.
    */
   portals(): { address: string; tag: number }[];
 }

@@ -2,7 +2,7 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 import { type AddressInfo, createServer, type Socket } from "node:net";
 import { TlsFront, type TlsFrontOptions } from "./tls-front-io.ts";
 
-// A named import would load all exports of node:http, among them an unused client of 6 MiB.
+// An `import` would load all of node:http's exports, including an unused client that takes 6 MiB.
 const { createServer: createHttpServer } = process.getBuiltinModule("node:http");
 
 /**
@@ -42,7 +42,7 @@ export async function listenApiFront(options: ApiFrontOptions): Promise<ApiFront
     connectionsCheckingInterval: requestMsMax,
   };
   const http = createHttpServer(limits, (request, reply) => serveHttp(options, request, reply));
-  // This server never listens itself, but enforces request timeouts only after this event.
+  // The HTTP server never listens itself, but enforces request timeouts only after this event.
   http.emit("listening");
   const tls = new TlsFront({
     ...options.tls,

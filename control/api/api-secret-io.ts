@@ -22,7 +22,7 @@ export function makeSecret(): Buffer {
   return randomBytes(secretBytes);
 }
 
-/** Refuses to overwrite a secret. */
+/** Writes the cluster secret into the folder. It fails if the file already exists. */
 export function writeSecret(folder: string, secret: Buffer): void {
   writePrivateFile(join(folder, secretFileName), `${secret.toString("hex")}\n`);
 }

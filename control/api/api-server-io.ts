@@ -83,7 +83,7 @@ class Joins {
       });
   }
 
-  /** The token is checked before the details, so that a stranger learns nothing about them. */
+  /** Checks the token before the brick's details, so that an outsider gets no validation errors. */
   async #join(request: IncomingMessage): Promise<AdminReply<string>> {
     const asked = joinRequest.safeParse(jsonIn(await readBody(request, requestBytesMax)));
     if (!asked.success) return refused;
@@ -91,7 +91,7 @@ class Joins {
     const nonce = Buffer.from(asked.data.nonce, "hex");
     const { joining } = this.#options;
     const hash = await joining.tokenHash(tokenId);
-    // A missing leader may be revealed, so that the caller knows to retry.
+    // Reveal no fault except a missing leader, which tells the caller to retry.
     if (!hash.ok) return hash.fault.code === "unavailable" ? hash : refused;
     const expected = joinProof(hash.value, tokenId, nonce, text);
     if (!proofEquals(Buffer.from(proof, "hex"), expected)) return refused;
@@ -115,7 +115,7 @@ class Joins {
 
 const hex = (bytes: number) => z.string().regex(new RegExp(`^[0-9a-f]{${2 * bytes}}$`));
 
-/** `details` is the text that the proof covers. */
+/** A request to join. `details` stays JSON text, because the proof is computed over those bytes. */
 const joinRequest = z.object({
   tokenId: hex(8),
   nonce: hex(32),

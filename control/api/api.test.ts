@@ -55,7 +55,7 @@ function clientOf(address: string, key = secret) {
   return apiClient({ addresses: [address], secret: key, by: "\u00c5sa on db1" });
 }
 
-test("a call passes values both ways, large sizes included, and says who makes it", async () => {
+test("an API call carries its values, including large sizes, and the caller's name", async () => {
   await withServer(async (address, stub) => {
     const wanted = { name: "disk1", sizeBytes: 2 ** 50, copies: 3 };
     const reply = await clientOf(address)("POST /v1/volumes", wanted);
@@ -122,7 +122,7 @@ test("CHAP secrets are sealed before they are submitted, and the call can be rep
   });
 });
 
-test("a caller with another secret is refused and reaches nothing", async () => {
+test("a caller with the wrong cluster secret is refused and changes nothing", async () => {
   await withServer(async (address, stub) => {
     const reply = await clientOf(address, Buffer.alloc(32, 8))("POST /v1/volumes", disk1);
     assert.equal(!reply.ok && reply.fault.code, "refused");
@@ -130,9 +130,9 @@ test("a caller with another secret is refused and reaches nothing", async () => 
   });
 });
 
-test("a forged proof of the cluster secret reaches nothing", async () => {
+test("a request with a forged proof of the cluster secret is refused", async () => {
   await withServer(async (address, stub) => {
-    // The header keeps the request from passing as that of the brick's owner.
+    // The Via header marks the request as proxied, so it is not trusted as the local owner's.
     const headers = {
       "content-type": "application/json",
       "endisk-proof": "00".repeat(32),
@@ -177,7 +177,7 @@ test("a change goes to the next brick only if the first has certainly done nothi
   );
 });
 
-test("a brick's refusal is not mixed with the addresses of bricks that are down", async () => {
+test("a no-quorum error is passed on without the client's own connection errors added", async () => {
   await withServer(async (address, stub) => {
     stub.hasQuorum = false;
     const api = apiClient({ addresses: ["127.0.0.1:1", address, address], secret });
@@ -243,7 +243,7 @@ test("a join token admits one brick, and is refused afterwards", async () => {
   });
 });
 
-test("a join with a wrong secret part is refused and does not spend the token", async () => {
+test("a join token with a wrong secret is refused, and the real token stays usable", async () => {
   await withServer(async (address, { cluster }) => {
     const made = await clientOf(address)("POST /v1/join-tokens");
     assert.ok(made.ok);
@@ -289,7 +289,7 @@ test("a client that sends its first bytes one at a time is still understood", as
   });
 });
 
-test("the reply size limit fits the most volumes, each with 64 hosts", async () => {
+test("the reply size limit allows a list of the maximum of volumes with 64 hosts each", async () => {
   await withServer(async (address) => {
     const made = await clientOf(address)("POST /v1/volumes", disk1);
     const allowed = Array.from({ length: 64 }, (_, lun) => {
@@ -303,7 +303,7 @@ test("the reply size limit fits the most volumes, each with 64 hosts", async () 
   });
 });
 
-test("a sealed grant opens only for its token and request, unchanged", () => {
+test("an encrypted join reply decrypts only if token, nonce and bytes are unchanged", () => {
   const hash = "11".repeat(32);
   const nonce = Buffer.alloc(32, 1);
   const sealed = sealGrant(hash, nonce, Buffer.alloc(12, 2), Buffer.from("grant"));

@@ -15,7 +15,7 @@ export const statusOfFault = {
   refused: 403,
   not_found: 404,
   exists: 409,
-  /** The present state forbids it. */
+  /** The request conflicts with the cluster's current state. */
   conflict: 409,
   too_large: 413,
   too_many: 429,

@@ -5,7 +5,7 @@ import { type SecretOwner, sealIvBytes, sealSecret } from "./secret-seal.ts";
 
 /** 96 bits: RFC 7143 §9.2.1 forbids shorter secrets without IPsec, and recommends 128 bits. */
 const chapSecretBytesMin = 12;
-/** Limit of the Windows initiator. */
+/** The longest CHAP secret that the Windows initiator accepts. */
 export const windowsSecretBytesMax = 16;
 const chapSecretBytesMax = 128;
 
@@ -35,7 +35,7 @@ export interface ChapCredentials {
   readonly mutual: { readonly user: string; readonly secret: Buffer } | null;
 }
 
-/** Seals the credentials for the cluster state. */
+/** Encrypts the CHAP credentials for storage in the cluster state. */
 export function sealedChap(
   clusterSecret: Buffer,
   { initiator, user, secret, weakest, mutual }: ChapCredentials,

@@ -13,7 +13,7 @@ import {
  * pure: random bytes are arguments.
  */
 
-/** "endisk1-ID-SECRET": the id names the token, the secret is never sent. */
+/** A token of the form "endisk1-ID-SECRET". Only the id is ever sent over the network. */
 export interface JoinToken {
   /** 16 hex digits. */
   id: string;
@@ -36,7 +36,7 @@ export function tokenHash(secret: Buffer): string {
   return createHash("sha256").update("endisk join token 1").update(secret).digest("hex");
 }
 
-/** The proof that the brick that sends these details has the token. */
+/** Computes the proof that the joining brick has the token, bound to the details that it sends. */
 export function joinProof(hash: string, id: string, nonce: Buffer, details: string): Buffer {
   const detailsHash = createHash("sha256").update(details).digest("hex");
   return createHmac("sha256", joinKey(hash, nonce, "endisk join proof 1"))
@@ -52,13 +52,13 @@ export function proofEquals(given: Buffer, expected: Buffer): boolean {
 const ivBytes = 12;
 const tagBytes = 16;
 
-/** Seals a grant so that only the token opens it; `iv` is 12 random bytes. */
+/** Encrypts the reply to a join so that only the token decrypts it. `iv` is 12 random bytes. */
 export function sealGrant(hash: string, nonce: Buffer, iv: Buffer, grant: Buffer): Buffer {
   const cipher = createCipheriv("aes-256-gcm", joinKey(hash, nonce, "endisk join seal 1"), iv);
   return Buffer.concat([iv, cipher.update(grant), cipher.final(), cipher.getAuthTag()]);
 }
 
-/** Returns null if the grant was not sealed with this token and nonce. */
+/** Decrypts the reply to a join. Returns null if it was encrypted for another token or nonce. */
 export function openGrant(hash: string, nonce: Buffer, sealed: Buffer): Buffer | null {
   if (sealed.length < ivBytes + tagBytes) return null;
   const key = joinKey(hash, nonce, "endisk join seal 1");

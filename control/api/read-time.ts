@@ -14,8 +14,8 @@ export interface GivenTime {
   /** Milliseconds since 1970. */
   readonly ms: number;
   /**
-   * The last millisecond that the text stands for. A time in whole seconds includes that second, so
-   * that it leads to a snapshot whose time was printed without the fraction.
+   * The last millisecond that the text covers. A time without a fraction covers its whole second,
+   * so that it matches a snapshot whose time was printed without the fraction.
    */
   readonly lastMs: number;
   /** False if the text had no zone, and was read as this machine's local time. */
@@ -32,7 +32,7 @@ const timeForm =
 export function readTime(text: string): GivenTime | null {
   const [, date, time = "00:00", seconds = ":00", fraction, zone = ""] = timeForm.exec(text) ?? [];
   const dayMs = Date.parse(`${date}T00:00Z`);
-  // Date turns the 31st of February into a day in March.
+  // Reject impossible dates, which Date would roll over (February 31 into March).
   if (Number.isNaN(dayMs) || !new Date(dayMs).toISOString().startsWith(date!)) return null;
   const offset = zone === "UTC" ? "Z" : zone.replace(/(\d{2})(\d{2})$/, "$1:$2");
   const millis = (fraction ?? "").padEnd(3, "0").slice(0, 3);
@@ -41,7 +41,7 @@ export function readTime(text: string): GivenTime | null {
   return { ms, lastMs: fraction === undefined ? ms + 999 : ms, hasZone: zone !== "" };
 }
 
-/** A field of the HTTP API. It needs a zone, because the bricks' local time means nothing. */
+/** A time in an API request. It needs a zone, since the brick's may differ from the caller's. */
 export const timeField = z
   .string()
   .meta({ format: "date-time" })

@@ -8,7 +8,7 @@ const owner = { initiator: "iqn.2026-11.example:host", prover: "initiator", user
 const iv = Buffer.alloc(sealIvBytes, 1);
 const secret = Buffer.from("sixteen-byte-key");
 
-test("a sealed secret opens to the original, and does not contain it in plain text", () => {
+test("an encrypted secret decrypts to the original, and does not contain it in clear", () => {
   const bytes = fc.uint8Array({ minLength: 1, maxLength: 128 });
   fc.assert(
     fc.property(bytes, (given) => {
@@ -20,7 +20,7 @@ test("a sealed secret opens to the original, and does not contain it in plain te
   assert.equal(Buffer.from(sealed, "hex").includes(secret), false);
 });
 
-test("a sealed secret does not open for another cluster or owner, or when altered", () => {
+test("an encrypted secret does not decrypt for another cluster or owner, or if altered", () => {
   const sealed = sealSecret(cluster, owner, secret, iv);
   assert.equal(openSecret(Buffer.alloc(32, 8), owner, sealed), null);
   for (const other of [{ initiator: null }, { prover: "target" as const }, { user: "v" }]) {
@@ -44,7 +44,7 @@ test("fingerprints are equal only for the same secret in the same cluster", () =
   assert.notEqual(print(Buffer.alloc(32, 8), "sixteen-byte-key"), first);
 });
 
-test("golden: sealed and fingerprint of a known secret (docs/formats.md)", () => {
+test("a known secret's ciphertext and fingerprint match docs/formats.md", () => {
   assert.deepEqual(sealSecret(cluster, owner, secret, iv), {
     sealed:
       "01010101010101010101010190a2639772c9680beaa96d80e326b58b06f929f6a98a5610593e6e065795e974",

@@ -3,26 +3,26 @@ import type { CertificateRecord } from "../../brick/cluster/accounts.ts";
 import type { SealedSecret } from "../../brick/cluster/initiator-records.ts";
 
 /**
- * Secrets as the cluster keeps them: sealed with AES-256-GCM under a key derived from the
- * cluster secret, so that Raft's log, snapshots and the api do not show them. Every brick can open
- * them, because a target needs the secret itself to prove itself and to check initiators.
+ * Encrypts ("seals") the secrets in the cluster state with AES-256-GCM, under a key derived from
+ * the cluster secret, so that Raft's log, its snapshots and the API do not reveal them. Every brick
+ * can decrypt them, because CHAP needs the plain secret on the target.
  */
 
 export const sealIvBytes = 12;
 const tagBytes = 16;
 const fingerprintBytes = 16;
 
-/** The owner of a secret. It is authenticated data, so a sealed secret opens for no other owner. */
+/** A secret's owner. It is AES-GCM associated data, so the secret decrypts for no other owner. */
 export interface SecretOwner {
   /** The initiator's iSCSI name, or null for the cluster's discovery credentials. */
   readonly initiator: string | null;
   /** The side that authenticates with the secret. */
   readonly prover: "initiator" | "target";
-  /** CHAP_N of the prover. */
+  /** The CHAP user name (CHAP_N) of that side. */
   readonly user: string;
 }
 
-/** `iv` must be fresh random bytes. */
+/** Encrypts a CHAP secret. `iv` must be fresh random bytes. */
 export function sealSecret(
   clusterSecret: Buffer,
   owner: SecretOwner,
@@ -33,7 +33,7 @@ export function sealSecret(
   return { sealed, fingerprint: fingerprintOf(clusterSecret, secret) };
 }
 
-/** Returns null if the secret was sealed by another cluster, or for another owner. */
+/** Decrypts a CHAP secret. Null if it was encrypted by another cluster or for another owner. */
 export function openSecret(
   clusterSecret: Buffer,
   owner: SecretOwner,
@@ -42,7 +42,7 @@ export function openSecret(
   return open(keyFor(clusterSecret, "seal"), ownerBytes(owner), sealed);
 }
 
-/** Seals a certificate's private key (PEM), so that it opens only with the same chain. */
+/** Encrypts a certificate's private key (PEM), so that it decrypts only with the same chain. */
 export function sealCertificateKey(
   clusterSecret: Buffer,
   { chain, key }: { chain: string; key: string },
@@ -59,7 +59,7 @@ export function openCertificateKey(
   return key === null ? null : key.toString("utf8");
 }
 
-/** Returns hex digits. */
+/** Encrypts the secret with `about` as associated data, and returns the result in hex. */
 function seal(key: Buffer, about: Buffer, secret: Buffer, iv: Buffer): string {
   const cipher = createCipheriv("aes-256-gcm", key, iv);
   cipher.setAAD(about);
@@ -82,7 +82,7 @@ function open(key: Buffer, about: Buffer, sealed: string): Buffer | null {
   }
 }
 
-/** Equal for equal secrets of one cluster; tells nothing without the cluster secret. */
+/** A keyed hash for comparing secrets. It reveals nothing without the cluster secret. */
 function fingerprintOf(clusterSecret: Buffer, secret: Buffer): string {
   const hash = createHmac("sha256", keyFor(clusterSecret, "fingerprint")).update(secret).digest();
   return hash.subarray(0, fingerprintBytes).toString("hex");

@@ -42,7 +42,7 @@ function certificateBody({ keys, names, serial, fromMs, untilMs }: SelfSigned): 
   );
 }
 
-/** §4.2.1: the extensions that browsers require before a user can trust a certificate. */
+/** The extensions that browsers require of a trusted certificate (RFC 5280 §4.2.1). */
 function extensions(names: readonly string[], publicKey: Buffer): Buffer[] {
   const keyId = createHash("sha256").update(publicKey).digest().subarray(0, 20);
   return [
@@ -54,7 +54,7 @@ function extensions(names: readonly string[], publicKey: Buffer): Buffer[] {
   ];
 }
 
-/** §4.2.1.6: a DNS name or an address. */
+/** Encodes a subject alternative name: a DNS name or an IP address (RFC 5280 §4.2.1.6). */
 function generalName(name: string): Buffer {
   if (/^\d+(?:\.\d+){3}$/.test(name)) {
     return tagged(0x87, Buffer.from(name.split(".").map(Number)));
@@ -95,7 +95,7 @@ function integer(value: Buffer): Buffer {
   return tagged(0x02, digits[0]! < 0x80 ? digits : Buffer.concat([Buffer.from([0]), digits]));
 }
 
-/** §4.1.2.5: two digits for years up to 2049, four for later ones. */
+/** Encodes a time, with a two-digit year up to 2049 and four digits after (RFC 5280 §4.1.2.5). */
 function time(ms: number): Buffer {
   const whole = new Date(ms).toISOString().replace(/\.\d+|[-:T]/g, "");
   return whole < "2050"

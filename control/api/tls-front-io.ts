@@ -75,7 +75,7 @@ export class TlsFront {
 }
 
 function contextOptions(certificate: Certificate | null): SecureContextOptions {
-  // Clients show no certificates. Without `ca`, Node would load the system's authorities.
+  // Clients send no certificates, so an empty `ca` saves loading the system's root certificates.
   return { minVersion: "TLSv1.3", ciphers, ca: [], ...certificate };
 }
 

@@ -125,7 +125,7 @@ test("a client sends no request to a server with a certificate but not the secre
   }
 });
 
-test("a new certificate is shown without a restart", async () => {
+test("a new certificate is served without a restart", async () => {
   let certificate: Certificate | null = null;
   await withFront(
     () => certificate,

@@ -12,9 +12,9 @@ export function isChange(route: string): boolean {
   return route.startsWith("POST") && !repeatable.test(route);
 }
 
-/** Appends to `why` how the operator finds out whether the change was made. */
+/** Appends advice to the error `why` on how to check whether the change took effect. */
 export function uncertainText(why: string, route: string): string {
-  // Changes inside a repository leave no event.
+  // Changes inside a backup repository do not appear in the event log.
   const isInRepository = /\/v1\/backups\/.*(?:delete|lock)$/.test(route);
   const check = isInRepository ? "endisk backup list" : "endisk events";
   return `${why}. The command may have been carried out, or may still be: look at \`${check}\` before you repeat it`;

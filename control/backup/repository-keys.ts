@@ -47,7 +47,7 @@ export class RepositoryKeys {
   }
 }
 
-/** A repository's address and encrypted secrets: with the data key, enough to open it. */
+/** A repository's address and encrypted credentials: all that a brick with the key needs. */
 export type SealedRepository = Pick<
   RepositoryRecord,
   "id" | "address" | "endpoint" | "region" | "brick" | "keyDomain" | "sealed"

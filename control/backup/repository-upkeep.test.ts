@@ -9,7 +9,7 @@ import { RepositoryUpkeep } from "./repository-upkeep.ts";
 
 const hourMs = 3_600_000;
 
-test("a repository is pruned and verified daily, and an hour after a failure", async () => {
+test("a repository is pruned and verified daily, with a retry an hour after a failure", async () => {
   const scene = new BackupScene();
   const time = new FakeTime();
   const begunMs = scene.state.wallTimeMs;

@@ -26,7 +26,7 @@ const checkEveryMs = 3_600_000;
 const everyMs = 24 * checkEveryMs;
 /**
  * The fraction of the data that the daily verification reads, because many stores charge for reads.
- * It always reads all metadata, and checks that every pack exists.
+ * It always reads all metadata, and checks that every data object exists.
  */
 const readShare = 1 / 100;
 
@@ -69,7 +69,7 @@ export class RepositoryUpkeep {
       host.log(`backups: ${name} cannot be ${what} now: ${why}`);
       return null;
     };
-    // A repository may deny deletes to clusters. It must then be pruned from elsewhere.
+    // Verify even if pruning fails: a repository may forbid the cluster to delete anything.
     await worker.prune(access).catch(logFailure("pruned"));
     const verified = await worker.verify(access, readShare).catch(logFailure("verified"));
     if (verified === null) return;

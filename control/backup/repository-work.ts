@@ -87,7 +87,7 @@ export class RepositoryWork {
       }
       const isSame = fetched.length === 0 || crc === part.crc;
       crc = part.crc;
-      // If the CRC has changed, the job ran again after a restart: fetch the new result.
+      // A changed CRC means that the job ran again after a restart, so refetch its whole result.
       fetched = isSame ? Buffer.concat([fetched, part.bytes]) : Buffer.alloc(0);
       if (fetched.length === part.wholeBytes) return decodeOutcome(work.name as Name, fetched);
     }
@@ -122,7 +122,7 @@ export class RepositoryWork {
     return job;
   }
 
-  /** Evicts the oldest finished job, kept only in case its reply was lost. False if none is. */
+  /** Evicts the oldest finished job, which is kept only for retries. False if there is none. */
   #forgetOldestAnswer(): boolean {
     const finished = [...this.#jobs].filter(([, { answer }]) => answer !== null);
     const [oldest] = finished.sort(([, a], [, b]) => a.askedMs - b.askedMs);

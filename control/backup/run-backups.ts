@@ -56,7 +56,7 @@ interface Active {
   readonly abort: AbortController;
   /** The latest progress report for each volume, by uuid. */
   readonly reports: Map<string, BackupReport>;
-  /** Describes the snapshot's data loss once a read has found one; until then empty. */
+  /** The error message if a read has found that snapshot data is lost, or else empty. */
   lost: string;
 }
 
@@ -71,7 +71,7 @@ const repositoriesAtOnce = 2;
 /** A failed run is retried after this delay, which doubles with each failure. */
 const retryMsMin = 10_000;
 const retryMsMax = 2 * 60_000;
-/** Once an attempt has been sending for this long, the run's recorded fault is cleared. */
+/** A backup's earlier error is cleared from the cluster state once a retry has run this long. */
 const clearFaultAfterMs = 60_000;
 /** The delay before a run's result is submitted again while the cluster is unavailable. */
 const submitAgainMs = 1000;
@@ -83,7 +83,7 @@ const submitAgainMs = 1000;
  */
 export class BackupRunner {
   readonly #deps: BackupRunnerDeps;
-  /** By repository id. */
+  /** The backups in progress, keyed by repository id. */
   readonly #active = new Map<string, Active>();
   /** Runs that must not start now because they failed or have just completed, by id. */
   readonly #pauses = new Map<string, Pause>();
@@ -185,7 +185,7 @@ export class BackupRunner {
     });
   }
 
-  /** Opens each volume of the snapshot, as an increment on its last backup where possible. */
+  /** Opens each volume of the snapshot, for an incremental backup where possible. */
   #volumesOf(
     active: Active,
     { id, volumes }: SnapshotRecord,
@@ -267,7 +267,7 @@ export class BackupRunner {
       const used = [...backupsInUse(state(), repository.id).keys()];
       await worker.expire(access, { clusterId: state().clusterId, uuids, keep, used });
     } catch {
-      // The next run retries. Some repositories deny deletes to clusters.
+      // Ignore the failure: the next backup retries, and some repositories forbid deletes anyway.
     }
   }
 

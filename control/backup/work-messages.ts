@@ -1,13 +1,13 @@
 import { z } from "zod";
-import { type AdminFaultCode, statusOfFault } from "../api/api.ts";
 import { messageType } from "../../brick/rpc/message-types.ts";
 import { jsonCodec } from "../../brick/rpc/typed-call.ts";
+import { type AdminFaultCode, statusOfFault } from "../api/api.ts";
 import { clientId } from "../state/values.ts";
 import type { SealedRepository } from "./repository-keys.ts";
 
 /**
- * The messages with which a brick has a job run by the brick that serves the repository. Requests
- * and results are JSON. The repository's secrets travel only encrypted.
+ * The messages that ask the brick serving a repository to run a job on it. Requests and results are
+ * JSON. The repository's secrets travel only encrypted.
  */
 
 const count = z.number().min(0);
@@ -73,7 +73,7 @@ const workRequest = z.object({
 });
 export type WorkRequest = z.infer<typeof workRequest>;
 
-/** Reply, big-endian: result length[4] (0 while the job runs), result CRC-32[4], the part. */
+/** One part of a job's result. Big-endian: total length[4] (0 while running), CRC-32[4], data. */
 export interface ResultPart {
   readonly wholeBytes: number;
   readonly crc: number;

@@ -2,7 +2,7 @@ import { inFile, type Mutant } from "./mutant.ts";
 
 const taker = "a snapshot of two volumes is crash-consistent despite failed and repeated attempts";
 
-const held = "while answers are held for a snapshot, no read reveals a new write";
+const held = "while a snapshot delays acknowledgements, no read reveals a new write";
 
 const goneBack = "a rollback is visible at every portal, and can be undone";
 
@@ -106,7 +106,7 @@ export const cutMutants: readonly Mutant[] = [
       file: "brick/volume/gateway/volume-cut.ts",
       text: "this.#crossShardWrites.whenAllClear(settled);",
       instead: "settled();",
-      scenario: "a snapshot's hold begins only when no cross-shard handoff is pending",
+      scenario: "a snapshot starts only once no cross-shard write is unfinished",
     },
     {
       name: "a copy passes the cut of its source",

@@ -209,7 +209,7 @@ export const moduleMutants: readonly Mutant[] = [
       file: "brick/volume/chunks/chunk-reader.ts",
       text: "search.order ??= readPlacement(state).order(search.key);",
       instead: "search.order ??= readPlacement(state).order(search.key).slice(0, 0);",
-      scenario: "a chunk that moved off its recorded holders is found by its placement order",
+      scenario: "a chunk that is no longer where the map says is found on other bricks",
     },
   ]),
   ...inFile("control/state/cluster-machine.slow.test.ts", [
@@ -423,7 +423,7 @@ export const moduleMutants: readonly Mutant[] = [
       file: "brick/volume/chunks/chunk-guard.ts",
       text: "for (const brick of missing) ask(brick);",
       instead: "",
-      scenario: "a holder that comes back while the guard is in flight is contacted too",
+      scenario: "a brick that comes back while its chunk is being protected is contacted too",
     },
   ]),
   ...inFile("brick/store/recycle.test.ts", [

@@ -31,7 +31,7 @@ export const operatorMutants: readonly Mutant[] = [
       file: "control/api/client/api-client-io.ts",
       text: "refusal ??= reply;",
       instead: "unreached.set(address, reply.fault.message);",
-      scenario: "a brick's refusal is not mixed with the addresses of bricks that are down",
+      scenario: "a no-quorum error is passed on without the client's own connection errors added",
     },
   ]),
   ...inFile("test/sim/round-trip.test.ts", [

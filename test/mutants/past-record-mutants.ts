@@ -72,19 +72,19 @@ const dropping = inFile("brick/upkeep/gc/unread-records.test.ts", [
     file: "brick/upkeep/gc/unread-records.ts",
     text: "if (isPastBranch(branch) || this.copiesOf(branch) !== null) {",
     instead: "if (isPastBranch(branch)) {",
-    scenario: "a branch that is no longer written keeps the records that a snapshot reads",
+    scenario: "a deleted volume's map records are kept for as long as a snapshot reads them",
   },
   {
     name: "a clone's newest data hide its origin from a snapshot that the state lacks",
     file: "brick/map/replica/needed-records.ts",
     text: "if (mayHaveOlderReaders(branches, state, point, found.value.generation)) continue;",
     instead: "",
-    scenario: "an origin's record is kept for a clone's snapshot that the state does not have yet",
+    scenario: "an origin's record is kept if a clone has a snapshot not yet in the cluster state",
   },
   {
     name: "UNMAP in a clone relies on a nearer origin's unmap",
     ...gapOverUnmap,
-    scenario: "a clone's unmap hides old data even while its origin's unmap is being dropped",
+    scenario: "a clone's unmap takes effect even while GC drops a tombstone of its origin",
   },
   {
     name: "an origin keeps everything that clones have read once",

@@ -40,7 +40,7 @@ export const pinMutants: readonly Mutant[] = [
       file: "brick/upkeep/pin/pin-walk.ts",
       text: "return this.shareOf(volume)?.leftBytes === 0 && !this.#missed.has(volume);",
       instead: "return this.shareOf(volume)?.leftBytes === 0;",
-      scenario: "a scan is repeated if a write missed the pinned brick meanwhile",
+      scenario: "the scan for missing chunks is repeated if a write skipped the pinned brick",
     },
     {
       name: "pinned bricks do not fetch what was written without them",

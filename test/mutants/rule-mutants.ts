@@ -401,7 +401,7 @@ const ciphertext = inFile("brick/upkeep/rewrite/rewrite-plan.test.ts", [
     file: "brick/upkeep/rewrite/rewrite-plan.ts",
     text: "!present.every((extent) => keepsUnits(extent, span))",
     instead: "present.length < 0",
-    scenario: "rewrites keep what every record holds, encrypted or not, and free the old chunks",
+    scenario: "rewrites preserve every version of a grain, encrypted or not, and free old chunks",
   },
 ]);
 

@@ -213,7 +213,7 @@ export const spaceMutants: readonly Mutant[] = [
       file: "brick/upkeep/rewrite/split-walk.ts",
       text: "Math.min(0, guessBytesMax - hiddenByHostsBytes);",
       instead: "0;",
-      scenario: "a new primary caps its estimate of hidden bytes until its first walk completes",
+      scenario: "a new primary caps its estimate of reclaimable bytes until its first scan ends",
     },
   ]),
   ...inFile("control/membership/membership.test.ts", [

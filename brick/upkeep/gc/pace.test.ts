@@ -9,13 +9,13 @@ import {
   timeShareAt,
 } from "./pace.ts";
 
-test("the pause after a step keeps the duty cycle, and has a minimum length", () => {
+test("the pause after a GC step keeps the duty cycle, and has a minimum length", () => {
   assert.equal(restMs(10, 0.5, 2), 10);
   assert.equal(restMs(10, 0.25, 2), 30);
   assert.equal(restMs(0, 0.5, 2), 2);
 });
 
-test("the pause is capped, even after a step that took a minute", () => {
+test("the pause after a GC step is capped, even if the step took a minute", () => {
   assert.equal(restMs(60_000, 0.1, 2), restMsMax);
 });
 
@@ -39,7 +39,7 @@ test("segments are cleaned faster when space is short or much is written", () =>
   assert.equal(speedAt(0, 1000), 32);
   assert.equal(speedAt(0.5, 0), 32);
   assert.equal(speedAt(1, 0), 256);
-  // At full speed when much is written. Otherwise twice as much is freed as is written.
+  // Under heavy writes the cleaner runs at its limit. Otherwise it frees twice what is written.
   assert.equal(speedAt(0.5, 1000), 32 * 8 ** 0.5);
   const speed = speedAt(0.5, 20);
   assert.ok(speed > 32 && speed < 32 * 8 ** 0.5);

@@ -10,10 +10,10 @@ const timeShareShort = 0.8;
  */
 const liveShareAtEase = 0.25;
 const liveShareFilled = 0.5;
-/** The thresholds shortly before writes have to wait for the cleaner, and while they wait. */
+/** The highest live fractions to clean shortly before writes block, and while they are blocked. */
 const liveShareAhead = 0.9;
 const liveShareAwaited = 0.995;
-/** Caps the pause after a step, which may seem to have taken a minute if the process was frozen. */
+/** Caps the pause after a GC step, which can seem to take a minute if the process was frozen. */
 export const restMsMax = 1000;
 
 /** The state of a log, as the segment cleaner sees it; in bytes. */
@@ -36,7 +36,7 @@ export function cleaningUrgencyAt({ capacityBytes, unwrittenBytes, bandBytes }: 
   return (atEaseBytes - unwrittenBytes) / (atEaseBytes - aheadBytes + 1);
 }
 
-/** The share of its time that a brick spends on garbage. */
+/** The fraction of its time that a brick spends on garbage collection. */
 export function timeShareAt(urgency: number): number {
   return timeShareAtEase + (timeShareShort - timeShareAtEase) * urgency ** 2;
 }

@@ -13,7 +13,7 @@ const scheduled: SnapshotRecord = {
   volumes: {},
 };
 
-test("a journal shortened for space takes priority over a snapshot that just expired", () => {
+test("trimming a journal for space counts as deletion, even if a snapshot also expired", () => {
   const { state } = makeCluster(1);
   const before = { ...state, snapshots: [scheduled] };
   assert.equal(releaseBetween(before, state), "expired");

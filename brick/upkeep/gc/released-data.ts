@@ -9,7 +9,7 @@ import { type ClusterState, keptVolumes } from "../../cluster/cluster-state.ts";
  */
 export type Release = "expired" | "deleted" | "surplus";
 
-/** Ordered by how much garbage collection each needs, the most first. */
+/** The kinds of release, starting with the one that needs the most garbage collection. */
 const byWeight: readonly Release[] = ["surplus", "deleted", "expired"];
 
 /** The most significant release between two cluster states, or null if nothing was released. */
@@ -29,7 +29,7 @@ function releaseOfVolumes(before: ClusterState, after: ClusterState): Release | 
   for (const { uuid, copies, branch } of keptVolumes(before)) {
     const volume = kept.get(uuid);
     if (volume !== undefined && volume.copies < copies) return "surplus";
-    // A volume that was rolled back has another branch.
+    // A rollback gives the volume a new branch (line of history), which releases the old data.
     if (volume?.branch !== branch) release = "deleted";
   }
   return release;

@@ -5,7 +5,7 @@ import type { TableEntry } from "../../map/table/cached-records.ts";
 import { type CountDeps, eachGrain, isLed } from "./grain-walk.ts";
 import { SnapshotSpace } from "./snapshot-space.ts";
 
-/** The pause between two walks. */
+/** The interval between two counts of snapshot space. */
 const everyMs = 60_000;
 const pollEveryMs = 2000;
 
@@ -14,11 +14,11 @@ export interface PastCount {
   readonly branches: ReadonlyMap<number, SnapshotSpace>;
 }
 
-/** Periodically counts the space that snapshots and recovery points use in the shards led here. */
+/** Periodically counts the space of snapshots and recovery points in this primary's shards. */
 export class SnapshotSpaceWalk {
   readonly #deps: CountDeps;
   readonly #branches = new Branches();
-  /** By shard and branch, from the last whole walk of the shard. */
+  /** The snapshot space found by each shard's last complete scan, keyed by shard, then branch. */
   readonly #counted = new Map<number, ReadonlyMap<number, SnapshotSpace>>();
   #dueMs = Number.NEGATIVE_INFINITY;
 
@@ -31,7 +31,7 @@ export class SnapshotSpaceWalk {
     this.#dueMs = Number.NEGATIVE_INFINITY;
   }
 
-  /** The shards led here that have been walked, and what they hold together, by branch. */
+  /** The shards that this primary has scanned, and their total snapshot space per branch. */
   counted(): PastCount {
     const branches = new Map<number, SnapshotSpace>();
     const shards: number[] = [];

@@ -14,9 +14,9 @@ import { SnapshotSpaceWalk } from "./snapshot-space-walk.ts";
 interface Readers {
   readonly snapshots?: readonly number[];
   readonly recoveryPoints?: readonly number[];
-  /** The generation from which there is a clone. */
+  /** If set, the state has a clone that was made from this generation of the volume. */
   readonly cloned?: number;
-  /** Whether a volume still writes the branch. */
+  /** False if the volume was rolled back, so that it no longer writes to the tested branch. */
   readonly isWritten?: boolean;
 }
 
@@ -46,7 +46,7 @@ function stateOf({ snapshots = [], recoveryPoints = [], cloned, isWritten = true
   } as unknown as ClusterState;
 }
 
-/** Chunks of 4 KiB, one after the other, changed last in this generation. */
+/** Builds a grain record of consecutive 4 KiB chunks, last written in `generation`. */
 function grain(generation: number, ...chunks: number[]) {
   const extents = chunks.map((chunk, at) => {
     const place = { firstSector: 8 * at, sectorCount: 8, chunkSector: 0, chunkSectors: 8 };
@@ -60,7 +60,7 @@ const past = (generation: number, value: ReturnType<typeof grain>) => {
 };
 const present = (value: ReturnType<typeof grain>) => ({ branch, grain: 0, generation: 0, value });
 
-/** In units of 4 KiB: all, what only recovery points read, and what each snapshot alone reads. */
+/** Returns snapshot space in 4 KiB units: total, unique to recovery points, unique per snapshot. */
 function count(readers: Readers, ...records: Parameters<SnapshotSpace["addGrain"]>[3]) {
   const space = new SnapshotSpace();
   space.addGrain(new Branches(), stateOf(readers), branch, records);
@@ -102,7 +102,7 @@ test("a journal's recovery points are counted together as one reader", () => {
   assert.deepEqual(count({ recoveryPoints: [4, 5], snapshots: [5] }, ...records), [1, 0]);
 });
 
-test("after a rollback, the old branch's last data counts as snapshot space", () => {
+test("after a rollback, the volume's discarded data counts as snapshot space", () => {
   const rolledBack = { snapshots: [6], isWritten: false };
   assert.deepEqual(count(rolledBack, ...records), [1, 0, "6: 1"]);
 });

@@ -6,15 +6,15 @@ import { hasChunk } from "../../map/table/grain.ts";
 import { sectorBytes } from "../../sizes.ts";
 
 /**
- * The bytes kept only for a branch's history, counting one copy of each. This includes overwritten
- * parts of chunks that are still in use, which a split can free. A chunk shared by several grains
- * is counted for each of them.
+ * The bytes that only snapshots and recovery points keep alive, counting one copy of each. This
+ * includes overwritten parts of chunks that are still in use, which splitting the chunk can free. A
+ * chunk shared by several grains is counted for each of them.
  */
 export class SnapshotSpace {
   bytes = 0;
   /** The bytes that only the journal's recovery points reference. */
   recoveryPointBytes = 0;
-  /** By generation, the bytes unique to that snapshot. Deleting the snapshot frees them. */
+  /** The bytes that deleting each snapshot would free, keyed by the snapshot's generation. */
   readonly snapshotBytes = new Map<number, number>();
 
   add({ bytes, recoveryPointBytes, snapshotBytes }: SnapshotSpace): void {
@@ -27,7 +27,7 @@ export class SnapshotSpace {
     this.snapshotBytes.set(generation, (this.snapshotBytes.get(generation) ?? 0) + bytes);
   }
 
-  /** Counts one grain, given its current record and all its past records. */
+  /** Adds one grain's snapshot space, given its current map record and all its older versions. */
   addGrain(
     branches: Branches,
     state: ClusterState,

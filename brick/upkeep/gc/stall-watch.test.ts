@@ -11,7 +11,7 @@ const blocked: StallView = {
   isAnyBrickDown: false,
 };
 
-/** Whether a brick that is blocked at first has stalled after these changes. */
+/** Starts with a brick whose writes are blocked, applies the changes, and reports if it stalled. */
 function hasStalled(...changes: Partial<StallView>[]): boolean {
   const watch = new StallWatch();
   watch.update(blocked);
@@ -28,7 +28,7 @@ test("a blocked brick declares a stall only after a long wait with no space free
   assert.equal(hasStalled({ isAnyBrickDown: true }, {}), false);
 });
 
-test("a stall ends only when the headroom exceeds one step of the reserve", () => {
+test("a stall ends only when free headroom exceeds a quarter of the space reserve", () => {
   assert.equal(hasStalled({}, { headroomBytes: 1000, sweptBytes: 1000 }), true);
   assert.equal(hasStalled({}, { headroomBytes: 1001, sweptBytes: 1001 }), false);
 });

@@ -8,25 +8,25 @@
 /** A stall is declared after both this time and this many GC rounds without any space freed. */
 export const stallMsMin = 60_000;
 const stallRounds = 4;
-/** Writes count as blocked when the headroom is below this fraction of one reserve step. */
+/** Writes count as blocked when the headroom is below this fraction of `stepBytes`. */
 const blockedSteps = 1 / 8;
 
 export interface StallView {
   readonly nowMs: number;
   /** Bytes that hosts can still write to this brick before a sweep must free space. */
   readonly headroomBytes: number;
-  /** One step of the reserve. */
+  /** The size of one of the four equal steps of the brick's space reserve. */
   readonly stepBytes: number;
   /** Bytes that sweeps have freed since this brick started. */
   readonly sweptBytes: number;
   /** How long a round of garbage collection takes. */
   readonly roundMs: number;
-  /** Splits may be waiting for a brick that is down, so a lack of progress is not yet a stall. */
+  /** Freeing space may need a brick that is down, so a lack of progress is then not a stall. */
   readonly isAnyBrickDown: boolean;
 }
 
 export class StallWatch {
-  /** True from a stall until the brick has space for new data even with its hidden bytes. */
+  /** True from a stall until the brick has space for new data without reclaiming any first. */
   isStalled = false;
   #sweptBytes = 0;
   /** Since when writes have been blocked with no space freed, or null if they are not. */

@@ -41,16 +41,16 @@ interface SweepDeps {
   urgency(): number;
 }
 
-/** Drops chunks that no shard has marked for two epochs, and cleans the segments that held them. */
+/** Deletes chunks that GC has not marked live for two epochs, and cleans their log segments. */
 export class Sweeper {
-  /** The epoch whose marks this brick's last sweep used. */
+  /** The GC epoch whose liveness marks this brick's last sweep used. */
   sweptEpoch = 0;
-  /** The last sweep dropped chunks last protected before this epoch, except pinned ones. */
+  /** The last sweep dropped the unpinned chunks that GC had not protected since this epoch. */
   #sweptBefore: number | null = null;
   #isSweeping = false;
   /** The cleaner is in the middle of a segment. */
   #isCleaning = false;
-  /** The log's write rate, excluding the cleaner, and the byte total at the last measurement. */
+  /** The log's write rate, excluding the cleaner's own writes. */
   readonly #written = new Throughput(burstMs);
   #writtenBytes = 0;
   readonly #deps: SweepDeps;
@@ -59,17 +59,18 @@ export class Sweeper {
     this.#deps = deps;
   }
 
-  /** Chunks last protected before the returned epoch may be dropped now. Null if none may. */
+  /** Returns the cutoff GC epoch: chunks not protected since then are garbage. Null if unknown. */
   dropBefore(): number | null {
     const { store, self } = this.#deps;
     const state = this.#deps.state();
     const before = sweepBefore(state, self, store.superblock.boot);
-    // Other bricks are at a newer epoch than this state, so the stamps do not reach back enough.
+    // If this cluster state lags behind other bricks' GC epoch, the per-chunk liveness stamps no
+    // longer go back far enough to decide what is garbage.
     if (before === null || store.stamps.newestEpoch > state.gc.marked + 1) return null;
     return before;
   }
 
-  /** Sweeps the whole index once, if there are newer marks than at the last sweep. */
+  /** Sweeps the whole chunk index once, if a GC mark phase has completed since the last sweep. */
   async sweep(): Promise<boolean> {
     this.#isSweeping = true;
     try {
@@ -84,7 +85,7 @@ export class Sweeper {
     const { marked } = this.#deps.state().gc;
     if (marked <= this.sweptEpoch || this.dropBefore() === null) return false;
     if (store.postponesCheckpoints) return false;
-    // The sweep sees only indexed chunks. This checkpoint indexes all that are old enough.
+    // The sweep sees only indexed chunks, so first checkpoint to get all old chunks into the index.
     store.checkpoint();
     await store.checkpointed();
     const sweptBefore = this.dropBefore();
@@ -113,7 +114,7 @@ export class Sweeper {
     const { store } = this.#deps;
     const before = this.dropBefore();
     if (before === null || this.#deps.isClosed()) return null;
-    // Each dropped chunk takes memory until the next checkpoint.
+    // Do not sweep while checkpoints are postponed: each dropped chunk uses memory until the next.
     if (store.postponesCheckpoints) return null;
     let pinned: Set<string> | null = null;
     return {
@@ -126,8 +127,8 @@ export class Sweeper {
   }
 
   /**
-   * Chunks of entries that are logged here and have not committed. This brick needs their bytes
-   * after a restart or for a recovery, even if later views have dropped the entries.
+   * The chunks that uncommitted map log entries on this brick reference. The sweep must keep them:
+   * a restart or recovery needs their bytes, even if later views have dropped the entries.
    */
   #pinned(): Set<string> {
     const names = new Set<string>();
@@ -151,7 +152,7 @@ export class Sweeper {
     const writtenPerSecond = this.#writtenPerSecond();
     if (!isAwaited) gauge.mayClean = true;
     if (urgency === 0 && store.queuedBytes > 0) return busyMs;
-    // The sweep may soon drop what would be copied now.
+    // Unless space is urgent, wait for the sweep: it may drop chunks that the cleaner would copy.
     if (urgency < 1 && this.#isSweeping) return busyMs;
     // Segments with no live data left need no copying, only a checkpoint.
     if (urgency === 1 && !this.#isCleaning && upkeep.hasEmptySegment()) {
@@ -159,7 +160,7 @@ export class Sweeper {
       if ((await upkeep.recycle()) > 0) return 0;
       if (this.#deps.isClosed()) return 0;
     }
-    // A brick that has missed marks cannot tell by the stamps which chunks are alive.
+    // A brick that has missed GC marks cannot tell which chunks are live, so it must keep them all.
     const sweptBefore = this.dropBefore() === null ? null : this.#sweptBefore;
     const liveShareMax = liveShareMaxAt(urgency, isAwaited);
     const step = await upkeep.cleanStep(cleaningStepBytes, liveShareMax, sweptBefore);

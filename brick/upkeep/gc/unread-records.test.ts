@@ -13,14 +13,14 @@ function recordsOf(cluster: MapCluster): TableEntry[] {
   return table.scan("base", 0, facts.incarnation, null, 1000).entries;
 }
 
-/** The records, each as branch, grain and, if it is a past one, the generation. */
+/** Lists the map records as "branch grain", with the generation appended for older versions. */
 function namesOf(cluster: MapCluster): string[] {
   return recordsOf(cluster).map(({ branch, grain, generation }) =>
     [ownBranch(branch), grain, ...(generation > 0 ? [generation] : [])].join(" "),
   );
 }
 
-/** Walks the shard once; returns the dropped runs and single records. */
+/** Collects the shard's garbage once. Returns how many grain ranges and records were dropped. */
 async function collect(cluster: MapCluster): Promise<{ runs: number; records: number }> {
   const state = cluster.state();
   const replica = replicaOf(cluster, 1);
@@ -60,7 +60,7 @@ test("deleting a snapshot drops only the records that no other snapshot reads", 
   await verify(cluster, expected);
 });
 
-test("a branch that is no longer written keeps the records that a snapshot reads", async () => {
+test("a deleted volume's map records are kept for as long as a snapshot reads them", async () => {
   const { cluster, expected } = await begin(2, 3);
   await cut(cluster, 2);
   const before = new Map(expected);
@@ -91,14 +91,14 @@ test("an origin's record is dropped once its clones have overwritten that grain"
   await verify(cluster, cloned);
 });
 
-test("an origin's record is kept for a clone's snapshot that the state does not have yet", async () => {
+test("an origin's record is kept if a clone has a snapshot not yet in the cluster state", async () => {
   const { cluster } = await begin(4, 1);
   await cut(cluster, 2);
   clone(cluster, 2, 2);
   cluster.snapshots = [];
   cluster.branch = 2;
   await cluster.fence(9);
-  // The clone is at generation 2 in the shard, and at 1 in the state.
+  // The shard moves the clone to generation 2, while the cluster state still shows generation 1.
   await cluster.fence(9, 2);
   await writeAll(cluster, new Map(), 0, 1, 2000);
   cluster.volumes = { clone: cluster.volumes.clone! };
@@ -109,7 +109,7 @@ test("an origin's record is kept for a clone's snapshot that the state does not 
   assert.equal(recordsOf(cluster).filter((record) => record.branch === branch).length, 0);
 });
 
-test("a clone's unmap hides old data even while its origin's unmap is being dropped", async () => {
+test("a clone's unmap takes effect even while GC drops a tombstone of its origin", async () => {
   const scene = await MapScene.begin();
   await scene.put(0, "first");
   await cut(scene, 2);
@@ -118,7 +118,7 @@ test("a clone's unmap hides old data even while its origin's unmap is being drop
   await scene.fence(8);
   await scene.put(0, null);
   await scene.fence(8, 2);
-  // A clone of the clone replaces it, and covers what was unmapped with data of its own.
+  // Replace the clone with a clone of it, which then writes its own data to the unmapped grain.
   const origins = [{ branch: 2, generation: 2 }, ...pointsAt(2)];
   scene.volumes = { ...scene.volumes, clone: { ...scene.volumes.clone!, branch: 3, origins } };
   scene.branchNext = 4;

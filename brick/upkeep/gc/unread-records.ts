@@ -28,7 +28,7 @@ export class UnreadRecords {
     this.#state = state;
   }
 
-  /** The highest number of copies that any reader of the branch needs. Null if it has no reader. */
+  /** The most copies that any volume or snapshot using the branch needs. Null if none uses it. */
   copiesOf(branch: number): number | null {
     return this.#branches.copiesOf(this.#state(), branch);
   }
@@ -38,7 +38,7 @@ export class UnreadRecords {
     return pinsOfRecord(this.#branches, this.#state(), entry).map(({ brick }) => brick);
   }
 
-  /** Whether the record has a reader. Returns a promise only if clones have to be checked. */
+  /** Whether a volume or snapshot still reads the record. Asynchronous only if it checks clones. */
   isRead(replica: Replica, entry: TableEntry): boolean | Promise<boolean> {
     const readers = readersOfRecord(this.#branches, this.#state(), entry);
     if (typeof readers === "boolean") return readers;
@@ -58,8 +58,8 @@ export class UnreadRecords {
   }
 
   /**
-   * Proposes to remove unread records, and returns the counts. If a branch has no readers at all,
-   * whole runs of grains are unmapped at once, since their other records are garbage too.
+   * Proposes map entries that remove the unreferenced records, and returns how many. If no volume
+   * or snapshot uses a branch at all, it is unmapped in large ranges, since all of it is garbage.
    */
   drop(replica: Replica, unread: readonly TableEntry[]): { runs: number; records: number } {
     const runs = new Map<string, { branch: number; grain: number; grainCount: number }>();

@@ -29,7 +29,7 @@ test("a clone's size includes its origin's data, but not the origin's later writ
   assert.deepEqual(space.guessed(), [20]);
   assert.equal(await dataIn(20), before);
   assert.deepEqual(space.guessed(), []);
-  // The original goes on; its clone stays as it is.
+  // Further writes to the original volume must not change the clone's size.
   await writeAll(cluster, expected, 0, 30, 2000);
   assert.equal(await dataIn(20), before);
   assert.equal(await dataIn(branch), 30);

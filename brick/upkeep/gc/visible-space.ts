@@ -11,15 +11,15 @@ const pollEveryMs = 2_000;
 const countEveryMs = 60_000;
 
 /**
- * Counts the data visible in clones and rolled-back volumes, in the shards led here. Their own
- * branch holds only what was written since. The rest is origin data that they have not overwritten
- * or unmapped.
+ * Counts the data visible in clones and rolled-back volumes, in this primary's shards. Such a
+ * volume's own map records cover only what it wrote after the clone or rollback. The rest is data
+ * of its origin snapshot that it has not overwritten or unmapped.
  */
 export class VisibleSpace {
   readonly #deps: CountDeps;
-  /** By shard and branch: bytes, and when they were counted. */
+  /** Each clone's visible bytes and the time of the count, keyed by shard and branch. */
   readonly #counted = new Map<string, { readonly bytes: number; readonly atMs: number }>();
-  /** Cached sector counts by shard and origins. Only garbage collection changes them. */
+  /** Caches the mapped sectors of origin snapshots per shard. Only GC changes these counts. */
   readonly #origins = new Map<string, number>();
   #marked = 0;
 
@@ -48,8 +48,8 @@ export class VisibleSpace {
   }
 
   /**
-   * Branches for which `addTo` used an estimate. After a restart that may be far too high, because
-   * their origins have grown since they were cloned.
+   * The branches of clones whose size `addTo` only estimated. After a restart the estimate may be
+   * far too high, because the origin volume has grown since it was cloned.
    */
   guessed(): number[] {
     const led = [...this.#deps.replicas()].filter(({ role }) => role.is === "primary");
@@ -90,14 +90,14 @@ export class VisibleSpace {
     return pollEveryMs;
   }
 
-  /** Counts the mapped sectors visible through this stack of points, topmost first. */
+  /** Counts the mapped sectors visible through a chain of snapshot layers, given newest first. */
   async #count(replica: Replica, points: readonly Point[]): Promise<number> {
     const [nearest, ...others] = points;
     if (nearest === undefined) return 0;
     const name = nameOf(replica, points);
     const known = this.#origins.get(name);
     if (known !== undefined) return known;
-    // Count the lower points first, then add the difference that the topmost one makes.
+    // Count the older layers first, then add the difference that the newest layer makes.
     let sectors = await this.#count(replica, others);
     const compare = (grain: number) => {
       sectors += sectorsIn(replica, points, grain) - sectorsIn(replica, others, grain);

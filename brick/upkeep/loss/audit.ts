@@ -65,7 +65,7 @@ interface AuditDeps {
 /** One walk through a shard, and what it has found. It lasts while this brick leads the shard. */
 interface Walk {
   readonly round: number;
-  /** The key after which the walk continues. */
+  /** The last map key that was checked. The scan of the shard resumes after it. */
   after: GrainKey | null | "ended";
   resumeAtMs: number;
   endedMs: number;
@@ -95,7 +95,7 @@ export class Audit {
     repeatSteps(deps.host.clock, { ...work, pauseMs: idleMs, step: () => this.#askForRound() });
   }
 
-  /** Reports a chunk that no brick seems to have. It may just be garbage. */
+  /** Notes that no brick seems to have this chunk. An audit decides if it is lost or garbage. */
   suspect(key: Buffer): void {
     const nowMs = this.#deps.host.clock.nowMs();
     const isOld = nowMs - this.#suspectedSinceMs >= suspectedKeptMs;
@@ -111,7 +111,7 @@ export class Audit {
     return this.#suspicionsTold < this.#suspicions;
   }
 
-  /** Whether the chunk is lost and has no reader in the shard, so that repair can skip it. */
+  /** Whether the chunk is lost and nothing in the shard uses it, so that repair can skip it. */
   isWrittenOff(shard: number, key: Buffer): boolean {
     const unread = this.#walks.get(shard)?.unreadKeys;
     return unread !== undefined && unread.size > 0 && unread.has(keyName(key));
@@ -145,7 +145,7 @@ export class Audit {
     return false;
   }
 
-  /** The shard's walk, or null if it needs no audit. A walk finishes before the next one starts. */
+  /** The shard's audit scan, or null if it needs none. A running scan finishes first. */
   #walkOf(shard: number): Walk | null {
     const { round, shards } = auditOf(this.#deps.state());
     const noted = shards[shard];
@@ -184,7 +184,7 @@ export class Audit {
     walk.endedMs = host.clock.nowMs();
   }
 
-  /** Updates the cluster state's loss record to the chunks that are still lost and still read. */
+  /** Records in the cluster state which lost chunks a volume or snapshot still references. */
   async #report(replica: Replica, walk: Walk): Promise<void> {
     const { host, calls, submit } = this.#deps;
     const known = [...walk.lostKeys.values()].map((key) => ({ key, holders: [] }));
@@ -207,7 +207,7 @@ export class Audit {
     walk.resumeAtMs = host.clock.nowMs() + recheckMs;
   }
 
-  /** Tallies the losses by reader. Resolves to null if this brick no longer leads the shard. */
+  /** Totals the losses per volume and snapshot. Null if this brick is no longer the primary. */
   async #tally(replica: Replica, { lostKeys, grains }: Walk): Promise<LossTally | null> {
     const tally = new LossTally(replica, lostKeys);
     let lookups = 0;
@@ -230,7 +230,7 @@ export class Audit {
 function noteLost(walk: Walk, key: Buffer, at: LostGrain): void {
   const { grains } = walk;
   if (grains.at(-1) !== at) {
-    // The records of a branch follow each other in the table.
+    // Records are sorted by branch, so one look back shows whether this branch is at its limit.
     const isBranchFull = grains.at(-branchGrainsMax)?.branch === at.branch;
     if (isBranchFull || grains.length >= grainsMax) {
       walk.isPartial = true;

@@ -9,13 +9,13 @@ const askTimeoutMs = 3000;
 
 export interface SoughtChunk {
   readonly key: Buffer;
-  /** The holders listed in the map. */
+  /** The bricks that the address map lists as having a copy of the chunk. */
   readonly holders: readonly BrickNumber[];
 }
 
 /**
- * Finds the chunks that no responding brick has. It asks the listed holders first, then all bricks
- * for the rest. `isCertain` means that every possible holder answered, so those chunks are lost.
+ * Finds the chunks that no responding brick has. It first asks the bricks that the map lists for
+ * each chunk, then all others. `isCertain` means that every brick answered, so the chunks are lost.
  */
 export async function findMissing<Chunk extends SoughtChunk>(
   calls: Calls,

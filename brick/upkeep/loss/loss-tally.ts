@@ -16,7 +16,7 @@ import type { Replica } from "../../map/replica/replica-state.ts";
 import { grainBytes, sectorBytes } from "../../sizes.ts";
 import { keyName } from "../../store/index/chunk-index.ts";
 
-/** A grain of a branch whose record references a lost chunk. */
+/** A grain whose map record references a lost chunk. */
 export interface LostGrain {
   readonly branch: number;
   readonly grain: number;
@@ -25,7 +25,7 @@ export interface LostGrain {
 }
 
 interface Tally {
-  /** Lost ranges, keyed by their text to remove duplicates: many snapshots lack the same bytes. */
+  /** Lost byte ranges, keyed by their string form because many snapshots lose the same range. */
   readonly present: Map<string, ByteRange>;
   readonly past: Map<string, ByteRange>;
   readonly generations: Set<number>;
@@ -33,11 +33,11 @@ interface Tally {
 }
 
 /**
- * Works out which bytes of which volumes and snapshots are lost. It reads each grain as the reader
- * would, so data that a volume has overwritten or a clone has shadowed does not count.
+ * Works out which bytes of which volumes and snapshots are lost. It resolves each grain as a read
+ * would, so lost data that a volume or clone has since overwritten does not count.
  */
 export class LossTally {
-  /** The keys of the lost chunks that still have a reader. */
+  /** The keys of the lost chunks that a volume or snapshot still references. */
   readonly readKeys = new Set<string>();
   readonly #replica: Replica;
   readonly #lostKeys: ReadonlyMap<string, unknown>;
@@ -66,7 +66,7 @@ export class LossTally {
     }
   }
 
-  /** `isPartial`: not all grains with lost chunks were added. */
+  /** Returns the totals. Pass `isPartial` if some grains with lost chunks were not added. */
   result(isPartial: boolean): FoundLoss {
     const all = [...this.#branches].sort(([a], [b]) => a - b);
     const isCut =
@@ -97,9 +97,9 @@ export class LossTally {
 }
 
 /**
- * The points through which the reader sees the grain. For a journal, only the first recovery point
- * after the record's change is checked: if it does not read the record, no later one does. Returns
- * null if there is no such recovery point.
+ * The chain of snapshot layers through which a volume, snapshot or journal reads the grain. For a
+ * journal, only the first recovery point after the record was written is checked: if that does not
+ * read the record, no later one does. Returns null if there is no such recovery point.
  */
 function pointsOf({ points, recoveryPoints }: Reader, lost: LostGrain): readonly Point[] | null {
   if (recoveryPoints === undefined || points[0]!.branch !== lost.branch) return points;

@@ -40,7 +40,7 @@ test("a failed fetch is retried after a delay", () => {
   assert.ok(walk.isFetching);
 });
 
-test("a scan is repeated if a write missed the pinned brick meanwhile", () => {
+test("the scan for missing chunks is repeated if a write skipped the pinned brick", () => {
   const walk = new PinWalk();
   walk.setPurpose("view 1");
   walk.begin();

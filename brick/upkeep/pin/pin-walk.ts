@@ -2,7 +2,7 @@ import type { GrainKey } from "../../map/table/map-table-keys.ts";
 
 /** The delay before the next scan if a fetch failed, or a write missed the pinned brick. */
 export const retryMs = 2000;
-/** The scan interval while the pinned brick is down or full. Such a scan only counts. */
+/** The scan interval while the pinned brick is down or full. Missing chunks are only counted. */
 export const downScanMs = 300_000;
 
 /** How much of a volume's data its pinned brick has and lacks, in one shard. */
@@ -19,26 +19,26 @@ export interface PinShare {
 export class PinWalk {
   /** Identifies the view, volumes and pinned bricks that the current walk applies to. */
   purpose = "";
-  /** The key after which the walk continues. */
+  /** The last map key that was processed. The pass over the shard resumes after it. */
   after: GrainKey | null = null;
   /** True during the fetch pass, false during the scan. */
   isFetching = false;
   #scannedPurpose = "";
   #resumeAtMs = 0;
-  /** By volume: the last scan's counts, adjusted for what has been fetched since. */
+  /** Each volume's present and missing bytes at the last scan, updated as chunks are fetched. */
   #shares = new Map<string, PinShare>();
-  /** The counts of the scan in progress. */
+  /** Each volume's present and missing bytes, as counted so far by the running scan. */
   #found = new Map<string, PinShare>();
   /** Volumes with writes that committed without their pinned brick since the scan began. */
   #missed = new Set<string>();
-  /** When to rescan for the missed writes. */
+  /** When to rescan for chunks of writes that skipped their pinned brick. */
   #missedDueMs = Number.POSITIVE_INFINITY;
   /** The scan found chunks missing on a pinned brick that can accept data. */
   #canFetch = false;
-  /** A fetch of this pass failed. */
+  /** True if a chunk could not be copied during the current fetch pass. */
   #failed = false;
 
-  /** Starts a new scan if the purpose has changed. */
+  /** Starts a new scan if its inputs (view, volumes, pinned bricks) have changed. */
   setPurpose(purpose: string): void {
     if (this.purpose === purpose) return;
     this.purpose = purpose;
@@ -56,12 +56,12 @@ export class PinWalk {
     return this.#shares.get(volume) ?? { doneBytes: 0, leftBytes: 0 };
   }
 
-  /** Whether the pinned brick has everything of the volume that this shard maps. */
+  /** Whether the pinned brick has all of the volume's chunks that this shard references. */
   isComplete(volume: string): boolean {
     return this.shareOf(volume)?.leftBytes === 0 && !this.#missed.has(volume);
   }
 
-  /** Call this before the first page. */
+  /** Starts a pass over the shard. Call it before processing the first page of map records. */
   begin(): void {
     if (this.isFetching) return;
     this.#found = new Map();
@@ -106,7 +106,7 @@ export class PinWalk {
     }
     const isShort = [...this.#shares.values()].some(({ leftBytes }) => leftBytes > 0);
     const againMs = isShort ? nowMs + downScanMs : Number.POSITIVE_INFINITY;
-    // Rescan for missed writes too: the scan may already have passed their grains.
+    // Also rescan for writes that skipped the pinned brick: this scan may have missed them.
     this.#resumeAtMs = Math.min(againMs, this.#missedDueMs);
   }
 

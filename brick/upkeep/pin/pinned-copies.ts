@@ -18,14 +18,14 @@ import { ChunkMover, type Relocation } from "../repair/chunk-mover.ts";
 import { extentsByChunk } from "../repair/repair-plan.ts";
 import { PinWalk } from "./pin-walk.ts";
 
-/** The pause between two steps of a walk. */
+/** The pause between two pages of a shard scan. */
 const pauseMs = 4;
-/** The poll interval while no walk is due. */
+/** The poll interval while no shard needs a scan. */
 const idleMs = 500;
 /** The most chunk fetches that one primary keeps in flight. */
 const fetchesInFlightMax = 8;
 
-/** The progress of a volume's pinned copy, in the shards led here. */
+/** The progress of a volume's pinned copy, in the shards whose primary is this brick. */
 export interface PinProgress {
   readonly volume: string;
   readonly doneBytes: number;
@@ -56,7 +56,7 @@ interface Fetch {
  * that brick was down or full, and has the brick fetch them.
  */
 export class PinnedCopies {
-  /** Chunk bytes that pinned bricks have fetched. They do not count as repair: no copy was lost. */
+  /** Bytes copied to pinned bricks. They are not counted as repair, because no copy was lost. */
   copiedBytes = 0;
   readonly #deps: PinDeps;
   readonly #mover: ChunkMover;
@@ -123,7 +123,7 @@ export class PinnedCopies {
     }
   }
 
-  /** Processes one page of a walk that is due. False if none is due. */
+  /** Processes one page of map records of a shard that needs a scan. False if no shard does. */
   async #step(): Promise<boolean> {
     const state = this.#deps.state();
     const nowMs = this.#deps.host.clock.nowMs();
@@ -138,7 +138,7 @@ export class PinnedCopies {
     return false;
   }
 
-  /** The shard's walk, or null if none of its volumes has a pinned copy. */
+  /** The shard's scan state, or null if none of its volumes has a pinned copy. */
   #walkOf(state: ClusterState, replica: Replica): PinWalk | null {
     const { shard } = replica;
     if (volumesWithPin(state, shard).length === 0) {
@@ -217,11 +217,11 @@ function purposeOf(state: ClusterState, { shard, view }: Replica): string {
   return `${view?.view}:${volumes.join()}`;
 }
 
-/** The pinned copies that need the chunks of this entry. */
+/** The pinned copies that need the chunks of this map log entry. */
 function pinsOfEntry(branches: Branches, state: ClusterState, entry: Entry): PinnedCopy[] {
   const { branch, epoch, generation } = entry;
-  // A gateway's write belongs to its generation. An upkeep entry may change the holders of a record
-  // of any age.
+  // A host write affects only its own generation. A background entry, such as a repair, may change
+  // the chunk locations in a record of any age.
   const after = epoch > 0 ? generation : 0;
   const upTo = isPastBranch(branch) ? generation : liveGeneration;
   return branches.pinsBetween(state, ownBranch(branch), after, upTo);

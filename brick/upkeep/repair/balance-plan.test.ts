@@ -8,7 +8,7 @@ import type { Extent } from "../../map/table/grain.ts";
 import { type BrickNumber, GiB } from "../../sizes.ts";
 import { growingBricks, planMove } from "./balance-plan.ts";
 
-/** Bricks from number 1 on, up and half full unless said otherwise. */
+/** Builds a cluster state with bricks numbered from 1. By default they are up and half full. */
 function stateOf(...bricks: Partial<BrickRecord>[]): ClusterState {
   const usual = { status: "up", reachable: true, domain: "", full: false };
   const records = bricks.map((facts, at) => {
@@ -29,7 +29,7 @@ function move(state: ClusterState, key: Buffer, holders: readonly BrickNumber[],
   return planMove(state, lastingPlacement(state, copies), copies, extentOf(key, holders));
 }
 
-/** The holders of the keys when only the first bricks existed. */
+/** Maps each chunk key to the bricks it would be placed on if only the first `bricks` existed. */
 function placed(state: ClusterState, bricks: number): Map<Buffer, BrickNumber[]> {
   const first = Object.entries(state.bricks).slice(0, bricks);
   const before = lastingPlacement({ ...state, bricks: Object.fromEntries(first) }, 2);
@@ -53,11 +53,11 @@ test("a newly added brick gets about its share of chunks, and no chunk moves twi
       moves += 1;
     }
   }
-  // Half of all chunks have one of two copies there.
+  // With two copies of each chunk, the new brick should get a copy of about half the chunks.
   assert.ok(moves > 0.4 * keys.length && moves < 0.6 * keys.length, `${moves} moves`);
 });
 
-test("nothing moves to a brick that is not marked as growing, however empty it is", () => {
+test("chunks move only to bricks marked as rebalance targets, however empty others are", () => {
   const state = stateOf({}, {}, {}, { usedBytes: 0 });
   assert.equal(growingBricks(state), "");
   for (const [key, holders] of placed(state, 3)) assert.equal(move(state, key, holders), null);

@@ -10,7 +10,7 @@ import type { Extent } from "../../map/table/grain.ts";
 import type { BrickNumber } from "../../sizes.ts";
 import type { Relocation } from "./chunk-mover.ts";
 
-/** The growing bricks that can accept chunks now, as a comma-separated list (empty if none). */
+/** The bricks that rebalancing can move chunks to now, comma-separated (empty if none). */
 export function growingBricks(state: ClusterState): string {
   return Object.values(state.bricks)
     .filter(({ number }) => isRebalancing(state, number))
@@ -24,10 +24,10 @@ function isRebalancing(state: ClusterState, number: BrickNumber): boolean {
 }
 
 /**
- * Plans to move one copy of a chunk to a growing brick, if placement by key puts it there. Returns
- * null if the chunk stays. `lasting` depends only on capacities, so a chunk is not moved twice for
- * the same set of bricks. A move never reduces the number of failure domains or takes a copy from
- * `pins`. Under-replicated chunks are left to repair.
+ * Plans to move one copy of a chunk to a brick that rebalancing is filling, if the chunk's key
+ * places it there. Returns null if the chunk stays. The `lasting` placement depends only on
+ * capacities, so no chunk moves twice for the same set of bricks. A move never reduces the number
+ * of failure domains or takes a copy from `pins`. Under-replicated chunks are left to repair.
  */
 export function planMove(
   state: ClusterState,

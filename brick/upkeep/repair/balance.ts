@@ -11,19 +11,19 @@ import { type BrickNumber, sectorBytes } from "../../sizes.ts";
 import { growingBricks, planMove } from "./balance-plan.ts";
 import type { ChunkMover, Relocation } from "./chunk-mover.ts";
 
-/** The pause between two steps of a walk. */
+/** The pause between two pages of a shard scan. */
 const pauseMs = 20;
 /** The poll interval while there is nothing to move. */
 const idleMs = 1000;
-/** Chunks that one brick moves at a time. */
+/** The most chunk moves that one brick keeps in flight. */
 const movesInFlightMax = 2;
 /** The brick counts as idle once it has served no initiator for this long. */
 const quietAfterMs = 10_000;
-/** A walk that could not move everything is repeated after this. */
+/** The delay before rescanning a shard in which some chunks could not be moved. */
 const retryMs = 30_000;
 
 interface Walk {
-  /** The view and the growing bricks. When either changes, the walk begins again. */
+  /** A fingerprint of the shard's view and the target bricks. A change restarts the scan. */
   purpose: string;
   after: GrainKey | null;
   failed: boolean;
@@ -34,19 +34,19 @@ interface BalanceDeps {
   readonly host: Host;
   readonly mover: ChunkMover;
   readonly state: () => ClusterState;
-  /** The replicas led here. */
+  /** The shard replicas for which this brick is the primary. */
   readonly led: () => readonly Replica[];
   copiesOf(state: ClusterState, branch: number): number;
   /** The bricks that must keep the record's chunks because they hold a pinned copy. */
   pinsOf(state: ClusterState, entry: TableEntry): readonly BrickNumber[];
-  /** Whether every shard led here has all its copies. Repair goes first. */
+  /** Whether all of this primary's shards are fully replicated. Rebalancing waits for that. */
   isInOrder(): boolean;
   /** When this brick last served an initiator. */
   busyMs(): number;
   moved(bytes: number): void;
 }
 
-/** Rebalancing: slowly moves chunks of the shards led here to added bricks with free space. */
+/** Rebalancing: slowly moves chunks of this primary's shards to newly added bricks. */
 export class Balance {
   readonly #deps: BalanceDeps;
   readonly #walks = new Map<number, Walk>();

@@ -19,22 +19,22 @@ const copyTimeoutMs = 10_000;
 const askTimeoutMs = 3000;
 const rehintTimeoutMs = 2000;
 
-/** A plan to copy a chunk to other bricks and update its holder list in the map. */
+/** A plan to copy a chunk to other bricks and record its new locations in the address map. */
 export interface Relocation {
   readonly key: Buffer;
   /** Bricks that get a new copy. Empty if there are enough copies and only the map must change. */
   readonly targets: readonly BrickNumber[];
-  /** Bricks that have it, the best first. */
+  /** The bricks to copy the chunk from, in order of preference. */
   readonly sources: readonly BrickNumber[];
-  /** Holders that stay. */
+  /** The bricks that keep their existing copy. */
   readonly kept: readonly BrickNumber[];
-  /** True if the targets complete the copies, so that the other holders can be unlisted. */
+  /** True if the chunk will have all its copies, so that the map can drop its other locations. */
   readonly full: boolean;
   readonly urgency: CopyUrgency;
 }
 
 export interface Relocated {
-  /** Bytes copied, even if not everything was done. */
+  /** The bytes copied, which may be nonzero even if the relocation failed. */
   readonly bytes: number;
   readonly done: boolean;
 }
@@ -45,7 +45,7 @@ interface MoverDeps {
   readonly state: () => ClusterState;
 }
 
-/** Has the target bricks copy a chunk, and then lists them as its holders in the map. */
+/** Has the target bricks copy a chunk, and then records the new copies in the address map. */
 export class ChunkMover {
   readonly #deps: MoverDeps;
 
@@ -54,7 +54,7 @@ export class ChunkMover {
   }
 
   async relocate(replica: Replica, entry: TableEntry, to: Relocation): Promise<Relocated> {
-    // Read before the first request: the listed bricks protect the chunk from this epoch on.
+    // Read the GC epoch before any request, so that every brick's protection starts no earlier.
     const { gcEpoch } = this.#deps.state();
     const copied = await Promise.all(to.targets.map((target) => this.#copy(target, to, gcEpoch)));
     const made = to.targets.filter((_, at) => copied[at] !== null);
@@ -66,7 +66,7 @@ export class ChunkMover {
     const complete = kept.length === to.kept.length && made.length === to.targets.length;
     const enough = to.full && complete;
     const holders = new Set([...kept, ...made]);
-    // Until there are enough lasting copies, keep the leaving bricks listed: reads may need them.
+    // Until the chunk has all its copies, keep draining bricks in the map: reads may need them.
     const others = enough ? [] : await this.#protect(to.sources, to.key, gcEpoch);
     for (const source of others ?? []) holders.add(source);
     const named = [...holders].slice(0, holdersMax);

@@ -16,7 +16,7 @@ interface Copy {
   readonly bytes: number;
 }
 
-/** Makes as many copies as the budget allows for a while, of random sizes. */
+/** Simulates chunk copies of random sizes, started as fast as the budget allows. */
 function copyAll(seed: number, urgency: CopyUrgency, isQuiet: (nowMs: number) => boolean): Copy[] {
   const prng = new Prng(seed);
   const budget = new CopyBudget(rates, 0);

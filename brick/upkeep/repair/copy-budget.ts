@@ -46,7 +46,7 @@ class TokenBucket {
     return Math.max(0, Math.ceil(((bytes - this.#bytes) / this.#bytesPerSecond) * 1000));
   }
 
-  /** A negative amount gives bytes back. Taking more than there is delays later copies. */
+  /** Consumes tokens; a negative amount refunds them. An overdraft delays later copies. */
   take(nowMs: number, bytes: number): void {
     this.#refill(nowMs);
     this.#bytes = Math.max(-copyBurstBytes, Math.min(copyBurstBytes, this.#bytes - bytes));

@@ -10,7 +10,7 @@ import {
 
 const key = new Prng(1).fill(Buffer.alloc(32));
 
-test("golden bytes of a copy request, encoded and decoded", () => {
+test("a chunk copy request encodes to fixed bytes and decodes back", () => {
   for (const [at, urgency] of (["repair", "pin", "balance"] as const).entries()) {
     const request = { key, sources: [3, 65_535], gcEpoch: 7, urgency };
     const body = Buffer.concat(encodeChunkCopy(request));
@@ -29,7 +29,7 @@ test("malformed copy requests are refused", () => {
   assert.equal(decodeChunkCopy(body), null);
 });
 
-test("the reply says how much was copied, or that it failed", () => {
+test("a chunk copy reply carries the bytes copied, or reports a failure", () => {
   for (const bytes of [0, 512, 65_536, null]) {
     assert.equal(decodeChunkCopyReply(Buffer.concat(encodeChunkCopyReply(bytes))), bytes);
   }

@@ -6,7 +6,7 @@ import { type CopyUrgency, copyUrgencies } from "./copy-budget.ts";
 
 export interface CopyRequest {
   readonly key: Buffer;
-  /** Bricks to ask, in this order. */
+  /** The bricks to fetch the chunk from, in order of preference. */
   readonly sources: readonly BrickNumber[];
   readonly gcEpoch: number;
   readonly urgency: CopyUrgency;
@@ -15,8 +15,8 @@ export interface CopyRequest {
 const headBytes = 8 + chunkKeyBytes;
 
 /**
- * A request to fetch a chunk: sourceCount[1] urgency[1] (0 repair, 1 pinned brick, 2 balance)
- * zero[2] garbage-collection epoch[4] key[32], sources[2 each].
+ * Encodes a request to fetch a chunk. Field sizes in bytes: sourceCount[1], urgency[1] (0 repair, 1
+ * pinned copy, 2 rebalance), zero[2], GC epoch[4], key[32], source bricks[2 each].
  */
 export function encodeChunkCopy({ key, sources, gcEpoch, urgency }: CopyRequest): Buffer[] {
   assert(sources.length <= holdersMax);
@@ -41,7 +41,7 @@ export function decodeChunkCopy(body: Buffer): CopyRequest | null {
   return { key, sources, gcEpoch: body.readUInt32BE(4), urgency };
 }
 
-/** The reply: done[1] zero[3] bytesCopied[4]. `bytes` is null if the copy failed. */
+/** Encodes the reply as done[1] zero[3] bytesCopied[4]. `bytes` is null if the copy failed. */
 export function encodeChunkCopyReply(bytes: number | null): Buffer[] {
   const answer = Buffer.alloc(8);
   answer[0] = bytes === null ? 0 : 1;

@@ -6,7 +6,7 @@ import type { BrickNumber } from "../../sizes.ts";
 
 const getTimeoutMs = 3000;
 
-/** Fetches and verifies a chunk. "without": the brick has no good copy. "away": no answer. */
+/** Fetches and verifies a chunk. "without" means no good copy there; "away" means no reply. */
 export function fetchChunk(
   calls: Calls,
   key: Buffer,

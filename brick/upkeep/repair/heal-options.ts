@@ -7,7 +7,7 @@ export interface HealOptions {
   readonly healBytesPerSecond: number;
   /** The retry delay when a brick that may have the chunk is down. */
   readonly healRetryMs: number;
-  /** Everything stored is verified once in this time, within the two limits below. */
+  /** The scrub aims to verify all stored data once per period, within the rate limits below. */
   readonly scrubPeriodMs: number;
   readonly scrubBytesPerSecondMin: number;
   readonly scrubBytesPerSecondMax: number;
@@ -25,7 +25,7 @@ export const healOptionsDefault: HealOptions = {
   scrubSaveEveryMs: 600_000,
 };
 
-/** The scrub's speed for a log of this size. */
+/** The scrub's rate in bytes per second, for a log that holds `usedBytes`. */
 export function scrubBytesPerSecond(usedBytes: number, options: HealOptions): number {
   const { scrubPeriodMs, scrubBytesPerSecondMin, scrubBytesPerSecondMax } = options;
   const wanted = usedBytes / (scrubPeriodMs / 1000);

@@ -38,13 +38,13 @@ const scrubStepsPerSecond = 1;
  */
 export class Heal {
   readonly counters: HealCounters = { healBytes: 0, healedChunks: 0 };
-  /** How often a chunk was found damaged or missing since the start. */
+  /** How many times a chunk was found damaged or missing since this brick started. */
   notedCount = 0;
   readonly #deps: HealDeps;
   readonly #options: HealOptions;
   /** Chunks to fetch, by `keyName`, with the time of the next attempt. */
   readonly #queue = new Map<string, { key: Buffer; atMs: number }>();
-  /** Steps that may still use the store. */
+  /** The scrub and repair steps in flight, which may still use the store. */
   readonly #running = new Set<Promise<number | null>>();
   #scrubSavedMs: number;
   #isHealing = false;
@@ -155,7 +155,7 @@ export class Heal {
       if (!(error instanceof DiskError)) host.crash(error);
       host.log(`scrub: ${error.message}`);
     }
-    // Save the scrub's position: a brick without writes would never checkpoint.
+    // Save the scrub's position periodically, since a brick without writes never checkpoints.
     if (host.clock.nowMs() - this.#scrubSavedMs >= this.#options.scrubSaveEveryMs) {
       this.#scrubSavedMs = host.clock.nowMs();
       store.checkpoint();

@@ -11,14 +11,14 @@ import type { BrickNumber } from "../../sizes.ts";
  */
 export class Refill {
   readonly #self: BrickNumber;
-  /** The epoch that is awaited, and how many chunks had been noted as missing before it. */
+  /** The GC epoch being waited for, and the count of missing chunks found before it began. */
   #round: { readonly epoch: number; readonly notedCount: number } | null = null;
 
   constructor(self: BrickNumber) {
     this.#self = self;
   }
 
-  /** Returns the epoch to request, "done" if nothing is missing, or null if it must wait. */
+  /** Returns the GC epoch to request, "done" if no chunk is missing, or null to keep waiting. */
   update(
     state: ClusterState,
     heal: { notedCount: number; queuedCount: number },
@@ -28,13 +28,13 @@ export class Refill {
     const round = this.#round;
     if (round !== null) {
       if (state.gc.marked < round.epoch) return round.epoch;
-      // Marks reveal missing chunks only if every brick was up throughout the epoch.
+      // GC marking reveals all missing chunks only if every brick was up throughout the epoch.
       const wereAllAsked = holders.every(
         ({ number }) => isSteady(state, number) && state.gc.steady[number]!.since <= round.epoch,
       );
       if (wereAllAsked && heal.notedCount === round.notedCount) return "done";
     }
-    // A full brick cannot drain its queue. Those chunks go to other bricks after the next marks.
+    // A full brick cannot fetch its queued chunks. Other bricks get them after the next GC marking.
     const isIdle = heal.queuedCount === 0 || brickOf(state, this.#self)!.full;
     const mayBegin = isIdle && holders.every((brick) => isReachable(brick));
     this.#round = mayBegin ? { epoch: state.gcEpoch + 1, notedCount: heal.notedCount } : null;

@@ -111,13 +111,13 @@ test("a new copy goes to a failure domain without one, if there is any", () => {
   }
 });
 
-test("without a source or a target, the repair is stuck", () => {
+test("a repair is reported as stuck if no brick can supply or accept a copy", () => {
   assert.equal(plan(stateOf("down", "failed", "up"), [1, 2]), "stuck");
   assert.equal(plan(stateOf("up", "failed", "down"), [1, 2]), "stuck");
   assert.equal(plan(stateOf("up", "failed", { status: "up", full: true }), [1, 2]), "stuck");
 });
 
-test("a copy that was never made counts as lost; too few targets make a partial repair", () => {
+test("a copy that was never made counts as lost, and is repaired as far as bricks allow", () => {
   assert.equal(taskOf(stateOf("up", "up"), [1]).lost, true);
   const task = taskOf(stateOf("draining", "draining", "up"), [1, 2]);
   assert.deepEqual(task.targets, [3]);
@@ -187,13 +187,13 @@ test("repair targets are eligible, distinct, and no more than the missing copies
   );
 });
 
-/** The repairs of a grain whose extents are all of one chunk and name these bricks. */
+/** Plans repairs for a grain whose extents share one chunk, each with its own list of bricks. */
 function planOfSame(state: ClusterState, ...holders: (readonly BrickNumber[])[]) {
   const extents = holders.map((named) => extentAt(named));
   return planRepairs(state, repairPlacement(state, 2), 2, 7, extents);
 }
 
-test("a chunk is repaired if any of its extents lists too few holders", () => {
+test("a chunk is repaired if any extent that references it lists too few bricks", () => {
   const state = stateOf("up", "up", "up");
   assert.deepEqual(planOfSame(state, [1, 2], [2, 3]), []);
   for (const holders of [
@@ -215,7 +215,7 @@ test("a chunk is repaired if any of its extents lists too few holders", () => {
   assert.deepEqual(copied.targets, [3]);
 });
 
-test("each chunk of a grain gets its own task, and explicit zeros get none", () => {
+test("each chunk of a grain gets its own repair task, and zeroed ranges get none", () => {
   const state = stateOf("up", "up", "up");
   const zeros = { ...extentAt([]), key: zeroKey };
   const extents = [extentAt([1], 1), zeros, extentAt([1, 2], 2), extentAt([3], 3)];

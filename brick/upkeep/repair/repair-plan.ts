@@ -24,17 +24,17 @@ export interface RepairTask {
   readonly chunkBytes: number;
   /** The number of readable copies. The fewer there are, the more urgent the repair. */
   readonly living: number;
-  /** Holders that stay. */
+  /** The bricks that keep their existing copy. */
   readonly kept: readonly BrickNumber[];
-  /** Bricks that have it, the best first. */
+  /** The bricks to copy the chunk from, in order of preference. */
   readonly sources: readonly BrickNumber[];
   /** Bricks that are to get a copy. */
   readonly targets: readonly BrickNumber[];
-  /** True if the targets complete the copies. Otherwise the rest waits for bricks with space. */
+  /** True if `targets` restores all copies. Otherwise the remaining ones wait for free space. */
   readonly full: boolean;
   /** True if a copy was lost or never made. False if it only moves, as from a draining brick. */
   readonly lost: boolean;
-  /** The leaving brick whose copy is replaced, or 0 if the copy was never made. */
+  /** The draining or lost brick whose copy is replaced, or 0 if the copy was never made. */
   readonly from: BrickNumber;
 }
 
@@ -57,8 +57,8 @@ export function repairCause(state: ClusterState): string {
 }
 
 /**
- * A fingerprint that changes when copies may have to move to another failure domain, which restarts
- * repair walks. It lists each domain's bricks, and the domains that accept copies if those are few.
+ * A fingerprint of the failure domains. When it changes, repair rescans for copies to spread out.
+ * It lists each domain's bricks and, if fewer domains accept data than copies are wanted, those.
  */
 export function spreadCause(state: ClusterState): string {
   const { of, isShared } = domainsOf(state);
@@ -71,7 +71,7 @@ export function spreadCause(state: ClusterState): string {
   return `${text(domains)};${open.length < replicasWanted(state) ? text(open) : ""}`;
 }
 
-/** Whether these holders share a failure domain, and a brick in another one could take a copy. */
+/** Whether some of these bricks share a failure domain while another domain could take a copy. */
 export function maySpread(
   state: ClusterState,
   holders: readonly BrickNumber[],
@@ -92,10 +92,9 @@ export function leaves(state: ClusterState, number: BrickNumber): boolean {
 }
 
 /**
- * Plans a task for each chunk of the grain that some extent lists on too few bricks or failure
- * domains. `pins` always keep their copies. Extents of one chunk may list different holders,
- * because copied sectors inherit their holder list. Repair counts the union, and writes it to all
- * of them.
+ * Plans a task for each chunk of the grain that has too few copies or failure domains. Bricks in
+ * `pins` always keep their copies. Extents that share a chunk may list different bricks for it,
+ * because a copied extent inherits its list. Repair counts the union and writes it to every extent.
  */
 export function planRepairs(
   state: ClusterState,
@@ -135,7 +134,7 @@ export function extentsByChunk(extents: readonly Extent[]): Iterable<readonly Ex
   return byKey.values();
 }
 
-/** Plans a map-only repair: together the extents already list enough copies. */
+/** Plans a repair that only updates the map, because the chunk already has enough copies. */
 function planNaming(state: ClusterState, grain: number, extent: Extent): RepairTask {
   const { key, holders } = extent;
   const kept = holders.filter((brick) => stays(state, brick));
@@ -144,7 +143,7 @@ function planNaming(state: ClusterState, grain: number, extent: Extent): RepairT
   return { key, grain, ...size, kept, sources, targets: [], full: true, lost: false, from: 0 };
 }
 
-/** Moves copies that share a failure domain with another one to domains that have none. */
+/** Plans to move copies that share a failure domain into domains that have no copy. */
 function planSpread(
   state: ClusterState,
   placement: Placement,

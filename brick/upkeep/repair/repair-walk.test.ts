@@ -69,7 +69,7 @@ test("a scan counts the repair backlog, and completed repairs reduce it", () => 
   assert.deepEqual([...walk.leftBytes], [[8, 4096]]);
 });
 
-test("after a scan finds nothing, no walk is due until the view or the bricks change", () => {
+test("a shard that needs no repair is not rescanned until its view or the bricks change", () => {
   const walk = new RepairWalk();
   walk.setPurpose("a");
   assert.ok(walk.isDue(0));
@@ -98,7 +98,7 @@ test("an under-replicated write during a scan triggers another scan", () => {
   assert.ok(walk.isDue(retryMs + stuckRetryMs));
 });
 
-test("a failed repair is retried soon, and a stuck one after a longer delay", () => {
+test("a failed repair is retried soon, and one that cannot be attempted yet much later", () => {
   const walk = new RepairWalk();
   walk.setPurpose("a");
   walk.begin();

@@ -4,17 +4,17 @@ import type { RepairTask } from "./repair-plan.ts";
 
 /** The delay before repeating a walk that could not repair everything. */
 export const retryMs = 2000;
-/** The delay before repeating a walk that found nothing it could attempt. */
+/** The delay before rescanning a shard in which none of the needed repairs could be attempted. */
 export const stuckRetryMs = 30_000;
 
-/** The most holder sets tracked per shard. Beyond that, any brick may hold a last copy. */
+/** The most brick sets tracked per shard. Past that, any brick may hold a chunk's last copy. */
 const thinSetsMax = 256;
 
 /** One shard's repair backlog. */
 class Shortage {
-  /** Extents by the number of copies that they have left. */
+  /** A histogram: how many extents have each number of copies left. */
   readonly extents = new Map<number, number>();
-  /** Bytes to copy, by the leaving brick whose copies they replace. */
+  /** The bytes to copy, keyed by the draining or lost brick whose copies they replace. */
   readonly bytes = new Map<BrickNumber, number>();
 
   add(task: RepairTask, times: 1 | -1): void {
@@ -33,9 +33,9 @@ export class RepairWalk {
   cleanPurpose = "";
   /** The `purpose` of the last completed scan; empty if there was none. */
   scannedPurpose = "";
-  /** Identifies the view and the leaving bricks that the current walk applies to. */
+  /** A fingerprint of the view and the draining or lost bricks. A change restarts the scan. */
   purpose = "";
-  /** The key after which the walk continues. */
+  /** The last map key that was processed. The pass over the shard resumes after it. */
   after: GrainKey | null = null;
   resumeAtMs = 0;
   /** The repair pass handles extents with at most this many copies left. Null during a scan. */
@@ -44,18 +44,18 @@ export class RepairWalk {
   #short = new Shortage();
   /** Extents that cannot be repaired until more bricks are up, or have space. */
   #stuck = 0;
-  /** The distinct holder sets of chunks that are under-replicated or have a single copy. */
+  /** The distinct sets of bricks that hold under-replicated or single-copy chunks. */
   #thin = new Map<string, readonly BrickNumber[]>();
   #foundThin = new Map<string, readonly BrickNumber[]>();
   /** The backlog found so far by the scan in progress. */
   #found = new Shortage();
   #foundStuck = 0;
-  /** Counts entries committed under-replicated since the scan began, which it may have missed. */
+  /** Counts under-replicated writes since the scan began, which the scan may have missed. */
   #missed = 0;
   /** The repair pass could not repair everything. */
   #failed = false;
 
-  /** Starts a new scan if the purpose has changed. */
+  /** Starts a new scan if its inputs (the view, the draining or lost bricks) have changed. */
   setPurpose(purpose: string): void {
     if (this.purpose === purpose) return;
     this.purpose = purpose;
@@ -83,7 +83,7 @@ export class RepairWalk {
     return this.#stuck;
   }
 
-  /** Bytes that are still to be copied, by the leaving brick whose copies they replace. */
+  /** The bytes still to copy, keyed by the draining or lost brick whose copies they replace. */
   get leftBytes(): ReadonlyMap<BrickNumber, number> {
     return this.#short.bytes;
   }
@@ -93,7 +93,7 @@ export class RepairWalk {
     return this.#thin.values();
   }
 
-  /** Records the holders of a chunk that is under-replicated or has a single copy. */
+  /** Records which bricks hold a chunk that is under-replicated or has a single copy. */
   noteThin(holders: readonly BrickNumber[]): void {
     for (const sets of [this.#thin, this.#foundThin]) {
       const set = sets.size < thinSetsMax ? holders : [];
@@ -101,13 +101,13 @@ export class RepairWalk {
     }
   }
 
-  /** An entry has committed with too few copies. */
+  /** Records that a write committed with too few copies, so the shard needs another scan. */
   noteCommittedShort(): void {
     this.cleanPurpose = "";
     this.#missed += 1;
   }
 
-  /** Call this before the first page. */
+  /** Starts a pass over the shard. Call it before processing the first page of map records. */
   begin(): void {
     if (this.livingMax !== null) return;
     this.#found = new Shortage();

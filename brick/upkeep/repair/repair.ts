@@ -31,44 +31,44 @@ import {
 } from "./repair-plan.ts";
 import { copiedBytes, RepairWalk } from "./repair-walk.ts";
 
-/** The pause between two steps of a walk. */
+/** The pause between two pages of a shard scan. */
 const pauseMs = 4;
-/** The poll interval while no walk is due. */
+/** The poll interval while no shard needs a scan. */
 const idleMs = 500;
-/** Chunks that one brick repairs at a time. */
+/** The most chunk repairs that one brick keeps in flight. */
 export const copiesInFlightMax = 8;
 
 export interface RepairCounters {
-  /** Copies made because some were lost, or were never made. */
+  /** Bytes copied to replace copies that were lost or never made. */
   repairBytes: number;
-  /** Copies made because bricks are being drained or filled. */
+  /** Bytes copied to drain bricks or to fill newly added ones. */
   rebalanceBytes: number;
 }
 
-/** The progress of repair in the shards led here. */
+/** The progress of repair in the shards whose primary is this brick. */
 export interface RepairProgress {
-  /** Extents short of copies, as far as the walks have found. */
+  /** The number of under-replicated extents that the scans have found so far. */
   readonly short: number;
-  /** Extents among them that cannot be repaired until more bricks are up, or have space. */
+  /** How many of the `short` extents cannot be repaired until more bricks are up or have space. */
   readonly stuck: number;
   /**
    * Bytes still to copy, and the current rate. Each is 0 if there is none or it is not known yet.
    */
   readonly leftBytes: number;
   readonly bytesPerSecond: number;
-  /** The speed at which chunks move to growing bricks. */
+  /** The rate at which rebalancing moves chunks to newly added bricks. */
   readonly fillBytesPerSecond: number;
-  /** The number of shards not scanned since a brick last began to leave or was lost. */
+  /** The number of shards not yet rescanned since a brick last started draining or was lost. */
   readonly uncounted: number;
-  /** What was copied for each leaving brick since this brick started, and what is left. */
+  /** The bytes copied (since startup) and still to copy for each draining or lost brick. */
   readonly moves: readonly DataMove[];
-  /** Holder sets of chunks that have one copy, too few copies, or too few failure domains. */
+  /** The sets of bricks whose chunks have one copy, too few copies or too few failure domains. */
   readonly thinHolders: readonly (readonly BrickNumber[])[];
 }
 
-/** The progress of replacing one leaving brick's copies, in the shards led here. */
+/** The progress of replacing a draining or lost brick's copies, in this primary's shards. */
 export interface DataMove {
-  /** The leaving brick, or 0 for copies that were never made because too few bricks were up. */
+  /** The draining or lost brick, or 0 for copies never made because too few bricks were up. */
   readonly brick: BrickNumber;
   readonly doneBytes: number;
   readonly leftBytes: number;
@@ -83,7 +83,7 @@ interface RepairDeps {
   readonly state: () => ClusterState;
   /** Bytes that this brick's gateway has read and written for initiators; it only grows. */
   servedBytes(): number;
-  /** Whether the chunk is lost and has no reader left in that shard. */
+  /** Whether the chunk is lost and no volume or snapshot in that shard still references it. */
   isWrittenOff(shard: number, key: Buffer): boolean;
   readonly rates?: Partial<CopyRates>;
 }
@@ -102,12 +102,12 @@ export class Repair {
   readonly #service: CopyService;
   readonly #walks = new Map<number, RepairWalk>();
   #copying = new Throughput();
-  /** The rate at which chunks move to growing bricks. */
+  /** The rate at which rebalancing moves chunks to newly added bricks. */
   readonly #filling = new Throughput();
-  /** Bytes copied since a brick began to leave, by brick. */
+  /** The bytes copied so far for each draining or lost brick. */
   readonly #copied = new Map<BrickNumber, number>();
   readonly #branches = new Branches();
-  /** When a replica of this brick last committed an entry of a gateway. */
+  /** When a shard replica on this brick last committed a host's write. */
   #committedMs = Number.NEGATIVE_INFINITY;
   readonly #served: ServedWatch;
   #closed = false;
@@ -153,7 +153,7 @@ export class Repair {
     return this.#ledWithout(state, causeOf(state), (walk) => walk.cleanPurpose);
   }
 
-  /** Counts the shards led here whose walk, as read by `purposeOfWalk`, was not for `cause`. */
+  /** Counts this primary's shards that have not been scanned for the current repair `cause`. */
   #ledWithout(
     { shards }: ClusterState,
     cause: string,
@@ -169,7 +169,7 @@ export class Repair {
     return count;
   }
 
-  /** The shards assigned to this primary that may still depend on chunks on leaving bricks. */
+  /** This primary's shards that may still depend on chunks on draining or lost bricks. */
   pendingShards(): number[] {
     const state = this.#deps.state();
     const pending: number[] = [];
@@ -221,8 +221,8 @@ export class Repair {
   }
 
   /**
-   * A gateway with a stale cluster state may place a chunk on a leaving brick, and the entry may
-   * commit after the walk has passed its grain. The shard then needs another walk.
+   * A gateway with a stale cluster state may place a chunk on a draining brick, and the write may
+   * commit after the repair scan has passed its grain. The shard then needs another scan.
    */
   #committed(replica: Replica, entry: Entry): void {
     if (entry.epoch > 0) this.#committedMs = this.#deps.host.clock.nowMs();
@@ -246,7 +246,7 @@ export class Repair {
     return Math.max(this.#served.lastServedMs(), this.#committedMs);
   }
 
-  /** The number of copies that the branch's readers need, or 0 if it has no readers. */
+  /** The most copies that any volume or snapshot using the branch needs, or 0 if none uses it. */
   #copiesOf(state: ClusterState, branch: number): number {
     return this.#branches.copiesOf(state, branch, 0) ?? 0;
   }
@@ -256,7 +256,7 @@ export class Repair {
     return pinsOfRecord(this.#branches, state, entry).map(({ brick }) => brick);
   }
 
-  /** Processes one page of the most urgent walk. False if none is due. */
+  /** Processes one page of map records of the shard that most needs repair. False if none does. */
   async #step(): Promise<boolean> {
     const state = this.#deps.state();
     const nowMs = this.#deps.host.clock.nowMs();
@@ -308,7 +308,7 @@ export class Repair {
     if (next === null && isCurrent()) walk.finish(this.#deps.host.clock.nowMs());
   }
 
-  /** Plans the repair tasks for these records. A scan only counts them. */
+  /** Plans the repair tasks for these map records. During a scan pass, it only counts them. */
   #tasksIn(
     shard: number,
     entries: readonly TableEntry[],
@@ -364,7 +364,7 @@ function noteThin(
 ): void {
   for (const { holders } of chunks) {
     const left = holders.filter((brick) => !isGone(state, brick));
-    // A chunk with no holder left is lost, which the audit reports.
+    // Skip a chunk with no copy left: the audit reports it as lost.
     const isThin = left.length < Math.max(2, copies) || areTogether(state, left, copies);
     if (left.length > 0 && isThin) walk.noteThin(left.sort((a, b) => a - b));
   }

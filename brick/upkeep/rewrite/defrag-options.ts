@@ -2,7 +2,7 @@ import { MiB } from "../../sizes.ts";
 
 /** Which grains are worth rewriting, and how much bandwidth that may take. */
 export interface DefragOptions {
-  /** A grain in at least this many chunks is rewritten. */
+  /** A grain is defragmented if its data is spread over at least this many chunks. */
   readonly chunksMin: number;
   /** A grain is also rewritten if its chunks have at least this many unreferenced sectors. */
   readonly wasteSectorsMin: number;
@@ -17,9 +17,9 @@ export interface DefragOptions {
 }
 
 /**
- * Measured by `test/sim/grain-reads.ts`: a read of 64 KiB takes 300 us from one chunk, and 25 us
- * more for each further chunk. With eight chunks it takes half as long again. A rewrite costs as
- * much as two or three reads, so it pays off soon from there on.
+ * Measured by `test/sim/grain-reads.ts`: a 64 KiB read takes 300 us from one chunk, and 25 us more
+ * for each further chunk, so eight chunks take 1.5 times as long. A rewrite costs as much as two or
+ * three reads, so from eight chunks on it soon pays off.
  */
 export const defragOptionsDefault: DefragOptions = {
   chunksMin: 8,

@@ -16,18 +16,18 @@ import { logBytesOf, planPack, sourcesOf } from "./rewrite-plan.ts";
 import { readRecords } from "./rewrite-records.ts";
 import { ShardWalk } from "./shard-walk.ts";
 
-/** The pause between two steps of a walk. */
+/** The pause between two pages of a shard scan. */
 const pauseMs = 20;
-/** The poll interval while no walk is due. */
+/** The poll interval while no shard needs a scan. */
 const idleMs = 1000;
-/** Grains that one brick rewrites at a time. */
+/** The most grain rewrites that one brick keeps in flight. */
 const grainsInFlightMax = 2;
 /** This brick counts as busy for this long after it has served an initiator. */
 const busyForMs = 1000;
 
 interface DefragDeps extends RewriterDeps {
   readonly store: Store;
-  /** Whether every shard led here has all its copies. Repair goes first. */
+  /** Whether all of this primary's shards are fully replicated. Defrag waits for that. */
   isInOrder(): boolean;
   /** Bytes that this brick's gateway has read and written for initiators; it only grows. */
   servedBytes(): number;
@@ -35,9 +35,9 @@ interface DefragDeps extends RewriterDeps {
 }
 
 /**
- * Defragmentation: packs grains that small writes have scattered over many chunks
- * (rewrite-plan.ts), in idle shards led here. The map is its only persistent state, so a new
- * primary finds the remaining work.
+ * Defragmentation: rewrites a grain that small writes have scattered over many chunks as one chunk
+ * (rewrite-plan.ts). Each primary does this for its idle shards. The map is the only persistent
+ * state, so a new primary finds the remaining work.
  */
 export class Defrag {
   readonly #deps: DefragDeps;
@@ -75,7 +75,7 @@ export class Defrag {
     return this.#deps.host.clock.nowMs();
   }
 
-  /** Processes one page of a walk that is due. False if none is due. */
+  /** Processes one page of map records of a shard that needs a scan. False if no shard does. */
   async #step(): Promise<boolean> {
     // Poll the traffic counter on every step, so that old traffic is not mistaken for new.
     this.#served.lastServedMs();
@@ -99,7 +99,7 @@ export class Defrag {
     return walk;
   }
 
-  /** Whether the shard is led here in the same view, has all its replicas, and is idle. */
+  /** Whether this brick is still primary in the same view, and the shard is healthy and idle. */
   #mayGoOn(replica: Replica, walk: ShardWalk): boolean {
     const { view } = replica;
     if (this.#closed || view === null || view.view !== walk.view) return false;
@@ -130,10 +130,10 @@ export class Defrag {
     const volumes = new Map<number, VolumeRecord>();
     for (const volume of Object.values(state.volumes)) volumes.set(volume.branch, volume);
     return entries.flatMap(({ branch, grain, value: { extents } }) => {
-      // This also skips past records and handoffs, whose branch numbers belong to no volume.
+      // This also skips snapshot and cross-shard handoff records, whose branches are no volume's.
       const volume = volumes.get(branch);
       if (volume === undefined || extents.length < 2) return [];
-      // Data under a retired key will never be read again.
+      // Skip data encrypted with a retired key: it will never be read again.
       if (extents[0]!.keyDomain !== volume.keyDomain) return [];
       const at = this.#rewriter.grainAt(replica, branch, grain);
       const records = readRecords(at);

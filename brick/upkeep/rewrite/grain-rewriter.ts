@@ -25,7 +25,7 @@ import { noHooks, VolumeStats } from "../../volume/stats.ts";
 import { contentOf, type NewChunk, type Source, type StoredChunk } from "./rewrite-plan.ts";
 import { type GrainInShard, movedRecords } from "./rewrite-records.ts";
 
-/** New chunks that are not on enough bricks after this are abandoned, and become garbage. */
+/** If the new chunks lack copies after this time, the rewrite is abandoned and GC frees them. */
 const storeTimeoutMs = 10_000;
 /** How long to wait for the map change to commit. It may still commit later. */
 const commitTimeoutMs = 10_000;
@@ -34,15 +34,17 @@ const viewCheckMs = 100;
 const namingTriesMax = 10;
 const namingPauseMs = 5;
 
-/** "stale": GC may drop the new chunks, which were stored long ago (docs/internals/garbage.md). */
+/**
+ * "named": the map now references the new chunks. "stale": they were stored so long ago that GC may
+ * have dropped them (docs/internals/garbage.md).
+ */
 type Outcome = "named" | "stale" | "not_now";
 
 export interface RewriteCounters {
-  /** Grains that were rewritten. */
   grains: number;
   /** Bytes of the new chunks, one copy of each. */
   bytes: number;
-  /** Grains skipped because they kept changing, or because their new chunks became stale. */
+  /** Grains skipped because hosts kept writing them, or the new chunks' GC protection expired. */
   refused: number;
   /** Grains that could not be read or stored. */
   failed: number;
@@ -114,7 +116,7 @@ export class GrainRewriter {
     return { replica, branches: this.#branches, state: this.#deps.state, branch, grain };
   }
 
-  /** The copies and pinned bricks that the readers of these records need. */
+  /** The number of copies and the pinned bricks that the volumes using these records require. */
   redundancyOf(branch: number, records: readonly Omit<TableEntry, "bytes">[]): Redundancy {
     const state = this.#deps.state();
     const all = records.flatMap((entry) => pinsOfRecord(this.#branches, state, entry));
@@ -124,8 +126,8 @@ export class GrainRewriter {
 
   /** Resolves to true if the map now references the new chunks. */
   async rewrite(task: RewriteTask): Promise<boolean> {
-    // A brick short of space may delay a store for two epochs, making the chunks stale. Retry once:
-    // that only renews their GC protection, and otherwise their space would be wasted.
+    // A brick short of space may delay a store for two GC epochs, so that the chunks' protection
+    // expires. Retry once: that only renews the protection, and avoids wasting their space.
     let outcome = await this.#try(task);
     if (outcome === "stale") outcome = await this.#try(task);
     return outcome === "named";
@@ -207,7 +209,7 @@ export class GrainRewriter {
       const content = contents[at]!;
       const key = chunkKey(content);
       const origin = { branch, grain, firstSector: chunk.firstSector, sequence: 0 };
-      // The pieces of one chunk stay together.
+      // When a chunk is split, all the resulting chunks prefer the same bricks.
       const preferred = purpose === "upkeep" ? orderFor(chunk.parts[0]!.source) : pins;
       const bytes = { data: [content], lengthBytes: content.length, memory };
       const done = (outcome: StoreOutcome) => {
@@ -234,13 +236,13 @@ export class GrainRewriter {
     const { replica, branch, grain } = at;
     for (let tries = 1; tries <= namingTriesMax && isLeadConfirmed(replica); tries += 1) {
       const rewrite = { branch, grain, records: movedRecords(at, chunks) };
-      // Hosts have overwritten all that was copied.
+      // Hosts have since overwritten every copied sector, so there is nothing to update.
       if (rewrite.records.length === 0) break;
       const { promise, resolve } = Promise.withResolvers<Outcome>();
       const outcome = proposeRewrite(replica, rewrite, gcEpoch, () => resolve("named"));
       if (outcome === "stale") return outcome;
       if (outcome === "proposed") {
-        // If the view ends, the commit callback never runs, so poll for that.
+        // After a view change the commit callback never runs, so poll for a view change too.
         const { view } = replica;
         const untilMs = clock.nowMs() + commitTimeoutMs;
         const checkView = () => {

@@ -38,25 +38,25 @@ const pack = (present: readonly Extent[], ...past: (readonly Extent[])[]) =>
 const runsOf = (runs: readonly Pick<Extent, "firstSector" | "sectorCount">[]) =>
   runs.map(({ firstSector, sectorCount }) => `${firstSector}+${sectorCount}`);
 
-/** The pieces of the first chunk, after the others were written over it. */
+/** Applies the writes over the `first` chunk, and returns the pieces it would be split into. */
 function piecesAfter(first: Extent, ...writes: Extent[]): string[] {
   const [split] = possibleSplits([...sourcesOf([layOver([first], writes)]).values()]);
   return runsOf(split?.pieces ?? []);
 }
 
-test("a grain is packed once it is spread over `chunksMin` chunks", () => {
+test("a grain is defragmented once it is spread over `chunksMin` chunks", () => {
   assert.equal(pack(row(3)), null);
   assert.deepEqual(runsOf(pack(row(4))!), ["0+32"]);
 });
 
-test("a chunk that many extents reference counts as one chunk", () => {
+test("a chunk that many extents reference counts once towards fragmentation", () => {
   const same = row(8).map((piece) => ({ ...piece, key: Buffer.alloc(32, 1) }));
   assert.equal(pack(same), null);
   assert.equal(pack([]), null);
   assert.equal(pack(row(1)), null);
 });
 
-test("a grain in few chunks is packed when these are mostly unused", () => {
+test("a grain in few chunks is still defragmented if those chunks are mostly unused", () => {
   const cut = (sectors: number) => [
     extent(0, sectors, 1, { chunkSectors: 128 }),
     extent(sectors, 128 - sectors, 2),
@@ -66,7 +66,7 @@ test("a grain in few chunks is packed when these are mostly unused", () => {
   assert.equal(pack(cut(64), [extent(0, 128, 1)]), null, "a snapshot reads them");
 });
 
-test("packing leaves unmapped sectors unmapped, and skips a grain with too many", () => {
+test("defragmenting keeps holes unmapped, and skips a grain with too many holes", () => {
   const holed = [...row(4), extent(40, 8, 9), extent(48, 8, 10)];
   const [chunk] = pack(holed)!;
   const stored = { ...chunk!, key: Buffer.alloc(32, 99), holders: [3] };
@@ -75,7 +75,7 @@ test("packing leaves unmapped sectors unmapped, and skips a grain with too many"
   assert.equal(pack([...row(4), extent(64, 8, 9)]), null);
 });
 
-test("extents of different key domains are not merged", () => {
+test("extents encrypted with different keys are not merged into one chunk", () => {
   const mixed = row(5).map((piece, at) => (at === 2 ? { ...piece, keyDomain } : piece));
   assert.equal(pack(mixed), null);
 });
@@ -88,7 +88,7 @@ test("a chunk whose length disagrees with the map is not copied", () => {
   );
 });
 
-test("a split's pieces match the size of the overwrites, and are at least 4 KiB", () => {
+test("a chunk is split into pieces of the size of its overwrites, but at least 4 KiB", () => {
   const whole = extent(0, 128, 1);
   assert.deepEqual(piecesAfter(whole, extent(32, 32, 2)), ["0+32", "64+32", "96+32"]);
   assert.equal(piecesAfter(whole, extent(8, 8, 2), extent(64, 8, 3)).length, 14);
@@ -96,12 +96,12 @@ test("a split's pieces match the size of the overwrites, and are at least 4 KiB"
   assert.deepEqual(odd, ["0+3", "21+3", "24+8"]);
 });
 
-test("a chunk is not split if the headers of its pieces would take what it frees", () => {
+test("a chunk is not split if the new chunks' headers would use up the freed space", () => {
   assert.deepEqual(piecesAfter(extent(0, 128, 1), extent(9, 1, 2)), []);
   assert.deepEqual(piecesAfter(extent(0, 128, 1)), []);
 });
 
-/** A grain with snapshots, and what each of its records holds, the current one first. */
+/** A model of a grain with snapshots: the contents of each version, the current one first. */
 class Grain {
   records: (readonly Extent[])[] = [[]];
   readonly plain: (Buffer | null)[][] = [new Array(sectorsPerGrain).fill(null)];
@@ -156,7 +156,7 @@ class Grain {
   }
 }
 
-test("rewrites keep what every record holds, encrypted or not, and free the old chunks", () => {
+test("rewrites preserve every version of a grain, encrypted or not, and free old chunks", () => {
   const counts = { packed: 0, split: 0 };
   for (let seed = 1; seed <= 300; seed += 1) {
     const prng = new Prng(seed);

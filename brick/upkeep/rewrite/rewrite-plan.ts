@@ -33,7 +33,7 @@ export interface Source extends SectorRun {
   readonly isRead: Uint8Array;
 }
 
-/** A planned chunk. Sectors outside its parts are zero padding that no record references. */
+/** A chunk that a rewrite will create. Sectors outside its `parts` are unused zero padding. */
 export interface NewChunk extends SectorRun {
   readonly keyDomain: number | undefined;
   readonly parts: readonly (SectorRun & { readonly source: Source })[];
@@ -77,13 +77,13 @@ export function logBytesOf(chunks: readonly SectorRun[]): number {
 }
 
 /**
- * Plans the pieces that keep the source's live sectors. Their size matches the apparent size of the
- * overwrites, and is at least 4 KiB. The next such write then replaces a whole piece, so no byte is
- * split twice.
+ * Plans the smaller chunks that will keep the source chunk's live sectors. Their size matches the
+ * apparent size of the host's overwrites, and is at least 4 KiB. The next such write then replaces
+ * a whole chunk, so no byte is split twice.
  */
 export function planSplit(source: Source): NewChunk[] {
   const runs = runsOf(source.keyDomain === undefined ? source : inWholeUnits(source));
-  // The borders between read and hidden sectors are all multiples of the writes' length.
+  // Infer the overwrite size: every border between live and dead sectors is a multiple of it.
   const borders = runs
     .flatMap((run) => [run.firstSector, endOf(run)])
     .filter((sector) => sector > source.firstSector && sector < endOf(source))
@@ -112,7 +112,7 @@ function inWholeUnits(source: Source): Source {
   return { ...source, isRead };
 }
 
-/** The runs of the source's live sectors, as positions in the grain. */
+/** The contiguous ranges of the source chunk's live sectors, as offsets in the grain. */
 function runsOf({ firstSector, isRead }: Source): SectorRun[] {
   const runs: SectorRun[] = [];
   for (let from = isRead.indexOf(1); from >= 0; ) {
@@ -124,13 +124,13 @@ function runsOf({ firstSector, isRead }: Source): SectorRun[] {
   return runs;
 }
 
-/** At most one in this many sectors of a packed chunk may be unmapped. */
+/** A grain is merged into one chunk only if at most one in this many sectors would be a hole. */
 const holeShare = 4;
 
 /**
- * Plans to pack the current record's data into one chunk, from its first mapped sector to its last.
- * Returns null if the grain should stay as it is. `sources` must cover all the grain's records.
- * Sectors that only past records read are split off, so that the old chunks can be freed.
+ * Plans to merge the grain's current data into one chunk, from its first mapped sector to its last.
+ * Returns null if the grain should stay as it is. `sources` must cover all the grain's versions.
+ * Sectors that only snapshots read get chunks of their own, so that the old chunks can be freed.
  */
 export function planPack(
   present: readonly Extent[],

@@ -8,7 +8,7 @@ import type { TableEntry } from "../../map/table/cached-records.ts";
 import { type Extent, encodeGrain, hasChunk } from "../../map/table/grain.ts";
 import { logBytesOf, repointed, type Source, type StoredChunk, sourcesOf } from "./rewrite-plan.ts";
 
-/** A grain in a shard led here, with the context needed to find its readers. */
+/** A grain in one of this primary's shards, with the state needed to find who still reads it. */
 export interface GrainInShard {
   readonly replica: Replica;
   readonly branches: Branches;
@@ -19,11 +19,11 @@ export interface GrainInShard {
 
 /** A record reduced to the extents that a volume, snapshot or clone still reads. */
 export interface ReadRecord extends Omit<TableEntry, "bytes"> {
-  /** The record's other extents, whose chunks are shadowed by all the clones that read it. */
+  /** The extents that nothing reads any more, because every clone has overwritten them. */
   readonly covered: readonly Extent[];
 }
 
-/** The grain's records that still have a reader. */
+/** The grain's map records that a volume, snapshot or clone still reads. */
 export function readRecords(
   { replica, branches, state, branch, grain }: GrainInShard,
   records: readonly TableEntry[] = recordsOfGrain(replica, branch, grain),
@@ -46,7 +46,7 @@ export function movedRecords(at: GrainInShard, chunks: readonly StoredChunk[]): 
   });
 }
 
-/** The size, over all copies, of the chunks that only shadowed extents reference. */
+/** The size, over all copies, of the chunks that every clone using them has overwritten. */
 export function coveredBytesOf(records: readonly ReadRecord[]): number {
   const covered = sourcesOf(records.map((record) => record.covered));
   if (covered.size === 0) return 0;

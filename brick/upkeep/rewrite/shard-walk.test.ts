@@ -5,7 +5,7 @@ import { ShardWalk } from "./shard-walk.ts";
 
 const options = { ...defragOptionsDefault, idleMs: 100, walkEveryMs: 1000 };
 
-test("a shard is walked when it is idle, and again only after a change", () => {
+test("a shard is scanned for fragmentation when idle, and again only after a write", () => {
   const walk = new ShardWalk(1, 0, options);
   assert.ok(!walk.isDue(99));
   assert.ok(walk.isDue(100));
@@ -17,7 +17,7 @@ test("a shard is walked when it is idle, and again only after a change", () => {
   assert.ok(walk.isDue(5100));
 });
 
-test("walks keep a minimum interval, but an interrupted walk resumes when idle", () => {
+test("defrag scans keep a minimum interval, but an interrupted one resumes when idle", () => {
   const walk = new ShardWalk(1, 0, options);
   walk.begin(100);
   walk.noteChange(150);

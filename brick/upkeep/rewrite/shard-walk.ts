@@ -6,7 +6,7 @@ import type { DefragOptions } from "./defrag-options.ts";
  * An interrupted walk resumes where it stopped.
  */
 export class ShardWalk {
-  /** The view in which this brick leads the shard. Another view gets a walk of its own. */
+  /** The view in which this brick is the shard's primary. A view change starts a new scan. */
   readonly view: number;
   readonly #options: DefragOptions;
   #changedMs: number;
@@ -15,7 +15,7 @@ export class ShardWalk {
   #begunMs = Number.NEGATIVE_INFINITY;
   #isInFlight = false;
   #hasFailed = false;
-  /** The key after which the walk continues. */
+  /** The last map key that was processed. The scan resumes after it. */
   after: GrainKey | null = null;
 
   constructor(view: number, nowMs: number, options: DefragOptions) {
@@ -24,7 +24,7 @@ export class ShardWalk {
     this.#options = options;
   }
 
-  /** A gateway has changed the shard. */
+  /** Records a host write to the shard, which restarts the wait for idle time. */
   noteChange(nowMs: number): void {
     this.#changedMs = nowMs;
     this.#isChanged = true;
@@ -40,7 +40,7 @@ export class ShardWalk {
     return this.#isInFlight || isNext;
   }
 
-  /** Call this before each page. */
+  /** Starts a scan unless one is running. Call it before processing each page of map records. */
   begin(nowMs: number): void {
     if (this.#isInFlight) return;
     this.#isInFlight = true;

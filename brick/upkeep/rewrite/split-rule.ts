@@ -3,19 +3,20 @@ import { slackOf, splitSlackMax } from "../../cluster/slack.ts";
 import { logBytesOf, type NewChunk, planSplit, type Source } from "./rewrite-plan.ts";
 
 /**
- * Splitting and packing undo each other, and both cost writes. So chunks are split only while
- * space is short, those with the most hidden bytes first, and packed only while it is plentiful.
- * The measure is a brick's slack (cluster/slack.ts).
+ * Splitting chunks frees space and defragmenting speeds up reads, but each undoes the other. So
+ * chunks are split only while space is short, the most overwritten first, and merged only while it
+ * is plentiful. The measure is a brick's slack: its free fraction after GC (cluster/slack.ts).
  */
 
 /**
- * A chunk is split if the fraction of it that is freed is at least this multiple of the slack.
- * Hidden bytes then level off at about the size of the slack, which GC needs to work well.
+ * A chunk is split if that frees a fraction of it of at least this many times the brick's slack
+ * (its free fraction after GC). Dead bytes in live chunks then level off at about the size of the
+ * slack, which GC needs to work well.
  */
 const freedPerSlack = 1.25;
 /** A split that frees a smaller share of its chunk is never worth it. */
 const freedShareMin = 1 / 32;
-/** A shared chunk is split only if this fraction is hidden, since its live part gets duplicated. */
+/** A shared chunk is split only if this fraction is dead, since splitting duplicates the rest. */
 const sharedFreedShareMin = 2 / 3;
 
 export interface Split {
@@ -46,8 +47,8 @@ function freedShareOf({ source, freedBytes }: Split): number {
 }
 
 /**
- * Whether to split now, storing `copies` copies of the pieces. A holder that is down frees nothing,
- * and another brick has to store its copy of the pieces.
+ * Whether to split the chunk now, storing `copies` copies of each resulting chunk. A brick that is
+ * down cannot free its old copy, and another brick has to store the new ones in its place.
  */
 export function isSplitDue(state: ClusterState, split: Split, copies: number): boolean {
   const { source, pieces } = split;

@@ -11,7 +11,7 @@ const short: SplitInputs = {
   headroomBytes: 1600,
 };
 
-/** A completed walk that found `foundBytes` hidden bytes. */
+/** Returns a SplitWalk whose first scan found `foundBytes` of dead data in live chunks. */
 function walked(foundBytes: number, sight = short): SplitWalk {
   const walk = new SplitWalk(0, 0);
   walk.begin(sight);
@@ -20,7 +20,7 @@ function walked(foundBytes: number, sight = short): SplitWalk {
   return walk;
 }
 
-test("overwrites add to the hidden bytes at once, and a walk corrects the count", () => {
+test("overwrites raise the estimate of reclaimable bytes at once, and a scan corrects it", () => {
   const walk = walked(100);
   assert.equal(walk.hiddenBytes(40), 140);
   walk.begin({ ...short, hiddenByHostsBytes: 40 });
@@ -31,7 +31,7 @@ test("overwrites add to the hidden bytes at once, and a walk corrects the count"
   assert.equal(walk.hiddenBytes(45), 65);
 });
 
-test("a new primary caps its estimate of hidden bytes until its first walk completes", () => {
+test("a new primary caps its estimate of reclaimable bytes until its first scan ends", () => {
   const walk = new SplitWalk(5000, 200);
   walk.begin({ ...short, hiddenByHostsBytes: 5000 });
   assert.equal(walk.hiddenBytes(5010), 210);
@@ -40,7 +40,7 @@ test("a new primary caps its estimate of hidden bytes until its first walk compl
   assert.equal(walk.hiddenBytes(5010), 80);
 });
 
-test("when space is short, new marks, more hidden bytes or less slack trigger a walk", () => {
+test("when space is short, a GC round, more overwrites or less free space start a scan", () => {
   const walk = walked(100);
   walk.noteChange();
   const later = { ...short, nowMs: 1000 };
@@ -50,7 +50,7 @@ test("when space is short, new marks, more hidden bytes or less slack trigger a 
   }
 });
 
-test("with ample space, a changed shard is walked rarely and an unchanged one never", () => {
+test("with ample space, a changed shard is scanned rarely and an unchanged one never", () => {
   const atEase = { ...short, slack: 0.5, isShort: false };
   const walk = walked(0, atEase);
   assert.equal(walk.isDue({ ...atEase, nowMs: 86_400_000, marked: 9 }), false);

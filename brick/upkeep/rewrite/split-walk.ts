@@ -1,60 +1,60 @@
 import type { GrainKey } from "../../map/table/map-table-keys.ts";
 
-/** While space is plentiful, the hidden bytes of a changed shard are counted this often. */
+/** While space is plentiful, a changed shard is scanned for partly dead chunks this often. */
 const countEveryMs = 600_000;
 /** The minimum interval between the starts of two walks. */
 const walkEveryMsMin = 500;
-/** After a split has failed, the next walk begins this much later. */
+/** The delay before the next scan after a chunk could not be split. */
 const retryMs = 2000;
-/** A walk starts when new hidden bytes reach this fraction of the shard's headroom. */
+/** A scan starts when newly overwritten bytes reach this fraction of `headroomBytes`. */
 const hiddenShare = 1 / 16;
-/** A walk also starts when the slack shrinks by this fraction, which makes more splits due. */
+/** A scan also starts when free space shrinks by this fraction, as more splits then pay off. */
 const slackStepShare = 1 / 8;
 
 /** The inputs that decide whether a walk is due. Sizes are in bytes. */
 export interface SplitInputs {
   readonly nowMs: number;
-  /** The lowest slack of any brick, and whether it is low enough to split (split-rule.ts). */
+  /** The fullest brick's free fraction after GC, and whether it is low enough to split chunks. */
   readonly slack: number;
   readonly isShort: boolean;
-  /** The newest marked epoch of garbage collection. */
+  /** The newest GC epoch whose mark phase has completed. */
   readonly marked: number;
-  /** Bytes hidden by host overwrites in the shard since the brick started, over all copies. */
+  /** Bytes of live chunks that hosts have overwritten since the brick started, over all copies. */
   readonly hiddenByHostsBytes: number;
   /** The shard's share of the bytes that hosts can write before a sweep must free space. */
   readonly headroomBytes: number;
 }
 
-/** Decides when a shard led here is walked for hidden bytes, and keeps their count. */
+/** Counts a shard's hidden bytes (overwritten parts of live chunks), and decides when to rescan. */
 export class SplitWalk {
-  /** The key after which the walk continues. */
+  /** The last map key that was processed. The scan resumes after it. */
   after: GrainKey | null = null;
   /** Whether at least one walk has completed. */
   isCounted = false;
   /** The inputs when the last walk began, or null before the first. */
   #begun: SplitInputs | null = null;
   #isInFlight = false;
-  /** An entry has committed since the last walk began. */
+  /** True if the shard has changed since the last scan began. */
   #isChanged = true;
-  /** The last walk found chunks with hidden bytes, even if it could not free them. */
+  /** True if the last scan found partly overwritten chunks, even if it could not split them. */
   #hasFound = false;
   #hasFailed = false;
-  /** Hidden bytes that the walk in progress has found and not freed. */
+  /** The dead bytes in live chunks that the running scan has found and not yet freed. */
   #foundBytes = 0;
-  /** The last full count, less bytes freed since and `hiddenByHostsBytes` at that walk's start. */
+  /** An offset: adding the current `hiddenByHostsBytes` to it estimates the reclaimable bytes. */
   #baseBytes: number;
 
   /**
-   * The previous primary may already have split most of `hiddenByHostsBytes`, so at most
-   * `guessBytesMax` of it counts until the first walk has completed.
+   * The previous primary may already have reclaimed most of `hiddenByHostsBytes`, so the estimate
+   * is capped at `guessBytesMax` until the first scan has completed.
    */
   constructor(hiddenByHostsBytes: number, guessBytesMax: number) {
     this.#baseBytes = Math.min(0, guessBytesMax - hiddenByHostsBytes);
   }
 
   /**
-   * The last count plus the bytes hidden since. A walk can take long, and a brick that
-   * underestimates its garbage would refuse writes that fit.
+   * Estimates the bytes that splits could free: the last count plus overwrites since. A scan can
+   * take long, and a brick that underestimates its garbage would refuse writes that fit.
    */
   hiddenBytes(hiddenByHostsBytes: number): number {
     return Math.max(
@@ -73,7 +73,7 @@ export class SplitWalk {
     if (this.#isInFlight || begun === null) return true;
     const passedMs = now.nowMs - begun.nowMs;
     if (passedMs < walkEveryMsMin || (!this.#isChanged && !this.#hasFound)) return false;
-    // Marks drop the records of deleted snapshots, and tell which chunks are shared.
+    // A GC mark phase drops deleted snapshots' records and shows which chunks are shared.
     const isMarked = now.marked > begun.marked;
     if (!now.isShort) return passedMs >= countEveryMs && (this.#isChanged || isMarked);
     const hiddenBytes = now.hiddenByHostsBytes - begun.hiddenByHostsBytes;
@@ -85,7 +85,7 @@ export class SplitWalk {
     );
   }
 
-  /** Call this before each page. */
+  /** Starts a scan unless one is running. Call it before processing each page of map records. */
   begin(now: SplitInputs): void {
     if (this.#isInFlight) return;
     this.#isInFlight = true;
@@ -96,7 +96,7 @@ export class SplitWalk {
     this.#foundBytes = 0;
   }
 
-  /** Records a grain with hidden bytes, of which `bytes` can be freed. */
+  /** Records a grain with partly overwritten chunks, from which splits could free `bytes`. */
   noteFound(bytes: number): void {
     this.#hasFound = true;
     this.#foundBytes += bytes;

@@ -23,28 +23,28 @@ import { isSplitDue, paysIfShared, possibleSplits, type Split } from "./split-ru
 import { type SplitInputs, SplitWalk } from "./split-walk.ts";
 
 const pauseMs = 2;
-/** The poll interval while no walk is due. */
+/** The poll interval while no shard needs a scan. */
 const idleMs = 500;
 /** The fraction of a brick's time spent scanning records: normally, and while space is short. */
 const timeShareAtEase = 0.02;
 const timeShareShort = 0.5;
-/** Concurrent splits per brick: at most this many, and what the throttle admits in this time. */
+/** Splits in flight are capped at this count, and at the bytes the throttle admits in this time. */
 const splitsInFlightMax = 16;
 const inFlightSeconds = 0.5;
 const sharedTimeoutMs = 2000;
-/** The total of hidden bytes is cached this long, because the store reads it for every chunk. */
+/** How long the `hiddenBytes` total is cached, because the store reads it for every chunk. */
 const countLastsMs = 100;
-/** Until a new primary has counted, it expects at most this share of the data to be hidden. */
+/** Until its first scan, a new primary assumes that splits can free at most this share of data. */
 const hiddenShareGuessed = 1 / 8;
 
 interface SplitterDeps extends RewriterDeps {
   readonly store: Store;
 }
 
-/** Whether other grains share a split's chunk. A split is absent if that is unknown. */
+/** For each planned split, whether other grains share its chunk. No entry means unknown. */
 type Sharing = Map<Split, boolean>;
 
-/** A grain with chunks that have hidden bytes. */
+/** A grain whose chunks are partly overwritten, and the splits that would free that space. */
 interface Found extends Omit<RewriteTask, "chunks"> {
   readonly splits: readonly Split[];
   /** What the grain's rewrite frees without any copying; see `coveredBytesOf`. */
@@ -60,7 +60,7 @@ export class Splitter {
   readonly #deps: SplitterDeps;
   readonly #rewriter: GrainRewriter;
   readonly #walks = new Map<number, SplitWalk>();
-  /** The shard that had the last page, so that shards take turns. */
+  /** The shard that was scanned last, so that shards take turns. */
   #lastShard = -1;
   #counted = { hiddenBytes: 0, atMs: 0 };
   #closed = false;
@@ -78,7 +78,7 @@ export class Splitter {
   }
 
   /**
-   * The bytes that splits would free in the shards led here, over all copies, as counted so far.
+   * The bytes that splits would free in this primary's shards, over all copies, as counted so far.
    */
   get hiddenBytes(): number {
     const atMs = this.#deps.host.clock.nowMs();
@@ -91,7 +91,7 @@ export class Splitter {
     return this.#counted.hiddenBytes;
   }
 
-  /** Whether every shard that is to be led here has been walked once. */
+  /** Whether every shard assigned to this primary has been scanned at least once. */
   get isCounted(): boolean {
     const { self, state } = this.#deps;
     return state().shards.every(
@@ -104,7 +104,7 @@ export class Splitter {
     this.#rewriter.close();
   }
 
-  /** Processes one page of a walk that is due. False if none is due. */
+  /** Processes one page of map records of a shard that needs a scan. False if no shard does. */
   async #step(): Promise<boolean> {
     const led = this.#deps.map.led().sort((a, b) => a.shard - b.shard);
     for (const shard of this.#walks.keys()) {
@@ -178,7 +178,7 @@ export class Splitter {
     return Math.max(2, Math.min(splitsInFlightMax, Math.floor(bytes / grainBytes)));
   }
 
-  /** Finds grains to split. A grain with past records is handled when the walk reaches those. */
+  /** Finds grains to split. A grain with older versions is handled when the scan reaches those. */
   #findIn(replica: Replica, entries: readonly TableEntry[], walk: SplitWalk): Found[] {
     const found: Found[] = [];
     let last = walk.after;
@@ -187,7 +187,7 @@ export class Splitter {
       last = entry;
       const branch = ownBranch(entry.branch);
       const isPast = isPastBranch(entry.branch);
-      // Skip handoff records: they move to another shard shortly.
+      // Skip records of cross-shard writes that are about to move to their own shard.
       if (isMet || (!isPast && entry.branch !== branch)) continue;
       const at = this.#rewriter.grainAt(replica, branch, entry.grain);
       const grain = this.#find(at, isPast ? undefined : [entry]);
@@ -212,14 +212,15 @@ export class Splitter {
     return { at, splits, coveredBytes, ...this.#rewriter.redundancyOf(at.branch, records) };
   }
 
-  /** Counts the hidden bytes found, and returns the splits that are due. */
+  /** Counts the reclaimable bytes found, and returns the splits that should run now. */
   async #tasksFor(found: readonly Found[], walk: SplitWalk) {
     const sharing = await this.#sharingOf(found.flatMap(({ splits }) => splits));
     const state = this.#deps.state();
     const isShort = slackOf(state) < splitSlackMax;
     return found.flatMap(({ splits, coveredBytes, ...grain }) => {
       const useful = splits.filter((split) => sharing.get(split) === false || paysIfShared(split));
-      // Count chunks of unknown sharing too: it is better to delay writes than to refuse them.
+      // Assume that a chunk is reclaimable unless it is known to be shared. An overestimate only
+      // delays writes, but an underestimate refuses them.
       const counted = (some: readonly Split[]) =>
         some
           .filter((split) => sharing.get(split) !== true)
@@ -234,7 +235,7 @@ export class Splitter {
     });
   }
 
-  /** Asks whether other grains share each chunk. Only a holder that has seen all marks knows. */
+  /** Asks each chunk's bricks whether other grains share it. They learn this from GC marking. */
   async #sharingOf(splits: readonly Split[]): Promise<Sharing> {
     const state = this.#deps.state();
     const knows = (brick: BrickNumber) =>
@@ -267,12 +268,12 @@ export class Splitter {
   }
 }
 
-/** Bytes hidden by host overwrites in the shard, over all copies. */
+/** The bytes of the shard's live chunks that hosts have overwritten, over all copies. */
 function hiddenByHosts(replica: Replica): number {
   return replica.hiddenBytes * copiesIn(replica);
 }
 
-/** Chunks usually have as many copies as their shard has members. */
+/** Estimates the copies per chunk, which usually equals the number of the shard's replicas. */
 function copiesIn({ view }: Replica): number {
   return Math.max(2, view?.members.length ?? 0);
 }

@@ -36,7 +36,7 @@ export interface AttachmentsDeps {
   state(): ClusterState;
   submit(command: AttachCommand): Promise<Submitted>;
   leaseValid(): boolean;
-  /** Whether this brick may start serving the volume: it has the key and holds no retired key. */
+  /** Whether this brick may start serving the volume: it has the current key and no old one. */
   isReady(volume: VolumeRecord): boolean;
   /** Whether this brick may go on serving the volume. */
   hasKey(volume: VolumeRecord): boolean;
@@ -57,13 +57,13 @@ const handOverPollMs = 5;
  */
 export class Attachments {
   readonly #deps: AttachmentsDeps;
-  /** By volume uuid. A gateway serves a single attachment epoch. */
+  /** The local gateways, keyed by volume uuid. Each serves a single attachment epoch. */
   readonly #gateways = new Map<string, Gateway>();
   /** Volumes whose attachment is being requested, or was requested within `attachAgainMs`. */
   readonly #attaching = new Set<string>();
   /** Volumes that are being handed over. Their gateways accept no new commands. */
   readonly #handingOver = new Set<string>();
-  /** Fenced epochs: a newer attachment exists, though this brick's state may not show it yet. */
+  /** Attachment epochs that a newer one has superseded, even if the cluster state lags behind. */
   readonly #fenced = new Set<number>();
   #closed = false;
 
@@ -92,7 +92,7 @@ export class Attachments {
     return null;
   }
 
-  /** The gateway of an attachment that this boot of this brick holds and is not handing over. */
+  /** The volume's local gateway. Undefined if it is attached elsewhere or is being handed over. */
   local(uuid: string): Gateway | undefined {
     const held = this.#deps.state().attachments[uuid];
     let gateway = this.#gateways.get(uuid);
@@ -148,7 +148,7 @@ export class Attachments {
   ports(uuid: string): VolumePort[] {
     const state = this.#deps.state();
     const { self } = this.#deps;
-    // An unserved volume goes to the first brick that a command reaches.
+    // If no brick serves the volume, report this port as optimized: a command would attach it here.
     const optimized = this.isServed(uuid) ? state.attachments[uuid]!.brick : self;
     return Object.values(state.bricks)
       .filter(({ status }) => status !== "removed" && status !== "failed")
@@ -199,7 +199,7 @@ export class Attachments {
     this.#handOverAll(state);
   }
 
-  /** Epochs are never reused: forget those that no attachment has. */
+  /** Forgets fenced epochs that no attachment uses. That is safe, as epochs are never reused. */
   #forgetFenced({ attachments }: ClusterState): void {
     if (this.#fenced.size === 0) return;
     const held = new Set(Object.values(attachments).map(({ epoch }) => epoch));

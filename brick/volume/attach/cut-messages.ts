@@ -14,13 +14,13 @@ export interface CutRequest {
   readonly step: CutStep;
   readonly uuid: string;
   readonly epoch: number;
-  /** The generation that the shards start. It identifies this attempt at the snapshot. */
+  /** Identifies the snapshot attempt: each one starts a new generation (volume version). */
   readonly generation: number;
   /** How long the gateway may delay its answers to hosts; at most `holdMsMax`. */
   readonly holdMs: number;
 }
 
-/** The longest delay of an answer, because some hosts fail a path after 5 s. */
+/** The longest that a snapshot may delay replies to hosts. Some hosts fail a path after 5 s. */
 export const holdMsMax = 4000;
 
 export const cutSteps = ["hold", "cut", "confirm"] as const;

@@ -8,7 +8,7 @@ import { GiB, grainBytes, MiB } from "../../sizes.ts";
 import type { Gateway } from "../gateway/gateway.ts";
 import type { Attachments } from "./attachments.ts";
 
-/** Erased in one step: a hundredth of the volume, within these bounds. */
+/** Each step of a sanitize erases a hundredth of the volume, within these bounds. */
 const stepBytesMin = 64 * MiB;
 const stepBytesMax = 64 * GiB;
 /** Progress is saved in the cluster state at most this often, and in steps of at least 1 %. */
@@ -101,7 +101,7 @@ export class Sanitizer {
       await this.#submit(uuid, { type: "sanitizeProgress", progress });
     }
     this.#running.delete(uuid);
-    // The volume may have come back to this brick, under another attachment, meanwhile.
+    // Check again: the volume may have been reattached to this brick while the sanitize ran.
     this.onState(this.#state());
   }
 

@@ -47,9 +47,9 @@ export type SnapshotCommand =
     };
 
 export interface SnapshotRequest {
-  /** 32 hex digits. */
+  /** The snapshot's id: 32 hex digits. */
   readonly id: string;
-  /** Empty for a recovery point of a journal. */
+  /** The snapshot's name, or empty for a journal's recovery point. */
   readonly name: string;
   readonly kind: SnapshotKind;
   readonly uuids: readonly string[];
@@ -67,7 +67,7 @@ export interface SnapshotTakerDeps {
   readonly attachments: Attachments;
   boot(): number;
   state(): ClusterState;
-  /** Answers `beginSnapshot` with the generation that it begins. */
+  /** Submits a command to the control plane. `beginSnapshot` returns the new generation number. */
   submit(command: SnapshotCommand): Promise<Submitted>;
   /** Resolves when the state has changed, or at the deadline. */
   changed(deadlineMs: number): Promise<void>;
@@ -77,11 +77,12 @@ export interface SnapshotTakerDeps {
 const takeMsMax = 10_000;
 const againMs = 50;
 /**
- * How long gateways may hold their answers in the first attempt. It doubles after each attempt that
- * times out, up to `holdMsMax`, so on slow bricks a snapshot takes longer but succeeds.
+ * How long gateways may delay their replies to hosts in the first attempt. It doubles after each
+ * attempt that times out, up to `holdMsMax`, so on slow bricks a snapshot takes longer but
+ * succeeds.
  */
 const holdMsFirst = 500;
-/** The timeout of each step is the hold time plus this margin. */
+/** Each snapshot step times out this long after the gateways' limit for delaying replies. */
 const stepMarginMs = 100;
 
 /**
@@ -149,7 +150,7 @@ export class SnapshotTaker {
         }
       }
       if (host.clock.nowMs() >= deadlineMs) {
-        // Strip the prefix that the control plane's refusals already have.
+        // Strip the control plane's own "cannot take ..." prefix, so that it does not appear twice.
         const why = obstacle.replace(/^cannot take .*?: /, "");
         const what =
           request.kind === "recoveryPoint" ? "a recovery point" : `snapshot ${request.name}`;
@@ -219,9 +220,9 @@ export class SnapshotTaker {
     }
   }
 
-  /** Runs the hold, cut and confirm steps on every volume. Returns null, or what failed. */
+  /** Has all gateways delay replies, start the new generation and confirm. Null on success. */
   async #cut({ volumes }: PendingSnapshot, holdMs: number): Promise<string | null> {
-    // Use the same gateways throughout: one that takes over midway has not held its answers.
+    // Use the same gateways for all steps: one that takes over midway has not delayed its replies.
     const state = this.#deps.state();
     const held = Object.keys(volumes).map((uuid) => ({ uuid, at: state.attachments[uuid] }));
     for (const step of cutSteps) {

@@ -10,7 +10,7 @@ test("a failure domain that must hold a copy of every chunk limits the free spac
     spaceOf(cluster.state, { ...cluster.volume, copies }, 0).freeBytes / capacityBytes;
   for (const brick of [2, 3]) cluster.setBrick(brick, { domain: "two disks" });
   assert.deepEqual([freeWith(2), freeWith(3)], [2, 1]);
-  // Once brick 1 is full, the other three take both copies.
+  // Brick 1 is the only brick outside this failure domain. Once it is full, both copies go here.
   cluster.setBrick(4, { domain: "two disks" });
   assert.equal(Math.round(1000 * freeWith(2)), 2000);
 });

@@ -26,7 +26,7 @@ export function spaceOf(
   return { usedBytes, freeBytes: writableBytesOn(state, free, copies), poolUsedBytes, poolBytes };
 }
 
-/** How often the sums are refreshed while they are in use. */
+/** How often the totals of mapped bytes are refreshed while callers keep reading them. */
 const refreshEveryMs = 1000;
 const askedForMs = 10_000;
 

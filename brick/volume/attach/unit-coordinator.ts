@@ -22,7 +22,7 @@ const askAgainMsFirst = 2;
 const askAgainMsMax = 50;
 const askTimeoutMs = 500;
 
-/** `value` is the unit record's version after the change. A unit change also has an `outcome`. */
+/** `value` is the new version of the volume's SCSI state. `outcome` is the SCSI result, if any. */
 export type Submitted =
   | { readonly ok: true; readonly value: number; readonly outcome?: UnitOutcome }
   | { readonly ok: false; readonly fault: { readonly code: string; readonly message: string } };
@@ -31,7 +31,7 @@ export interface UnitCoordinatorDeps {
   readonly host: Host;
   readonly calls: Calls;
   state(): ClusterState;
-  /** Commits a change. */
+  /** Commits a change of the volume's SCSI state through the control plane. */
   submit(uuid: string, change: UnitChange): Promise<Submitted>;
   /** The gateway that serves the volume here, if there is one. */
   gateway(uuid: string): Gateway | undefined;
@@ -39,7 +39,7 @@ export interface UnitCoordinatorDeps {
   changed(deadlineMs: number): Promise<void>;
 }
 
-/** A unit change whose aborted commands this portal is still draining. */
+/** A change of SCSI state that has aborted commands which are still in flight at this portal. */
 interface Settling {
   readonly unitVersion: number;
 }
@@ -117,14 +117,14 @@ export class UnitCoordinator {
       return { ok: false, fault: unavailable("the unit's state cannot be changed now") };
     }
     const { outcome, value } = result;
-    // Wait even if nothing changed: an earlier attempt may have timed out before it settled.
+    // Wait even if nothing changed: an earlier attempt may not have reached all bricks yet.
     if (outcome === "done" && !(await this.#settleEverywhere(uuid, value, deadlineMs))) {
       return { ok: false, fault: unavailable("the change stands, but has not settled everywhere") };
     }
     return { ok: true, outcome };
   }
 
-  /** Waits until every reachable brick has applied the current unit record. False on timeout. */
+  /** Waits until every reachable brick has applied the volume's SCSI state. False on timeout. */
   async settle(uuid: string, limitMs: number): Promise<boolean> {
     const deadlineMs = this.#deps.host.clock.nowMs() + limitMs;
     return this.#settleEverywhere(uuid, this.unit(uuid).version, deadlineMs);
@@ -148,8 +148,8 @@ export class UnitCoordinator {
 
   async #settleEverywhere(uuid: string, unitVersion: number, deadlineMs: number): Promise<boolean> {
     const { clock } = this.#deps.host;
-    // Once this brick's state has the record, it also lists every brick that may still act on an
-    // older one: a brick that comes up later gets its lease only with the record.
+    // First wait until this brick's cluster state has the new SCSI state. It then lists every brick
+    // that may still use the old one, as a brick that starts later gets the new one with its lease.
     while (this.unit(uuid).version < unitVersion) {
       if (clock.nowMs() >= deadlineMs) return false;
       await this.#deps.changed(deadlineMs);

@@ -23,7 +23,7 @@ function examine(body: Buffer, decode: (body: Buffer) => unknown, fixed: readonl
   }
 }
 
-test("unit settle requests and replies have a fixed format", () => {
+test("messages that ask if a SCSI state change was applied have a fixed format", () => {
   const request = { uuid, unitVersion: 0x0102 };
   assert.equal(hex(encodeUnitSettle(request)), `01000000${uuid}0000000000000102`);
   const body = Buffer.concat(encodeUnitSettle(request));

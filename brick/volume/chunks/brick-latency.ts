@@ -19,7 +19,7 @@ interface Health {
 export class BrickLatency {
   readonly #bricks = new Map<BrickNumber, Health>();
   readonly #hedgeMsFirst: number;
-  /** Unanswered chunk reads. */
+  /** The number of chunk reads in flight to each brick. */
   readonly #readsWaiting = new Map<BrickNumber, number>();
 
   constructor(hedgeMsFirst: number) {
@@ -47,7 +47,7 @@ export class BrickLatency {
     this.#readsWaiting.set(brick, (this.#readsWaiting.get(brick) ?? 0) + 1);
   }
 
-  /** Called on an answer and on a timeout. */
+  /** Records that a chunk read from the brick has been answered or has timed out. */
   readEnded(brick: BrickNumber): void {
     const left = (this.#readsWaiting.get(brick) ?? 0) - 1;
     if (left > 0) this.#readsWaiting.set(brick, left);

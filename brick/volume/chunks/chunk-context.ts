@@ -19,7 +19,7 @@ export interface ChunkContext {
   state(): ClusterState;
 }
 
-/** A cache keyed by the state's immutable `bricks`, because every write needs the count. */
+/** Caches `writingCount` for each version of the brick list, because every write needs it. */
 const writingCounts = new WeakMap<ClusterState["bricks"], number>();
 
 /** Counts the reachable bricks, except spares and those leaving because their disk is full. */

@@ -18,7 +18,7 @@ function stateOf(...reachable: readonly number[]): ClusterState {
   return { gcEpoch: 3, bricks: { 1: brick(1), 2: brick(2) } } as unknown as ClusterState;
 }
 
-/** Brick 9 guards a chunk on bricks 1 and 2, which both have it and answer after `answerMs`. */
+/** Brick 9 asks bricks 1 and 2 to protect a chunk from GC. Both answer after `answerMs`. */
 function begin({ seed, answerMs }: { seed: number; answerMs: number }) {
   const world = new SimWorld(seed);
   const plain = world.host(9);
@@ -50,7 +50,7 @@ function begin({ seed, answerMs }: { seed: number; answerMs: number }) {
   return scene;
 }
 
-test("while all holders of a chunk are unreachable, the guard retries at a bounded rate", async () => {
+test("protecting a chunk from GC retries at a bounded rate while its bricks are down", async () => {
   const scene = begin({ seed: 1, answerMs: 0 });
   await scene.world.runFor(1200);
   assert.equal(scene.holders, null);
@@ -61,7 +61,7 @@ test("while all holders of a chunk are unreachable, the guard retries at a bound
   assert.deepEqual(scene.holders, [1, 2]);
 });
 
-test("a holder that comes back while the guard is in flight is contacted too", async () => {
+test("a brick that comes back while its chunk is being protected is contacted too", async () => {
   const scene = begin({ seed: 2, answerMs: 50 });
   scene.reachable = [1];
   await scene.world.runFor(20);

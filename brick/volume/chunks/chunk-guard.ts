@@ -10,9 +10,9 @@ import type { ChunkContext } from "./chunk-context.ts";
 const retryMs = 100;
 
 export interface Guarded {
-  /** Bricks that confirmed the chunk, plus unreachable holders, which collect no garbage. */
+  /** Bricks that confirmed their copy, plus unreachable ones, which cannot be running GC. */
   readonly holders: readonly BrickNumber[];
-  /** A garbage-collection epoch that had begun before any holder was asked. */
+  /** The GC epoch from which the chunk is protected. It began before any brick was asked. */
   readonly gcEpoch: number;
 }
 
@@ -43,13 +43,13 @@ export function guardChunk(
     const isAway = (brick: BrickNumber) => !isReachable(context.state().bricks[String(brick)]);
     const missing = asked.filter((brick) => !answers.has(brick) && !isAway(brick));
     if (missing.length > 0) {
-      // A brick that was unreachable when its turn came may be back.
+      // Retry the bricks that were unreachable earlier, since they may be back.
       for (const brick of missing) ask(brick);
       return;
     }
     const having = asked.filter((brick) => answers.get(brick));
     const away = holders.filter((brick) => !answers.has(brick));
-    // Holders are hints: when one lacks the chunk, another brick may have it.
+    // The map's locations may be stale: if a listed brick lacks the chunk, ask all the others.
     if (having.length + away.length < holders.length && asked === holders) {
       const others = Object.values(context.state().bricks).map(({ number }) => number);
       const otherBricks = others.filter((brick) => !holders.includes(brick) && !isAway(brick));

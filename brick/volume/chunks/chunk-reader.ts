@@ -33,7 +33,7 @@ interface Search extends Keyed<Search> {
   readonly key: Buffer;
   readonly holders: readonly BrickNumber[];
   readonly waiting: ((outcome: FetchOutcome) => void)[];
-  /** All bricks in the key's placement order. Computed once the hinted holders are exhausted. */
+  /** All bricks in the key's placement order. Computed only if the map's locations fail. */
   order: readonly BrickNumber[] | null;
   readonly asked: Set<BrickNumber>;
   /** Bricks that answered absent or damaged. */
@@ -57,14 +57,14 @@ interface Frame {
 }
 
 /**
- * Fetches chunks, whose recorded holders are only hints. It tries those holders first, then all
+ * Fetches chunks. The locations in the map may be stale, so it tries those bricks first, then all
  * bricks in the key's placement order. It verifies the data against the key, and hedges slow reads.
  */
 export class ChunkReader {
   readonly #context: ChunkContext;
   readonly #searches = new KeyTable<Search>();
   readonly #frames: Frame[] = [];
-  /** To be sent when `flush` is called. */
+  /** Chunk requests queued per brick until `flush` sends them. */
   readonly #outgoing = new ByBrick<Search>();
   #sweep: TimerHandle | null = null;
 
@@ -105,7 +105,7 @@ export class ChunkReader {
     return this.#searches.get(key.toString("latin1")) !== undefined;
   }
 
-  /** The holder to ask first; null when none is reachable. */
+  /** The brick to read the chunk from first, or null if no brick with a copy is reachable. */
   preferredHolder(key: Buffer, holders: readonly BrickNumber[]): BrickNumber | null {
     const { bricks } = this.#context.state();
     let preferred: BrickNumber | null = null;
@@ -257,7 +257,7 @@ export class ChunkReader {
   }
 
   #countBadCopy(search: Search, brick: BrickNumber, what: "missing" | "damaged"): void {
-    // A missing chunk needs repair only on a brick that is recorded as its holder.
+    // A missing chunk needs repair only if the map lists this brick as having a copy.
     if (what === "missing" && !search.holders.includes(brick)) return;
     const { stats } = this.#context;
     if (what === "missing") stats.missingCopyReads += 1;

@@ -35,7 +35,7 @@ const sweepEveryMs = 10;
 const retryEveryMs = 200;
 
 export type StoreOutcome =
-  /** `gcEpoch`: a garbage-collection epoch that had begun before any holder was asked. */
+  /** On success, the chunk is protected from GC since `gcEpoch`, which began before any request. */
   { ok: true; holders: readonly BrickNumber[]; gcEpoch: number } | { ok: false; fault: "no_space" };
 
 interface Copies {
@@ -71,13 +71,12 @@ export interface ChunkToStore {
   readonly lengthBytes: number;
   /** Pooled memory of `data`. The caller holds it until the chunk is stored or abandoned. */
   readonly memory: LentMemory | null;
-  /** Defaults to "new". */
+  /** Decides how much of a brick's space reserve the chunk may use. Defaults to "new". */
   readonly purpose?: PutPurpose;
   /** Bricks to try before those in the key's placement order, best first. */
   readonly preferred?: readonly BrickNumber[];
 }
 
-/** A chunk that is being stored. */
 class Storing {
   readonly key: Buffer;
   readonly origin: ChunkOrigin;
@@ -155,7 +154,7 @@ export class ChunkWriter {
   readonly #outgoing = new ByBrick<Put>();
   readonly #localCopyPolicy = new LocalCopyPolicy();
   #sweep: TimerHandle | null = null;
-  /** The cluster state that the last sweep saw. */
+  /** The cluster state at the last periodic check for slow requests. */
   #stateSeen: ClusterState | null = null;
   #closed = false;
 
@@ -245,8 +244,8 @@ export class ChunkWriter {
   }
 
   /**
-   * Whether these holders span too few failure domains. A slow domain is waited for. Copies share a
-   * domain only if the others are down or full, and repair separates them later.
+   * Whether these bricks span too few failure domains. The write waits for a slow domain. Copies
+   * share a domain only if the others are down or full, and repair separates them later.
    */
   #lacksDomain(storing: Storing, holders: readonly BrickNumber[]): boolean {
     const state = this.#context.state();
@@ -292,7 +291,7 @@ export class ChunkWriter {
     return preferred === undefined ? order : [...new Set([...preferred, ...order])];
   }
 
-  /** The next brick to try, in addition to the `expected` holders. */
+  /** The next brick to send the chunk to, besides those that are `expected` to store it. */
   #nextBrick(storing: Storing, expected: readonly BrickNumber[]): BrickNumber | null {
     const { health, host } = this.#context;
     const nowMs = host.clock.nowMs();
@@ -364,7 +363,7 @@ export class ChunkWriter {
     if (this.#closed) return;
     const sinceMs = host.clock.nowMs();
     const chunks = puts.map(({ storing }) => storing);
-    // The newest epoch, so that no chunk is protected for less time than its writer relies on.
+    // Send the batch's newest GC epoch, so that every chunk is protected for long enough.
     const gcEpoch = Math.max(...chunks.map((storing) => storing.gcEpoch));
     const alone = chunks.length === 1 ? chunks[0]! : null;
     const type = alone === null ? messageType.chunkPuts : messageType.chunkPut;
@@ -447,7 +446,7 @@ export class ChunkWriter {
   #checkDeadlines(): void {
     const nowMs = this.#context.host.clock.nowMs();
     const state = this.#context.state();
-    // Fewer copies may be enough after a brick went down; one that came up may take a copy.
+    // Recheck all stores after a state change: the copies needed or the live bricks may differ.
     const stateIsNew = state !== this.#stateSeen;
     this.#stateSeen = state;
     for (const storing of [...this.#active]) {

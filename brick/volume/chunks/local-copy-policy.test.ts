@@ -46,8 +46,8 @@ test("gateways that write identical data do not each keep a local copy", async (
   const cluster = makeCluster(52);
   for (const brick of [1, 2, 3, 4]) await writeAll(cluster, brick, brick);
   const copies = chunksOf(cluster).reduce((sum, count) => sum + count, 0);
-  // The first gateway's local copies, those placed by key, and a few from before duplicates were
-  // noticed.
+  // Expect two copies placed by key, the first gateway's local copy, and a few extra ones made
+  // before the other gateways noticed the duplicates.
   assert.ok(copies < 3.3 * chunkCount, `${copies} copies of ${chunkCount} chunks`);
 });
 

@@ -1,8 +1,8 @@
 import { MiB } from "../../sizes.ts";
 
-/** At or above this share of duplicates, chunks are placed by their keys alone. */
+/** If at least this share of recent chunks were duplicates, the gateway keeps no local copies. */
 const duplicatesShareMax = 1 / 8;
-/** The share is a moving average over about this many chunks that other bricks stored. */
+/** The duplicate share is a moving average over about this many chunks stored on other bricks. */
 const averagedChunks = 64;
 /** The limit for bytes in flight to the local brick. Beyond it, other bricks take the copies. */
 const inFlightBytesMax = 8 * MiB;

@@ -13,7 +13,7 @@ import {
   write,
 } from "../testing/gateway-bench.ts";
 
-/** 1 MiB is sixteen chunks, most of which share a message with others. */
+/** 1 MiB of data makes sixteen chunks, most of which are sent in batches. */
 const wide = new Prng(30).fill(Buffer.alloc(1024 * KiB));
 
 function assertStoredTwice(bench: Bench, bytes: Buffer): void {
@@ -31,9 +31,9 @@ test("the chunks of a large write go to each brick in one message", async () => 
   for (const brick of bench.cluster.bricks.values()) assert.ok(brick.puts <= 1);
 });
 
-test("chunks that a brick refuses from a shared message go to another brick", async () => {
+test("chunks that a brick refuses from a batch go to another brick", async () => {
   const bench = makeBench(makeCluster(31), uncached);
-  // These bricks have some of the chunks already, and space for no others.
+  // Give bricks 2 and 3 some of the chunks, then make them refuse all new ones.
   assert.deepEqual(await write(bench, 0, wide.subarray(0, 512 * KiB)), { ok: true });
   for (const number of [2, 3]) bench.cluster.brick(number).full = true;
   assert.deepEqual(await write(bench, 0, wide), { ok: true });
@@ -41,7 +41,7 @@ test("chunks that a brick refuses from a shared message go to another brick", as
   assert.ok(bytesOf(await read(bench, 0, wide.length)).equals(wide));
 });
 
-test("a chunk that is damaged in a shared message is sent again alone", async () => {
+test("a chunk that is corrupted in a batch is sent again in its own message", async () => {
   const bench = makeBench(makeCluster(32), uncached);
   const { cluster } = bench;
   const harmed = cluster.brick(2);
@@ -53,12 +53,12 @@ test("a chunk that is damaged in a shared message is sent again alone", async ()
   };
   assert.deepEqual(await write(bench, 0, wide), { ok: true });
   assertStoredTwice(bench, wide);
-  // The shared message, then the damaged chunk alone.
+  // Expect two puts: the batch, then the corrupted chunk alone.
   assert.equal(harmed.puts, 2);
   assert.ok(harmed.chunks.size > 0);
 });
 
-test("a chunk corrupted in a batch is fetched again alone before its holder is reported", async () => {
+test("a chunk corrupted in a batch is refetched alone before its brick is blamed", async () => {
   const cluster = makeCluster(35);
   const wide = new Prng(35).fill(Buffer.alloc(1024 * KiB));
   assert.deepEqual(await write(makeBench(cluster, uncached), 0, wide), { ok: true });

@@ -27,7 +27,7 @@ function overwritten(step: number): Extent[] {
   return extents;
 }
 
-test("a partly overwritten chunk is read whole when its slices would cost as much", () => {
+test("a partly overwritten chunk is read whole if partial reads would cost as much", () => {
   const extents = overwritten(4);
   const rest = extents[1]!;
   const slices = (endSector: number) =>
@@ -42,7 +42,7 @@ test("a partly overwritten chunk is read whole when its slices would cost as muc
   });
 });
 
-test("an extent is read by slices only if at most half of its chunk is needed", () => {
+test("a chunk is read in part only if at most half of it is needed", () => {
   const whole = {
     ...overwritten(2)[1]!,
     firstSector: 0,

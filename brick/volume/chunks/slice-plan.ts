@@ -2,7 +2,7 @@ import { hashSliceBytes, isSliced } from "../../chunk/outboard.ts";
 import type { Extent } from "../../map/table/grain.ts";
 import { sectorBytes } from "../../sizes.ts";
 
-/** `count` consecutive slices of a chunk, from slice `first` on. */
+/** A request for `count` slices (separately verifiable blocks) of a chunk, starting at `first`. */
 export interface SlicesWanted {
   readonly key: Buffer;
   readonly chunkBytes: number;
@@ -14,9 +14,9 @@ export interface SlicesWanted {
 const shareMax = 1 / 2;
 
 /**
- * The cost, in slices, of reading only the parts of large chunks that sectors [firstSector,
- * endSector) need. Each part costs about one slice extra for its own look-up, read and copy.
- * Usually all parts belong to one chunk that was overwritten in places.
+ * Estimates the cost of reading sectors [firstSector, endSector) with partial chunk reads, in
+ * slices (separately verifiable blocks). Each extent adds about one slice for its own look-up, read
+ * and copy. Usually all the extents belong to one partly overwritten chunk.
  */
 export function sliceCosts(
   extents: readonly Extent[],

@@ -29,9 +29,9 @@ interface Wish extends SlicesWanted {
 
 /** Synchronous reads of this brick's own chunks. They return null if that is not possible. */
 export interface OwnChunks {
-  /** The outboard is verified, the bytes are not. */
+  /** Reads slices of a chunk with its verified hash tree. The caller must verify the data. */
   readNow(key: Buffer, first: number, count: number): SliceRead | null;
-  /** The bytes are not verified. */
+  /** Reads a whole chunk. The caller must verify the data. */
   readWholeNow(key: Buffer): Buffer | null;
 }
 
@@ -50,7 +50,7 @@ export class SliceReader {
   readonly #cache: ChunkCache;
   readonly #own: OwnChunks;
   #frames: Frame[] = [];
-  /** Requested when `flush` is called. */
+  /** Slice requests queued per brick until `flush` sends them. */
   readonly #outgoing = new ByBrick<Wish>();
   #sweep: TimerHandle | null = null;
 

@@ -45,11 +45,11 @@ import {
   type Range,
 } from "./forwarded-changes.ts";
 
-/** Pieces of one command in flight at a time. */
+/** The most messages in flight for one command that is too long for a single message. */
 const piecesMax = 8;
-/** The most attempts at a long read whose data the gateway drops before all is fetched. */
+/** The most attempts at a multi-message read, if the gateway keeps evicting its buffered data. */
 const attemptsMax = 4;
-/** A cancel without an answer is sent again after this. */
+/** How long to wait for the answer to a cancel request before resending it. */
 const cancelTimeoutMs = 1000;
 
 /** `elsewhere` means that the command was not executed, and its gateway must be located again. */
@@ -60,7 +60,7 @@ export interface ForwardTarget {
   readonly at: AttachmentRecord;
   readonly uuid: string;
   readonly task: VolumeTask | undefined;
-  /** This portal's state when the command began. */
+  /** This portal's boot number and outage count when the command began. */
   readonly portal: PortalStamp;
 }
 
@@ -82,11 +82,11 @@ export class ForwardClient {
   /** Whether the attachment with this epoch is still held. */
   readonly #stands: (uuid: string, epoch: number) => boolean;
   #sequenceNext = 1;
-  /** Numbers the long reads. */
+  /** The id for the next read that needs several messages. */
   #readNext = 1;
-  /** Changes without an answer, by sequence. */
+  /** The unanswered write commands, keyed by sequence number. */
   readonly #open = new Map<number, ForwardTarget>();
-  /** The latest clock reading received from each gateway, in a request to confirm a change. */
+  /** Each gateway's latest clock reading. Writes echo it, so the gateway can bound their age. */
   readonly #gatewayTimes = new Map<BrickNumber, { boot: number; ms: number }>();
   /** Commands in flight, which end early when their gateway is gone. */
   readonly #inFlight = new Set<CommandInFlight>();
@@ -106,7 +106,7 @@ export class ForwardClient {
     );
   }
 
-  /** Tells a gateway whether the host still waits for a change. */
+  /** Answers a gateway that asks whether the host is still waiting for a delayed write. */
   #confirm({ from, boot }: Asker, body: Buffer, reply: Reply): void {
     const request = decodeConfirm(body);
     if (request === null) return;
@@ -342,7 +342,7 @@ export class ForwardClient {
   }
 }
 
-/** Combines the replies to a change's pieces. The change succeeds only if all of them did. */
+/** Combines the replies to a write that took several messages. It succeeds only if all did. */
 function outcomeOf(replies: readonly ForwardReply[]): Forwarded<VolumeDone> {
   const faults = replies.flatMap((reply) => (reply.ok ? [] : [reply.fault]));
   if (faults.length === 0) return { ok: true };

@@ -6,10 +6,10 @@ import { type BrickNumber, grainBytes, MiB } from "../../sizes.ts";
 import { initiatorPortBytesMax } from "../limits.ts";
 import type { AllocationRun, CopySource, VolumeFault } from "../volume.ts";
 
-/** Data of one message of a read or a write; longer ones travel in pieces. */
+/** The most data in one message. Longer reads and writes are split into several. */
 export const forwardBytesMax = 256 * 1024;
 export const forwardRunsMax = 1024;
-/** The longest range of one allocation: whole grains, bounded by the length field. */
+/** The longest range of one GET LBA STATUS query: whole grains that fit the 32-bit length field. */
 export const forwardAllocationBytesMax = 2 ** 32 - grainBytes;
 assert(forwardBytesMax < 1 * MiB, "a forwarded piece fits a message");
 
@@ -28,7 +28,7 @@ export interface ForwardRequest {
   uuid: string;
   epoch: number;
   offsetBytes: number;
-  /** For a compare and write, the length of one half. */
+  /** For COMPARE AND WRITE, this is the length of the range, which is half of the data sent. */
   lengthBytes: number;
   sequence: number;
   /** The sender has received the answers to all sequence numbers below this. */
@@ -94,12 +94,12 @@ export function decodeForward(body: Buffer): { request: ForwardRequest; data: Bu
   return { request, data: body.subarray(headBytes) };
 }
 
-/** Asks a portal whether the host still waits for a change. Three numbers of 8 bytes. */
+/** Asks a portal whether the host is still waiting for a delayed write. Each field is 8 bytes. */
 export interface ConfirmRequest {
   /** The portal's boot number. Together with `sequence` it identifies the change. */
   readonly boot: number;
   readonly sequence: number;
-  /** The gateway's clock. */
+  /** The gateway's time, which the portal echoes in later commands to prove they are recent. */
   readonly gatewayMs: number;
 }
 
@@ -125,12 +125,12 @@ export interface Asker {
   readonly boot: number;
 }
 
-/** A part number that tells the gateway to free a long read, as the portal is done with it. */
+/** A special part number: the portal has finished a multi-message read, so free its buffer. */
 export const noPart = 0xffff_ffff;
 const partBytes = 4;
 const attemptBytes = 8;
 
-/** The data of a request for a part of a long read: part[4], counted from 0. */
+/** Encodes which part of a multi-message read is requested, as a 4-byte index counted from 0. */
 export function encodePart(part: number): Buffer {
   const bytes = Buffer.alloc(partBytes);
   bytes.writeUInt32BE(part);
@@ -142,7 +142,8 @@ export function decodePart(bytes: Buffer): number | null {
 }
 
 /**
- * Precedes the part's bytes in an answer: attempt[8]. All parts must come from the same attempt.
+ * Encodes the 8-byte attempt number that precedes the data in each reply to a multi-message read.
+ * All replies must carry the same number, or the read would be torn.
  */
 export function encodeAttempt(attempt: number): Buffer {
   const bytes = Buffer.alloc(attemptBytes);
@@ -175,7 +176,7 @@ export function decodeCopySource(bytes: Buffer): CopySource | null {
 /** `elsewhere` means that the gateway has moved and did not execute the command. */
 export type ForwardFault = VolumeFault | { code: "elsewhere" };
 
-/** Answers: version[1] = 1, done[1], zero[2]; then the data, or the fault as JSON. */
+/** Encodes a reply as version[1] = 1, done[1], zero[2], then the data (or a fault as JSON). */
 export function encodeForwardReply(parts: readonly Buffer[]): Buffer[] {
   return [Buffer.from([version, 1, 0, 0]), ...parts];
 }
@@ -214,7 +215,7 @@ export function decodeForwardReply(body: Buffer): ForwardReply | null {
   }
 }
 
-/** Runs of an allocation: mapped[1] zero[3] length[8] each. */
+/** Encodes the ranges of a GET LBA STATUS reply, each as mapped[1] zero[3] length[8]. */
 export function encodeRuns(runs: readonly AllocationRun[]): Buffer {
   const bytes = pooledZeros(runs.length * 12);
   for (const [index, run] of runs.entries()) {

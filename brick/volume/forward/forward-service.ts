@@ -22,27 +22,27 @@ import {
 import { changeMessages, decodeChange } from "./forwarded-changes.ts";
 import { ForwardedReads } from "./forwarded-reads.ts";
 
-/** The most changes remembered per sender above its low-water mark. More are refused. */
+/** The most writes per sender that are remembered to detect duplicates. More are refused. */
 const rememberedMax = 65_536;
 
 /**
- * A change that may be older than this is first confirmed with its portal. Its host may have timed
- * it out meanwhile and written the same sectors through another portal.
+ * A write that may have been in transit for longer than this is first confirmed with its portal.
+ * The host may have timed it out meanwhile and written the same sectors through another portal.
  */
 export const unconfirmedMsMax = 100;
-/** The timeout for that confirmation. Commands on the same range wait meanwhile. */
+/** How long to wait for the portal to confirm a write. Overlapping commands wait meanwhile. */
 const confirmTimeoutMs = 2500;
 
 type Reply = (parts: readonly Buffer[]) => void;
 
-/** A forwarded change. `answer` is null while it is in flight. */
+/** A forwarded command that changes the volume. `answer` is null while it is in flight. */
 interface Change {
   task: VolumeTask;
   answer: readonly Buffer[] | null;
   waiting: Reply[];
 }
 
-/** The changes that one boot of another brick has sent. */
+/** The write commands that another brick has forwarded since it last booted. */
 interface Sender {
   boot: number;
   lowWater: number;
@@ -156,9 +156,9 @@ export class ForwardService {
   }
 
   /**
-   * Returns a function that confirms the change with its portal, or undefined if the change is
-   * recent. The request carries this brick's time, which the portal echoes in its next changes.
-   * That bounds their age without comparing two clocks.
+   * Returns a function that asks the portal whether the host still waits for the write, or
+   * undefined if the write is recent. The request carries this brick's time, which the portal
+   * echoes in its next writes. That bounds their age without comparing two clocks.
    */
   #confirmation({ from, boot }: Asker, request: ForwardRequest): Origin["confirm"] {
     const gatewayMs = Math.floor(this.#host.clock.nowMs());
@@ -179,7 +179,7 @@ export class ForwardService {
     };
   }
 
-  /** Cancels a change. One that arrives after its cancel is not carried out. */
+  /** Cancels a forwarded write. If the write arrives after its cancel, it is not executed. */
   #cancel(asker: Asker, body: Buffer, reply: Reply): void {
     const request = decodeForward(body)?.request;
     if (request === undefined) return;
@@ -197,7 +197,7 @@ export class ForwardService {
     answerWhenDone(change, reply);
   }
 
-  /** The sender's changes, or null to drop the request because it is stale or over the limit. */
+  /** The sender's recent writes, or null to drop a request that is stale or over the limit. */
   #sender({ from, boot }: Asker, request: ForwardRequest): Sender | null {
     let sender = this.#senders.get(from);
     if (sender === undefined || boot > sender.boot) {

@@ -43,7 +43,7 @@ const to: ForwardTarget = {
   portal: { brick: portal, boot: 1, absences: 0 },
 };
 const timeoutMs = 500;
-/** Long enough for retries. */
+/** A timeout that is long enough for several retries. */
 const longMs = 20_000;
 
 const peers = new Map([
@@ -80,7 +80,7 @@ class Pair {
   readonly calls: Calls;
   readonly client: ForwardClient;
   readonly service: ForwardService;
-  /** Reads that the gateway has begun. */
+  /** The number of reads that the gateway has begun. */
   reads = 0;
   /** If false, writes stay in flight until the test finishes them. */
   prompt = true;
@@ -136,7 +136,7 @@ class Pair {
     return answer;
   }
 
-  /** The first byte of the returned data is the number of reads so far. */
+  /** Fakes a read. Its first byte counts the reads so far, so that tests can tell them apart. */
   async #read(offsetBytes: number, lengthBytes: number): Promise<VolumeRead> {
     this.reads += 1;
     const bytes = bytesAt(offsetBytes, lengthBytes);
@@ -159,7 +159,7 @@ class Pair {
   }
 }
 
-/** What the volume holds, byte by byte. */
+/** Generates the fake volume's contents for a range. */
 function bytesAt(offsetBytes: number, lengthBytes: number): Buffer {
   const bytes = Buffer.alloc(lengthBytes);
   for (let at = 0; at < lengthBytes; at += 1) bytes[at] = ((offsetBytes + at) * 0x9e3779b1) >>> 23;
@@ -174,7 +174,7 @@ function requestOf(sequence: number, more: Partial<ForwardRequest> = {}): Forwar
 
 const data = [Buffer.alloc(4 * KiB, 7)];
 
-test("a long allocation request is cut to what one message allows", async () => {
+test("a GET LBA STATUS range is shortened to what one message can describe", async () => {
   const pair = new Pair();
   const range = { offsetBytes: 0, lengthBytes: 2 ** 50 };
   const command = { type: "allocation", ...range, runsMax: 1 } as const;
@@ -183,7 +183,7 @@ test("a long allocation request is cut to what one message allows", async () => 
   assert.deepEqual(found, { ok: true, runs: [{ lengthBytes, mapped: false }] });
 });
 
-test("a change that arrives twice is carried out once and answered twice", async () => {
+test("a write that arrives twice is executed once and answered twice", async () => {
   const pair = new Pair();
   pair.prompt = false;
   const first = pair.ask(messageType.volumeWrite, requestOf(1), data);
@@ -199,7 +199,7 @@ test("a change that arrives twice is carried out once and answered twice", async
   assert.equal(pair.arrived.length, 1);
 });
 
-test("a change below the low-water mark is not carried out again", async () => {
+test("a late duplicate of a write that was already answered is not executed again", async () => {
   const pair = new Pair();
   await pair.world.complete(pair.ask(messageType.volumeWrite, requestOf(1), data));
   const next = requestOf(2, { lowWater: 2 });
@@ -209,7 +209,7 @@ test("a change below the low-water mark is not carried out again", async () => {
   assert.equal(pair.arrived.length, 2);
 });
 
-test("a change that arrives after its cancel is never executed", async () => {
+test("a write that arrives after its cancel is never executed", async () => {
   const pair = new Pair();
   const cancel = await pair.world.complete(pair.ask(messageType.volumeCancel, requestOf(1)));
   assert.deepEqual(cancel, { ok: false, fault: { code: "cancelled" } });
@@ -259,7 +259,7 @@ async function readLong(pair: Pair, offsetBytes: number, lengthBytes: number): P
   return Buffer.concat(read.buffers);
 }
 
-test("a long read is carried out once and travels in parts", async () => {
+test("a long read is executed once and returned in several messages", async () => {
   const pair = new Pair();
   const lengthBytes = 11 * forwardBytesMax + 1536;
   const found = await readLong(pair, 4 * KiB, lengthBytes);
@@ -280,7 +280,7 @@ test("a long read that the gateway drops midway restarts and returns consistent 
   network.filter = (from, _to, { type, reply }) => {
     if (from !== server || type !== messageType.volumeReadPart || !reply) return true;
     parts += 1;
-    // Right at the third part, a stray message tells the gateway to free the read.
+    // When the third part is requested, send a stray message that frees the gateway's buffer.
     if (parts !== 3) return true;
     const request = requestOf(1, { lengthBytes: 10 * forwardBytesMax });
     pair.calls.tell(server, messageType.volumeReadPart, [
@@ -341,7 +341,7 @@ for (const lost of ["the request", "the answer"]) {
     const { network } = pair.world;
     const from = lost === "the request" ? portal : server;
     const types = new Set<number>();
-    // The first message of each kind.
+    // Drop only the first message of each type.
     network.filter = (sender, _to, { type }) => {
       if (sender !== from || types.has(type)) return true;
       types.add(type);
@@ -459,7 +459,7 @@ test("commands end at once when the cluster state says that their gateway is gon
   await pair.world.runFor(timeoutMs / 5);
   pair.client.onState();
   await pair.world.runFor(timeoutMs / 5);
-  // The attachment still stands: both go on waiting.
+  // Both commands kept waiting while the attachment existed. Now remove it.
   pair.stands = false;
   pair.client.onState();
   assert.equal(await pair.world.complete(read), "elsewhere");
@@ -480,7 +480,7 @@ test("a cancelled task cancels its command at the gateway", async () => {
   assert.equal(pair.arrived[0]!.task.cancelled, true);
 });
 
-test("a compare and write, an or-write and an atomic write are one message each", async () => {
+test("COMPARE AND WRITE, ORWRITE and WRITE ATOMIC are each forwarded in one message", async () => {
   const pair = new Pair();
   const half = Buffer.alloc(compareBytesMax, 1);
   const other = Buffer.alloc(compareBytesMax, 2);
@@ -531,7 +531,7 @@ test("a compare and write, an or-write and an atomic write are one message each"
   assert.equal(pair.arrived.length, 3);
 });
 
-test("a forwarded command carries its nexus, notice number and portal stamp", async () => {
+test("a forwarded command carries its I_T nexus, abort counter and portal outage count", async () => {
   const pair = new Pair();
   const task = new VolumeTask(nexus, 12);
   await pair.world.complete(

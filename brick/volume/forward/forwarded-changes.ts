@@ -9,7 +9,7 @@ import {
   forwardBytesMax,
 } from "./forward-messages.ts";
 
-/** The message type that carries each change. */
+/** The message type for each kind of command that changes a volume. */
 export const changeMessages = {
   write: messageType.volumeWrite,
   writeAtomic: messageType.volumeWriteAtomic,
@@ -19,7 +19,7 @@ export const changeMessages = {
   copy: messageType.volumeCopy,
 } as const satisfies Record<VolumeChange["type"], number>;
 
-/** The length field of one message bounds an unmap. */
+/** The most bytes that one unmap message covers, so that its length field does not overflow. */
 const unmapBytesMax = 1 * GiB;
 
 export interface Range {
@@ -33,7 +33,7 @@ export interface ChangePiece {
   readonly data: readonly Buffer[];
 }
 
-/** Writes and unmaps may travel in pieces. All other changes are atomic, so each is one message. */
+/** Splits a command into messages. Only writes and unmaps may take several; the rest are atomic. */
 export function encodeChange(command: VolumeChange): ChangePiece[] {
   const { offsetBytes } = command;
   const range = { offsetBytes, lengthBytes: commandBytes(command) };

@@ -38,17 +38,16 @@ interface LongRead {
   /** Distinguishes this execution of the read from an earlier one that was dropped. */
   attempt: number;
   askedAtMs: number;
-  /** Requests for parts that came before the result. */
+  /** Requests for data that arrived before the read completed, and wait for it. */
   readonly asked: { part: number; reply: Reply }[];
 }
 
-/** The gateway's side of long reads through other portals. */
+/** Serves forwarded reads that are too long for one message, by buffering them at the gateway. */
 export class ForwardedReads {
   readonly #host: Host;
   readonly #gateway: FindGateway;
-  /** In order of arrival. */
+  /** The waiting, running and buffered reads, in order of arrival. */
   readonly #reads = new Map<string, LongRead>();
-  /** Bytes of the reads that are in flight or held. */
   #bytes = 0;
   #attemptNext = 1;
   #sweep: TimerHandle | null = null;
@@ -58,7 +57,7 @@ export class ForwardedReads {
     this.#gateway = gateway;
   }
 
-  /** Bytes of the reads that are in flight or held. */
+  /** The total size of the reads that are running or buffered. */
   get bytes(): number {
     return this.#bytes;
   }
@@ -114,7 +113,7 @@ export class ForwardedReads {
     this.#attemptNext += 1;
     const gateway = this.#gateway(uuid, epoch);
     if (gateway === undefined) {
-      // Deferred, because `#begin` is going through the reads.
+      // Finish later, because `#begin` is still iterating over `#reads`.
       this.#host.clock.soon(() => this.#finishRead(read, null));
       return;
     }
@@ -144,7 +143,7 @@ export class ForwardedReads {
       this.#sweep = null;
       const lateMs = this.#host.clock.nowMs() - heldMs;
       for (const read of [...this.#reads.values()]) {
-        // A read in flight has its own deadline.
+        // Do not expire a read that is still running: it has its own deadline.
         if (read.state !== "reading" && read.askedAtMs < lateMs) this.#forget(read);
       }
       if (this.#reads.size > 0) this.#startSweep();

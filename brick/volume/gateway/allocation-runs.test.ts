@@ -31,7 +31,7 @@ test("extents are clipped to the requested range", () => {
   ]);
 });
 
-test("runs beyond the limit are left out, and the last one kept is whole", () => {
+test("ranges beyond the limit are omitted, and the last one reported is not cut short", () => {
   const list = new AllocationRuns(0, grainBytes, 2);
   list.addReply(0, { coveredCount: 1, grains: new Map([[0, [extent(1, 2), extent(5, 1)]]]) });
   assert.equal(list.full, true);

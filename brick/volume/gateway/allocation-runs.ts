@@ -14,7 +14,7 @@ export class AllocationRuns {
   readonly runs: { lengthBytes: number; mapped: boolean }[] = [];
   /** The offset up to which `runs` covers the range. */
   atBytes: number;
-  /** True once a run was left out because of the limit. */
+  /** True once a range was omitted because `runsMax` ranges had been collected. */
   full = false;
   readonly #endBytes: number;
   readonly #runsMax: number;

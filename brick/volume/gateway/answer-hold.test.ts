@@ -20,7 +20,7 @@ function scene() {
   return { ring: () => ring(), hold, log, note, begin };
 }
 
-test("answers are delayed until the hold is confirmed, then released in order", () => {
+test("replies to hosts are delayed until a snapshot is confirmed, then sent in order", () => {
   const { hold, log, note, begin } = scene();
   hold.answer(note("before"));
   begin(2);
@@ -33,7 +33,7 @@ test("answers are delayed until the hold is confirmed, then released in order", 
   assert.equal(hold.confirm(3), false);
 });
 
-test("a hold expires after its timeout and cannot be confirmed afterwards", () => {
+test("a snapshot's delay of replies expires, and cannot be confirmed afterwards", () => {
   const { ring, hold, log, note, begin } = scene();
   begin(2);
   hold.answer(note("answer"));
@@ -42,7 +42,7 @@ test("a hold expires after its timeout and cannot be confirmed afterwards", () =
   assert.equal(hold.confirm(2), false);
 });
 
-test("only one snapshot holds a volume at a time", () => {
+test("only one snapshot at a time can delay a volume's replies", () => {
   const { hold, log, begin } = scene();
   begin(2);
   begin(3);
@@ -51,7 +51,7 @@ test("only one snapshot holds a volume at a time", () => {
   assert.equal(hold.confirm(2), true);
 });
 
-test("a cross-shard write is never in flight while answers are held", () => {
+test("a cross-shard write is never in flight while a snapshot delays replies", () => {
   const { hold, log, note, begin } = scene();
   hold.cross(note("first crosses"));
   begin(2);

@@ -2,14 +2,14 @@ import type { Clock, TimerHandle } from "../../host/host.ts";
 
 /** A request to delay a gateway's answers for a snapshot. */
 export interface HoldRequest {
-  /** The generation that the shards begin meanwhile. */
+  /** The new generation (volume version) that the shards start while replies are delayed. */
   readonly generation: number;
   /** The hold expires after this long, whether or not the snapshot was taken. */
   readonly holdMs: number;
 }
 
 interface Hold {
-  /** The generation that the shards start. Each attempt at a snapshot has a new one. */
+  /** Identifies the snapshot attempt: each one starts a new generation (volume version). */
   readonly generation: number;
   state: "settling" | "holding";
   readonly timer: TimerHandle;
@@ -31,7 +31,7 @@ export class AnswerHold {
   /** The last confirmed generation, kept so that a repeated request gets the same answer. */
   #confirmed = 0;
   #answers: (() => void)[] = [];
-  /** Writes across two shards that wait for the end of the hold, and how many are in flight. */
+  /** Cross-shard writes that wait for a snapshot to finish, and the number of those in flight. */
   #crossing: (() => void)[] = [];
   #crossingCount = 0;
   #settled: (() => void) | null = null;
@@ -44,7 +44,7 @@ export class AnswerHold {
     return this.#hold?.state === "holding";
   }
 
-  /** Gives the answer now, or once the hold is over. */
+  /** Sends a reply now or, if a snapshot is delaying replies, once that delay ends. */
   answer(give: () => void): void {
     if (this.isHolding) this.#answers.push(give);
     else give();
@@ -69,8 +69,8 @@ export class AnswerHold {
   }
 
   /**
-   * Starts a hold, and reports through `held` whether it took effect. `settle` must call back once
-   * no shard has handoffs pending from earlier cross-shard writes.
+   * Starts delaying replies for a snapshot, and reports through `held` whether that took effect.
+   * `settle` must call back once all earlier cross-shard writes have reached both their shards.
    */
   hold(
     { generation, holdMs }: HoldRequest,
@@ -99,7 +99,7 @@ export class AnswerHold {
     if (this.#crossingCount === 0) this.#settled();
   }
 
-  /** Ends the hold and releases the answers. Returns whether the hold had lasted until now. */
+  /** Sends the delayed replies. Returns false if the delay had already expired. */
   confirm(generation: number): boolean {
     if (this.#hold?.generation !== generation) return this.#confirmed === generation;
     const isHeld = this.isHolding;

@@ -5,8 +5,8 @@ import type { PieceSource } from "./piece-source.ts";
 import { splitAtomic } from "./split.ts";
 
 /**
- * The pieces of a read-modify-write. The command holds a write lock on its range, so no other
- * command can change the range between the read and the write.
+ * Produces the data to write for a read-modify-write. The command holds a write lock on its range,
+ * so no other command can change the range between the read and the write.
  */
 export class AtomicPieces implements PieceSource {
   exhausted = false;
@@ -42,7 +42,7 @@ export class AtomicPieces implements PieceSource {
   }
 }
 
-/** Decides what to write from what the range holds. `found` may be shared: never write into it. */
+/** Decides what to write, given the range's current data. Never modify the shared `found`. */
 export type AtomicDecision = (
   found: readonly Buffer[],
 ) => { ok: true; data: readonly Buffer[] } | { ok: false; fault: VolumeFault };

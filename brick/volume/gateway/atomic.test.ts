@@ -91,7 +91,7 @@ test("a write cannot slip between the compare and the write of a COMPARE AND WRI
   const bench = makeBench(makeCluster(3), noCache);
   const { gateway, cluster } = bench;
   await until(bench, gateway.write(0, [counter(1)]));
-  // The write queues after the comparison, which waits for a look-up.
+  // Stall map look-ups, so that the write queues while the comparison is still reading.
   cluster.heldLookups = [];
   gateway.attached.map.clear();
   const swap = gateway.compareAndWrite(0, [counter(1)], [counter(2)]);
@@ -122,7 +122,7 @@ test("a read of several grains sees none or all of an atomic write", async () =>
     await cluster.time.run(20);
     assert.equal(asked.length, 2, "one shard each");
     cluster.lateLookups = null;
-    // One shard is looked up before the write is issued, the other one after.
+    // The read has looked up one shard before the write. Now let it look up the other.
     asked[1 - late]!();
     await cluster.time.run(20);
     const write = gateway.writeAtomic(first, [after]);
@@ -205,11 +205,11 @@ test("atomic commands that are too long, uneven or out of range are refused", as
   assert.equal(codeOf(await gateway.orWrite(1 << 20, [oneSector])), "out_of_range");
 });
 
-test("an atomic write of several grains is one operation of the map", async () => {
+test("an atomic write of several grains commits as a single map operation", async () => {
   const bench = makeBench(makeCluster(8), noCache);
   const { gateway, cluster } = bench;
   const data = fillWith(3, 2048);
-  // Grains of zeros in the middle, and a grain that is zeros in part.
+  // Zero a range in the middle, which covers some grains fully and others in part.
   data.fill(0, 100 * KiB, 300 * KiB);
   for (const at of [sector, 40 * KiB, 0]) {
     const writesBefore = cluster.mapWrites;

@@ -27,7 +27,7 @@ import type { Restoring } from "./restoring.ts";
 import { ShardLink, type ShardLinkDeps } from "./shard-link.ts";
 import { type Access, isEnded, refusalUnder } from "./unit-check.ts";
 
-/** Commands of one volume in flight; more are refused. */
+/** The most commands in flight for one volume. Further ones are refused. */
 const operationsMax = 4096;
 /** Deadlines and the lease are checked this often. */
 const sweepEveryMs = 20;
@@ -40,11 +40,11 @@ export interface GatewayDeps {
   readonly reader: ChunkReader;
   readonly slices: SliceReader;
   readonly writer: ChunkWriter;
-  /** Whether this brick may still answer for the volumes attached to it. */
+  /** Whether this brick's lease is valid, so that it may still answer commands for its volumes. */
   leaseValid(nowMs: number): boolean;
   /** The cipher for the volume's data, or null if it is not encrypted. */
   cipherOf(volume: VolumeRecord): VolumeCipher | null;
-  /** A shard has refused this epoch: a newer attachment exists. */
+  /** Called when a shard rejects this attachment epoch because a newer attachment exists. */
   fenced(epoch: number): void;
   /** Starts restoring the backup that the volume's record names. */
   restore(attached: AttachedVolume): Restoring;
@@ -53,9 +53,8 @@ export interface GatewayDeps {
 }
 
 /**
- * One volume under one attachment, as all its commands see it: its record, range locks and caches,
- * its links to the shards, and the commands in flight. Reads and writes are carried out by
- * `Reads` and `Writes`, which share this.
+ * The state that all commands of an attached volume share: its record, range locks and caches, its
+ * links to the shards, and the commands in flight. `Reads` and `Writes` execute the commands.
  */
 export class AttachedVolume implements ShardLinkDeps {
   readonly epoch: number;
@@ -161,7 +160,7 @@ export class AttachedVolume implements ShardLinkDeps {
     }
   }
 
-  // The end of the attachment.
+  // Ending the attachment.
 
   isEnded(): boolean {
     return this.#ended !== null;
@@ -190,12 +189,12 @@ export class AttachedVolume implements ShardLinkDeps {
     this.map.clear();
   }
 
-  /** A shard has refused the attachment's epoch. */
+  /** Called when a shard rejects this attachment's epoch because a newer attachment exists. */
   fenced(): void {
     this.#deps.fenced(this.epoch);
   }
 
-  // The shards and the chunks.
+  // Access to map shards and chunks.
 
   linkOf(grain: number): ShardLink {
     return this.linkTo(shardOf(this.state(), this.record.family, grain));
@@ -222,19 +221,19 @@ export class AttachedVolume implements ShardLinkDeps {
     return link;
   }
 
-  /** Sends the requests for chunks that reads have gathered. */
+  /** Sends the chunk requests that reads have queued. */
   flushReads(): void {
     this.slices.flush();
     this.reader.flush();
   }
 
-  /** Numbers the chunks that this attachment stores. */
+  /** Returns the next sequence number for a chunk that this attachment stores. */
   nextOriginSequence(): number {
     this.#originSequence += 1;
     return this.#originSequence;
   }
 
-  // The lease.
+  // Checking the brick's lease.
 
   leaseValid(): boolean {
     return this.#ended === null && this.#deps.leaseValid(this.nowMs());
@@ -249,7 +248,7 @@ export class AttachedVolume implements ShardLinkDeps {
     }
   }
 
-  // The commands in flight.
+  // Tracking the commands in flight.
 
   get operationCount(): number {
     return this.#operations.size;
@@ -264,8 +263,7 @@ export class AttachedVolume implements ShardLinkDeps {
     const { task, portal } = command;
     if (portal !== null) {
       const brick = this.state().bricks[portal.brick];
-      // A portal that was drained and removed counts as gone, though it was never recorded as
-      // absent.
+      // A drained and removed portal was never counted as down, so check its reachability too.
       const isGone = !isReachable(brick) || brick!.absences > portal.absences;
       // The initiator may since have failed over to another portal and written there.
       if (isGone || brick!.boot > portal.boot) {

@@ -13,7 +13,7 @@ import { type PieceSource, UnmapPieces, WritePieces } from "./piece-source.ts";
 import { crossesGrains, groupStored, splitAtomic, splitWrite } from "./split.ts";
 import type { Access } from "./unit-check.ts";
 
-/** How a command changes the volume: what it locks, and which pieces it writes meanwhile. */
+/** Describes a command that changes the volume: the ranges to lock and the data to write. */
 export interface Change {
   readonly kind: Exclude<CommandKind, "read">;
   readonly lengthBytes: number;
@@ -22,7 +22,7 @@ export interface Change {
   readonly locks: Locks;
 }
 
-/** The range that a change locks, plus an optional second range that does not overlap it. */
+/** The range that a command locks, plus an optional second range that does not overlap it. */
 export interface Locks extends Range {
   readonly also?: Range;
   /** True if the write is atomic: no read may see only a part of it. */
@@ -95,7 +95,7 @@ export function copyOf(
   };
 }
 
-/** Source and target of a copy; one range around them when they overlap. */
+/** The ranges that a copy locks: source and target, or one range covering both if they overlap. */
 function bothRanges(toBytes: number, fromBytes: number, lengthBytes: number): Locks {
   const apart = Math.abs(toBytes - fromBytes);
   if (apart >= lengthBytes) {

@@ -10,7 +10,7 @@ import { type Awaited, isAwaited, isSameChunk, type Part, slicesOf } from "./rea
 export interface ChunkReceiver {
   /** Delivers data for the part's extent `index`. `fromBytes` is its offset in the chunk. */
   chunkFound(part: Part, index: number, bytes: Buffer, fromBytes: number): void;
-  /** No source has the chunk now. */
+  /** Reports that the chunk of extent `index` is lost, or is on no reachable brick. */
   chunkMissing(part: Part, index: number, fault: "lost" | "away"): void;
 }
 
@@ -22,9 +22,9 @@ export class ChunkSources {
   readonly #attached: AttachedVolume;
   readonly #ahead: ReadAhead;
   readonly #receiver: ChunkReceiver;
-  /** Chunks on the local disk, which are read after the remote requests have been sent. */
+  /** Pending reads from the local disk. They run after the remote requests have been sent. */
   readonly #own: Awaited[] = [];
-  /** In the order in which they are tried, the cheapest first. */
+  /** The ways to get a chunk's data, in the order in which they are tried: the cheapest first. */
   readonly #sources: readonly Source[] = [
     (part, index, _round, slices) => this.#takeFromCache(part, index, slices),
     (part, index) => this.#takeFromReadAhead(part, index),
@@ -39,9 +39,7 @@ export class ChunkSources {
     this.#receiver = receiver;
   }
 
-  /**
-   * Fetches what the part needs of an extent's chunk: some slices of a large one, else the whole.
-   */
+  /** Fetches the data of one extent for a read: a part of the chunk if it is large, or else all. */
   fetch(part: Part, index: number, round: number): void {
     const isEncrypted = this.#attached.cipher !== null;
     const slices = part.read.sequential ? null : slicesOf(part.extents[index]!, part, isEncrypted);

@@ -18,7 +18,7 @@ export interface CopyStep {
   readonly found: ReadonlyMap<number, readonly Extent[]>;
 }
 
-/** The part of a step in one extent. Its chunk is fetched whole, as most copies are of files. */
+/** One source extent to copy. Its whole chunk is fetched, since most copies cover whole files. */
 interface Share {
   readonly grain: number;
   readonly extent: Extent;
@@ -28,7 +28,7 @@ interface Share {
 
 export interface Carried {
   ready(pieces: Piece[]): void;
-  /** A chunk was not found, so the step must be looked up again. */
+  /** Called when a chunk was not found, so that the source range must be looked up again. */
   again(): void;
   failed(fault: VolumeFault): void;
 }
@@ -103,7 +103,7 @@ export class CopyCarrier {
     end(null);
   }
 
-  /** Copies the share's bytes to `into`. Returns null, "again" to retry, or a fault. */
+  /** Copies one source extent's bytes to `into`. Returns null, "again" to retry, or a fault. */
   #take(
     step: CopyStep,
     share: Share,
@@ -114,7 +114,7 @@ export class CopyCarrier {
     const { grain, extent, firstSector } = share;
     const atBytes = grain * grainBytes + firstSector * sectorBytes;
     if (!outcome.ok) {
-      // The chunk may have been replaced. It is lost only if a second look-up still names it.
+      // The chunk may have been rewritten. It is lost only if a second look-up still returns it.
       const name = extent.key.toString("latin1");
       if (outcome.fault !== "lost") return "again";
       if (this.#lost.has(name)) return { code: "lost", offsetBytes: atBytes };

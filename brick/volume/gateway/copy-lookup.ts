@@ -20,7 +20,7 @@ export class OwnLookup implements CopyLookup {
     this.#attached = attached;
   }
 
-  /** The command was checked when it began, and an initiator that may write may read. */
+  /** Never refuses: write access was already checked, and it implies read access. */
   refusal(): VolumeFault | null {
     return null;
   }
@@ -133,9 +133,9 @@ export class ForeignLookup implements CopyLookup {
   }
 
   /**
-   * Whether the shard has started the generation of a snapshot that is still pending, or unknown
-   * here. Its data may then be newer than the snapshot, so a copy of it must not get into the same
-   * snapshot of another volume.
+   * Whether the source shard is already past a snapshot that is still pending or unknown here. Its
+   * data may then be newer than that snapshot. If the snapshot also covers the target volume, the
+   * copied data must not get into it.
    */
   #isBehindOpenCut(generation: number): boolean {
     const { uuid } = this.#volume;

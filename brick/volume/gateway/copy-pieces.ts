@@ -8,14 +8,14 @@ import type { CopyCarrier } from "./copy-carrier.ts";
 import type { PieceSource } from "./piece-source.ts";
 import { splitReference, splitUnmap } from "./split.ts";
 
-/** The size of one step. A step is fully looked up before any of it is written. */
+/** The most grains that a copy handles in one step. All are looked up before any is written. */
 const stepGrainsMax = 64;
 
 /** Looks up the extents of a copy's source at the primaries of its shards. */
 export interface CopyLookup {
   /** The reason why the source may not be read now, or null if it may. */
   refusal(): VolumeFault | null;
-  /** Looks up grains within one shard run. The reply may cover only the first of them. */
+  /** Looks up consecutive grains of one shard. The reply may cover only a prefix of them. */
   lookUp(
     firstGrain: number,
     grainCount: number,
@@ -134,7 +134,7 @@ export class CopyPieces implements PieceSource {
     this.#lookup.end();
   }
 
-  /** Takes the next step of the source: at most `stepGrainsMax` grains within one shard run. */
+  /** Picks the next source range: at most `stepGrainsMax` grains, all in the same shard. */
   #step(): { fromBytes: number; lengthBytes: number } {
     const runBytes = grainsPerShardRun * grainBytes;
     const stepBytes = stepGrainsMax * grainBytes;

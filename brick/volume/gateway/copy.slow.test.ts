@@ -22,7 +22,7 @@ function codeOf(result: VolumeDone): string {
   return result.ok ? "ok" : result.fault.code;
 }
 
-/** A second volume, whose gateway is at another brick (or nowhere). */
+/** Adds a second volume, which is attached to another brick, or to none if `epoch` is null. */
 function withOther(bench: Bench, epoch: number | null): Bench {
   const { cluster } = bench;
   const other = { ...cluster.volume, name: "other", uuid: otherUuid, branch: 9, family: 9 };
@@ -37,7 +37,7 @@ test("a copy equals its source, moves no data, and is unaffected by later source
   const bench = makeBench(makeCluster(1), noCache);
   const { gateway, cluster, stats } = bench;
   const model = Buffer.alloc(20 * grainBytes);
-  // Across the border of two shard runs.
+  // Choose a source range that spans two map shards.
   const from = 1020 * grainBytes;
   await scribble(bench, from, model);
   const puts = () => [...cluster.bricks.values()].reduce((sum, brick) => sum + brick.puts, 0);
@@ -90,7 +90,7 @@ function compact({ cluster }: Bench, grain: number): void {
   }
 }
 
-test("a source chunk rewritten and swept after the look-up is looked up again", async () => {
+test("a copy repeats its look-up if a source chunk was rewritten and collected meanwhile", async () => {
   const bench = makeBench(makeCluster(11), noCache);
   const { gateway, cluster } = bench;
   const model = Buffer.concat([1, 2, 3, 4].map((seed) => fillWith(seed, 32)));
@@ -112,7 +112,7 @@ test("a source chunk rewritten and swept after the look-up is looked up again", 
   assert.equal(gateway.attached.ranges.heldCount, 0);
 });
 
-test("a part of the source that the copy may have overwritten is not looked up again", async () => {
+test("a copy does not repeat the look-up of source data that it may have overwritten", async () => {
   const bench = makeBench(makeCluster(12), noCache);
   const { gateway, cluster } = bench;
   assert.deepEqual(await until(bench, gateway.write(0, [fillWith(1, 128)])), { ok: true });

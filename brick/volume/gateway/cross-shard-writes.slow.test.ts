@@ -8,7 +8,7 @@ import { type Bench, bytesOf, makeBench, makeCluster } from "../testing/gateway-
 import { fillWith } from "../testing/sector-model.ts";
 import { VolumeTask } from "../volume.ts";
 
-/** Where the first run of grains ends, and another shard's begins. */
+/** The first offset at which the volume passes from one map shard to another. */
 const seamBytes = 64 * MiB;
 const fromBytes = seamBytes - 80 * KiB;
 const lengthBytes = 200 * KiB;
@@ -29,18 +29,18 @@ function shardAt({ cluster }: Bench, offsetBytes: number): number {
   return shardOf(cluster.state, cluster.volume.family, Math.floor(offsetBytes / grainBytes));
 }
 
-/** The number of grains whose handoff to another shard is pending. */
+/** The number of grains that one shard has committed for another and not yet handed over. */
 function owedCount({ cluster }: Bench): number {
   const prefix = `${handoffBranch(cluster.volume.branch)}/`;
   const kept = cluster.shards.flatMap((shard) => [...shard.grains]);
   return kept.filter(([name, held]) => name.startsWith(prefix) && held.some(Boolean)).length;
 }
 
-test("an atomic write across two shards lands as one, and leaves no handoff behind", async () => {
+test("an atomic write across two shards commits whole and leaves no temporary records", async () => {
   const bench = makeBench(makeCluster(1), noCache);
   const { gateway, cluster } = bench;
   const data = fillWith(1, sectors);
-  // Zeros at the beginning of the second shard's part.
+  // Zero the start of the range that belongs to the second shard.
   data.fill(0, 80 * KiB, 150 * KiB);
   assert.deepEqual(await until(bench, gateway.writeAtomic(fromBytes, [data])), { ok: true });
   assert.ok((await readAt(bench, fromBytes, lengthBytes)).equals(data));
@@ -87,7 +87,7 @@ for (let seed = 1; seed <= 30; seed += 1) {
   });
 }
 
-test("a handoff does not overwrite a later write", async () => {
+test("completing an interrupted cross-shard write does not overwrite a later write", async () => {
   const cluster = makeCluster(3);
   const bench = makeBench(cluster, noCache);
   // The second shard is down, so the write commits at the first and its handoff stalls.
@@ -127,7 +127,7 @@ async function writeHalf(bench: Bench, atBytes = seamBytes): Promise<() => void>
   return () => cluster.setShard(second, { primary });
 }
 
-test("parts not yet handed off count as mapped, as a read would find them", async () => {
+test("a cross-shard write counts as mapped before it reaches its second shard", async () => {
   const cluster = makeCluster(5);
   const bench = makeBench(cluster, noCache);
   const bringBack = await writeHalf(bench);
@@ -145,10 +145,10 @@ test("parts not yet handed off count as mapped, as a read would find them", asyn
   assert.equal(owedCount(next), 0);
 });
 
-test("the allocation never shows a range as empty that has parts not yet handed off", async () => {
+test("GET LBA STATUS never makes an unfinished cross-shard write read as empty", async () => {
   const volume = { sizeBytes: 8192 * MiB };
   const cluster = new FakeCluster({ seed: 9, bricks: 4, shards: 100, volume });
-  // Test at the limit of one allocation query's reach, and one shard run beyond it.
+  // Place the write at the end of the range that one query covers, and then just beyond it.
   for (const runs of [64, 65]) {
     const atBytes = (1 + runs) * seamBytes;
     const bench = makeBench(cluster, noCache, 2 * runs);
@@ -164,7 +164,7 @@ test("the allocation never shows a range as empty that has parts not yet handed 
   }
 });
 
-test("a read of one grain waits for the handoff of that grain", async () => {
+test("a read of one grain waits for an unfinished cross-shard write to that grain", async () => {
   const cluster = makeCluster(6);
   const bench = makeBench(cluster, noCache);
   const bringBack = await writeHalf(bench);
@@ -176,7 +176,7 @@ test("a read of one grain waits for the handoff of that grain", async () => {
   assert.equal(owedCount(next), 0);
 });
 
-test("the allocation shows an atomic write whole or not at all", async () => {
+test("GET LBA STATUS shows an atomic write whole or not at all", async () => {
   const bench = makeBench(makeCluster(6), noCache);
   const bringBack = await writeHalf(bench);
   let ended = false;
@@ -190,7 +190,7 @@ test("the allocation shows an atomic write whole or not at all", async () => {
   assert.deepEqual(found, { ok: true, runs: [{ lengthBytes, mapped: true }] });
 });
 
-test("an allocation query fails if a shard stays down or the gateway ends", async () => {
+test("GET LBA STATUS fails if a shard stays down or the gateway stops", async () => {
   const cluster = makeCluster(7);
   const bench = makeBench(cluster, noCache);
   await writeHalf(bench);

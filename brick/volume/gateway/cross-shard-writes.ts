@@ -7,7 +7,7 @@ import type { Piece } from "../piece.ts";
 import type { AttachedVolume } from "./attached-volume.ts";
 import { Lookup, MapOperation, type MapOutcome, type ShardLink } from "./shard-link.ts";
 
-/** A handoff that the other shard could not take is tried again after this. */
+/** The delay before retrying when the second shard could not accept its part of a write. */
 const retryMs = 200;
 
 interface Range {
@@ -38,15 +38,15 @@ class Handoff {
 
 /**
  * Atomic writes that span two map shards. Such a write commits whole at the first shard, which then
- * hands off the second shard's parts before the write is answered. A gateway may die in between. So
- * before a new gateway uses the start of a run of grains, it asks the shard of the preceding run
- * for pending handoffs.
+ * hands off the second shard's part before the write is answered. A gateway may die in between. So
+ * before a new gateway accesses data just after a shard boundary, it asks the shard before that
+ * boundary for pending handoffs.
  */
 export class CrossShardWrites {
   readonly #attached: AttachedVolume;
-  /** Shards known to have no pending handoffs from older attachments. */
+  /** Shards known to hold no unfinished cross-shard writes from older attachments. */
   readonly #clear = new Set<number>();
-  /** Commands that wait for a shard to be clear. */
+  /** Commands that wait for a shard's unfinished cross-shard writes to complete, keyed by shard. */
   readonly #waiting = new Map<number, (() => void)[]>();
   readonly #handoffs = new Set<Handoff>();
 
@@ -54,7 +54,7 @@ export class CrossShardWrites {
     this.#attached = attached;
   }
 
-  /** Whether it is certain that no handoff into this range is pending. */
+  /** Whether it is certain that no unfinished cross-shard write covers this range. */
   isClear(range: Range): boolean {
     return this.#shardsToAsk([range]) === null;
   }
@@ -66,7 +66,7 @@ export class CrossShardWrites {
     return this.#shardOf(Math.floor(offsetBytes / grainBytes)) !== this.#shardOf(lastGrain);
   }
 
-  /** Runs the action once no shard has pending handoffs from an older attachment. */
+  /** Runs the action once all cross-shard writes of older attachments have completed. */
   whenAllClear(action: () => void): void {
     const { family } = this.#attached.record;
     const shards = shardsOfFamily(this.#attached.state(), family);
@@ -80,7 +80,7 @@ export class CrossShardWrites {
     ready();
   }
 
-  /** Runs the action once no handoff into the ranges is pending, or the attachment has ended. */
+  /** Runs the action once the ranges have no unfinished cross-shard write, or on detach. */
   whenClear(ranges: readonly Range[], action: () => void): void {
     const shards = this.#shardsToAsk(ranges);
     if (shards === null) {
@@ -95,7 +95,7 @@ export class CrossShardWrites {
     for (const shard of shards) this.#whenShardClear(shard, ready);
   }
 
-  /** Marks the parts of a group that belong to a different shard than its first grain. */
+  /** Flags the parts of an atomic write that belong to a different shard than its first grain. */
   markHandoffs(parts: readonly GroupPart[]): readonly GroupPart[] {
     const shard = this.#shardOf(parts[0]!.grain);
     return parts.map((part) => ({ ...part, isHandoff: this.#shardOf(part.grain) !== shard }));
@@ -117,7 +117,7 @@ export class CrossShardWrites {
     return shardOf(this.#attached.state(), this.#attached.record.family, grain);
   }
 
-  /** The shards that may hold handoffs into these ranges: those of the preceding runs. */
+  /** The shards that may hold unfinished writes into these ranges: the one before each boundary. */
   #shardsToAsk(ranges: readonly Range[]): Set<number> | null {
     let shards: Set<number> | null = null;
     const shardCount = this.#attached.state().shards.length;
@@ -126,7 +126,7 @@ export class CrossShardWrites {
       const endRun = runOf(Math.ceil((offsetBytes + lengthBytes) / grainBytes) - 1) + 1;
       const inBeginning = firstGrain % grainsPerShardRun < groupPartsMax;
       const firstRun = Math.max(1, runOf(firstGrain) + (inBeginning ? 0 : 1));
-      // Consecutive runs are assigned to the shards round-robin.
+      // Shards take turns along the volume, so `shardCount` boundaries already cover all of them.
       for (let run = firstRun; run < Math.min(endRun, firstRun + shardCount); run += 1) {
         const shard = this.#shardOf((run - 1) * grainsPerShardRun);
         if (shardCount > 1 && !this.#clear.has(shard)) (shards ??= new Set()).add(shard);
@@ -173,10 +173,10 @@ export class CrossShardWrites {
   }
 
   /**
-   * Protects the chunks from garbage collection until the second shard refers to them. The first
-   * shard's map keeps them alive during the handoff, since each collection marks what a map names.
-   * The guard is for the second shard, which refuses a reference as too old after two epochs. The
-   * chunks are then guarded again (docs/internals/garbage.md; test/sim/rules/garbage.test.ts).
+   * Protects the chunks from GC until the second shard references them. The first shard's map keeps
+   * them alive meanwhile, but the second shard rejects a reference whose protection is two GC
+   * epochs old. They are then protected again (docs/internals/garbage.md;
+   * test/sim/rules/garbage.test.ts).
    */
   #guard(handoff: Handoff): void {
     const chunks = new Map<GroupPart, GroupPart>();
@@ -235,7 +235,7 @@ export class CrossShardWrites {
   }
 }
 
-/** Takes one extent of each grain; the others come with the next look-up. */
+/** Returns the first pending extent of each grain. The next look-up returns any further ones. */
 function handoffParts(reply: MapLookupReply): GroupPart[] {
   return [...reply.grains].map(([grain, extents]) => {
     return { grain, grainCount: 0, ...extents[0]!, isHandoff: true };

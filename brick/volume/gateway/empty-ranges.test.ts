@@ -33,7 +33,7 @@ test("the set of empty ranges matches a model under random adds and deletes", ()
   );
 });
 
-test("the number of ranges stays within its limit, and every range is right", () => {
+test("the set of empty ranges stays within its size limit and never includes data", () => {
   const ranges = new EmptyRanges();
   ranges.add(0, 10_000);
   for (let grain = 5; grain < 10_000; grain += 5) ranges.delete(grain);

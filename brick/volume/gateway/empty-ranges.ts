@@ -1,6 +1,6 @@
 import { assert } from "../../assert.ts";
 
-/** At this limit, a range that is cut in two keeps only its longer part. */
+/** The most ranges tracked. At the limit, splitting a range keeps only its longer part. */
 const rangesMax = 1024;
 
 /**
@@ -25,7 +25,7 @@ export class EmptyRanges {
     assert(endGrain > startGrain);
     const starts = this.#starts;
     const ends = this.#ends;
-    // Ranges that it touches are merged with it.
+    // Merge the new range with every range that it overlaps or adjoins.
     let from = this.#lastFrom(startGrain);
     if (from < 0 || ends[from]! < startGrain) from += 1;
     const behind = this.#lastFrom(endGrain) + 1;

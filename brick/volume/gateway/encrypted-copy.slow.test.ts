@@ -6,7 +6,7 @@ import type { FakeBrick } from "../testing/fake-brick.ts";
 import { makeBench, makeCluster } from "../testing/gateway-bench.ts";
 import { fillWith } from "../testing/sector-model.ts";
 
-/** EXTENDED COPY where the source, the destination or both are encrypted: bytes, not references. */
+/** Tests EXTENDED COPY with encrypted volumes, where it must copy data, not share chunks. */
 
 const noCache = { chunkCacheBytes: 0, mapCacheGrainsMax: 50, mapCacheCellsMax: 600 };
 const otherUuid = "e".repeat(32);

@@ -4,7 +4,7 @@ import { grainBytes, sectorBytes } from "../../sizes.ts";
 import { bytesOf, makeBench, makeCluster } from "../testing/gateway-bench.ts";
 import { fillWith } from "../testing/sector-model.ts";
 
-/** Partial reads: slices are aligned to the chunk, but encryption units to the volume. */
+/** Tests partial chunk reads, whose boundaries need not line up with the encryption units. */
 
 const sealed = { keyDomain: 3, keyCheck: "0".repeat(32) };
 const noCache = { chunkCacheBytes: 0, mapCacheGrainsMax: 50, mapCacheCellsMax: 600 };

@@ -19,7 +19,7 @@ const lookupsMax = 16;
 
 const noGrains: ReadonlyMap<number, readonly Extent[]> = new Map();
 
-/** Cuts the grains at the ends of shard runs; at most `countMax` spans, from the front. */
+/** Splits a range of grains at shard boundaries, and returns the first `countMax` spans. */
 function shardRunsFrom(
   grain: number,
   endGrain: number,
@@ -69,7 +69,8 @@ export class Allocations {
       return { ok: false, fault: unavailable("a write or a shard before it did not end in time") };
     }
     if (this.#attached.restoring !== null) list.addUnknownRest();
-    // Stop here: further on, handoffs may be pending, so replies must not be cached.
+    // Do not scan past the range that was waited for: a cross-shard write may be unfinished there,
+    // so the look-up replies must not be cached.
     const readableEnd = Math.ceil((offsetBytes + readableBytes) / grainBytes);
     let extents = 0;
     let parallel = 1;
@@ -102,7 +103,7 @@ export class Allocations {
     return refusal === null ? { ok: true, runs: list.runs } : { ok: false, fault: refusal };
   }
 
-  /** Waits, like a read, for earlier writes and pending handoffs in the range. False on timeout. */
+  /** Waits for earlier writes to the range, including cross-shard ones. False on timeout. */
   #whenReadable(offsetBytes: number, lengthBytes: number, deadlineMs: number): Promise<boolean> {
     const { ranges } = this.#attached;
     return this.#inTime(deadlineMs, (end) => {
@@ -135,7 +136,7 @@ export class Allocations {
     });
   }
 
-  /** Asks one shard for grains within one run; null when it does not answer in time. */
+  /** Looks up consecutive grains of one shard. Resolves to null on timeout. */
   #lookup(grain: number, count: number, deadlineMs: number): Promise<MapLookupReply | null> {
     const { map } = this.#attached;
     return new Promise((resolve) => {

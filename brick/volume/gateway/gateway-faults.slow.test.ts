@@ -59,7 +59,7 @@ test("a read skips a damaged copy, uses the next holder, and reports the damage"
   assert.equal(bench.stats.missingCopyReads, 0);
 });
 
-test("a chunk that moved off its recorded holders is found by its placement order", async () => {
+test("a chunk that is no longer where the map says is found on other bricks", async () => {
   const bench = makeBench(makeCluster(3), uncached);
   await write(bench, 0, large);
   const holders = holdersOf(bench, large);
@@ -94,7 +94,7 @@ test("writes skip full bricks, and fail without effect when too few have space",
   assert.equal(bench.gateway.attached.ranges.heldCount, 0);
 });
 
-test("a brick that drains is written to only when the others are too few", async () => {
+test("a draining brick is written to only when there are too few other bricks", async () => {
   const bench = makeBench(makeCluster(35, { copies: 3 }), uncached);
   const { cluster } = bench;
   cluster.setBrick(2, { status: "draining" });
@@ -112,7 +112,7 @@ test("a brick that drains is written to only when the others are too few", async
   assert.deepEqual(await write(bench, 0, third), { ok: false, fault: { code: "no_space" } });
 });
 
-test("a chunk that was stored too long ago is stored again before the map names it", async () => {
+test("a chunk whose GC protection has expired is stored again before it is mapped", async () => {
   const bench = makeBench(makeCluster(8), uncached);
   const { cluster } = bench;
   const written = bench.gateway.write(0, [large]);
@@ -225,7 +225,7 @@ test("a cancelled write is answered only once it can no longer commit", async ()
   assert.deepEqual(await write(bench, offsetBytes, fillWith(7, 8)), { ok: true });
 });
 
-test("a write is answered at its deadline; its range stays locked until it settles", async () => {
+test("a write fails at its deadline, but keeps its lock while it may still commit", async () => {
   const bench = makeBench(makeCluster(7), uncached);
   const { cluster, gateway } = bench;
   await write(bench, 0, small);
@@ -379,7 +379,7 @@ test("whole chunks on the local brick are read without a message, and verified",
   }
 });
 
-test("slices on the local brick are read without a message, and verified", async () => {
+test("partial reads of local chunks need no message, and are verified", async () => {
   const bench = makeBench(makeCluster(16, {}, 2), uncached);
   const own = bench.cluster.brick(1);
   own.atHand = true;
@@ -396,7 +396,7 @@ test("slices on the local brick are read without a message, and verified", async
   assert.deepEqual([own.ownReads, own.sliceGets], [3, 1]);
 });
 
-test("a small read of a large chunk fetches only the slices that it needs", async () => {
+test("a small read of a large chunk fetches only the part that it needs", async () => {
   const bench = makeBench(makeCluster(16), uncached);
   const { cluster } = bench;
   const sum = (what: "gets" | "sliceGets") =>
@@ -418,7 +418,7 @@ test("a small read of a large chunk fetches only the slices that it needs", asyn
   assert.deepEqual([sum("gets"), sum("sliceGets")], [1, 4]);
 });
 
-test("slices that fail verification are never served: the whole chunk is fetched", async () => {
+test("partial chunk data that fails verification is discarded, and the chunk read whole", async () => {
   for (const place of [0, 8 * KiB + 17, 64 * KiB - 1]) {
     const bench = makeBench(makeCluster(17 + place), uncached);
     const chunk = randomBytes(64 * KiB);
@@ -437,7 +437,7 @@ test("slices that fail verification are never served: the whole chunk is fetched
   }
 });
 
-test("slices are verified against the chunk's cached hash tree", async () => {
+test("partial chunk reads are verified against the chunk's cached hash tree", async () => {
   let looked = 0;
   for (const [seed, which] of [
     [1, 0],
@@ -446,7 +446,7 @@ test("slices are verified against the chunk's cached hash tree", async () => {
     [2, 1],
   ] as const) {
     const bench = makeBench(makeCluster(19), { ...uncached, chunkCacheBytes: 1 << 20 });
-    // A fixed seed fixes which holder is read, so damaging each in turn is sure to hit it.
+    // The seed decides which copy is read, so damaging each copy in turn is sure to hit that one.
     const chunk = new Prng(seed).fill(Buffer.alloc(64 * KiB));
     await write(bench, 0, chunk);
     assert.ok((await read(bench, 8 * KiB, 4 * KiB)).ok);
@@ -506,7 +506,7 @@ test("a huge unmap proceeds in pieces and can be cancelled midway", async () => 
   assert.equal(gateway.attached.ranges.heldCount, 0);
 });
 
-test("the allocation lists runs, at most as many as asked for", async () => {
+test("GET LBA STATUS returns mapped and unmapped ranges, up to the requested number", async () => {
   const bench = makeBench(makeCluster(12), uncached);
   const { cluster, gateway } = bench;
   await write(bench, 64 * KiB, fillWith(1, 128));
@@ -524,7 +524,7 @@ test("the allocation lists runs, at most as many as asked for", async () => {
   assert.deepEqual(some.ok && some.runs, [{ lengthBytes: 64 * KiB, mapped: true }]);
 });
 
-test("allocation queries cache empty ranges until these are written", async () => {
+test("GET LBA STATUS caches empty ranges until they are written", async () => {
   const bench = makeBench(makeCluster(14), uncached);
   const { cluster, gateway, stats } = bench;
   const farBytes = (256 * 1024 - 64) * KiB;
@@ -542,7 +542,7 @@ test("allocation queries cache empty ranges until these are written", async () =
   assert.deepEqual(await empty(), { lengthBytes: 64 * KiB, mapped: false });
 });
 
-test("an allocation query waits for the lease, and fails when the gateway ends", async () => {
+test("GET LBA STATUS waits for the lease, and fails when the gateway stops", async () => {
   const bench = makeBench(makeCluster(15), uncached);
   const { cluster, gateway, lease } = bench;
   lease.valid = false;

@@ -39,7 +39,7 @@ interface Fill {
   readonly sinceMs: number;
 }
 
-/** Something in flight that calls back, unless it is abandoned before. */
+/** An asynchronous request. After `abandon`, its callback is never called. */
 export interface Abandonable {
   abandon(): void;
 }
@@ -95,7 +95,7 @@ class ReadOperation extends Operation implements Reading {
     if (range !== null) this.#attached.ranges.release(range);
   }
 
-  /** Whether the result could reveal a write whose answer is being held for a snapshot. */
+  /** Whether the result could reveal a write whose acknowledgement a snapshot is delaying. */
   #tellsOfHeldWrite(): boolean {
     const { hold, ranges } = this.#attached;
     const endBytes = this.offsetBytes + this.lengthBytes;
@@ -231,7 +231,7 @@ export class Reads implements ChunkReceiver {
     if (read.answered) return;
     read.sequential = this.#isSequential(read.offsetBytes, read.lengthBytes);
     read.parts = partsOf(read);
-    // Parts may become ready at once; the read must not be answered before all are begun.
+    // Count one extra, so that parts that complete synchronously cannot finish the read early.
     read.missing = read.parts.length + 1;
     this.#resolveMap(read);
     this.#partReady(read);
@@ -247,7 +247,7 @@ export class Reads implements ChunkReceiver {
     return stream >= 0;
   }
 
-  // The map: extents of every part, from the cache or the shards' primaries.
+  // Step 1: look up the extents, in the map cache or at the shards' primaries.
 
   #resolveMap(read: Reading): void {
     let missing: Part[] = [];
@@ -283,7 +283,7 @@ export class Reads implements ChunkReceiver {
     return false;
   }
 
-  /** Fetches the records of consecutive grains of one shard run. */
+  /** Fetches the map records of consecutive grains of one shard. */
   #fill(parts: Part[], ahead: boolean): void {
     const first = parts[0]!.grain;
     if (this.#attached.isMapLostAt(first)) {
@@ -333,7 +333,7 @@ export class Reads implements ChunkReceiver {
     this.#sources.flush();
   }
 
-  // The chunks.
+  // Step 2: fetch the chunks.
 
   /** Waits until the part's grain is restored from the backup, then looks it up again. */
   #awaitRestored(part: Part): void {
@@ -367,8 +367,8 @@ export class Reads implements ChunkReceiver {
   }
 
   /**
-   * Looks the grain up again, since the map may name another chunk by now. The data is lost only if
-   * the current record still names the same chunk and no brick has it.
+   * Looks the grain up again, since the chunk may have been rewritten. The data is lost only if the
+   * current map record still references the same chunk and no brick has it.
    */
   chunkMissing(part: Part, index: number, fault: "lost" | "away"): void {
     if (part.read.answered) return;

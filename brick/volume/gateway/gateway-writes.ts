@@ -82,11 +82,11 @@ class WriteOperation extends Operation implements PieceOwner {
   readonly #resolve: (result: VolumeDone) => void;
   #state: "waiting" | "writing" | "taking" | "finishing" | "cancelling" | "settled" = "waiting";
   readonly #ranges: HeldRange[] = [];
-  /** The number of range locks not yet granted, plus one until the portal's confirmation. */
+  /** The range locks not yet granted, plus one until the portal has confirmed a delayed write. */
   #rangesMissing = 0;
   /** True if the write spans two shards and has started. */
   #isCrossing = false;
-  /** The latest batch of pieces from the source. `#pieceNext` is the next one to start. */
+  /** The latest batch of pieces (one map operation each). `#pieceNext` is the next one to start. */
   #pieces: readonly Piece[] = noPieces;
   #pieceNext = 0;
   readonly #inFlight: PieceWrite[] = [];
@@ -128,11 +128,11 @@ class WriteOperation extends Operation implements PieceOwner {
   }
 
   /**
-   * Requests all range locks in the same turn. Each waits only for earlier commands, so there can
-   * be no deadlock.
+   * Requests all range locks at once. Each waits only for earlier commands, so there is no
+   * deadlock.
    *
-   * Later commands queue after this one from now on, so `confirm` is called only afterwards. If the
-   * host is still waiting then, anything that it sends after a timeout is ordered after this write.
+   * `confirm` asks the portal whether the host still waits for this write. It runs only after the
+   * locks are queued, so that anything the host sends after a timeout is ordered after this write.
    */
   lock(confirm: Origin["confirm"]): void {
     const { locks } = this.#change;
@@ -203,7 +203,7 @@ class WriteOperation extends Operation implements PieceOwner {
     write.start();
   }
 
-  /** Asks the source for more pieces, which may come at once or later. */
+  /** Asks the command for its next pieces to write, which may arrive synchronously or later. */
   #takePieces(): void {
     const { source } = this.#change;
     if (source.exhausted) return;
@@ -225,7 +225,7 @@ class WriteOperation extends Operation implements PieceOwner {
     isWithinCall = false;
   }
 
-  // Callbacks from the pieces.
+  // The `PieceOwner` interface, which the writes of the individual pieces call.
 
   holdsRange(): boolean {
     return this.#state !== "waiting" && this.#state !== "settled";
@@ -260,7 +260,7 @@ class WriteOperation extends Operation implements PieceOwner {
     const ready = (pieces: Piece[]) => {
       if (write.isEnded) return;
       this.#endPiece(write);
-      // Start them all, ignoring the in-flight limit: there is at most one per sector.
+      // Start all replacement pieces despite the in-flight limit: there is at most one per sector.
       this.#startedCount += pieces.length - 1;
       for (const piece of pieces) {
         if (!this.isCancelled()) this.#startPiece({ ...piece, renewals });
@@ -276,9 +276,9 @@ class WriteOperation extends Operation implements PieceOwner {
     if (at >= 0) this.#inFlight.splice(at, 1);
   }
 
-  // The end of the command.
+  // Completing or failing the command.
 
-  /** Keeps further pieces from starting, and has the shards settle those in flight. */
+  /** Fails the command: starts no more pieces, and asks the shards to cancel those in flight. */
   fail(fault: VolumeFault): void {
     this.#fault ??= fault;
     if (this.isCancelled() || this.#state === "settled") return;

@@ -17,7 +17,7 @@ function randomRange(prng: Prng): { first: number; count: number } {
   return { first, count };
 }
 
-/** The test range starts two grains before the end of a run, so that it spans two shards. */
+/** The test range starts two grains before a shard boundary, so that it spans two shards. */
 const baseBytes = (1024 - 2) * grainBytes;
 
 async function randomCommand(bench: Bench, model: SectorModel, prng: Prng): Promise<void> {
@@ -134,7 +134,7 @@ for (const seed of [1, 2, 3, 4, 5, 6, Number(process.env.SEED ?? 7)]) {
   });
 }
 
-test("a write gives its memory back once it has settled, and not before", async () => {
+test("a write's buffer is released only once the write has committed or never can", async () => {
   const bench = makeBench(makeCluster(23));
   const data = Buffer.allocUnsafeSlow(4 * grainBytes);
   for (let at = 0; at < data.length; at += grainBytes) data.fill(at / grainBytes + 1, at);
@@ -152,7 +152,7 @@ test("a write gives its memory back once it has settled, and not before", async 
   assert.ok(bytesOf(found).equals(sent));
 });
 
-test("a sequential read finds chunks fetched ahead, and sees newer writes", async () => {
+test("a sequential read uses prefetched chunks, but still sees newer writes", async () => {
   const bench = makeBench(makeCluster(29), { chunkCacheBytes: 0 });
   const { gateway, cluster } = bench;
   const grains = 32;

@@ -78,8 +78,8 @@ export class Gateway extends VolumeCommands<Origin> {
   }
 
   /**
-   * Whether the gateway has applied this version of the unit record, and every write that the
-   * record aborts or forbids has either committed or can no longer commit.
+   * Whether the gateway has applied this version of the volume's SCSI state, and every write that
+   * this state aborts or forbids has either committed or can no longer commit.
    */
   hasSettled(unitVersion: number): boolean {
     const { unit } = this.attached;
@@ -114,7 +114,7 @@ export class Gateway extends VolumeCommands<Origin> {
     }
   }
 
-  /** Ranges come from other bricks too: they are checked, not asserted. */
+  /** Validates a range. It may come from another brick, so a bad one must not crash this one. */
   #rangeFault(offsetBytes: number, lengthBytes: number): VolumeFault | null {
     if (this.attached.isEnded()) return this.attached.endFault();
     return outside(offsetBytes, lengthBytes, this.attached.record.sizeBytes);

@@ -15,7 +15,7 @@ export type StorePiece = (
   done: (key: Buffer, outcome: StoreOutcome) => void,
 ) => StoreHandle;
 
-/** Stores the chunks of a group, all at the same time: done when every one of them is durable. */
+/** Stores all chunks of a multi-grain write in parallel, and completes when all are durable. */
 export function storeGroup(
   group: readonly Piece[],
   store: StorePiece,

@@ -164,7 +164,7 @@ test("a cache look-up returns only the extents that overlap the range", () => {
   assert.equal(cache.lookup(8, 0, 128), undefined);
 });
 
-test("evicted and removed grains give their cells back", () => {
+test("evicting or removing a grain frees the cache memory of its extents", () => {
   const cache = new MapCache({ grainsMax: 1000, cellsMax: 512 });
   for (let number = 0; number < 5000; number += 1) {
     const extents = Array.from({ length: 1 + (number % 16) }, (_, at) => extentOf(at, 1, number));

@@ -8,7 +8,7 @@ export interface MapFill {
   readonly firstGrain: number;
   readonly grainCount: number;
   voided: Set<number> | null;
-  /** True if the cache was cleared after the fill began. */
+  /** True if the cache was cleared after this fetch began, so that its reply must be ignored. */
   ended: boolean;
 }
 
@@ -65,7 +65,7 @@ export class MapCache {
     return this.#slotOf(grain) >= 0;
   }
 
-  /** The extents that overlap [firstSector, endSector), uncut; undefined when not known. */
+  /** The cached extents that overlap [firstSector, endSector), unclipped. Undefined on a miss. */
   lookup(grain: number, firstSector: number, endSector: number): readonly Extent[] | undefined {
     const slot = this.#slotOf(grain);
     if (slot < 0) {
@@ -131,7 +131,7 @@ export class MapCache {
     this.endFill(fill, null);
   }
 
-  /** A write of part of a grain (or an unmap of it, with null) has been committed. */
+  /** Applies a committed write within one grain to the cache. A null `extent` is an unmap. */
   commit(grain: number, firstSector: number, sectorCount: number, extent: Extent | null): void {
     this.#voidFills(grain, 1);
     if (extent !== null) this.#empty.delete(grain);
@@ -142,7 +142,7 @@ export class MapCache {
     }
     const slot = this.#slotOf(grain);
     if (slot < 0) return;
-    // One cell for the extent, one for a cell that is cut in two.
+    // Reserve two extent slots: one for the new extent, and one in case it splits an existing one.
     if (!this.#reserveCells(2, grain)) {
       this.#remove(this.#slotOf(grain));
       return;
@@ -150,7 +150,7 @@ export class MapCache {
     this.#carve(this.#slotOf(grain), firstSector, firstSector + sectorCount, extent);
   }
 
-  /** Whole grains have been unmapped. */
+  /** Applies a committed unmap of whole grains to the cache. */
   commitUnmapRun(firstGrain: number, grainCount: number): void {
     this.#voidFills(firstGrain, grainCount);
     this.#empty.add(firstGrain, firstGrain + grainCount);
@@ -167,7 +167,7 @@ export class MapCache {
     if (slot >= 0) this.#remove(slot);
   }
 
-  /** Invalidates a grain whose record has changed, both in the cache and in fills in flight. */
+  /** Invalidates a grain whose record has changed, in the cache and in look-ups still in flight. */
   outdate(grain: number): void {
     this.#voidFills(grain, 1);
     this.forget(grain);
@@ -207,7 +207,7 @@ export class MapCache {
     }
   }
 
-  /** Removes [first, end) from the grain's cells and puts `extent` in its place. */
+  /** Removes sectors [first, end) from the grain's cached extents, and inserts `extent` there. */
   #carve(slot: number, first: number, end: number, extent: Extent | null): void {
     let before = 0;
     let cell = this.#heads[slot]!;
@@ -225,7 +225,7 @@ export class MapCache {
         continue;
       }
       if (cellEnd > end) {
-        // Keep the cell's tail after `end`. If its head stays too, split the cell in two.
+        // Keep the part of this extent after `end`. If a part before `first` remains too, split it.
         if (cellFirst >= first) {
           this.#cutFront(page, at, end);
           break;
@@ -256,7 +256,7 @@ export class MapCache {
     else this.#setNext(before, cell);
   }
 
-  // The cells.
+  // Storage for cells, each of which holds one extent.
 
   #page(cell: number): Buffer {
     return this.#pages[Math.floor((cell - 1) / cellsPerPage)]!;
@@ -331,7 +331,7 @@ export class MapCache {
     this.#heads[slot] = 0;
   }
 
-  /** Evicts other grains until `count` cells are free. Returns false if that is impossible. */
+  /** Evicts other grains until `count` more extents fit. Returns false if that is impossible. */
   #reserveCells(count: number, keptGrain: number): boolean {
     while (this.#cellsFree + this.#cellsMax - this.#cellsMade < count) {
       if (!this.#evict(keptGrain)) return false;
@@ -339,7 +339,7 @@ export class MapCache {
     return true;
   }
 
-  // The table of grains.
+  // The hash table that maps each grain to its extents.
 
   #idealSlot(grain: number): number {
     const high = Math.floor(grain / 2 ** 32);

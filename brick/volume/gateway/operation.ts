@@ -2,18 +2,18 @@ import type { ListNode } from "../../memory/linked-set.ts";
 import type { BrickNumber } from "../../sizes.ts";
 import type { Cancellable, VolumeFault, VolumeTask } from "../volume.ts";
 
-/** Why operations end when an attachment does. */
+/** The fault given to commands that are in flight when their attachment ends. */
 export type EndReason = "unavailable" | "deleted";
 
 export function unavailable(reason: string): VolumeFault {
   return { code: "unavailable", reason };
 }
 
-/** The portal at which a command came in, as it was when the command began there. */
+/** Identifies the portal that received a command, so that a later outage of it can be detected. */
 export interface PortalStamp {
   readonly brick: BrickNumber;
   readonly boot: number;
-  /** How often the brick had been marked down, according to its record. */
+  /** How many times the portal's brick had been marked down when the command began. */
   readonly absences: number;
 }
 

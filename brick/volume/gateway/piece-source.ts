@@ -3,7 +3,7 @@ import type { Piece } from "../piece.ts";
 import type { VolumeFault } from "../volume.ts";
 import { splitUnmap } from "./split.ts";
 
-/** Where the pieces of a change come from: all at once, bit by bit, or after a read or look-up. */
+/** Supplies the pieces (one map operation each) of a write, unmap or copy, possibly in batches. */
 export interface PieceSource {
   /** Whether every piece has been handed out. */
   readonly exhausted: boolean;
@@ -18,11 +18,11 @@ export interface PieceSource {
     ready: (pieces: Piece[]) => void,
     failed: (fault: VolumeFault) => void,
   ): boolean;
-  /** The command has ended early: from now on nothing calls back. */
+  /** Called when the command ends early. No callback runs afterwards. */
   abandon(): void;
 }
 
-/** An unmap is split into pieces this many bytes at a time: about a thousand runs of grains. */
+/** A huge unmap is processed this many bytes at a time, about a thousand map operations. */
 const unmapCutBytes = 64 * GiB;
 
 export class WritePieces implements PieceSource {

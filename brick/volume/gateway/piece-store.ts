@@ -24,9 +24,9 @@ export function isRefusalDue(attached: AttachedVolume, sinceMs: number): boolean
 }
 
 /**
- * The holders of pieces whose store outlasted a garbage-collection epoch. The map may refuse such a
- * piece as too old. The retry then goes to the same bricks, which confirm their copies at once,
- * whereas other bricks might throttle it just as long again.
+ * Remembers which bricks stored a chunk if that took longer than a GC epoch. The map may reject
+ * such a chunk as too old. The retry then goes to the same bricks, which confirm their copies at
+ * once, whereas other bricks might throttle it just as long again.
  */
 const storedLate = new WeakMap<Piece, Pick<ChunkToStore, "purpose" | "preferred">>();
 
@@ -74,7 +74,8 @@ export class PieceStore implements StoreHandle {
       this.#done(outcome);
     };
     const storing = attached.writer.store(chunk, () => attached.record, stored);
-    // Safe after a synchronous refusal too, which only starts a look-up or a timer.
+    // Keeping the handle is safe even if the store was refused synchronously, because a refusal
+    // only starts a look-up or a timer.
     this.#storing = storing;
   }
 

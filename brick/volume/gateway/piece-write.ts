@@ -32,17 +32,17 @@ export interface PieceOwner {
   readonly startMs: number;
   /** The pooled memory of the command's data. Set to null once it cannot be safely reused. */
   memory: LentMemory | null;
-  /** Whether the command has begun and not settled. */
+  /** Whether the command holds its range lock: it has started and may still commit. */
   holdsRange(): boolean;
   /** Whether the command is being ended early. */
   isCancelled(): boolean;
   /** Fails the whole command. */
   fail(fault: VolumeFault): void;
-  /** The piece has committed with this many copies. */
+  /** Called when the piece has committed with this many copies. */
   pieceLanded(write: PieceWrite, copies: number): void;
-  /** The piece will never commit, or the attachment has ended. */
+  /** Called when the piece can never commit, or the attachment has ended. */
   pieceFailed(write: PieceWrite, fault: VolumeFault): void;
-  /** The piece did not commit and must be written again, for instance if its chunk is too old. */
+  /** Called when the piece must be written again, for instance as its GC protection expired. */
   pieceStale(write: PieceWrite): void;
   /** Replaces a piece whose referenced chunk is gone. Returns false to keep waiting instead. */
   renewPiece(write: PieceWrite): boolean;
@@ -130,8 +130,8 @@ export class PieceWrite {
   }
 
   /**
-   * Whether the chunk may travel inside the map update, so that the shard's replicas store it. They
-   * must be enough copies, include the volume's pinned brick, and not be short of space.
+   * Whether the chunk may travel inside the map update, to be stored by the shard's replicas. That
+   * needs enough replicas, including the volume's pinned brick, and none short of space.
    */
   #mayInline(): boolean {
     const { attached } = this.#owner;
@@ -144,7 +144,7 @@ export class PieceWrite {
     return replicas.length >= copiesNeeded(state, attached.record);
   }
 
-  // The chunk.
+  // Step 1: store the chunk.
 
   #storeChunk(key: Buffer, data: Buffer[]): void {
     const { stages } = this.#owner.attached.stats;
@@ -164,7 +164,7 @@ export class PieceWrite {
     if (this.#ended) this.#storing.abandon();
   }
 
-  /** Stores all chunks of a group, however small, before any is committed to the map. */
+  /** Stores all chunks of a multi-grain write, however small, before updating the map. */
   #storeGroup(group: readonly Piece[]): void {
     const store: StorePiece = (piece, data, stored) => {
       const key = chunkKey(data);
@@ -207,7 +207,7 @@ export class PieceWrite {
     this.#storing = this.#owner.attached.writer.guard(key, holders, guarded, missed);
   }
 
-  // The map.
+  // Step 2: update the address map.
 
   /**
    * Unmaps whole grains, after a look-up. Most of what hosts discard, such as a whole new disk, was
@@ -292,7 +292,7 @@ export class PieceWrite {
     const parts: readonly GroupPart[] = this.#mapOperation?.parts ?? [];
     const { map, restoring } = this.#owner.attached;
     if (grainCount > 0 && restoring !== null) {
-      // The cache cannot tell what was unmapped from what is still in the backup.
+      // During a restore, invalidate instead: the cache cannot tell unmapped from not yet restored.
       for (let at = 0; at < grainCount; at += 1) map.outdate(grain + at);
     } else if (grainCount > 0) map.commitUnmapRun(grain, grainCount);
     else if (parts.length > 0) for (const change of parts) this.#cacheChange(change);
@@ -307,7 +307,7 @@ export class PieceWrite {
 
   #cacheChange(change: Omit<MapChange, "grainCount">): void {
     const { grain, firstSector, sectorCount, key } = change;
-    // A change has the same chunk fields as an extent.
+    // `change` already has the fields of an extent, so it only needs the chunk's key.
     const extent = key === null ? null : { ...change, key };
     const { map, restoring } = this.#owner.attached;
     if (extent === null && restoring !== null) map.outdate(grain);

@@ -1,13 +1,13 @@
 import { assert } from "../../assert.ts";
 import { LinkedSet, type ListNode } from "../../memory/linked-set.ts";
 
-/** Commands that may hold or wait for ranges of one volume at a time; more are refused. */
+/** The most commands that may hold or wait for range locks of one volume. More are refused. */
 const rangesMax = 8192;
 
 export interface HeldRange {
   readonly start: number;
   readonly end: number;
-  /** Its index among the writes, so that it is removed without a search; -1 for reads. */
+  /** The range's index in the list of writes, for removal without a search. It is -1 for reads. */
   slot: number;
   /** True for an atomic write, which also waits for earlier reads of several grains. */
   readonly whole: boolean;
@@ -16,7 +16,7 @@ export interface HeldRange {
   /** The number of earlier overlapping ranges that still block this one. */
   blockers: number;
   granted: (() => void) | null;
-  /** Set for a read of several grains, until it is released. */
+  /** The range's node in the list of multi-grain reads, until it is released. Otherwise null. */
   reading: ListNode<HeldRange> | null;
   /** The range's node in the waiting list, while it is blocked. */
   waiting: ListNode<HeldRange> | null;

@@ -11,14 +11,14 @@ export const aheadStaleMs = 1000;
 export interface PrefetchedChunk {
   readonly lengthBytes: number;
   readonly sinceMs: number;
-  /** Frees the bytes at once. */
+  /** Evicts the chunk and frees its memory at once. */
   giveUp(): void;
 }
 
 /** Bounds the bytes that one brick fetches ahead, over all its volumes. */
 export class ReadAheadBudget {
   readonly #bytesMax: number;
-  /** The oldest first. */
+  /** The prefetched chunks that count against the budget, the oldest first. */
   readonly #guests = new LinkedSet<PrefetchedChunk>();
   #bytes = 0;
 

@@ -155,7 +155,7 @@ test("64 volumes share the smallest read-ahead budget without evicting each othe
   assert.equal(scene.counted.dropped, 0);
 });
 
-test("a full budget takes nothing new until the chunks in it are stale", () => {
+test("a full read-ahead budget admits no new chunks until the old ones are stale", () => {
   const scene = new Scene(4 * grainBytes);
   const [first, second] = [scene.volume(1), scene.volume(2)];
   follow(first, 0, 4);

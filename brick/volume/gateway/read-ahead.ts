@@ -20,13 +20,13 @@ export interface ReadSide {
   readonly map: Pick<MapCache, "has" | "lookup">;
   readonly chunks: Pick<ChunkCache, "has">;
   readonly reader: Pick<ChunkReader, "fetch" | "isSearching">;
-  /** All gateways of the brick share it. */
+  /** The memory limit for read-ahead, which all gateways of the brick share. */
   readonly readAheadBudget: ReadAheadBudget;
   readonly stats: VolumeStats;
   nowMs(): number;
 }
 
-/** A chunk that the next read of a stream will ask for. */
+/** A chunk that is prefetched for a sequential stream. */
 class Ahead implements PrefetchedChunk, Keyed<Ahead> {
   readonly name: string;
   next: Ahead | null = null;
@@ -92,7 +92,7 @@ export class ReadAhead {
       for (const extent of map.lookup(grain, 0, sectorsPerGrain) ?? []) {
         const isWhole = extent.sectorCount === extent.chunkSectors;
         if (!isWhole || chunks.has(extent.key)) continue;
-        // The budget is full, and later chunks are even less urgent.
+        // Stop once the read-ahead budget is full: later chunks are even less urgent.
         if (!this.#prefetch(extent)) return;
       }
     }
@@ -129,7 +129,7 @@ export class ReadAhead {
    * returns null and the caller's own request joins the fetch.
    */
   takeChunk(key: Buffer): { bytes: Buffer; memory: LentMemory | null } | null {
-    // Most reads follow no stream.
+    // Fast path: most reads are not sequential, so nothing has been prefetched.
     if (this.#chunks.size === 0) return null;
     const ahead = this.#chunks.get(keyName(key));
     if (ahead === undefined) return null;
@@ -142,7 +142,7 @@ export class ReadAhead {
   #fetched(ahead: Ahead, outcome: FetchOutcome): void {
     if (ahead.listNode === null) return;
     if (!outcome.ok) {
-      // The read that needs the chunk will ask again.
+      // Drop a failed prefetch. A read that needs the chunk will fetch it itself.
       this.#discard(ahead);
       return;
     }

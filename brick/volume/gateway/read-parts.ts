@@ -21,21 +21,21 @@ export interface Part {
   readonly grain: number;
   readonly firstSector: number;
   readonly endSector: number;
-  /** True if the grain needed nothing more from a backup when the map was looked up. */
+  /** True unless the grain was still to be restored from a backup when it was looked up. */
   isRestored: boolean;
   extents: readonly Extent[];
   /** The data for each extent, or undefined until it has been fetched. */
   chunks: (ChunkBytes | undefined)[];
-  /** What the extents cost in slices (`sliceCosts`); 0 when there are only one or two. */
+  /** The estimated cost of partial chunk reads (`sliceCosts`). It is 0 for one or two extents. */
   sliceCosts: number;
   missing: number;
-  /** Counts look-ups of the map record; answers for an older round are ignored. */
+  /** Counts look-ups of the map record, so that chunks requested after an older one are ignored. */
   round: number;
-  /** Chunks that an earlier round found on no brick. */
+  /** Chunks that no brick had after an earlier look-up of this grain. */
   lostKeys: Set<string> | null;
 }
 
-/** A request for the chunk of one extent, made in that round. */
+/** A pending request for one extent's chunk. `round` identifies the map look-up behind it. */
 export interface Awaited {
   readonly part: Part;
   readonly index: number;
@@ -46,7 +46,7 @@ export interface Awaited {
 export interface Reading {
   readonly offsetBytes: number;
   readonly lengthBytes: number;
-  /** Empty until it begins. */
+  /** The read, split at grain boundaries. Empty until the read begins. */
   parts: readonly Part[];
   /** The pooled memory of the read's data, held until the answer is released. */
   readonly memories: LentMemory[];
@@ -113,7 +113,7 @@ export function slicesOf(extent: Extent, part: Part, encrypted: boolean) {
   return slicesFor(whole, wanted.firstSector, wanted.endSector, part.sliceCosts);
 }
 
-/** Begins a new round: the map says that the part's grain holds these extents now. */
+/** Sets the extents that a new map look-up returned, which makes earlier chunk requests stale. */
 export function beginRound(part: Part, extents: readonly Extent[]): void {
   part.round += 1;
   part.extents = extents;

@@ -18,7 +18,7 @@ export interface Restoring {
   end(): void;
 }
 
-/** Sectors of a grain. */
+/** A range of sectors within one grain. */
 interface GrainPart {
   readonly grain: number;
   readonly firstSector: number;

@@ -40,26 +40,26 @@ export interface ShardLinkDeps {
   readonly branch: number;
   readonly epoch: number;
   state(): ClusterState;
-  /** A shard has refused the epoch: a newer attachment exists. */
+  /** Called when a shard rejects this attachment epoch because a newer attachment exists. */
   fenced(): void;
 }
 
 export type MapOutcome =
   | { code: "done"; holders: readonly BrickNumber[] }
   | { code: "no_space" }
-  /** The operation will never commit, because its chunk is too old and must be stored again. */
+  /** The operation will never commit: its chunk's GC protection expired, so store it again. */
   | { code: "stale" }
   | { code: "cancelled" }
   /** The attachment has ended, and it is unknown whether the operation committed. */
   | { code: "ended" };
 
-/** The chunk, or the group of chunks, that a map operation names. */
+/** The chunk, or the group of chunks, that a map operation references. */
 export interface CommittedChunk {
   /** Null for a group of chunks. */
   readonly key: Buffer | null;
   /** The bricks that hold the chunk, unless it is inline. */
   readonly holders: readonly BrickNumber[];
-  /** The bytes of a chunk that travels with the operation. */
+  /** The chunk's data if it is small enough to travel inside the map operation, or else null. */
   readonly inline: readonly Buffer[] | null;
   /** The garbage-collection epoch in which storing the chunk began. */
   readonly gcEpoch: number;
@@ -79,7 +79,7 @@ export class MapOperation {
   readonly holders: readonly BrickNumber[];
   readonly inline: readonly Buffer[] | null;
   readonly gcEpoch: number;
-  /** Empty unless it is a group. */
+  /** The chunks of a multi-grain write. Empty for any other operation. */
   readonly parts: readonly GroupPart[];
   readonly settled: (outcome: MapOutcome) => void;
   state: "queued" | "sent" | "cancelling" | "settled" = "queued";
@@ -106,7 +106,7 @@ export class Lookup {
   readonly grainCount: number;
   readonly wanted: () => boolean;
   readonly done: (reply: MapLookupReply | null) => void;
-  /** Asks for parts that the shard still holds for another one. */
+  /** True to look up unfinished cross-shard writes that this shard holds for another one. */
   readonly isHandoff: boolean;
   attempt = 0;
   finished = false;
@@ -139,10 +139,10 @@ export class ShardLink {
   #fenceAttempt = 0;
   #ended = false;
   #viewNewest = 0;
-  /** Every sequence number below this is settled. */
+  /** Every operation with a lower sequence number has a final outcome. */
   #lowWater = 1;
   #sequenceNext = 1;
-  /** Sent and not settled, by sequence modulo the window. */
+  /** The operations in flight, in a ring indexed by sequence number. */
   readonly #window: (MapOperation | null)[];
   #queued: MapOperation[] = [];
   /** Unanswered look-ups, whether sent or still waiting for the fence. */
@@ -154,7 +154,7 @@ export class ShardLink {
   constructor(deps: ShardLinkDeps, shard: number) {
     this.#deps = deps;
     this.#shard = shard;
-    // The shard's low-water mark may lag the gateway's by one window.
+    // The shard must track twice the operations in flight: it learns late which ones have finished.
     assert(2 * deps.options.shardWindowMax <= windowSpanMax);
     this.#window = new Array<MapOperation | null>(deps.options.shardWindowMax).fill(null);
   }
@@ -173,7 +173,7 @@ export class ShardLink {
     this.#begin(operation);
   }
 
-  /** Cancels the operation. It settles as either committed or logged as cancelled. */
+  /** Requests a cancel. The operation either commits anyway, or the shard logs it as cancelled. */
   cancel(operation: MapOperation, outcome: MapOutcome = { code: "cancelled" }): void {
     if (operation.state === "queued") {
       const at = this.#queued.indexOf(operation);
@@ -214,7 +214,7 @@ export class ShardLink {
     if (view <= this.#viewNewest) return;
     this.#viewNewest = view;
     this.#retryMs = retryMsFirst;
-    // Requests to the old primary need not wait for their deadline.
+    // Resend now, instead of waiting for the requests to the old primary to time out.
     for (let sequence = this.#lowWater; sequence < this.#sequenceNext; sequence += 1) {
       const operation = this.#window[sequence % this.#window.length];
       if (operation) this.#again(operation);
@@ -224,7 +224,7 @@ export class ShardLink {
     this.#retryNow();
   }
 
-  /** The attachment's epoch is over: nothing more is sent, and nothing waits any longer. */
+  /** Closes the link when the attachment ends. It sends nothing more, and ends all waits. */
   end(): void {
     if (this.#ended) return;
     this.#ended = true;
@@ -286,7 +286,7 @@ export class ShardLink {
     this.#drain();
   }
 
-  // Requests. Each is resent until it is answered, and a reply to any transmission counts.
+  // Sending requests. Each is resent until it is answered; a reply to any copy of it is accepted.
 
   #fenceFirst(): void {
     if (this.#fence !== "none") return;

@@ -63,7 +63,7 @@ test("splitWrite covers the range once, with the bytes in order, and finds the z
   );
 });
 
-test("splitUnmap yields at most two partial grains, plus one piece per shard run", () => {
+test("splitUnmap yields at most two partial grains, plus one piece per shard crossed", () => {
   fc.assert(
     fc.property(fc.nat(1 << 20), fc.integer({ min: 1, max: 1 << 20 }), (first, count) => {
       const pieces = splitUnmap(first * sectorBytes, count * sectorBytes);
@@ -76,7 +76,7 @@ test("splitUnmap yields at most two partial grains, plus one piece per shard run
   );
 });
 
-test("a run of zero grains ends at the end of the shard run", () => {
+test("consecutive zero grains merge into one unmap, but not across a shard boundary", () => {
   const grain = grainsStart(1) - 2;
   const pieces = splitWrite(grain * grainBytes, [Buffer.alloc(4 * grainBytes)]);
   assert.deepEqual(
@@ -99,7 +99,7 @@ test("isZero finds a single set bit anywhere", () => {
   assert.equal(isZero(Buffer.alloc(0)), true);
 });
 
-test("pieces whose chunks are stored first are grouped, others stay alone", () => {
+test("large pieces of a write share one map operation, and inline ones do not", () => {
   const data = (grains: number) => Buffer.alloc(grains * grainBytes, 7);
   const shape = (pieces: readonly Piece[]) =>
     pieces.map(({ grain, group, lengthBytes }) => [grain, group?.length ?? 1, lengthBytes]);
@@ -113,7 +113,7 @@ test("pieces whose chunks are stored first are grouped, others stay alone", () =
     [0, 2, most + grainBytes],
     [2, 1, 4096],
   ]);
-  // A group has a size limit, and never crosses the end of a shard run.
+  // A group has a size limit, and never crosses a shard boundary.
   assert.deepEqual(cut(0, data(20)), [
     [0, 17, 17 * grainBytes],
     [17, 3, 3 * grainBytes],

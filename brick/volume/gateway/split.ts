@@ -18,7 +18,7 @@ export function isZero(bytes: Buffer): boolean {
   return true;
 }
 
-/** Cuts a write at grain boundaries; grains' worth of zeros become unmaps. Copies nothing. */
+/** Splits a write at grain boundaries without copying data. Pieces of all zeros become unmaps. */
 export function splitWrite(offsetBytes: number, data: readonly Buffer[]): Piece[] {
   const pieces: Piece[] = [];
   for (const piece of cutAtGrains(offsetBytes, data)) addPiece(pieces, piece);
@@ -30,7 +30,8 @@ export function splitAtomic(offsetBytes: number, data: readonly Buffer[]): Piece
   const inGrains = cutAtGrains(offsetBytes, data);
   const [first] = inGrains;
   const crosses = first !== undefined && runOf(inGrains.at(-1)!.grain) !== runOf(first.grain);
-  // Keep zeros as data in a cross-shard write: a handoff is found only by its extents.
+  // In a cross-shard write, store zeros as data. Recovery finds the second shard's part by its
+  // extents, and an unmap would have none.
   if (crosses) return [groupOf(inGrains)];
   const pieces = splitWrite(offsetBytes, data);
   return pieces.length <= 1 ? pieces : [groupOf(inGrains.map(withoutZeros))];
@@ -110,7 +111,7 @@ function groupOf(group: readonly Piece[]): Piece {
   return { grain, grainCount: 0, firstSector: 0, sectorCount: 0, data: null, lengthBytes, group };
 }
 
-/** Cuts an unmap at grain boundaries; whole grains of one shard run stay together. */
+/** Splits an unmap at grain boundaries, keeping consecutive whole grains of a shard together. */
 export function splitUnmap(offsetBytes: number, lengthBytes: number): Piece[] {
   assert(offsetBytes % sectorBytes === 0 && lengthBytes % sectorBytes === 0);
   const pieces: Piece[] = [];
@@ -153,7 +154,7 @@ export function splitReference(
   return pieces;
 }
 
-/** Adds one grain's piece; whole grains of zeros of one shard run become one unmap. */
+/** Appends one grain's piece. Consecutive all-zero grains of a shard merge into one unmap. */
 function addPiece(pieces: Piece[], piece: Piece): void {
   if (!piece.data!.every(isZero)) {
     pieces.push(piece);

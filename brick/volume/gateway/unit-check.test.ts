@@ -38,18 +38,18 @@ function by(nexus: NexusId, noticeNext: number): Origin & { task: VolumeTask } {
 
 const cancelled = { ok: false, fault: { code: "cancelled" } };
 
-test("an abort notice ends only the commands of its nexus that began before it", () => {
+test("aborting an I_T nexus's tasks ends only its commands that began earlier", () => {
   const unit = unitOf([notice(4, { nexuses: [here] }), notice(5, { endsTasks: false })]);
   assert.equal(isEnded(unit, here, 4), true);
   assert.equal(isEnded(unit, here, 5), false);
   assert.equal(isEnded(unit, there, 4), false);
   assert.equal(isEnded(unit, here, 6), false);
-  // Notices 1 to 3 were evicted, so they must be assumed to have ended the command.
+  // Abort records 1 to 3 were evicted, so assume that one of them aborted the command.
   assert.equal(isEnded(unit, there, 3), true);
   assert.equal(isEnded(unitOf([notice(1, { except: here })]), here, 1), false);
 });
 
-test("commands from before an abort notice are cancelled, and later ones succeed", async () => {
+test("commands that began before a task abort are cancelled, and later ones succeed", async () => {
   const bench = makeBench(makeCluster(1), noCache);
   const { gateway, cluster } = bench;
   setUnit(bench, unitOf([notice(1, { nexuses: [here] })]));
@@ -67,7 +67,7 @@ test("commands from before an abort notice are cancelled, and later ones succeed
   }
 });
 
-test("an abort notice is settled only once the writes that it aborts have drained", async () => {
+test("a task abort completes only once the writes that it aborts have drained", async () => {
   const bench = makeBench(makeCluster(2), noCache);
   const { gateway, cluster } = bench;
   await cluster.time.until(gateway.write(0, [fillWith(9, 8)]));
@@ -91,7 +91,7 @@ test("an abort notice is settled only once the writes that it aborts have draine
   assert.equal(gateway.hasSettled(unit.version + 1), false);
 });
 
-test("an abort notice also waits for timed-out writes that may still commit", async () => {
+test("a task abort also waits for timed-out writes that may still commit", async () => {
   const bench = makeBench(makeCluster(3), { ...noCache, operationDeadlineMs: 200 });
   const { gateway, cluster } = bench;
   await cluster.time.until(gateway.write(0, [fillWith(1, 8)]));

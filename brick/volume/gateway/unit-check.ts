@@ -19,7 +19,7 @@ export function refusalUnder(
   return mayAccess(unit, nexus, access) ? null : { code: "reservation_conflict" };
 }
 
-/** The reason why this unit may not be the source of another unit's copy, or null. */
+/** The reason why this volume may not be the source of a copy to another, or null if it may. */
 export function sourceRefusal(unit: UnitRecord, task: VolumeTask | null): VolumeFault | null {
   if (unit.sanitize !== null) return { code: "sanitizing" };
   const nexus = task?.nexus ?? null;
@@ -27,10 +27,10 @@ export function sourceRefusal(unit: UnitRecord, task: VolumeTask | null): Volume
   return mayAccess(unit, nexus, "read") ? null : { code: "reservation_conflict" };
 }
 
-/** Whether a notice numbered `noticeNext` or higher has aborted the commands of this nexus. */
+/** Whether this nexus's tasks were aborted after a command that began at event `noticeNext`. */
 export function isEnded(unit: UnitRecord, nexus: NexusId, noticeNext: number): boolean {
   if (noticeNext >= unit.noticeNext) return false;
-  // The missed notices have been evicted, so assume the worst, as after a reset.
+  // If the abort records since then have been evicted, assume an abort, as after a reset.
   const oldest = unit.notices[0]?.sequence ?? unit.noticeNext;
   if (noticeNext < oldest) return true;
   return unit.notices.some(

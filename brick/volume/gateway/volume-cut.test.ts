@@ -17,21 +17,21 @@ function until<T>(bench: Bench, promise: Promise<T>): Promise<T> {
   return bench.cluster.time.until(promise);
 }
 
-/** The number of grains whose handoff to another shard is pending. */
+/** The number of grains that one shard has committed for another and not yet handed over. */
 function owedCount({ cluster }: Bench): number {
   const prefix = `${handoffBranch(cluster.volume.branch)}/`;
   const kept = cluster.shards.flatMap(({ grains }) => [...grains]);
   return kept.filter(([name, held]) => name.startsWith(prefix) && held.some(Boolean)).length;
 }
 
-/** Notes the names of promises as they resolve. */
+/** Returns a wrapper that appends each promise's name to `log` when the promise resolves. */
 function notedIn(log: string[]) {
   return <T>(name: string, promise: Promise<T>) => {
     return promise.finally(() => log.push(name));
   };
 }
 
-test("while answers are held for a snapshot, no read reveals a new write", async () => {
+test("while a snapshot delays acknowledgements, no read reveals a new write", async () => {
   const bench = makeBench(makeCluster(1), noCache);
   const { gateway, cluster } = bench;
   await until(bench, gateway.write(0, [old]));
@@ -59,7 +59,7 @@ test("while answers are held for a snapshot, no read reveals a new write", async
   await until(bench, Promise.all([write, allocation, elsewhere]));
 });
 
-test("a snapshot's hold begins only when no cross-shard handoff is pending", async () => {
+test("a snapshot starts only once no cross-shard write is unfinished", async () => {
   const cluster = makeCluster(2);
   const bench = makeBench(cluster, noCache);
   const second = cluster.state.shards.indexOf(cluster.shardRecordOf(64 * MiB));

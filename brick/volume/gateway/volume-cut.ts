@@ -16,7 +16,7 @@ export class VolumeCut {
     this.#crossShardWrites = crossShardWrites;
   }
 
-  /** Starts delaying answers. Resolves false if another hold is active or this one expires. */
+  /** Starts delaying replies to hosts. False if another snapshot is doing so, or on expiry. */
   hold(request: HoldRequest): Promise<boolean> {
     return new Promise((resolve) => {
       const settle = (settled: () => void) => this.#crossShardWrites.whenAllClear(settled);
@@ -24,7 +24,7 @@ export class VolumeCut {
     });
   }
 
-  /** Makes every shard of the volume start the generation. Never resolves after the hold ends. */
+  /** Makes every shard start the snapshot's generation. Never resolves if the attempt expires. */
   cutShards(generation: number): Promise<void> {
     const { record, hold } = this.#attached;
     const shards = shardsOfFamily(this.#attached.state(), record.family);
@@ -36,7 +36,7 @@ export class VolumeCut {
     return Promise.all(shards.map(cut)).then(() => {});
   }
 
-  /** Ends the hold. True if it lasted until now and this gateway still has its lease. */
+  /** Stops delaying replies. True if the delay had not expired and the lease is still valid. */
   confirm(generation: number): boolean {
     const isLeased = this.#attached.leaseValid();
     return this.#attached.hold.confirm(generation) && isLeased;

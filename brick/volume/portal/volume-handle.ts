@@ -30,12 +30,12 @@ export interface VolumeHandleDeps {
   readonly forward: ForwardClient;
   readonly units: UnitCoordinator;
   readonly stats: VolumeStats;
-  /** This portal, as it is now. */
+  /** This portal's current boot number and outage count, which each new command records. */
   readonly portal: PortalStamp;
   nowMs(): number;
-  /** When a command that begins now has to be answered. */
+  /** The deadline for a command that begins now. */
   deadlineMs(): number;
-  /** Resolves when something has changed, or at the deadline. */
+  /** Resolves when the cluster state or an attachment may have changed, or at the deadline. */
   changed(deadlineMs: number): Promise<void>;
   /** Brings the cluster state up to date; false when the control plane does not answer. */
   refresh(): Promise<boolean>;
@@ -43,7 +43,7 @@ export interface VolumeHandleDeps {
   isOpen(uuid: string): boolean;
 }
 
-/** One volume at one portal, wherever it is served. */
+/** A portal's handle for one volume, whether the volume's gateway is on this brick or another. */
 export class VolumeHandle extends VolumeCommands<VolumeTask> implements Volume {
   record: VolumeRecord;
   readonly #deps: VolumeHandleDeps;

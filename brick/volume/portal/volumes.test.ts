@@ -55,7 +55,7 @@ function taskOf(volume: Volume, nexus: NexusId): VolumeTask {
 
 const preempt = reserveOut(y, { action: "preemptAndAbort", reservation, actionKey: keyOf(x) });
 
-test("opening a volume attaches it, and the ports show where", async () => {
+test("opening a volume attaches it, and the ALUA states show which brick serves it", async () => {
   const bench = new VolumesBench(1, options);
   assert.equal(
     bench
@@ -107,7 +107,7 @@ test("a long read through any portal sees an atomic write whole or not at all", 
   const bench = new VolumesBench(7, options);
   bench.cluster.faults = { lossShare: 0, doubleShare: 0.05, delayMsMax: 6 };
   const lengthBytes = atomicBytesMax;
-  // Where one shard's run ends and another's begins.
+  // Start just before a shard boundary, so that the range spans two shards.
   const at = 64 * MiB - 512 * 1024;
   const generation = (number: number) => Buffer.alloc(lengthBytes, number);
   assert.ok((await bench.until(bench.at(2).writeAtomic(at, [generation(1)]))).ok);
@@ -124,7 +124,7 @@ test("a long read through any portal sees an atomic write whole or not at all", 
   const read = async (brick: number) => {
     while (isWriting) {
       const found = await bench.at(brick).read(at, lengthBytes);
-      // Not an assertion message, which would stringify a megabyte for every read.
+      // Build the message only on failure. Otherwise every read would stringify a megabyte.
       if (!found.ok) assert.fail(JSON.stringify(found.fault));
       const bytes = Buffer.concat(found.buffers);
       assert.ok(bytes.equals(generation(bytes[0]!)), `brick ${brick} has read parts of two writes`);
@@ -135,7 +135,7 @@ test("a long read through any portal sees an atomic write whole or not at all", 
   assert.ok(seen.size > 6, "hardly any write was seen");
 });
 
-test("bits set through all portals at once are all set", async () => {
+test("concurrent ORWRITEs through all portals lose no bits", async () => {
   const bench = new VolumesBench(3, options);
   const all = Array.from({ length: 16 }, (_, bit) => {
     const bytes = Buffer.alloc(512);
@@ -326,12 +326,12 @@ test("a sanitize leaves zeros, whichever brick completes it", async () => {
   }
 });
 
-test("mapped bytes are refreshed only while they are in use", async () => {
+test("a volume's count of mapped bytes is refreshed only while it is being queried", async () => {
   const bench = new VolumesBench(16, options);
   const { branch } = bench.cluster.volume;
   bench.mapped.set(1, new Map([[branch, 1000]]));
   bench.mapped.set(2, new Map([[branch, 20]]));
-  // Leads no shard.
+  // Brick 4 is the primary of no shard, so its report must be ignored.
   bench.mapped.set(4, new Map([[branch, 7]]));
   assert.equal(bench.at(3).space().usedBytes, 0);
   await bench.run(10);

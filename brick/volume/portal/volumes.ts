@@ -64,7 +64,7 @@ export interface VolumesDeps {
   submit(command: VolumeControlCommand): Promise<Submitted>;
   /** Brings `state` up to date. Resolves false if the control plane is unreachable. */
   refresh(): Promise<boolean>;
-  /** Whether this brick may act under its lease, at this instant. */
+  /** Whether this brick's lease from the control plane is valid right now. */
   leaseValid(): boolean;
   /** The chunks that this brick stores itself. */
   readonly own: OwnChunks;
@@ -173,7 +173,7 @@ export class Volumes implements VolumeDirectory, VolumeHandleDeps {
     this.#mapped = new MappedBytes({ host, state, ask: (brick) => deps.mappedBytes(brick) });
   }
 
-  // VolumeDirectory.
+  // The `VolumeDirectory` interface.
 
   list(): VolumeInfo[] {
     return Object.values(this.#deps.state().volumes).sort((a, b) => (a.name < b.name ? -1 : 1));
@@ -208,7 +208,7 @@ export class Volumes implements VolumeDirectory, VolumeHandleDeps {
   onState(state: ClusterState): void {
     this.#portal = portalOf(this.#deps);
     this.attachments.onState(state);
-    // Watchers learn of the state before any command is checked against it.
+    // Notify the watchers of SCSI state first, before any command is checked against the new state.
     this.units.onState(state);
     for (const [uuid, handle] of this.#handles) {
       const volume = volumeByUuid(state, uuid);
@@ -255,7 +255,7 @@ export class Volumes implements VolumeDirectory, VolumeHandleDeps {
     this.#changes.changed();
   }
 
-  // What the handles share.
+  // The `VolumeHandleDeps` interface.
 
   nowMs(): number {
     return this.#deps.host.clock.nowMs();
@@ -265,7 +265,7 @@ export class Volumes implements VolumeDirectory, VolumeHandleDeps {
     return this.nowMs() + this.#options.operationDeadlineMs;
   }
 
-  /** This portal, as it is now. */
+  /** This portal's current boot number and outage count, which each new command records. */
   get portal(): PortalStamp {
     return this.#portal;
   }
@@ -286,7 +286,7 @@ export class Volumes implements VolumeDirectory, VolumeHandleDeps {
     return this.stats.stalledVolumes(nowMs);
   }
 
-  /** Bytes fetched ahead of reads, or on their way, and not used yet. */
+  /** The prefetched bytes that no read has used yet, including those in flight. */
   get aheadBytes(): number {
     return this.#readAheadBudget.bytes;
   }
@@ -295,7 +295,7 @@ export class Volumes implements VolumeDirectory, VolumeHandleDeps {
     return !this.#closed && this.#handles.has(uuid);
   }
 
-  /** Resolves when something has changed, or at the deadline. */
+  /** Resolves when the cluster state or an attachment may have changed, or at the deadline. */
   changed(deadlineMs: number): Promise<void> {
     return this.#changes.next(Math.min(attachAgainMs, deadlineMs - this.nowMs()));
   }

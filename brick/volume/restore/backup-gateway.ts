@@ -6,7 +6,10 @@ import type { AttachedVolume, GatewayDeps } from "../gateway/attached-volume.ts"
 import { Gateway } from "../gateway/gateway.ts";
 import { VolumeStats } from "../stats.ts";
 
-/** A volume record for the branch that receives the backup's data. Only the restore writes it. */
+/**
+ * A volume record for the layer under the volume that receives the backup's data. Only the restore
+ * writes to that layer.
+ */
 export function backupRecord(volume: VolumeRecord): VolumeRecord {
   const { restore, ...rest } = volume;
   if (restore === undefined) return rest;
@@ -15,8 +18,8 @@ export function backupRecord(volume: VolumeRecord): VolumeRecord {
 }
 
 /**
- * A gateway that writes restored data to the backup's branch. Like any gateway, it encrypts and
- * replicates data and is fenced with the attachment. Its I/O is left out of the host statistics.
+ * A gateway that writes restored data to a layer under the volume. Like any gateway, it encrypts
+ * and replicates data and is fenced with the attachment. Its I/O is not counted as host I/O.
  */
 export function backupGateway(deps: GatewayDeps, { record, epoch }: AttachedVolume): Gateway {
   const { context } = deps;

@@ -11,9 +11,8 @@ import { Lookup } from "../gateway/shard-link.ts";
 import { backupGateway, backupRecord } from "./backup-gateway.ts";
 import { RestoredGrains } from "./restored-grains.ts";
 
-/** Where backups are read. */
 export interface BackupSource {
-  /** The backup that the volume's record names. */
+  /** Opens the backup that the volume is being restored from. */
   open(volume: VolumeRecord): Promise<VolumeBackup>;
 }
 
@@ -21,7 +20,7 @@ export interface BackupSource {
 export interface RestoreCommand {
   readonly type: "noteRestore";
   readonly uuid: string;
-  /** The epoch of the attachment that does the work. */
+  /** The epoch of the attachment whose gateway runs the restore. */
   readonly epoch: number;
   readonly doneBytes: number;
   readonly fault: string;
@@ -33,7 +32,7 @@ export interface RestoreDeps {
   submit(command: RestoreCommand): void;
 }
 
-/** Fetched at a time: 4 MiB, within one run of the map. */
+/** The most grains in one fetch from the backup: 4 MiB, all in the same map shard. */
 const fetchGrainsMax = 64;
 /** The most fetches in flight: on demand for waiting commands, and in the background. */
 const askedFetchesMax = 8;
@@ -65,7 +64,7 @@ interface Waiter {
 export class VolumeRestore implements Restoring {
   readonly #deps: RestoreDeps;
   readonly #attached: AttachedVolume;
-  /** Writes the backup's branch. */
+  /** The gateway that writes the restored data to a layer under the volume. */
   readonly #target: Gateway;
   readonly #here: RestoredGrains;
   readonly #waiters = new Map<number, Waiter[]>();
@@ -133,7 +132,7 @@ export class VolumeRestore implements Restoring {
     for (const { done } of waiters) done();
   }
 
-  // What is fetched next.
+  // Choosing which grains to fetch next.
 
   #startFetches(): void {
     while (!this.#ended && !this.#isPausing) {
@@ -188,7 +187,7 @@ export class VolumeRestore implements Restoring {
     return !this.#here.has(grain) && !this.#onTheirWay.has(grain);
   }
 
-  // One fetch.
+  // Fetching one range of grains.
 
   async #fetch(run: Run): Promise<void> {
     const grains = Array.from({ length: run.count }, (_, at) => run.firstGrain + at);
@@ -228,7 +227,7 @@ export class VolumeRestore implements Restoring {
     });
   }
 
-  /** Restores a run of grains to the backup's branch. Returns an error message, or "". */
+  /** Restores a range of grains from the backup. Returns an error message, or "" on success. */
   async #bringRun(run: Run): Promise<string> {
     const lacking = await this.#lackingOf(run);
     if (lacking === null || this.#ended) return "";
@@ -283,7 +282,7 @@ export class VolumeRestore implements Restoring {
     });
   }
 
-  // Progress reports.
+  // Reporting progress to the control plane.
 
   #noteLater(): void {
     this.#noteTimer = this.#clock.after(noteEveryMs, () => {
@@ -292,7 +291,7 @@ export class VolumeRestore implements Restoring {
     });
   }
 
-  /** Reports progress if the cluster state differs, which also repeats a lost report. */
+  /** Reports progress if the cluster state shows another value, so lost reports are resent. */
   #note(): void {
     const { record, epoch } = this.#attached;
     const { restore, uuid } = record;

@@ -6,7 +6,7 @@ import { grainBytes, sectorsPerGrain } from "../../sizes.ts";
 import type { ChunkReader } from "../chunks/chunk-reader.ts";
 import { assemble } from "../gateway/read-parts.ts";
 
-/** Bytes of a chunk. Their memory is used again after `release`. */
+/** A chunk's data in pooled memory, which is reused after `release`. */
 interface BorrowedChunk {
   readonly ok: true;
   readonly bytes: Buffer;
@@ -85,7 +85,7 @@ export class GrainChunks {
     });
   }
 
-  /** Chunks that are asked for in the same turn share messages. */
+  /** Defers sending, so that chunk requests made in the same event-loop turn share messages. */
   #flushSoon(): void {
     if (this.#isFlushDue) return;
     this.#isFlushDue = true;

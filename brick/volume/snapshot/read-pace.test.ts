@@ -26,7 +26,7 @@ async function timeOf(reads: number, workMs: number, isBusy: boolean): Promise<n
   return time.nowMs - beginMs;
 }
 
-test("reads of snapshots take a quarter of the time while initiators are served", async () => {
+test("snapshot reads are throttled to a 25% duty cycle while hosts are active", async () => {
   assert.equal(await timeOf(10, 10, false), 100);
   assert.equal(await timeOf(10, 10, true), 400);
   assert.equal(await timeOf(10, 1, true), 10 + 2 * 15, "short work is added up");

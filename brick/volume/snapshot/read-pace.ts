@@ -1,11 +1,11 @@
 import type { Clock } from "../../host/host.ts";
 import { pauseFor } from "../../host/pause.ts";
 
-/** While initiators are served, reads of snapshots take this share of the time. */
+/** The duty cycle of snapshot reads while hosts are doing I/O. */
 const shareWhileBusy = 0.25;
-/** Shorter work accumulates before a pause, since timers are accurate to about a millisecond. */
+/** Pause only after this much work has accumulated, since timers are accurate to about 1 ms. */
 const workMsMin = 5;
-/** A step may seem to have taken minutes when the process was frozen. */
+/** Caps a pause. If the process was frozen, a read can appear to have taken minutes. */
 const pauseMsMax = 1000;
 
 /** Throttles snapshot reads while initiators are active, so that host I/O has priority. */
@@ -22,7 +22,7 @@ export class ReadPace {
     this.#servedBefore = servedCount();
   }
 
-  /** Does the work, and then pauses if that is due. */
+  /** Runs `work`, then pauses if that is needed to keep the duty cycle. */
   async run<T>(work: () => Promise<T>): Promise<T> {
     const sinceMs = this.#clock.nowMs();
     const result = await work();

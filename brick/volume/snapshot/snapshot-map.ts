@@ -14,7 +14,7 @@ import { SnapshotFault } from "./snapshot-fault.ts";
 const againMsFirst = 5;
 const againMsMax = 250;
 
-/** Grains of one run (`grainsPerShardRun`). */
+/** Consecutive grains that all belong to one map shard. */
 export interface GrainRange {
   readonly firstGrain: number;
   readonly grainCount: number;
@@ -46,7 +46,7 @@ export class SnapshotMap {
     this.#checkIsThere = checkIsThere;
   }
 
-  /** The `grainState` of each grain, compared with generation `since` of the same branch. */
+  /** Reports each grain's `grainState` relative to an older snapshot of generation `since`. */
   async changes(range: GrainRange, since: number): Promise<Uint8Array> {
     const states = new Uint8Array(range.grainCount);
     for (let done = 0; done < states.length; ) {
@@ -59,7 +59,7 @@ export class SnapshotMap {
     return states;
   }
 
-  /** The extents of the grains that have any. */
+  /** Looks up the extents in the range, keyed by grain. Unmapped grains are omitted. */
   async extents({ firstGrain, grainCount }: GrainRange): Promise<Map<number, readonly Extent[]>> {
     const found = new Map<number, readonly Extent[]>();
     for (let done = 0; done < grainCount; ) {

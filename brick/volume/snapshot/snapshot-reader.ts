@@ -19,7 +19,7 @@ import { ReadPace } from "./read-pace.ts";
 import { SnapshotFault } from "./snapshot-fault.ts";
 import { type GrainRange, SnapshotMap } from "./snapshot-map.ts";
 
-/** Grains that are read at a time: 2 MiB. */
+/** The number of grains read in one batch (2 MiB). */
 const batchGrains = 32;
 /** The widest range of grains that one map look-up covers. */
 const rangeGrainsMax = 64;
@@ -34,7 +34,7 @@ export interface SnapshotReaderDeps {
   refresh(): Promise<boolean>;
 }
 
-/** Which volume in which snapshot, by id and uuid. */
+/** Selects a snapshot by its id, and a volume in it by its uuid. */
 export interface SnapshotChoice {
   readonly snapshot: string;
   readonly volume: string;
@@ -56,7 +56,7 @@ export class SnapshotReader implements SnapshotSource {
   readonly #map: SnapshotMap;
   readonly #grains: GrainChunks;
   readonly #pace: ReadPace;
-  /** Grains before `end` are compared with the generation `since`. */
+  /** For incremental reads: the older snapshot's generation, and the grain at which it ends. */
   readonly #compared: { readonly since: number; readonly end: number };
 
   /** Returns null if the volume has no such snapshot. */
@@ -94,7 +94,7 @@ export class SnapshotReader implements SnapshotSource {
 
   async look(firstGrain: number, count: number): Promise<Uint8Array> {
     const { since, end } = this.#compared;
-    // A volume may have been shorter in the older snapshot.
+    // Compare only the grains that the older snapshot has: the volume may have grown since.
     const comparedCount = Math.min(count, Math.max(0, end - firstGrain));
     const parts = [
       { range: { firstGrain, grainCount: comparedCount }, since },
@@ -161,8 +161,8 @@ export class SnapshotReader implements SnapshotSource {
   }
 
   /**
-   * A chunk that is not found may have been replaced by defragmentation, so the map is asked again.
-   * The data are lost only if it names the same chunk then.
+   * A chunk that is not found may have been replaced by defragmentation, so the map is looked up
+   * again. The data is lost only if the map still references the same chunk.
    */
   async #readGrain(
     grain: number,
@@ -186,7 +186,7 @@ export class SnapshotReader implements SnapshotSource {
     return read.bytes;
   }
 
-  /** This brick may not know yet that the snapshot was deleted. */
+  /** Tells data loss from a deleted snapshot, which this brick's cluster state may not show yet. */
   async #lostOrDeleted(grain: number): Promise<SnapshotFault> {
     if (!(await this.confirm())) return deleted();
     const offset = `${grain * grainBytes}`;

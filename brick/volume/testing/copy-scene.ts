@@ -3,9 +3,9 @@ import { sectorBytes } from "../../sizes.ts";
 import { type Bench, bytesOf } from "./gateway-bench.ts";
 import { fillWith } from "./sector-model.ts";
 
-/** For tests of EXTENDED COPY: a range with content, and a model of what it reads as. */
+/** Helpers for EXTENDED COPY tests: they fill a range and keep a model of its expected contents. */
 
-/** In simulated time. Copying bytes takes a while. */
+/** The timeout in simulated time. It is generous because copying real data is slow. */
 const limitMs = 120_000;
 
 export function until<T>(bench: Bench, promise: Promise<T>): Promise<T> {

@@ -34,11 +34,11 @@ interface Served {
   isLeased: boolean;
 }
 
-/** A write is in a snapshot if it landed in an earlier generation. */
+/** A write in the model. A snapshot includes it if it committed in an earlier generation. */
 interface Write {
   readonly startedAt: number;
   answeredAt: number;
-  /** The generation of each shard where it landed: an atomic write may land in two. */
+  /** The generation in which each shard committed the write. An atomic write may span two. */
   readonly landed: number[];
 }
 
@@ -47,8 +47,8 @@ const writers = 4;
 const snapshotIds = 6;
 
 /**
- * Runs the real snapshot coordinator and gateway holds over minimal shards, under concurrent
- * writes. It checks that each snapshot is crash-consistent across both volumes.
+ * Runs the real snapshot coordinator and the gateways' reply delays over minimal shards, under
+ * concurrent writes. It checks that each snapshot is crash-consistent across both volumes.
  */
 export class CutScene {
   readonly violations: string[] = [];
@@ -62,7 +62,7 @@ export class CutScene {
   readonly #taker: SnapshotTaker;
   #serve: CallHandler = () => {};
   #tick = 0;
-  /** Writes on their way between two shards. */
+  /** The number of cross-shard writes in flight. */
   #crossing = 0;
 
   constructor(seed: number) {
@@ -199,7 +199,7 @@ export class CutScene {
     return shard;
   }
 
-  /** The volume gets a new gateway, as the lease of the old one has ended. */
+  /** Attaches the volume to a new gateway, as if the old gateway's lease had expired. */
   #attach(uuid: string): void {
     const present = this.#state.attachments[uuid];
     const expectEpoch = present?.epoch ?? 0;

@@ -32,10 +32,10 @@ export class FakeBrick {
   puts = 0;
   gets = 0;
   sliceGets = 0;
-  /** Enables synchronous local reads. Cached outboards stay valid even if a chunk is damaged. */
+  /** Enables synchronous local reads. Cached hash trees stay valid even if a chunk is damaged. */
   atHand = false;
   ownReads = 0;
-  /** Outboards as they were when the chunk was put. */
+  /** Each chunk's hash tree (outboard), computed when the chunk was stored. */
   readonly outboards = new Map<string, Buffer>();
   receive: (from: BrickNumber, message: Message) => void = () => {};
 

@@ -32,8 +32,8 @@ import { FakeBrick } from "./fake-brick.ts";
 import { FakeTime } from "./fake-time.ts";
 
 /**
- * For tests: bricks with chunks and shards with the map, in simulated time, on a seeded network
- * that loses, doubles, delays and reorders messages.
+ * A fake cluster for tests. Its bricks store chunks and map shards, in simulated time, on a seeded
+ * network that loses, duplicates, delays and reorders messages.
  */
 
 export interface FakeFaults {
@@ -72,13 +72,13 @@ export class FakeCluster {
   mapWrites = 0;
   mapLookups = 0;
   noSpaceOnWrite = false;
-  /** Map writes refused because their chunk was stored too long ago. */
+  /** Counts map writes refused because their chunk's GC protection had expired. */
   staleWrites = 0;
-  /** When set, changes each message body on its way. */
+  /** If set, this rewrites the body of each message in transit. */
   onTheWay: ((to: BrickNumber, body: Buffer) => Buffer) | null = null;
-  /** When set, answers to look-ups wait here. */
+  /** If set, replies to map look-ups are queued here instead of being sent. */
   heldLookups: (() => void)[] | null = null;
-  /** When set, look-ups wait here before they are handled. */
+  /** If set, map look-ups are queued here instead of being executed. */
   lateLookups: (() => void)[] | null = null;
 
   constructor(options: {
@@ -216,7 +216,7 @@ export class FakeCluster {
     }
   }
 
-  // The services of a brick.
+  // Registers a fake brick's message handlers.
 
   #serve(brick: FakeBrick): void {
     const { calls } = brick;
@@ -299,7 +299,7 @@ export class FakeCluster {
       reply(encodeReply("not_now", view));
       return;
     }
-    // Accepted now, committed a little later, unless the view has changed by then.
+    // Commit after a random delay, unless the shard's view has changed by then.
     this.time.after(this.prng.unit() * 2 * this.faults.delayMsMax, () => {
       const now = this.state.shards[request.shard]!;
       if (now.view !== view || !brick.alive) return;
@@ -356,7 +356,7 @@ export class FakeCluster {
     }
     if (grainCount > 0) {
       for (let index = 0; index < grainCount; index += 1) {
-        // Most shards are empty when a whole volume is unmapped: skip making a million names.
+        // Skip empty shards, or unmapping a whole volume would build a million keys for nothing.
         if (shard.grains.size > 0) shard.grains.delete(`${branch}/${grain + index}`);
         const at = shardOf(this.state, family, grain + index);
         if (at !== request.shard) this.violations.push("a run of grains leaves its shard");
@@ -420,7 +420,7 @@ export class FakeCluster {
     else this.heldLookups.push(() => reply(answer));
   }
 
-  /** The extents that a shard holds for other shards. */
+  /** The extents of cross-shard writes that this shard has committed for other shards. */
   #handoffsIn(shard: FakeShard, branch: number): Map<number, Extent[]> {
     const grains = new Map<number, Extent[]>();
     for (const [name, sectors] of shard.grains) {

@@ -19,14 +19,14 @@ import { VolumeStats } from "../stats.ts";
 import type { VolumeRead } from "../volume.ts";
 import { FakeCluster } from "./fake-cluster.ts";
 
-/** One fixed key per domain, known to every gateway. */
+/** Returns the volume's cipher. Each key id has a fixed test key, which every gateway knows. */
 function cipherOf({ keyDomain }: VolumeRecord): VolumeCipher | null {
   if (keyDomain === undefined) return null;
   const key = new Prng(keyDomain).fill(Buffer.alloc(dataKeyBytes));
   return new VolumeCipher(keyDomain, new Xts(key));
 }
 
-/** For tests: one gateway on a fake cluster, and what it reported. */
+/** A test fixture: one gateway on a fake cluster, with the events that the gateway reported. */
 export interface Bench {
   cluster: FakeCluster;
   gateway: Gateway;

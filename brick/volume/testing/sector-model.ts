@@ -7,7 +7,7 @@ import { sectorBytes } from "../../sizes.ts";
 export class SectorModel {
   readonly #possible: Set<number>[];
   readonly #reads = new Set<{ first: number; allowed: Set<number>[] }>();
-  /** Writes in flight (`failedTick` is 0) and failed ones, which may still land. */
+  /** Writes that may still commit: those in flight (`failedTick` is 0) and those that failed. */
   readonly #open = new Map<number, { startTick: number; failedTick: number }>();
   #tick = 0;
   #numberNext = 1;
@@ -30,7 +30,7 @@ export class SectorModel {
     for (let at = first; at < first + count; at += 1) {
       for (const value of this.#possible[at]!) {
         const other = this.#open.get(Math.abs(value));
-        // Writes in flight, or failed after this one began, may land after it.
+        // A write that is in flight, or failed after this one began, may still commit after it.
         if (other !== undefined && (other.failedTick === 0 || other.failedTick > startTick))
           continue;
         this.#possible[at]!.delete(value);
@@ -82,7 +82,7 @@ export class SectorModel {
   }
 }
 
-/** The bytes of a write: its number, over and over. */
+/** Builds the data for a test write by repeating the write's number. */
 export function fillWith(number: number, sectorCount: number): Buffer {
   const bytes = Buffer.alloc(sectorCount * sectorBytes);
   for (let at = 0; at < bytes.length; at += 4) bytes.writeUInt32BE(number, at);

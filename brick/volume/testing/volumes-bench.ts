@@ -9,7 +9,7 @@ import { Volumes } from "../portal/volumes.ts";
 import type { Volume } from "../volume.ts";
 import { FakeCluster } from "./fake-cluster.ts";
 
-/** For tests: the volumes of every brick of a fake cluster, each with a cluster state that lags. */
+/** A test fixture: one `Volumes` per brick of a fake cluster, each with a lagging state. */
 export class VolumesBench {
   readonly cluster: FakeCluster;
   readonly volumes = new Map<BrickNumber, Volumes>();
@@ -59,7 +59,7 @@ export class VolumesBench {
     return this.cluster.state.attachments[this.cluster.volume.uuid]?.brick;
   }
 
-  /** Takes effect at once, and is answered a little later. */
+  /** Applies a control-plane command at once, and replies after a short delay. */
   async #submit(from: BrickNumber, command: Command): Promise<Submitted> {
     await this.#pause(2);
     if (!this.cluster.brick(from).alive)

@@ -33,7 +33,7 @@ const newPassword = z
   .string()
   .min(passwordCharactersMin, `is too short: use ${passwordCharactersMin} characters at least`)
   .max(passwordCharactersMax, `is too long: use ${passwordCharactersMax} characters at most`);
-/** A password to check may have any content. Its length is limited, because hashing takes time. */
+/** A password given at sign-in may be any text. Its length is limited to bound hashing time. */
 const password = z.string().max(passwordCharactersMax);
 
 const sessionRoutes = {
@@ -67,7 +67,7 @@ const sessionRoutes = {
     act: async (admin, { code, name, password }) => {
       const hash = secretHash(code);
       const link = own(admin.accounts.links, hash);
-      // Check the link first, so that anonymous callers cannot cause hashing or Raft commands.
+      // Check the login link first, so anonymous callers cannot cause hashing or Raft commands.
       if (link === undefined || hasEnded(link, admin.wallMs())) {
         const message =
           "this link was used already, or has expired; `endisk login` prints a new one";
@@ -227,7 +227,7 @@ function sessionOf({ requester }: Admin, refusal: string) {
   return session;
 }
 
-/** `commandOf` returns the command that stores the hash of the new session. */
+/** Starts a sign-in session. `commandOf` builds the Raft command that stores the session's hash. */
 async function beginSession(
   admin: Admin,
   user: string,
@@ -240,7 +240,7 @@ async function beginSession(
   return { user, role: own(admin.accounts.users, user)?.role ?? "viewer" };
 }
 
-/** Refuses a wrong password, and any password that comes too soon after wrong ones. */
+/** Refuses a wrong password, and any attempt made during the backoff after failed ones. */
 async function checkPassword(admin: Admin, name: string, given: string): Promise<void> {
   const { attempts } = admin.deps;
   const { from } = admin.requester;

@@ -49,7 +49,7 @@ export function makeCertificate(admin: Admin, more: readonly string[]): Promise<
     keys,
     names: names.length > 0 ? names : ["localhost"],
     serial: admin.deps.random(16),
-    // Clocks of browsers may be behind.
+    // Start the validity a day early, in case a browser's clock is slow.
     fromMs: nowMs - dayMs,
     untilMs: nowMs + validDays * dayMs,
   });

@@ -3,7 +3,7 @@ import type { PasswordHash } from "../../../brick/cluster/accounts.ts";
 
 /** Generates and hashes passwords, session cookies, API tokens and login codes. */
 
-/** 256 bits cannot be guessed, so a fast hash without salt is enough for them. */
+/** Random 256-bit secrets cannot be guessed, so a fast unsalted hash is enough to store them. */
 const secretBytes = 32;
 export const passwordCharactersMin = 10;
 export const passwordCharactersMax = 200;
@@ -14,7 +14,7 @@ const saltBytes = 16;
 
 export type RandomBytes = (bytes: number) => Buffer;
 
-/** A new cookie, API token or code of a login link. */
+/** Generates a random secret for a session cookie, an API token or a login link. */
 export function makeSecretText(random: RandomBytes): string {
   return random(secretBytes).toString("base64url");
 }
@@ -48,7 +48,7 @@ function derive(password: string, salt: Buffer): Promise<Buffer> {
   const next = last.then(
     () =>
       new Promise<Buffer>((resolve, reject) => {
-        // Normalized, because Unicode has several encodings of the same text.
+        // Normalize the password, because Unicode has several encodings of the same text.
         scrypt(password.normalize("NFKC"), salt, hashBytes, scryptCost, (error, key) => {
           if (error === null) resolve(key);
           else reject(error);

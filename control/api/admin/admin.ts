@@ -18,7 +18,7 @@ export interface AdminDeps {
   readonly node: BrickNode;
   readonly watch: ClusterWatch;
   readonly attempts: Attempts;
-  /** Seals CHAP secrets and the certificate's key. */
+  /** The secret with which CHAP secrets and the TLS private key are encrypted. */
   readonly clusterSecret: Buffer;
   /** Returns unpredictable bytes; in the simulator they come from the seed. */
   random(bytes: number): Buffer;
@@ -26,18 +26,18 @@ export interface AdminDeps {
 
 export interface Caller {
   readonly role: Role;
-  /** For the event log, as "ada from 10.0.0.5". */
+  /** The caller's name for the event log, for example "ada from 10.0.0.5". */
   readonly by: string;
   /** The user and the session's hash; null unless the caller has signed in with a password. */
   readonly session: { readonly user: string; readonly hash: string } | null;
 }
 
 export interface Requester {
-  /** Null for a stranger, who reaches only the routes without a role. */
+  /** Null for an anonymous caller, who can use only the routes that require no role. */
   readonly caller: Caller | null;
   /** The address that the request came from. */
   readonly from: string;
-  /** Changes the caller's session cookie with the reply. */
+  /** Sets or clears the caller's session cookie in the reply. */
   readonly cookie: { set(secret: string): void; clear(): void };
 }
 
@@ -56,12 +56,12 @@ export class Admin {
     this.requester = requester;
   }
 
-  /** What this brick has applied so far. `fresh` makes sure that it is not stale. */
+  /** This brick's copy of the cluster state. It may be stale; `fresh` returns a current one. */
   get state(): ClusterState {
     return this.node.control.state();
   }
 
-  /** Works without a quorum, when a restarted brick has applied only a part of its log. */
+  /** The accounts, including uncommitted log entries, so that sign-in works without a quorum. */
   get accounts(): Accounts {
     return this.node.control.loggedState().accounts;
   }
@@ -81,13 +81,13 @@ export class Admin {
     return this.state;
   }
 
-  /** Commits a change. One that changes nothing succeeds, too, so that requests can be repeated. */
+  /** Commits a change. A change with no effect also succeeds, so that requests are idempotent. */
   async submit(command: Command, by = this.requester.caller?.by): Promise<void> {
     const result = await this.node.control.submit(command, by);
     if (!result.ok && result.fault.code !== "no_change") throw refusalOf(result.fault);
   }
 
-  /** Commits a change, waits until this brick shows it, and returns an empty reply. */
+  /** Commits a change, waits until this brick has applied it, and returns an empty reply. */
   async change(command: Command, by?: string): Promise<Record<string, never>> {
     await this.submit(command, by);
     await this.node.control.refresh();
@@ -122,7 +122,7 @@ export class Admin {
     return volumeViews(await this.reports(), [volume])[0]!;
   }
 
-  /** Commits a change, and returns the volume `command.name` as it is then. */
+  /** Commits a change to the volume `command.name`, and returns the updated volume. */
   async changeVolume(command: Command & { name: string }): Promise<Volume> {
     await this.submit(command);
     return this.showVolume(command.name);

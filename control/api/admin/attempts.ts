@@ -55,7 +55,7 @@ export class Attempts {
   }
 }
 
-/** The counters that an attempt raises, each with the attempts that it allows without delay. */
+/** The failure counters that a sign-in increments, each with its limit before throttling. */
 function keysOf(user: string, address: string): [key: string, free: number][] {
   const network = networkOf(address);
   return [

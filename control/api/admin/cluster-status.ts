@@ -28,7 +28,7 @@ import {
 
 const newestEventsMax = 10;
 
-/** Everything about the cluster. `noLeader` is the problem of a brick that has lost its lease. */
+/** Builds the status report. `noLeader` is an extra problem to list if this brick has no lease. */
 export function clusterStatus(reports: Reports, noLeader?: Problem): Status {
   const { node, activity } = reports;
   const state = node.control.state();
@@ -49,7 +49,7 @@ export function clusterStatus(reports: Reports, noLeader?: Problem): Status {
     health: healthOf({ problems, dataIsSafe }, { bricks, volumes, shards }),
     space: spaceOf(reports),
     traffic: totalTraffic([...activity.traffic.values()]),
-    // A majority of the voters must answer.
+    // Raft needs a majority, so fewer than half of the voters may fail.
     failuresMax: Math.max(0, Math.ceil(bricks.filter(({ voter }) => voter).length / 2) - 1),
     counts: { volumes: volumes.length, bricks: bricks.length, hosts: hostCount },
     rebalance: state.rebalance,
@@ -82,26 +82,26 @@ export function healthInput({ node, stats }: Omit<Reports, "activity">): HealthI
   };
 }
 
-/** A removed brick is listed until its copies are rebuilt. */
+/** Lists the bricks for the API. A removed brick is included until its copies are rebuilt. */
 export function brickViews({ node, stats }: Omit<Reports, "activity">, jobs: Job[]): Brick[] {
   return Object.values(node.control.state().bricks)
     .filter(({ status, moving }) => status !== "removed" || moving)
     .map((brick) => brickView(node, brick, stats.get(brick.number), jobs));
 }
 
-/** Adds up a counter of the bricks that answered. Spares do not count yet. */
+/** Sums a counter over the bricks that answered, excluding spares. */
 function sumOf({ node, stats }: Reports, pick: (stats: BrickStats) => number): number {
   return [...stats]
     .filter(([number]) => brickOf(node.control.state(), number)?.spare !== true)
     .reduce((sum, [, report]) => sum + pick(report), 0);
 }
 
-/** capacity = used + free + reserve + what is unused on bricks that do not answer. */
+/** Totals the space. Capacity = used + free + reserve + the unused space of unreachable bricks. */
 function spaceOf(reports: Reports): Status["space"] {
   const { node, stats } = reports;
   const state = node.control.state();
   const total = (pick: (stats: BrickStats) => number) => sumOf(reports, pick);
-  // Bricks that do not answer still have their data, and count as they last reported.
+  // Unreachable bricks still have their data, so count them with their last reported usage.
   const silent = Object.values(state.bricks)
     .filter(({ number, spare }) => !spare && !stats.has(number))
     .filter(({ status }) => status === "up" || status === "down" || status === "draining");

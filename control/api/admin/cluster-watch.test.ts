@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { slotCount } from "../../node/traffic.ts";
 import { historyOf } from "./cluster-watch.ts";
 
-/** A brick's traffic history, with these values in its newest slots. */
+/** Builds a brick's traffic history, whose most recent samples are `newest`. */
 function measured(slot: number, newest: readonly number[]) {
   const list = (factor: number) => [
     ...new Array<number>(slotCount - newest.length).fill(0),
@@ -13,8 +13,8 @@ function measured(slot: number, newest: readonly number[]) {
   return { slot, readBytes, writeBytes, commands: list(1), busyMs: list(3) };
 }
 
-test("the history is the sum of what the bricks measured at the same time", () => {
-  // The second brick's clock is a slot behind.
+test("the cluster's traffic history sums the bricks' samples for the same interval", () => {
+  // The second brick's clock is one sampling interval behind.
   const history = historyOf([measured(1000, [1, 2, 3]), measured(999, [10, 20])]);
   assert.equal(history.until, new Date(1001 * 10_000).toISOString());
   assert.equal(history.readBytesPerSecond.length, slotCount);

@@ -81,7 +81,7 @@ export class ClusterWatch {
   }
 }
 
-/** Without a lease this brick may be cut off, and what it knows may be stale. */
+/** Returns a problem if this brick has no lease, since it may then be partitioned and stale. */
 async function noLeaderProblem(node: BrickNode): Promise<Problem | undefined> {
   if (node.control.leaseValid(node.host.clock.nowMs())) return undefined;
   return {
@@ -137,13 +137,13 @@ function trafficOf({ readBytes, writeBytes, reads, writes, busyMs }: Sums): Traf
   };
 }
 
-/** The sum of what the bricks have measured, slot by slot. */
+/** Sums the bricks' traffic histories, one sampling interval at a time. */
 export function historyOf(answers: readonly BrickHistory[]): History {
   const newest = Math.max(0, ...answers.map(({ slot }) => slot));
   const sum = (pick: (answer: BrickHistory) => readonly number[]) =>
     Array.from({ length: slotCount }, (_, at) =>
       answers.reduce((total, answer) => {
-        // The clocks of bricks differ a little, so their newest slots may, too.
+        // Align the samples by time, since the bricks' clocks may be an interval apart.
         const there = at + newest - answer.slot;
         return total + (pick(answer)[there] ?? 0);
       }, 0),

@@ -3,7 +3,7 @@ import type { Problem, Status } from "../resources/cluster-resources.ts";
 
 type Parts = Pick<Status, "bricks" | "volumes" | "shards">;
 
-/** The first thing that an operator reads: whether the data are safe, then what is wrong. */
+/** Builds the health summary of the status: whether the data is safe, then what is wrong. */
 export function healthOf(
   shown: Pick<Status["health"], "problems" | "dataIsSafe">,
   parts: Parts,

@@ -1,6 +1,6 @@
 import { z } from "zod";
 
-/** Lists come in pages: `after` is the `next` of the page before. */
+/** Lists are paginated. A client passes a page's `next` as `after` to get the following page. */
 
 const pageItemsMax = 1000;
 const pageItemsDefault = 200;

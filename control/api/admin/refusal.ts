@@ -18,7 +18,7 @@ export class Refusal extends Error {
   }
 }
 
-/** Rejects only with errors that are bugs. */
+/** Runs `act`, and turns its result or `Refusal` into a reply. Other errors propagate as bugs. */
 export async function replyOf<Value>(act: () => Promise<Value>): Promise<AdminReply<Value>> {
   try {
     return { ok: true, value: await act() };
@@ -29,7 +29,7 @@ export async function replyOf<Value>(act: () => Promise<Value>): Promise<AdminRe
   }
 }
 
-/** The opposite of `replyOf`. */
+/** Returns a reply's value, or throws its fault as a `Refusal`. */
 export function unwrap<Value>(reply: AdminReply<Value>): Value {
   if (reply.ok) return reply.value;
   const { code, message, askAnother }: AdminFault = reply.fault;
@@ -59,7 +59,7 @@ export function refusalOf({ code, message }: CommandFault): Refusal {
   return new Refusal(faultCodes[code], message);
 }
 
-/** Waits until the brick's cluster state is as new as the call. Refuses if there is no quorum. */
+/** Waits until this brick has every change committed before now. Refuses if there is no quorum. */
 export async function refresh(node: BrickNode): Promise<void> {
   if (!(await node.control.refresh())) {
     throw new Refusal("unavailable", await noQuorumText(node), true);

@@ -12,13 +12,13 @@ export interface Route<
   Reply extends z.ZodType = z.ZodType,
 > {
   readonly summary: string;
-  /** The role that a caller needs; null if strangers may call it. */
+  /** The role that a caller needs, or null if anonymous callers are allowed. */
   readonly role: Role | null;
   /** The `endisk` commands that call it. */
   readonly commands?: readonly string[];
   readonly input: Input;
   readonly reply: Reply;
-  /** The reply is the first event of a stream, and later events patch it (live-io.ts). */
+  /** Set if the route streams events: first the full reply, then patches to it (live-io.ts). */
   readonly isStream?: true;
   /** The reply is a Buffer instead of JSON. */
   readonly isBytes?: true;
@@ -26,7 +26,7 @@ export interface Route<
   act(admin: Admin, input: z.output<Input>): Promise<z.output<Reply>>;
 }
 
-/** Checks that a row's schemas fit its `act`, and keeps their types for clients. */
+/** Defines a route. It type-checks `act` against the schemas, and keeps their types for clients. */
 export function route<Input extends z.ZodObject, Reply extends z.ZodType>(
   row: Route<Input, Reply>,
 ): Route<Input, Reply> {

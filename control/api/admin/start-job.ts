@@ -12,7 +12,7 @@ export const jobIdField = about(
   "a repeated call with this id gets the same job",
 );
 
-/** A job that ends within this time is reported as ended by the call that starts it. */
+/** The request that starts a job waits this long, so that a quick job is returned as finished. */
 const quickMs = 300;
 
 /** Runs `work` as a job of this brick, unless some brick has a job with this id already. */

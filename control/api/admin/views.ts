@@ -42,7 +42,7 @@ export interface Activity {
 }
 
 export interface Reports {
-  /** The brick that gathered them. */
+  /** The brick that collected these reports. */
   readonly node: BrickNode;
   readonly stats: AllStats;
   readonly activity: Activity;
@@ -59,7 +59,7 @@ export function byName(a: { name: string }, b: { name: string }): number {
   return a.name < b.name ? -1 : 1;
 }
 
-/** Takes a list, so that shared values are computed once: there may be thousands of volumes. */
+/** Builds many volume resources at once, so that shared values are computed once for thousands. */
 export function volumeViews(reports: Reports, volumes: readonly VolumeRecord[]): Volume[] {
   const { node, stats, activity } = reports;
   const state = node.control.state();
@@ -99,7 +99,10 @@ export function volumeViews(reports: Reports, volumes: readonly VolumeRecord[]):
   });
 }
 
-/** A clone records only the branch that it began in, so its source is whatever has that branch. */
+/**
+ * Returns a function that finds what a volume was cloned or restored from. A clone records only its
+ * origin's branch number, so the source is the volume that owns that branch.
+ */
 function sourceFinder(state: ClusterState): (volume: VolumeRecord) => Volume["source"] {
   const names = new Map(keptVolumes(state).map(({ uuid, name }) => [uuid, name]));
   const owners = new Map(keptVolumes(state).map(({ branch, uuid }) => [branch, uuid]));
@@ -112,7 +115,7 @@ function sourceFinder(state: ClusterState): (volume: VolumeRecord) => Volume["so
   }
   return ({ uuid, origins, restore }) => {
     if (restore !== undefined) return { backup: restore.digest };
-    // After a rollback, the first origins are the volume's own earlier branches.
+    // Skip origins that are the volume's own history, which a rollback puts first in the list.
     const origin = origins.find(({ branch }) => owners.get(branch) !== uuid);
     const volume = origin && names.get(owners.get(origin.branch) ?? "");
     if (origin === undefined || volume === undefined) return undefined;
@@ -120,7 +123,7 @@ function sourceFinder(state: ClusterState): (volume: VolumeRecord) => Volume["so
   };
 }
 
-/** Newest first. */
+/** Lists the deleted volumes, newest first. */
 export function deletedVolumeViews({ node, stats }: Omit<Reports, "activity">): DeletedVolume[] {
   const { deleted, clusterTimeMs } = node.control.state();
   const mapped = mappedBytes(stats);
@@ -135,7 +138,7 @@ export function deletedVolumeViews({ node, stats }: Omit<Reports, "activity">): 
     .map(viewOf);
 }
 
-/** `stats` is absent for a brick that did not answer. */
+/** Builds a brick's API resource. `stats` is absent if the brick did not answer. */
 export function brickView(
   { control }: BrickNode,
   brick: BrickRecord,
@@ -168,7 +171,7 @@ export function brickView(
   };
 }
 
-/** `sum` adds a counter up over the bricks in question. */
+/** Builds the chunk statistics. `sum` totals one counter over the bricks to be included. */
 export function chunksView(sum: (pick: (stats: BrickStats) => number) => number) {
   return {
     count: sum((stats) => stats.chunkCount),
@@ -179,7 +182,7 @@ export function chunksView(sum: (pick: (stats: BrickStats) => number) => number)
   };
 }
 
-/** The hosts that were added, and any others that are logged in to an open volume. */
+/** Lists the configured hosts, plus any others logged in to a volume that is open to all. */
 export function hostViews(state: ClusterState, activity: Activity): Host[] {
   const hosts = new Map<string, Host>();
   for (const { name, chap } of Object.values(state.initiators)) {
@@ -200,7 +203,7 @@ export function hostViews(state: ClusterState, activity: Activity): Host[] {
   return [...hosts.values()].sort(byName);
 }
 
-/** Oldest first. */
+/** Lists the event log's entries, oldest first. */
 export function eventViews({ records }: EventLog): Event[] {
   return records.map((record) => {
     const { sequence, wallMs, severity, kind, subject, gathered, by } = record;

@@ -37,7 +37,7 @@ import {
   work,
 } from "./repositories.ts";
 
-/** A job's result travels in the brick's report, so it must stay small. */
+/** The most damaged backups that a verify job lists. Its result must fit in the brick's report. */
 const damagedShownMax = 100;
 
 const named = z.object({ name: repositoryName });
@@ -127,7 +127,7 @@ export const repositoryRoutes = {
       return startJob(admin, { id, kind: "verify", what }, async () => {
         const { readBytes, damaged } = await work(admin, found, { name: "verify", share });
         const damagedCount = damaged.length;
-        // Status reports the damage until a later verify finds none. The result stands either way.
+        // Record the damage so that status shows it. The job's result is valid even if this fails.
         await admin.node.control.submit({ type: "noteRepository", id: found.id, damagedCount });
         const shown = damaged.slice(0, damagedShownMax).map((backup) => backupView(name, backup));
         return { readBytes, damagedCount, damaged: shown };

@@ -18,19 +18,19 @@ import { freshRepository, work } from "./repositories.ts";
 
 /** Starts, finds, locks, deletes and restores backups for the routes. */
 
-/** The copies of a restored volume whose original is not in this cluster. */
+/** The number of copies for a restored volume whose original is not in this cluster. */
 const copiesUsual = 2;
-/** The leader usually takes the snapshot of a new run within a second. */
+/** How long to wait for a new backup's snapshot. It is usually taken within a second. */
 const snapshotMsMax = 15_000;
 const pollEveryMs = 50;
 
-/** `digest`: its first digits are enough, as long as they identify the content. */
+/** Selects a backup. `digest` may be any prefix that is unambiguous. */
 interface BackupChoice {
   readonly repository: string;
   readonly digest: string;
 }
 
-/** The run and its snapshot both get the caller's id, so a repeated call finds one of them. */
+/** Starts a backup. It and its snapshot take the caller's id, which makes retries idempotent. */
 export async function startBackup(
   admin: Admin,
   request: { volumes: string[]; repository: string; id?: string | undefined },
@@ -59,7 +59,7 @@ export async function startBackup(
   );
 }
 
-/** After this, the caller knows that what hosts write from now on is not in the backup. */
+/** Waits for the backup's snapshot, so that the caller knows that later writes are not included. */
 async function untilSnapshotTaken(admin: Admin, id: string): Promise<void> {
   const { clock } = admin.node.host;
   const untilMs = clock.nowMs() + snapshotMsMax;
@@ -68,7 +68,7 @@ async function untilSnapshotTaken(admin: Admin, id: string): Promise<void> {
   while (clock.nowMs() < untilMs && isPending(admin.state)) await pauseFor(clock, pollEveryMs);
 }
 
-/** A volume that was renamed keeps its backups. */
+/** Lists a repository's backups. A volume's list includes those made before it was renamed. */
 export async function listBackups(admin: Admin, name: string, volume?: string) {
   const found = await work(admin, await freshRepository(admin, name), { name: "list" });
   if (volume === undefined) return found;
@@ -80,7 +80,7 @@ export async function listBackups(admin: Admin, name: string, volume?: string) {
   );
 }
 
-/** Backups of equal content have the same digest. The oldest of them is deleted. */
+/** Deletes a backup. If several have the same content and digest, it deletes the oldest. */
 export async function deleteBackup(admin: Admin, choice: BackupChoice): Promise<Backup> {
   const { repository, equal } = await chosenBackups(admin, choice);
   const used = backupsInUse(admin.state, repository.id);
@@ -102,7 +102,7 @@ export async function lockBackup(admin: Admin, choice: BackupChoice, untilMs: nu
     throw new Refusal("invalid", `cannot lock backup ${choice.digest}: that time is in the past`);
   }
   if (untilMs < lockedUntilMs) {
-    // Lists show the end of a lock in whole seconds.
+    // Accept a time up to a second early, since listings round a lock's expiry to whole seconds.
     if (lockedUntilMs - untilMs < 1000) return backupView(repository.name, newest);
     const message = `backup ${choice.digest} is locked until ${timeOf(lockedUntilMs)}, and a lock is never shortened`;
     throw new Refusal("conflict", message);
@@ -117,7 +117,7 @@ export async function restoreBackup(
 ) {
   const { as: name, uuid = admin.newId() } = request;
   const made = await madeBefore(admin, name, uuid, {});
-  // Once a restore is complete, the cluster no longer knows its digest.
+  // Refuse a retry whose source differs. The digest can be compared only until the restore ends.
   if (made?.source?.backup?.startsWith(request.digest) === false || made?.source?.volume) {
     throw uuidTaken(made, "it began as something else");
   }

@@ -23,11 +23,11 @@ import { Refusal, unwrap } from "../admin/refusal.ts";
 import type { Repository } from "../resources/backup-resources.ts";
 import { about, brickNumber } from "../resources/fields.ts";
 
-/** Adds repositories to the cluster, and reaches them for the routes. */
+/** Adds backup repositories to the cluster, and runs the API's requests against them. */
 
 /** A repository's key must be on this many bricks before it is used. */
 const keyCopies = 2;
-/** The access tokens of a group of backup servers take some KiB. */
+/** The limit is generous, because the access tokens for several backup servers take a few KiB. */
 const credential = z.string().max(8192).default("");
 
 export const newRepository = z.object({
@@ -46,8 +46,8 @@ export const newRepository = z.object({
 type NewRepository = z.output<typeof newRepository>;
 
 /**
- * The repository is made in its store first, and then the cluster learns of it. If the brick dies
- * in between, the call can be repeated: a repository without backups may be made anew.
+ * Creates the repository in its storage first, and then records it in the cluster state. If the
+ * brick dies in between, the call can be retried, since an empty repository may be created again.
  */
 export async function createRepository(admin: Admin, request: NewRepository) {
   const { name, address, endpoint, region, brick = 0, id = admin.newId() } = request;
@@ -76,7 +76,8 @@ export async function createRepository(admin: Admin, request: NewRepository) {
 async function changeCredentials(admin: Admin, known: RepositoryRecord, request: NewRepository) {
   const { name, address, id } = known;
   const old = accessTo(admin, name, known);
-  // The reply with the recovery file was lost. Once the key is confirmed, it is never shown again.
+  // A retry means that the reply with the recovery file was lost, so return the file again, unless
+  // the operator has already confirmed its key.
   const isRepeated =
     request.id === id &&
     !known.isConfirmed &&

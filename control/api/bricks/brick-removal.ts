@@ -5,11 +5,11 @@ import { previewCommand } from "../../state/committed-entry.ts";
 import type { Admin } from "../admin/admin.ts";
 import { Refusal } from "../admin/refusal.ts";
 
-/** New primaries count their shards' copies within this time, unless the shards are large. */
+/** How long to wait for new primaries to count their copies. Large shards may take longer. */
 const countedMsMax = 5000;
 const pollEveryMs = 250;
 
-/** `lost` removes it without a drain; `acceptLoss`, even if it has the last copy of some data. */
+/** Removes a brick. `lost` skips the drain, and `acceptLoss` allows losing a last copy of data. */
 export async function removeBrick(
   admin: Admin,
   { number, lost, acceptLoss }: { number: number; lost: boolean; acceptLoss: boolean },
@@ -25,15 +25,15 @@ async function isDrained(admin: Admin, number: number): Promise<boolean> {
   const status = brickOf(state, number)?.status;
   if (status !== "draining" && status !== "failed") return false;
   const reports = [...(await admin.stats()).values()];
-  // A brick that does not know of the drain yet reports an older state.
+  // Distrust reports based on an older cluster state: that brick may not know of the drain yet.
   if (reports.some(({ stateVersion }) => stateVersion < state.version)) return false;
   const led = reports.reduce((sum, { shardsLed }) => sum + shardsLed, 0);
   return led === state.shards.length && reports.every(({ repairPending }) => repairPending === 0);
 }
 
 /**
- * Refuses if a chunk would be lost with the brick. The cluster state knows only where the address
- * map lies, so the bricks are asked about the chunks.
+ * Refuses the removal if the brick has the last copy of a chunk. The cluster state has only the
+ * locations of map shards, so the bricks are asked about chunks.
  */
 async function refuseLoss(admin: Admin, number: number): Promise<void> {
   const { control, host } = admin.node;
@@ -42,7 +42,7 @@ async function refuseLoss(admin: Admin, number: number): Promise<void> {
   for (const endMs = host.clock.nowMs() + countedMsMax; ; await pauseFor(host.clock, pollEveryMs)) {
     const state = control.state();
     const brick = brickOf(state, number);
-    // If the command would be refused anyway, its own message is better.
+    // Skip this check if the removal would be refused anyway, since that error is more helpful.
     if (isReachable(brick) || !previewCommand(state, removal).ok) return;
     if (brick!.spare || brick!.status === "joining") return;
     const risk = removalRisk({ state, stats: await admin.stats() }, number);

@@ -2,7 +2,7 @@ import type { BrickNode } from "../../node/brick-node.ts";
 import { Refusal, refresh, refusalOf, replyOf } from "../admin/refusal.ts";
 import type { Joining } from "../api-server-io.ts";
 
-/** Admits new bricks. They call POST /join, which is no route of the API: they have no role yet. */
+/** Admits new bricks. They have no credentials yet, so POST /join is outside the API's routes. */
 export function joiningAt(node: BrickNode): Joining {
   const hashOf = async (tokenId: string) => {
     await refresh(node);

@@ -3,9 +3,9 @@ import type { AdminFault, AdminReply } from "../api.ts";
 import type { routes } from "../http/routes.ts";
 
 /**
- * The typed client of the API, apart from how requests travel. The command line, the dashboard and
- * the simulator each supply a `Send`. Only the type of the routes is imported, so a client loads
- * none of the server's code.
+ * The typed API client, independent of the transport. The command line, the dashboard and the
+ * simulator each supply a `Send`. Only the routes' types are imported, so a client loads none of
+ * the server's code.
  */
 
 type Routes = typeof routes;
@@ -28,7 +28,7 @@ export type Api = <Name extends RouteName>(
 export interface ApiRequest {
   readonly route: RouteName;
   readonly method: "GET" | "POST";
-  /** With the query. */
+  /** The URL path, including the query string. */
   readonly path: string;
   /** JSON text; empty for a GET. */
   readonly body: string;
@@ -36,7 +36,7 @@ export interface ApiRequest {
 
 export type Send = (request: ApiRequest) => Promise<AdminReply<unknown>>;
 
-/** Further pages are as large as the server allows (admin/lists.ts). */
+/** The page size for fetching the rest of a list: the server's maximum (admin/lists.ts). */
 const pageItemsMax = 1000;
 
 export function apiOver(send: Send): Api {

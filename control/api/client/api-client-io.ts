@@ -7,7 +7,7 @@ import { unreachedText, whyUnreached } from "./unreached.ts";
 
 /** Time limit of a call. */
 const callDeadlineMsDefault = 10_000;
-/** Longer than a brick waits for a new leader, for hosts and for a snapshot together. */
+/** The timeout for changes. It exceeds a brick's total wait for leader, hosts and snapshot. */
 const changeDeadlineMs = 90_000;
 /** A brick that takes longer to connect is retried after the others. */
 const quickConnectMs = 1000;
@@ -24,7 +24,7 @@ interface ApiClientOptions {
   deadlineMs?: number;
   /** The caller's name, for the event log. */
   by?: string;
-  /** Whether to wait for the brick at an address where nothing listens yet; absent: never. */
+  /** Whether a brick that refuses connections is still starting, and should be waited for. */
   isStarting?(address: string): Promise<boolean>;
 }
 
@@ -59,11 +59,11 @@ async function sendToAny(options: ApiClientOptions, request: ApiRequest) {
     }
   }
   const silent = [...unreached].map(([address, why]) => ({ address, why }));
-  // A brick's refusal names the bricks that are missing, so their addresses are left out.
+  // Prefer a brick's own error, which already names the unreachable bricks, to connection errors.
   return refusal ?? faultReply("unavailable", unreachedText(silent));
 }
 
-/** Returns the system's error as text if the brick gave no answer, and another may be tried. */
+/** Sends the request to one brick. A string result is a connection error: try another brick. */
 async function sendToBrick(
   options: ApiClientOptions,
   request: ApiRequest,
@@ -100,7 +100,7 @@ function deadlineMsOf(route: string): number {
   return route.startsWith("POST") ? changeDeadlineMs : callDeadlineMsDefault;
 }
 
-/** Names the folder, which may be remembered from an earlier cluster at the same address. */
+/** Describes a rejected secret. It names the folder, which may be left from an older cluster. */
 function secretText(folder: string): string {
   if (folder === "") return "the secret: it belongs to another cluster";
   return `the cluster secret in ${folder}: name the folder of one of its own bricks with --data`;

@@ -27,7 +27,7 @@ export interface MemberRequest {
   readonly path: string;
   readonly body: string;
   readonly timeoutMs: number;
-  /** A shorter limit for the connection alone: a frozen brick accepts it, and then stays silent. */
+  /** A shorter timeout for the TLS handshake, as a frozen brick accepts TCP but never replies. */
   readonly connectMs?: number;
   /** Called before the request leaves. Until then, the brick cannot have seen it. */
   onSend?(): void;
@@ -43,7 +43,7 @@ export class NotMemberError extends Error {
   override readonly name = "NotMemberError";
 }
 
-/** The message of the error after `connectMs`. */
+/** The error message when the TLS handshake takes longer than `connectMs`. */
 export const noGreeting = "no TLS handshake";
 
 /** Rejects if there is no reply, or if the server is not a brick of this cluster. */
@@ -67,7 +67,7 @@ export async function sendWithSecret(asked: MemberRequest): Promise<HttpReply> {
       [byHeader]: encodeURIComponent(by),
     },
   };
-  // An import would also load unused exports, which slows every start.
+  // An `import` would also load node:https's unused exports, which slows every start.
   const request = process.getBuiltinModule("node:https").request(options);
   const { promise, resolve, reject } = Promise.withResolvers<IncomingMessage>();
   request.on("response", resolve);

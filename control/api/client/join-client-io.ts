@@ -40,7 +40,7 @@ export async function joinCluster(
 }
 
 async function post(address: string, joining: JoinRequest): Promise<string> {
-  // An import would also load 6 MiB of unused exports (api-front-io.ts).
+  // An `import` would also load 6 MiB of node:http's unused exports.
   const { request } = process.getBuiltinModule("node:http");
   const { promise, resolve, reject } = Promise.withResolvers<IncomingMessage>();
   const signal = AbortSignal.timeout(joinTimeoutMs);

@@ -11,7 +11,7 @@ test("a connection error is explained in plain words", () => {
   assert.equal(whyUnreached(""), "no answer");
 });
 
-test("a reason that several addresses share is said once", () => {
+test("a connection error that several addresses share is printed once", () => {
   const away = [
     { address: "a:1", why: "nothing listens there" },
     { address: "b:1", why: "no answer in time" },

@@ -14,7 +14,7 @@ export function whyUnreached(error: string): string {
   return known?.[1] ?? (error.replace(/^\w*Error: /, "") || "no answer");
 }
 
-/** Names each reason once, with all its addresses. */
+/** Formats the connection errors, listing each reason once with all the addresses that had it. */
 export function unreachedText(away: readonly { address: string; why: string }[]): string {
   const addresses = new Map<string, string[]>();
   for (const { address, why } of away) addresses.set(why, [...(addresses.get(why) ?? []), address]);

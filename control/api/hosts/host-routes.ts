@@ -122,7 +122,7 @@ async function showHost(admin: Admin, name: string): Promise<Host> {
   return found;
 }
 
-/** Equal for equal credentials, although each sealing of a secret gives other bytes. */
+/** A value for comparing credentials. Their ciphertexts differ even if the secrets are equal. */
 function credentialsKey(chap: ChapRecord | null): string {
   const { user, secret, weakest, mutual } = chap ?? {};
   return [user, secret?.fingerprint, weakest, mutual?.user, mutual?.secret.fingerprint].join(" ");

@@ -79,7 +79,7 @@ test("cross-site requests are refused even with a valid cookie", () => {
   }
 });
 
-test("a brick answers browsers only by its addresses and known names", () => {
+test("a browser's Host header must be an IP address or a known name of the brick", () => {
   const cookie = "c=fresh";
   const known = ["brick1.example", "Brick1.Example:3280", "[2001:db8::1]:3280", "localhost"];
   for (const host of known) assert.match(ask({ cookie, host }), /^admin/, host);
@@ -88,7 +88,7 @@ test("a brick answers browsers only by its addresses and known names", () => {
     assert.match(ask({ cookie, host }), /^this brick is not known as/, host);
 });
 
-test("without users, only the owner's own browser on this machine needs no password", () => {
+test("before any user exists, only the brick owner's local browser needs no password", () => {
   const here = {
     accounts: noAccounts,
     remote: "127.0.0.1",

@@ -84,7 +84,7 @@ function foreignFault(
   if (isForeign) {
     return { code: "forbidden", message: "pages of other sites may not use this API" };
   }
-  // Any site's form can post other content types, and old browsers send no Origin with it.
+  // Require JSON: any site's form can post other types, and old browsers then send no Origin.
   const isJson = /^application\/json\b/i.test(textOf(headers["content-type"]));
   if (method !== "GET" && !isJson) {
     return { code: "forbidden", message: "send the header `content-type: application/json`" };

@@ -57,7 +57,7 @@ test("an unknown path or method gets an error that names the alternatives", asyn
   assert.equal(await fault("PUT", "/v1/things"), "405 invalid: PUT /v1/things: use GET");
 });
 
-test("wrong fields are named with their values, but secrets are not shown", async () => {
+test("a validation error shows the invalid field and its value, unless it is a secret", async () => {
   const paint = (body: string) => fault("POST", "/v1/things/x/paint", body);
   assert.equal(await paint("{}"), "400 invalid: colour is missing");
   assert.equal(

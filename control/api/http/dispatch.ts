@@ -101,7 +101,7 @@ function matchPath(pattern: string, parts: readonly string[]): Record<string, st
   return inPath;
 }
 
-/** The caller must have passed `mayCall`. Rejects only with errors that are bugs. */
+/** Runs the route, which the caller must have passed `mayCall` for. It rejects only on a bug. */
 export async function carryOut(
   found: Found,
   request: HttpRequest,
@@ -111,14 +111,14 @@ export async function carryOut(
   let hasBegun = false;
   const reply = await replyOf(async () => {
     const input = checkedInput(found, request);
-    // A brick without a leader refuses before it changes anything, so the client can fail over.
+    // Without a lease, check for a leader before any change, so that the client can fail over.
     if (isChange(name) && route.role === "admin" && !hasLease(admin)) await admin.fresh();
     hasBegun = isChange(name);
     return route.act(admin, input);
   });
   if (reply.ok) return { status: 200, body: reply.value as object };
   const { code, message, askAnother } = reply.fault;
-  // The leader may have been lost between a change and the read of its result.
+  // The change may have committed before the leader was lost, so the client must not just retry.
   if (hasBegun && askAnother) return faultAnswer(code, uncertainText(message, name));
   return answerOf(reply.fault);
 }
@@ -159,12 +159,12 @@ function jsonIn(body: Buffer): object {
     const json: unknown = JSON.parse(body.toString("utf8"));
     if (typeof json === "object" && json !== null && !Array.isArray(json)) return json;
   } catch {
-    // The answer is the same as for JSON that is no object.
+    // Fall through: malformed JSON gets the same error as JSON that is not an object.
   }
   throw new Refusal("invalid", 'the body is not a JSON object, as {"name": "disk1"}');
 }
 
-/** Messages never show the values of these fields. */
+/** Error messages never show the values of these fields. */
 const hiddenFields: ReadonlySet<unknown> = new Set([
   "secret",
   "password",

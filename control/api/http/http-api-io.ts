@@ -28,7 +28,7 @@ import { isFromOwner } from "./socket-owner-io.ts";
 /** Shorter answers are not worth compressing. */
 const gzipBytesMin = 2048;
 const memberNameMax = 100;
-/** A session's last use is recorded again once the record is this old. */
+/** A session's last-use time is updated at most this often. */
 const noteSessionAfterMs = 30 * 60_000;
 
 const headersOfAll = {
@@ -98,7 +98,7 @@ class HttpApi {
     const { method } = facts;
     const path = pathOf(request);
     const caller = this.#callerOf(facts);
-    // Only a new request renews the session. The checks of an open stream do not.
+    // Renew the session only on a new request, not on the periodic checks of an open event stream.
     if (caller !== null && "role" in caller) this.#noteUse(caller);
     const found = findRoute(routes, { method, path });
     if ("status" in found) return write(request, reply, found);

@@ -91,7 +91,7 @@ test("a session is renewed occasionally, not by every request, and expires when 
   });
 });
 
-test("a body that is too large is refused, and the refusal arrives", async () => {
+test("an oversized request body is refused, and the client receives the error", async () => {
   await withApi({ ...noAccounts, users }, async ({ ask }) => {
     const reply = await ask("/v1/session", post({ name: "a".repeat(200 * requestBytesMax) }));
     assert.equal(reply.status, 413);

@@ -14,7 +14,7 @@ const changesEveryMs = 2000;
 const watchersMax = 64;
 /** A browser with more unsent bytes than this is disconnected. It reconnects automatically. */
 const unsentBytesMax = 8 * 1024 * 1024;
-/** Small windows: each watcher has a compressor of its own, of about 50 KiB. */
+/** Use a small gzip window, because each open dashboard has its own compressor (about 50 KiB). */
 const compression = { windowBits: 13, memLevel: 5, flush: constants.Z_SYNC_FLUSH };
 
 interface Watcher {
@@ -57,7 +57,7 @@ export class LiveStream {
       this.#watchers.delete(watcher);
       gzip?.destroy();
     });
-    // With others watching, the newest view is at most two seconds old.
+    // If other dashboards are open, send the cached state, which is at most two seconds old.
     if (this.#shown !== null) watcher.out.write(eventText(this.#shown));
     else if (!this.#isRunning) void this.#run();
   }

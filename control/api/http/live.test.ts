@@ -48,7 +48,7 @@ class Scene {
   }
 }
 
-test("a reader gets everything first, and then only what changed", async () => {
+test("the live stream sends the full state first, and then only what changed", async () => {
   const scene = new Scene();
   await scene.open();
   try {
@@ -66,7 +66,7 @@ test("the cluster is polled once for all readers, and not at all without readers
   await scene.open();
   try {
     const read = await Promise.all(["/a", "/b", "/c"].map((path) => scene.read(path, 20)));
-    // Each saw 20 views, and they were the same ones.
+    // Each client got 20 updates, so fewer than 40 polls shows that the clients shared them.
     assert.ok(scene.looks < 40, `${scene.looks} looks`);
     assert.equal(read.flat().length, 60);
     await new Promise((resolve) => setTimeout(resolve, 50));

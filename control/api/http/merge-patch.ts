@@ -2,14 +2,14 @@
 
 type Json = { readonly [key: string]: unknown };
 
-/** Undefined if the values are equal. They must not contain null, which means "removed". */
+/** Returns the patch, or undefined if the values are equal. Inputs must not contain null. */
 export function mergePatchOf(before: unknown, after: unknown): unknown {
   if (!isObject(before) || !isObject(after)) {
     return JSON.stringify(before) === JSON.stringify(after) ? undefined : after;
   }
   const patch: Record<string, unknown> = {};
   for (const key of new Set([...Object.keys(before), ...Object.keys(after)])) {
-    // JSON leaves out a field that is undefined.
+    // Treat an undefined field as absent, as JSON does.
     const [old, now] = [before, after].map((of) => (Object.hasOwn(of, key) ? of[key] : undefined));
     const change = old !== undefined && now === undefined ? null : mergePatchOf(old, now);
     if (change !== undefined) patch[key] = change;

@@ -54,7 +54,7 @@ export function openApi(routes: RouteTable): object {
   };
 }
 
-/** "GET /v1/volumes/{name}/history" is getVolumesNameHistory. */
+/** Derives an operation id: "GET /v1/volumes/{name}/history" becomes getVolumesNameHistory. */
 function operationOf(method: string, path: string): string {
   const words = path.slice("/v1/".length).split(/[^A-Za-z0-9]+/);
   return `${method.toLowerCase()}${words.map(capital).join("")}`;
@@ -90,7 +90,7 @@ function fieldsOf(method: string, path: string, input: object): object {
 
 /** Converts to JSON Schema, and moves named subschemas to `components`. */
 function withReferences(schema: z.ZodType, components: Record<string, object>): object {
-  // "input": what may be left out in a request is not required, and replies may get more fields.
+  // Zod's "input" mode keeps fields with defaults optional, and lets replies gain new fields.
   const made = z.toJSONSchema(schema, { io: "input", unrepresentable: "any" });
   const text = JSON.stringify(made).replaceAll('"#/$defs/', '"#/components/schemas/');
   const { $schema: _dialect, $defs = {}, ...rest } = JSON.parse(text);

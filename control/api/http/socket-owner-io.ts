@@ -2,7 +2,7 @@ import { readFileSync } from "node:fs";
 import type { Socket } from "node:net";
 import { ownerIn } from "./socket-owner.ts";
 
-/** The kernel's tables are long on a busy machine, so each connection is looked up once. */
+/** Caches the result per connection, because /proc/net/tcp is long on a busy machine. */
 const known = new WeakMap<Socket, boolean>();
 
 /**
@@ -27,7 +27,7 @@ function findOwner(socket: Socket): boolean {
       const owner = ownerIn(readFileSync(file, "utf8"), ends);
       if (owner !== null) return owner === 0 || owner === process.getuid?.();
     } catch {
-      // The file is missing on other systems.
+      // /proc/net/tcp exists only on Linux.
     }
   }
   return false;

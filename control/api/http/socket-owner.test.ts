@@ -11,13 +11,13 @@ const table4 = `  sl  local_address rem_address   st tx_queue rx_queue tr tm->wh
    3: 0100007F:0CD0 0100007F:9C40 01 00000000:00000000 00:00000000 00000000     0        0 4 1 0 20 4
 `;
 
-test("the owner is taken from the peer's socket, matched by address and port", () => {
+test("a local client's uid is read from the socket that matches its address and port", () => {
   const ends = { remoteAddress: "127.0.0.1", remotePort: 40_000, localAddress: "127.0.0.1" };
   assert.equal(ownerIn(table4, { ...ends, localPort: 3280 }), 1000);
   assert.equal(ownerIn(table4, { ...ends, localPort: 3281 }), null);
 });
 
-test("the kernel's tables name this process for its own connections, IPv4 and IPv6", async () => {
+test("/proc/net/tcp shows this process's user for its own IPv4 and IPv6 connections", async () => {
   for (const [listen, host] of [
     ["127.0.0.1", "127.0.0.1"],
     ["::", "127.0.0.1"],

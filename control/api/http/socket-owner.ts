@@ -29,7 +29,7 @@ function hexPort(port: number): string {
   return port.toString(16).toUpperCase().padStart(4, "0");
 }
 
-/** The kernel writes each group of four bytes as one number of the processor's byte order. */
+/** Formats an address as /proc/net/tcp does: as 32-bit hex numbers in host byte order. */
 function hexAddress(address: string): string {
   const [, dotted] = /^(?:::ffff:)?(\d+\.\d+\.\d+\.\d+)$/i.exec(address) ?? [];
   if (dotted === undefined) return address === "::1" ? `${"0".repeat(24)}01000000` : address;

@@ -27,7 +27,7 @@ export const traffic = z
   .meta({ id: "Traffic" });
 export type Traffic = z.infer<typeof traffic>;
 
-/** One list for each line of a chart, oldest first; the last value was measured up to `until`. */
+/** Traffic history for charts: one series per metric, oldest first, ending at `until`. */
 export const history = z
   .object({
     until: time,
@@ -60,7 +60,7 @@ const jobResult = z.object({
   ),
 });
 
-/** Long work. END starts most jobs automatically; those that a caller starts have an id. */
+/** A long-running task. Most start automatically; those that a caller starts have an id. */
 export const job = z
   .object({
     id: about(z.string().optional(), "for GET /v1/jobs/{id}; absent if END started it"),
@@ -300,7 +300,7 @@ export const status = overview
   .meta({ id: "Status" });
 export type Status = z.infer<typeof status>;
 
-/** The first data of GET /v1/live; each later one is a JSON merge patch of it. */
+/** The first event of GET /v1/live. Each later event is a JSON merge patch to it. */
 export const live = z
   .object({
     at: time,

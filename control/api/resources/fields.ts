@@ -31,7 +31,7 @@ export function timeOf(wallMs: number): string {
   return new Date(wallMs).toISOString();
 }
 
-/** The same for a time that the cluster state stores as 0 when it is unknown. */
+/** Like `timeOf`, but returns undefined for 0, which the cluster state uses for an unknown time. */
 export function knownTime(wallMs: number): string | undefined {
   return wallMs > 0 ? timeOf(wallMs) : undefined;
 }
@@ -44,7 +44,7 @@ export const progressFields = {
   waitsFor: about(z.string().optional(), "why it is stalled, and what would help"),
 };
 
-/** `waitsFor` is empty if the work is not stalled. */
+/** Builds a job's progress fields. `waitsFor` says why it is stalled, or is empty if it is not. */
 export function progressView(progress: Progress, waitsFor: string) {
   const { doneBytes, totalBytes, bytesPerSecond, leftMs } = progress;
   return {

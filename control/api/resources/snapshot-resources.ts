@@ -15,7 +15,7 @@ export const snapshot = z
   .meta({ id: "Snapshot" });
 export type Snapshot = z.infer<typeof snapshot>;
 
-/** How many to keep of each kind of period. */
+/** A retention rule: how many snapshots or backups to keep per period (hourly, daily and so on). */
 export const keepCounts = z.partialRecord(z.enum(schedulePeriods), z.int().optional());
 
 export const schedule = z

@@ -26,7 +26,7 @@ export class HistoryBytes {
     this.#branches = Map.groupBy(branches, ({ branch }) => branch);
   }
 
-  /** What only this snapshot holds. */
+  /** The bytes that only this snapshot references. */
   ofSnapshot({ volumes }: Pick<SnapshotRecord, "volumes">): number | undefined {
     if (!this.#areCounted(Object.keys(volumes))) return undefined;
     let sum = 0;
@@ -38,7 +38,7 @@ export class HistoryBytes {
     return sum;
   }
 
-  /** What only the recovery points of this volume's journal hold. */
+  /** The bytes that only the recovery points of this volume's journal reference. */
   ofJournal(uuid: string, { lines }: Pick<JournalRecord, "lines">): number | undefined {
     if (!this.#areCounted([uuid])) return undefined;
     let sum = 0;

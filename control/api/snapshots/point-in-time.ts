@@ -11,9 +11,9 @@ import { isCalled, takeSnapshot } from "./snapshots.ts";
 
 /** Point-in-time recovery: clones and rollbacks, from a snapshot or a journal's recovery point. */
 
-/** Clocks of the caller and of this brick may differ by this. */
+/** The clock skew that is tolerated between the caller and this brick. */
 const clockSlackMs = 60_000;
-/** A rollback is answered once every reachable brick acts on it, or after this. */
+/** The longest that a rollback's reply waits for every reachable brick to apply it. */
 const settleMsMax = 10_000;
 
 /** A volume, and either one of its snapshots or a time. */
@@ -30,7 +30,7 @@ export async function cloneVolume(
   const { as: name, readOnly, uuid = admin.newId() } = request;
   const made = request.uuid && (await madeBefore(admin, name, uuid, { readOnly }));
   if (made) {
-    // The source may have been deleted since the first call. Then there is nothing to compare.
+    // This is a retry, so check that it names the same source, unless that has been deleted since.
     const from = await replyOf(() => chosenPoint(admin, request));
     if (!from.ok) return { volume: made };
     const { source, point } = from.value;
@@ -48,8 +48,8 @@ export async function cloneVolume(
 }
 
 /**
- * First takes a snapshot of the present, with which the rollback can be undone. That snapshot gets
- * the caller's id, so a repeated call finds it, and does not discard what was written since.
+ * Rolls a volume back, after taking a snapshot with which the rollback can be undone. That snapshot
+ * gets the caller's id, so a retry finds it and does not discard data written since.
  */
 export async function rollbackVolume(
   admin: Admin,
@@ -87,7 +87,7 @@ export async function rollbackVolume(
   return { volume, takenAt: timeOf(point.takenMs), undo: undo?.name };
 }
 
-/** Where the rollback that ended `oldBranch` went. Later rollbacks may have followed it. */
+/** The target of the rollback that ended `oldBranch`, even if later rollbacks have followed. */
 function originAfter({ state }: Admin, volume: VolumeRecord, oldBranch: number) {
   const past = snapshotsOf(state, volume.uuid).map(({ volumes }) => volumes[volume.uuid]!);
   return [...past, volume].find(({ branch }) => branch > oldBranch)?.origins[0];
@@ -95,7 +95,7 @@ function originAfter({ state }: Admin, volume: VolumeRecord, oldBranch: number) 
 
 const undoPrefix = "before-rollback-";
 
-/** As "before-rollback-2026-12-24-130507", in UTC, with a number if that name is taken. */
+/** Names the undo snapshot, like "before-rollback-2026-12-24-130507" (UTC), numbered if taken. */
 function undoName(admin: Admin, uuid: string): string {
   const taken = new Set(snapshotsOf(admin.state, uuid).map(({ name }) => name));
   const time = timeOf(admin.wallMs()).slice(0, 19).replace("T", "-").replaceAll(":", "");

@@ -47,7 +47,7 @@ export const snapshotDataRoutes = {
   }),
   "GET /v1/snapshots/{name}/data": route({
     summary: "Read a part of a volume as it was in a snapshot",
-    // An admin could also allow a host to read the volume.
+    // This gives admins no new power: they could already let a host read the volume.
     role: "admin",
     input: choice.extend({ offset, length: z.int().min(1).max(readBytesMax) }),
     isBytes: true,

@@ -19,7 +19,7 @@ import { chosenSnapshot, isCalled, type SnapshotChoice, volumeNames } from "./sn
 const rangesMax = 1000;
 const scanMsMax = 1000;
 
-/** A run of changed grains, in bytes. Without `hasData`, it now reads as zeros. */
+/** A changed byte range. If `hasData` is false, the range now reads as zeros. */
 interface ChangedRange {
   offset: number;
   length: number;
@@ -46,7 +46,7 @@ export async function openSnapshot(admin: Admin, choice: SnapshotChoice, since?:
   return reader;
 }
 
-/** `isCompared` is true if there is an older snapshot. Then unmapped ranges are listed, too. */
+/** Lists changed ranges. With an older snapshot (`isCompared`), newly unmapped ranges count too. */
 export function changedRanges(
   reader: SnapshotReader,
   fromBytes: number,

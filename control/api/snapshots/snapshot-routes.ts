@@ -45,7 +45,7 @@ const point = {
 };
 const takenAt = about(time, "the time of the snapshot or recovery point that was used");
 
-/** Whole seconds within these limits of milliseconds. */
+/** A schema for a whole number of seconds, with limits that are given in milliseconds. */
 function secondsWithin({ min, max }: { min: number; max: number }) {
   const [least, most] = [min, max].map((ms) => `${ms / 1000} (${durationText(ms)})`);
   const rule = `must be from ${least} to ${most}`;

@@ -32,7 +32,7 @@ export async function takeSnapshot(admin: Admin, id: string, name: string, uuids
   if (!taken.ok) throw refusalOf(taken.fault as CommandFault);
 }
 
-/** Returns the uuids of volumes, from a fresh state. */
+/** Resolves volume names to uuids, after bringing the cluster state up to date. */
 export async function uuidsOf(admin: Admin, names: readonly string[]): Promise<string[]> {
   await admin.fresh();
   return names.map((name) => admin.volume(name).uuid);
@@ -124,7 +124,7 @@ async function historyBytes(admin: Admin): Promise<HistoryBytes> {
   return new HistoryBytes(admin.state, stats.values());
 }
 
-/** Reads all data of the snapshot, which may take hours. */
+/** Computes each volume's digest in the snapshot. This reads all data, and may take hours. */
 export async function digestsOf(admin: Admin, { id, volumes }: SnapshotRecord) {
   const digests: { volume: string; digest: string }[] = [];
   for (const uuid of Object.keys(volumes)) {

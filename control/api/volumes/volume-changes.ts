@@ -7,14 +7,14 @@ import { Refusal, replyOf, unwrap } from "../admin/refusal.ts";
 import type { Volume } from "../resources/cluster-resources.ts";
 import { checkUse } from "./volume-use.ts";
 
-/** Changes of volumes that take more than one command of the cluster. */
+/** Volume operations that need more than one control-plane command. */
 
 /** How much a shrink unmaps at a time. */
 const stepBytesMax = 64 * GiB;
 
 type NewVolume = Omit<CommandOf<"createVolume">, "type" | "degradedWrites" | "keyDomain">;
 
-/** A repeated call, with the same uuid and values, returns the volume that the first one made. */
+/** Creates a volume. A retry with the same uuid and values returns the volume already created. */
 export async function createVolume(
   admin: Admin,
   wanted: NewVolume,
@@ -57,7 +57,7 @@ export function uuidTaken({ name, uuid }: Volume, difference: string): Refusal {
   return new Refusal("exists", message);
 }
 
-/** Makes a volume key on enough bricks, and returns its domain. */
+/** Creates an encryption key for the volume on enough bricks, and returns the key's id. */
 async function newKey(admin: Admin, { name, uuid, copies }: NewVolume): Promise<number> {
   if (volumeNamed(await admin.fresh(), name) !== undefined) {
     throw new Refusal("exists", `there is a volume ${name} already`);
@@ -105,7 +105,7 @@ export async function resizeVolume(
   return admin.changeVolume({ ...command, uuid });
 }
 
-/** A repeated call answers as the first one did. */
+/** Renames a volume. A retry succeeds with the same reply. */
 export async function renameVolume(
   admin: Admin,
   { name, to, force }: { name: string; to: string; force: boolean },

@@ -12,7 +12,7 @@ import { Refusal } from "../admin/refusal.ts";
 import type { Volume } from "../resources/cluster-resources.ts";
 import { checkUse } from "./volume-use.ts";
 
-/** The reply to a destruction waits this long until all bricks have destroyed the volume's key. */
+/** How long destroying a volume waits for the bricks to destroy its encryption key. */
 const keyGoneMsMax = 10_000;
 
 /**
@@ -54,7 +54,10 @@ function toDestroy(state: ClusterState, given: string, now: boolean): DeletedVol
   return found[0]!;
 }
 
-/** Bricks that are down now destroy the key when they return. Clones still need it. */
+/**
+ * Waits until the reachable bricks have destroyed the volume's key, unless a clone still uses it.
+ * Bricks that are down destroy it when they return.
+ */
 async function untilKeyIsGone({ state, node }: Admin, { uuid, keyDomain }: VolumeRecord) {
   if (keyDomain === undefined || state.deleted[uuid] !== undefined) return;
   const isShared = keptVolumes(state).some(
@@ -80,7 +83,7 @@ export async function undeleteVolume(admin: Admin, given: string, as?: string): 
   return admin.changeVolume({ type: "restoreVolume", uuid: volume.uuid, name });
 }
 
-/** Newest first. */
+/** The deleted volumes with this name or uuid, newest first. */
 function deletedCalled({ deleted }: ClusterState, given: string): DeletedVolume[] {
   const byUuid = Object.hasOwn(deleted, given) ? deleted[given] : undefined;
   if (byUuid !== undefined) return [byUuid];

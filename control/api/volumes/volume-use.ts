@@ -4,8 +4,8 @@ import { initiatorNameOf } from "../../../brick/logical-unit/iscsi-name.ts";
 import type { BrickNode } from "../../node/brick-node.ts";
 import { askVolumeUsers, hostsReturnMs } from "../../node/volume-users.ts";
 import { bricksText, counted, listText } from "../../state/counted-text.ts";
-import { Refusal } from "../admin/refusal.ts";
 import { orphansPerVolumeMax } from "../../state/deletion-commands.ts";
+import { Refusal } from "../admin/refusal.ts";
 
 /**
  * Some commands take a volume or its data from its hosts, and are refused while it is in use. Only
@@ -21,8 +21,8 @@ const waitMsMax = 25_000;
 const askAgainMs = 200;
 
 /**
- * Resolves to the host ports that use the volume: none, unless `force` is given. Otherwise it
- * refuses with `conflict` if hosts use it, and with `unavailable` if a running brick does not tell.
+ * Checks that no host uses the volume, and otherwise refuses with `conflict`, or with `unavailable`
+ * if a running brick does not answer. With `force`, it returns the hosts' ports instead.
  */
 export async function checkUse(
   node: BrickNode,
@@ -48,7 +48,7 @@ export async function checkUse(
   }
 }
 
-/** `unknown` lists the bricks that did not answer, and may have further sessions. */
+/** Collects the volume's sessions. `unknown` lists the silent bricks, which may have more. */
 async function usersOf(
   { control, calls }: BrickNode,
   uuid: string,
@@ -63,7 +63,7 @@ async function usersOf(
     asked.map((brick) => (isReachable(brick) ? askVolumeUsers(calls, brick.number, uuid) : null)),
   );
   const ports = new Set(answers.flatMap((found) => found ?? []));
-  // A volume without an attachment has no host that reads or writes it.
+  // Silent bricks do not matter if the volume is not attached, since no host can be doing I/O.
   const silent = attachments[uuid] === undefined ? [] : asked.filter((_, at) => !answers[at]);
   return {
     ports: [...ports].sort().slice(0, orphansPerVolumeMax),
