@@ -48,7 +48,7 @@ const takenAt = about(
   "the time of the snapshot or recovery point that was used; a repeat may lack it",
 );
 
-/** Whole seconds within these limits of milliseconds. */
+/** A schema for a whole number of seconds, with limits that are given in milliseconds. */
 function secondsWithin({ min, max }: { min: number; max: number }) {
   const [least, most] = [min, max].map((ms) => `${ms / 1000} (${durationText(ms)})`);
   const rule = `must be from ${least} to ${most}`;
